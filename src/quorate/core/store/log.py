@@ -58,6 +58,11 @@ class Log:
         """Since when the disk has owed an answer."""
         return next((saving.began_at for saving in self.saves.values()), None)
 
+    @property
+    def has_crew_under_way(self) -> bool:
+        """Then `crew` is about to change, and no next one can be made from it."""
+        return any(saving.crew is not None for saving in self.saves.values())
+
     def image(self) -> Image:
         return self.table.image(
             cluster=self.cluster, crew=self.crew, count=self.count, digest=self.digest, tail=tuple(self._tail), accepted=self.accepted

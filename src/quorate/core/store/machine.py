@@ -489,7 +489,8 @@ class Store:
 
     def _may_go_on(self) -> bool:
         is_entitled = crew.may_go_on_alone(self.disk, self.log.crew, is_unbroken=self.is_unbroken)
-        return self._is_gone and self.known.may_take_over and is_entitled and not self.is_aside and self._is_broken_since is None
+        is_disk_ready = self._is_broken_since is None and not self.log.has_crew_under_way
+        return self._is_gone and self.known.may_take_over and is_entitled and not self.is_aside and is_disk_ready
 
     def why_not(self) -> str:
         """Why nothing can be changed now; "": it can."""

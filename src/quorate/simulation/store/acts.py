@@ -145,7 +145,10 @@ def new_disk(pair: Pair, node: Node) -> str:
 
 
 def swapped_disk(pair: Pair, node: Node) -> str:
-    """It has gone on alone when its disk is lost, and only the other's older one is there. Later the lost disk is found."""
+    """It has gone on alone when its disk is lost, and only the other's older one is there. Later the lost disk is found, and put back unless
+    the new one has its place by then. The last disk with values is not taken away: two empty disks begin another store."""
+    if not node.peer.disk.load().crew.disks:
+        return "has the only disk with values"
     lost, own = node.disk, Disk(f"disk-{node.name}-{pair.world.now}", pair.world, pair.luck)
     pair.manager.is_rebooting = False
 
@@ -154,10 +157,14 @@ def swapped_disk(pair: Pair, node: Node) -> str:
         node.disk = disk
         pair.soon(SECOND, node.switch_on)
 
+    def put_back() -> None:
+        if not own.load().crew.disks:
+            swap(lost)
+
     node.peer.power_off()
     pair.soon(10 * SECOND, lambda: swap(own))
     pair.soon(11 * SECOND, node.peer.switch_on)
-    pair.soon(20 * SECOND, lambda: swap(lost))
+    pair.soon(20 * SECOND, put_back)
     pair.world.run_until(pair.world.now + 22 * SECOND)
     return "its disk is lost after it has gone on alone, and found again"
 
@@ -219,6 +226,20 @@ def late_word(pair: Pair, node: Node) -> str:
             node.happens(AcceptLoss(at_ms=_time_ms(pair)))
             break
     return "is told to give up the values of the other one, which has just come back"
+
+
+def leave_meeting(pair: Pair, node: Node) -> str:
+    """The other one has gone on alone, and its disk hangs while it writes the crew of both."""
+    other = _other(pair, node)
+    _loses_its_peer(pair, other)
+    node.switch_on()
+    for _ in range(2000):
+        pair.world.run_until(pair.world.now + MILLISECOND)
+        if other.store is not None and other.store.mode is Mode.MEETING and other.store.log.has_crew_under_way:
+            hang(pair, other, 3)
+            _wait(pair, 1)
+            return f"comes back, and {leave(pair, node)} while the two meet"
+    return "comes back"
 
 
 def lost_disk(pair: Pair, node: Node) -> str:
@@ -380,10 +401,10 @@ ACTS: dict[str, Act] = {
     for act in (
         power, power_both, cable, flap, process, processes, hang, disk_error, freeze, hang_killed, leave, leave_store, restore, no_fencing,
         stays_off, new_disk, swapped_disk, short_reign, leave_alone, hang_alone, late_word, lost_disk, found_disk, broken_meeting,
-        quick_boot, hang_cut, hang_leave,
+        quick_boot, hang_cut, hang_leave, leave_meeting,
     )
 }  # fmt: skip
 SINGLE = frozenset(ACTS) - {
     "power-both", "no-fencing", "stays-off", "swapped-disk", "short-reign", "late-word", "lost-disk", "found-disk", "broken-meeting",
-    "hang-cut",
+    "hang-cut", "leave-meeting",
 }  # fmt: skip

@@ -67,6 +67,17 @@ def generation_not_raised() -> list[Any]:
     return [mock.patch.object(crew, "alone", lambda disk, crew: Crew(crew.generation, (disk,)))]
 
 
+@bug("a node goes on alone while its disk still writes the crew of both: one generation gets two crews", "leave-meeting")
+def overtakes_a_crew() -> list[Any]:
+    original = Store._may_go_on
+
+    def may(self: Store) -> bool:
+        with mock.patch.object(Log, "has_crew_under_way", False):
+            return original(self)
+
+    return [mock.patch.object(Store, "_may_go_on", may)]
+
+
 @bug("a node that steps aside keeps its mark", "leave stays-off cable")
 def left_is_off() -> list[Any]:
     original = Store._step_aside
