@@ -20,7 +20,7 @@ from laboratory.stacks.configuration import primitive
 
 SECONDS = int(os.environ.get("QUORATE_SECONDS", "3600"))
 EVERY_S = 20
-LIMIT_S = 600  # of each action: a machine without a free processor is not the subject here
+LIMIT_S = 600  # of each command
 ORDINARY = {  # what administrators and their cron jobs do, by service
     "nginx": ("kill -USR1 $(cat /run/nginx.pid)", "kill -HUP $(cat /run/nginx.pid)"),
     "apache": ("cd /var/log/apache2 && for log in *.log; do mv $log $log.1; done && kill -USR1 $(cat /var/run/apache2/apache2.pid)",),
@@ -46,7 +46,7 @@ while True:
 
 def ordinary_work(stack: Stack, repeat: int) -> list[Figure]:
     there = [each for each in SERVICES if each.port and each.standard != "systemd" and not each.missing]
-    operations = [(name, interval, f"{LIMIT_S}s") for name, interval in (("monitor", "10s"), ("start", "0s"), ("stop", "0s"))]
+    operations = [("monitor", "10s", "60s"), ("start", "0s", "120s"), ("stop", "0s", "120s")]
     resources = tuple(primitive(each.name, f"ocf:heartbeat:{each.agent}", each.parameters, operations) for each in there)
     print(f"ordinary work of {', '.join(each.name for each in there)} for {SECONDS} s", flush=True)
     with cluster(stack, NODE, None) as lab:

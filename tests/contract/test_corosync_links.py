@@ -58,14 +58,15 @@ def test_no_link_dies_without_a_fault(start: Start, token_ms: int) -> None:
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("token_ms", [500, 1000, 3000])
-def test_lost_packets_and_busy_cores_cost_no_member(start: Start, busy_cores: None, token_ms: int) -> None:  # noqa: F811
-    driver = start(token_ms, 1)
-    for number in (1, 2):
-        run("ip", "netns", "exec", driver.node(number).namespace, "nft", f"{_LOSS} numgen random mod 100 < 1 drop")
-    rings = count(driver, "A new membership")
+def test_lost_packets_and_busy_cores_cost_no_member(start: Start, busy_cores: None) -> None:  # noqa: F811
+    """A cluster for each token, side by side."""
+    drivers = {token_ms: start(token_ms, 1) for token_ms in (500, 1000, 3000)}
+    for driver in drivers.values():
+        for number in (1, 2):
+            run("ip", "netns", "exec", driver.node(number).namespace, "nft", f"{_LOSS} numgen random mod 100 < 1 drop")
+    before = {token_ms: ([0, 0], count(driver, "A new membership")) for token_ms, driver in drivers.items()}
     time.sleep(MINUTES * 60)
-    assert count(driver, " is down") == [0, 0] and count(driver, "A new membership") == rings
+    assert {token_ms: (count(driver, " is down"), count(driver, "A new membership")) for token_ms, driver in drivers.items()} == before
 
 
 @pytest.mark.parametrize(("fault", "token_ms"), [("cut", 1000), ("without its address", 2000)])
