@@ -107,14 +107,14 @@ class Databases:
             return False
         return looks.mode == "both" and not looks.why
 
-    def settle(self) -> str:
-        """The primary, once both databases work. Raises Trouble."""
+    def settle(self) -> tuple[str, str]:
+        """The primary and its server (`_server`), once both databases work. Raises Trouble."""
         deadline = clock.now() + PATIENCE_NS
-        while not (primary := self.primary()) or not self._writes():
+        while not (primary := self.primary()) or not self._writes() or not (server := self._server(primary)):
             if clock.now() > deadline:
                 raise Trouble(f"the databases are not both back after {PATIENCE_NS // SECOND} s\n{self._logs()}")
             time.sleep(1.5)
-        return primary
+        return primary, server
 
     def _writes(self) -> bool:
         latest = max((each.acknowledged for each in self.commits()[-_RECENT:]), default=0)
@@ -132,10 +132,10 @@ class Databases:
 
     def strike(self, fault: str, fencing: str, chance: random.Random) -> Round:
         """Raises Trouble."""
-        primary = self.settle()
+        primary, server = self.settle()
         standby = _other(primary)
         victim = standby if fault == STANDBY else primary if fault == PRIMARY else chance.choice(NODES)
-        server, boots, known = self._server(primary), self._boots(), max(0, len(self.commits()) - _RECENT)
+        boots, known = self._boots(), max(0, len(self.commits()) - _RECENT)
         self._lab.switch_mode({SLOW: "slow", FAILING: "fail", CONFIRMED: "fail"}.get(fencing, "ok"))
         struck = clock.now()
         if fault in (PRIMARY, STANDBY):
@@ -155,19 +155,22 @@ class Databases:
         if fault in (CABLES, REPLICATION):
             self._lab.heal(victim)
         self._lab.power_on()  # whoever is off, or was fenced and not started again
-        now = self.settle()
+        now, server_now = self.settle()
         recent = self.commits()[known:]
         return Round(
             fault=fault, fencing=fencing, pause_ns=pause(recent, struck, clock.now()), has_moved=now != primary,
-            was_stopped=now != primary or self._server(now) != server, lost=len(self._missing(now, recent)),
+            was_stopped=now != primary or server_now != server, lost=len(self._missing(now, recent)),
         )  # fmt: skip
 
     def _ask(self, node: str, query: str) -> str:
         return self._lab.run(node, ["psql", "-h", "/run/postgresql", "-U", "postgres", "-Atc", query]).stdout
 
     def _server(self, node: str) -> str:
-        """Another one after each start, and after each promotion."""
-        return self._ask(node, "SELECT pg_postmaster_start_time(), left(pg_walfile_name(pg_current_wal_lsn()), 8)")
+        """Another one after each start, and after each promotion. "": it is no primary, though Patroni's keys may still say so."""
+        try:
+            return self._ask(node, "SELECT pg_postmaster_start_time(), left(pg_walfile_name(pg_current_wal_lsn()), 8)")
+        except LaboratoryError:
+            return ""
 
     def _boots(self) -> list[int]:
         return [self._lab.state(node)["pid"] for node in NODES]
@@ -196,12 +199,18 @@ class Databases:
 
     def lost(self) -> list[Commit]:
         """Acknowledged, and not in the database. Raises Trouble."""
-        return self._missing(self.settle(), list(self.commits()))
+        return self._missing(self.settle()[0], list(self.commits()))
 
     def _missing(self, primary: str, noted: Sequence[Commit]) -> list[Commit]:
         """`noted`: before the question, because later ones may not be in its answer."""
-        first = min(each.number for each in noted)
-        there = set(map(int, self._ask(primary, f"SELECT number FROM written WHERE number >= {first}").split()))
+        query = f"SELECT number FROM written WHERE number >= {min(each.number for each in noted)}"
+        try:
+            found = self._ask(primary, query)
+        except LaboratoryError:
+            if not self._with_etcd:
+                raise
+            found = self._ask(self.settle()[0], query)  # while the members of etcd find each other, Patroni may demote it once more
+        there = set(map(int, found.split()))
         return [each for each in noted if each.number not in there]
 
     def doubles(self) -> list[tuple[Commit, Commit]]:
