@@ -140,3 +140,18 @@ def test_troubles_with_what_keeps_nodes_apart(act: str) -> None:
     outcome = play(Day(1, crm, (act,), ("plain", "layers")))
     assert outcome.violation == ""
     assert outcome.acts[act]
+
+
+def test_a_node_that_is_missing_when_the_whole_cluster_starts_anew_is_fenced() -> None:
+    """It has left cleanly, but nobody remembers that. So this is no violation."""
+    day = next(day for seed in range(1, 10) if len((day := Day(seed, crm)).names) == 3 and not day.stage.remotes)
+    day._form()
+    *others, missing = day.stage.nodes.values()
+    boot = missing.machine.boot
+    for node in day.stage.nodes.values():
+        node.ask_to_stop()
+    day.world.run_until(day.world.now + 60 * SECOND)
+    for node in others:
+        node.start_software()
+    day.world.run_until(day.world.now + 60 * SECOND)
+    assert missing.machine.boot != boot

@@ -132,6 +132,7 @@ class Health(Observer):
         self._stage = stage
         self._excused: set[str] = set()  # membership only
         self._excused_at = -SETTLED_NS
+        self._forgotten: set[str] = set()  # membership only: they have left, and so have all who saw it
 
     def excuse(self, *nodes: str) -> None:
         self._excused.update(nodes or self._stage.nodes)
@@ -151,6 +152,15 @@ class Health(Observer):
         if not isinstance(self._stage.places.get(node), ContainerNode):  # a node that was renamed has no place under this name
             self.excuse(node)
 
+    def reported(self, node: str, report: fx.Report) -> None:
+        """A cluster that starts anew knows nothing of a node that is missing, and fences it (`startup-fencing`)."""
+        if report.code != "view-changed":
+            return
+        nodes = self._stage.nodes
+        self._forgotten.discard(node)
+        if not any(each.manager is not None and each.manager.situation.synced and not each.departed for each in nodes.values()):
+            self._forgotten.update(name for name, each in nodes.items() if each.departed)
+
     def ended_itself(self, node: str, cause: str) -> None:
         if not self._excused:
             raise Violation("ended-itself", f"nothing was wrong, and {node} ended itself: {cause}")
@@ -163,7 +173,8 @@ class Health(Observer):
     def fences(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
         is_orphan = target in self._stage.remotes and bool(self._excused)  # nobody may be left to serve it
         # those who saw it leave may have lost their power since: they have to take it for a node that may serve
-        is_unknown = bool(self._excused) and target in self._stage.nodes and self._stage.nodes[target].departed
+        has_left = target in self._stage.nodes and self._stage.nodes[target].departed
+        is_unknown = has_left and (bool(self._excused) or target in self._forgotten)
         if effect.action != "on" and target not in self._excused and not is_orphan and not is_unknown:
             manager = self._stage.nodes[by].manager
             fences = manager.state.fences.values() if manager is not None else ()
