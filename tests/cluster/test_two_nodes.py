@@ -14,7 +14,7 @@ import pytest
 
 from laboratory import Laboratory, LaboratoryError
 from laboratory.kernel import boottime_ns
-from laboratory.stacks import FLOATING, QuorateStack, StackError, web_server_files
+from laboratory.stacks import FLOATING, QuorateCorosyncStack, QuorateStack, StackError, web_server_files
 from laboratory.stacks.configuration import WEB_RESOURCES, Configuration, address, power, server
 
 from .rounds import cuts, tell
@@ -28,8 +28,8 @@ SWITCH_S = 2.0  # from the order to the confirmation, as a management controller
 class Pair:
     """`wait_for_all` and `stonith-action` are what they are where nobody sets them."""
 
-    def __init__(self) -> None:
-        self.stack = QuorateStack()
+    def __init__(self, stack: QuorateStack) -> None:
+        self.stack = stack
         self.silenced_at = 0
         if problem := self.stack.missing():
             pytest.skip(problem)
@@ -84,7 +84,7 @@ class Pair:
 
 @pytest.fixture(scope="module")
 def pair() -> Iterator[Pair]:
-    pair = Pair()
+    pair = Pair(QuorateStack())
     yield pair
     holders = pair.lab.double_holders(FLOATING)
     pair.lab.close()
@@ -131,3 +131,15 @@ def test_all_networks_are_cut_and_the_one_that_serves_is_left(pair: Pair, number
         assert any(each.begin < struck and each.end is None for each in pair.lab.holdings(FLOATING)[serving]), "it went on serving"
     except (AssertionError, LaboratoryError, StackError) as error:
         raise AssertionError(f"{error}\n{pair.lab.events()[-12:]}\n{pair.logs()}") from error
+
+
+def test_on_corosync_the_node_whose_cables_are_out_does_not_win_though_it_serves() -> None:
+    """It still reaches the power switch, and could shoot the node that the clients reach."""
+    pair = Pair(QuorateCorosyncStack())
+    with pair.lab:
+        serving = pair.settle()
+        struck = boottime_ns()
+        pair.lab.cut(serving)
+        pair.stack.until("one is switched off", lambda: pair.since("switch-confirmed", struck), timeout=120)
+        assert [each["plug"] for each in pair.since("switch-order", struck)] == [serving], pair.logs()
+        assert "is its cable plugged in?" in pair.stack.logs(pair.lab, serving)

@@ -43,7 +43,6 @@ from quorate.model.ids import MILLISECOND, SECOND, NodeId
 from quorate.model.settings.agreed import Agreed, AgreedError
 
 ENGINE_NAME = "heartbeat"
-DIAGNOSIS_GAP_NS = 10 * SECOND
 GOODBYE_COPIES = 3
 ECHOES_MAX = 4
 LARGE_LOST = 3  # in a row: no accident
@@ -587,7 +586,7 @@ class HeartbeatEngine:
         """At most one of a kind in ten seconds."""
         key = (code, peer, link)
         at = self._diagnosed_at.get(key)
-        if at is not None and now - at < DIAGNOSIS_GAP_NS:
+        if at is not None and now - at < group.DIAGNOSIS_GAP_NS:
             return
         self._diagnosed_at[key] = now
         self._tell_diagnosis(code, peer, link, fields)

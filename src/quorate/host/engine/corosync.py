@@ -262,8 +262,8 @@ class CorosyncEngine:
                 return
             self._corosync_failed(error)
             return
-        for change in changes:
-            self._local.tell_manager(change, now)
+        for news in (*changes, *self._links.faults(now)):
+            self._local.tell_manager(news, now)
         self._look_for_peers(now)
 
     def _look_for_peers(self, now: int) -> None:

@@ -24,10 +24,11 @@ from typing import Union
 import msgspec
 
 from quorate.model.decoding import decoded
-from quorate.model.ids import NodeId, ViewId
+from quorate.model.ids import SECOND, NodeId, ViewId
 from quorate.model.settings.agreed import Agreed
 
 MESSAGE_BYTES_MAX = 16 * 1024 * 1024
+DIAGNOSIS_GAP_NS = 10 * SECOND  # between two of a kind
 
 
 class View(msgspec.Struct, frozen=True, kw_only=True):

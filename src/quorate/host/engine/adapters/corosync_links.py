@@ -1,7 +1,13 @@
-"""The state of Corosync's links, from its statistics: changes as reports for the manager, and a whole picture."""
+"""The state of Corosync's links, from its statistics: changes as reports for the manager, and a whole picture.
+
+Corosync does not know whose fault a silent link is. So this node's own cards are looked at too, as quorate's own engine does it.
+"""
 
 from __future__ import annotations
 
+import msgspec
+
+from quorate.host.engine.carrier import Carriers
 from quorate.model import settings
 from quorate.model.engine import group
 from quorate.model.ids import NodeId
@@ -9,6 +15,16 @@ from quorate.model.ids import NodeId
 from .corosync import MapHandle
 
 _PREFIX = "stats.knet."
+
+
+class _Card(msgspec.Struct):
+    """This node's end of a link."""
+
+    name: str
+    address: str
+
+    def own_address(self) -> str:
+        return self.address
 
 
 class LinkWatch:
@@ -19,6 +35,18 @@ class LinkWatch:
         self._peers = [node for node in chosen.nodes if node.name != chosen.node]
         self._map: MapHandle | None = None
         self._up: dict[tuple[int, int], bool] = {}
+        self._carriers = Carriers(_Card(link.name, link.addresses[chosen.node]) for _, link in self._links)
+        self._told_at: dict[str, int] = {}  # of the faults of the cards, by link
+
+    def faults(self, now: int) -> list[group.Diagnosis]:
+        """Of this node's cards, each again after a while. By them two nodes decide who fences first."""
+        found = []
+        for link, cause in self._carriers.faults(now):
+            if link not in self._told_at or now - self._told_at[link] >= group.DIAGNOSIS_GAP_NS:
+                self._told_at[link] = now
+                found.append(group.Diagnosis(code="send-error", peer=None, link=link, fields={"cause": cause}))
+        self._carriers.turns()  # only quorate's own engine has a use for them
+        return found
 
     def look(self) -> list[group.LinkChanged]:
         """What has changed since the last look. Raises CorosyncError."""
@@ -28,6 +56,8 @@ class LinkWatch:
             before = self._up.get(key)
             self._up[key] = status.up
             if before is not None and before != status.up:
+                if status.up:  # the manager takes the card for mended: a fault is news again
+                    self._told_at.pop(status.link, None)
                 cause = "heard again" if status.up else "not heard any more"
                 changes.append(
                     group.LinkChanged(peer=status.peer, link=status.link, up=status.up, cause=f"{cause} by Corosync")
