@@ -142,7 +142,7 @@ def test_one_objection_ends_it_for_all(cluster):
     assert cluster.did == []
 
 
-def test_an_arbiter_that_helps_nobody_is_not_counted_on(cluster):
+def test_an_arbiter_that_a_node_cannot_ask_is_not_counted_on(cluster):
     silent = Fitness(
         arbiters={"office": "nobody answers"}, warnings=("arbiter office: nobody answers",), keys=("k",), file=cluster.agreed.bare,
         wall_ms=int(time.time() * 1000),
@@ -151,7 +151,8 @@ def test_an_arbiter_that_helps_nobody_is_not_counted_on(cluster):
     line = "arbiter add office lock url=https://lock:5480 token_file=/etc/quorate/token --yes"
     assert "arbiter office is of use to no node: nobody answers" in refused(line)
     del cluster.says["n1"]
-    assert "warning: n2: arbiter office: nobody answers" in quorate(line).stderr
+    assert "arbiter office is of no use to n2, which could not go on with its vote: nobody answers" in refused(line)
+    assert "warning: n2: arbiter office: nobody answers" in quorate(f"{line} --force").stderr
     assert cluster.agreed.arbiters and not cluster.agreed.quorum.two_node
 
 

@@ -166,11 +166,14 @@ def _unwise(local: Settings, present: Agreed, agreed: Agreed) -> Iterator[str]:
 
 
 def _useless(answers: Answers, agreed: Agreed) -> Iterator[str]:
-    """An arbiter whose votes are counted on, and that helps no node."""
-    for arbiter in agreed.arbiters:
-        said = [each.arbiters.get(arbiter.name, "") for each in answers.found.values()]
-        if arbiter.weight and said and all(said):
-            yield f"arbiter {arbiter.name} is of use to no node: {said[0]}"
+    """An arbiter whose votes are counted on, and that a node cannot ask."""
+    for arbiter in (each for each in agreed.arbiters if each.weight):
+        said = {name: each.arbiters[arbiter.name] for name, each in answers.found.items() if each.arbiters.get(arbiter.name)}
+        if said and len(said) == len(answers.found):
+            yield f"arbiter {arbiter.name} is of use to no node: {next(iter(said.values()))}"
+        else:
+            for name, problem in said.items():
+                yield f"arbiter {arbiter.name} is of no use to {name}, which could not go on with its vote: {problem}"
 
 
 def _warnings(answers: Answers) -> Iterator[str]:
