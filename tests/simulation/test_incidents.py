@@ -86,3 +86,20 @@ def test_a_node_that_has_booted_says_how_long_it_was_away(report: Path):
     told = "\n".join(line for node in ("n1", "n2", "n3") for line in of_incident(report, day((WALL_EPOCH + 50) * SECOND), None, node))
     (seconds,) = re.findall(r"has no record of the last ([\d.]+) s", told)
     assert float(seconds) > 1
+
+
+def test_a_node_that_ran_on_is_not_called_fenced(tmp_path: Path):
+    tapes = Tapes(every=200)
+    cluster = SimulatedCluster(3, Plan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make)
+    cluster.form()
+    cluster.world.run_until(40 * SECOND)
+    cluster.device.lie = 1.0
+    cluster.last_trouble["n3"] = cluster.world.now
+    cluster.network.partition((1, 2), (3,))
+    cluster.world.run_until(55 * SECOND)
+    cluster.network.heal()
+    cluster.world.run_until(100 * SECOND)
+    tapes.write(tmp_path)
+    told = "\n".join(of_incident(tmp_path, day((WALL_EPOCH + 42) * SECOND), None, "n1"))
+    assert "SAID THAT n3 IS OFF, AND n3 RAN ON" in told and "said that n3 was off, but it ran on" in told, told
+    assert "IS FENCED" not in told and "was fenced" not in told, told

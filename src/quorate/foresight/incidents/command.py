@@ -31,7 +31,7 @@ def found_in(films: Sequence[Film], at_ns: int | None, resource: str | None) -> 
     start = end - 1 if at_ns is None else max(0, len([film for film in films if film.opening.wall_ns <= at_ns - around]) - 1)
     while end:
         reader = Reader()
-        found = incidents(fact for film in films[start:end] for fact in reader.facts(film))
+        found = incidents(reader.of_all(films[start:end]))
         incident = chosen([one for one in found if resource is None or one.concerns(resource)], at_ns)
         if incident is None:
             is_whole = at_ns is not None and reader.begins_whole

@@ -6,9 +6,10 @@ Every member hears all entries of the log, so the recording of any node that was
 from __future__ import annotations
 
 import zlib
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 import msgspec
+from msgspec.structs import replace
 
 from quorate.core import events as ev
 from quorate.core.manager import Manager
@@ -16,6 +17,7 @@ from quorate.core.recording import moments
 from quorate.core.recording.reading import CheckpointError
 from quorate.core.recording.restoring import restore
 from quorate.core.replication.courier import Courier
+from quorate.core.replication.refuted import RAN_ON, ends_at_once
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.replication.stored import carry_out
 from quorate.core.scheduler import unpack
@@ -52,7 +54,14 @@ class Reader:
         self._heard_at = 0
         self._cib: Cib | None = None
         self._courier = Courier()
+        self._fenced: dict[tuple[str, str], str] = {}  # boots that a device has declared to be over -> the fencing
+        self._refuted: set[str] = set()  # those fencings whose node came back from the same boot; membership only
         self.begins_whole = True  # what was to run ran when the first file begins
+
+    def of_all(self, films: Iterable[Film]) -> list[Fact]:
+        """With what is known in the end: a fencing after which the node ran on has the reason `RAN_ON`."""
+        found = [fact for film in films for fact in self.facts(film)]
+        return [replace(fact, why=RAN_ON) if fact.kind is Kind.FENCED and fact.key in self._refuted else fact for fact in found]
 
     def facts(self, film: Film) -> Iterator[Fact]:
         self._own = film.opening.node
@@ -149,6 +158,9 @@ class Reader:
         else:
             if isinstance(message, entries.ShutdownAsked):
                 self._leaving.add(message.node)
+            if isinstance(message, entries.FenceResult) and message.confirmed and not message.void and message.action != "on":
+                if self._cib is None or ends_at_once(self._cib, message.device):
+                    self._fenced[message.target, message.boot_id] = message.id
             if isinstance(message, entries.Change) and not message.is_of_status:
                 yield from self._changed(at, message)
             yield from facts_of(at, message, {str(number): name for number, name in self._names.items()})
@@ -157,6 +169,8 @@ class Reader:
         self._names[message.node_id] = message.node
         known = self._boots.get(message.node)
         self._boots[message.node] = message.boot_id
+        if (fencing := self._fenced.pop((message.node, message.boot_id), None)) is not None:
+            self._refuted.add(fencing)
         if self._returned.pop(message.node, None) is not None:
             lost_at = self._lost_at.pop(message.node, 0)
             yield Fact(at=at, kind=Kind.BACK, node=message.node, is_booted=known not in (None, message.boot_id), well_at=lost_at)

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
+from quorate.core.replication.refuted import RAN_ON
 from quorate.foresight.replay.times import clock, day
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.tools.history.incidents.account import Incident
@@ -139,6 +140,8 @@ def _step(fact: Fact, *, is_aimed: bool, is_cause: bool) -> str:
             first = f". {fact.by} waits up to {_seconds(fact.delay)} first, unless it finds {fact.node} off: they must not fence each other"
             waits = first if fact.delay > 0 else ""
             return f"{fact.node} is to be fenced ({fact.operation}) by {fact.by}, because {fact.why}{waits}"
+        case Kind.FENCED if fact.why == RAN_ON:
+            return f"the device {fact.by} SAID THAT {fact.node} IS OFF, AND {fact.node} RAN ON"
         case Kind.FENCED:
             return f"{fact.node} IS FENCED ({fact.operation}{f', by the device {fact.by}' if fact.by else ''})"
         case Kind.NOT_FENCED:
@@ -244,6 +247,8 @@ def _link(fact: Fact, *, is_aimed: bool, is_cause: bool) -> str:
             return f"{fact.resource} was found running on {fact.why} at once"
         case Kind.LOST if not is_aimed:
             return f"{fact.node} was lost"
+        case Kind.FENCED if fact.why == RAN_ON:
+            return f"the device {fact.by} said that {fact.node} was off, but it ran on"
         case Kind.FENCED:
             return f"{fact.node} was fenced"
         case Kind.NOT_FENCED:
