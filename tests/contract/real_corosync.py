@@ -6,6 +6,7 @@ that begin with `qcs` and the process's id, and is removed at the end.
 
 from __future__ import annotations
 
+import itertools
 import os
 import shutil
 import signal
@@ -130,6 +131,7 @@ class CorosyncNode(RealNode):
         self.leave_socket()
 
 
+_NUMBERS = itertools.count()  # of the clusters of this process
 # With real-time priority several of them on one machine take the processors from everything beside them while a ring is formed.
 ORDINARY = "system {\n    sched_rr: no\n}\n"
 
@@ -146,7 +148,7 @@ class CorosyncCluster(RealCluster):
 
     def __init__(self, directory: Path, size: int, token_ms: int, quorum: str = "") -> None:
         self.quorum = quorum
-        self.prefix = f"qcs{os.getpid()}"
+        self.prefix = f"qcs{os.getpid()}-{next(_NUMBERS)}"
         self.directory = directory
         self.name = "contract"
         self.token_ms = token_ms
