@@ -88,6 +88,38 @@ def test_a_durable_write_also_makes_the_name_durable(tmp_path: Path, monkeypatch
     assert synced == [False, True]
 
 
+def test_a_new_file_is_durable_and_has_no_second_name(tmp_path: Path, umask: int, monkeypatch) -> None:
+    synced: list[bool] = []
+    monkeypatch.setattr(os, "fsync", lambda descriptor: synced.append(stat.S_ISDIR(os.fstat(descriptor).st_mode)))
+    path = tmp_path / "key"
+    atomic_file.create(path, b"secret", 0o440)
+    assert path.read_bytes() == b"secret" and rights(path) == 0o440 & ~umask
+    assert synced == [False, True] and list(tmp_path.iterdir()) == [path]
+
+
+def test_a_new_file_replaces_neither_a_file_nor_a_link(tmp_path: Path) -> None:
+    key, link = tmp_path / "key", tmp_path / "link"
+    key.write_text("kept")
+    link.symlink_to(tmp_path / "nothing")
+    for path in (key, link):
+        with pytest.raises(FileExistsError) as raised:
+            atomic_file.create(path, b"new", 0o600)
+        assert str(raised.value) == f"[Errno 17] File exists: '{path}'"
+    assert key.read_text() == "kept" and set(tmp_path.iterdir()) == {key, link}
+
+
+def test_half_a_new_file_is_not_left(tmp_path: Path, monkeypatch) -> None:
+    """It would stay for ever, since one that exists is kept."""
+
+    def full(descriptor: int) -> None:
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    monkeypatch.setattr(os, "fsync", full)
+    with pytest.raises(OSError, match="No space"):
+        atomic_file.create(tmp_path / "key", b"secret", 0o400)
+    assert not list(tmp_path.iterdir())
+
+
 def test_what_killed_writers_left_goes_and_what_others_write_stays(tmp_path: Path) -> None:
     left, busy, other = (tmp_path / name for name in (".new-a[1].77", ".new-a[1].78", ".new-a1.79"))
     for each in (left, busy, other):

@@ -14,6 +14,8 @@ import socket
 import struct
 from pathlib import Path
 
+from quorate import atomic_file
+
 PAGES, METRICS, ANSWERS, ETCD = "pages", "metrics", "answers", "etcd"  # what is served there
 NAME = "console-socket"  # in the run directory
 BACKLOG = 512
@@ -69,9 +71,7 @@ def is_divided(made: socket.socket) -> bool:
 
 def name_place(run: Path) -> None:
     """The console's was bound just now. Raises OSError."""
-    new = run / f".{NAME}.new"
-    new.write_text(secrets.token_hex(16))
-    new.replace(run / NAME)
+    atomic_file.write(run / NAME, secrets.token_hex(16).encode(), 0o666, durable=False, is_masked=True)
 
 
 def forget_place(run: Path) -> None:

@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 
 import click
 
-from quorate import directories
+from quorate import atomic_file, directories
 from quorate.host.arbiters import tls
 from quorate.host.console import EXIT_CONFIG, EXIT_USAGE, carry_out, read_or_end
 from quorate.model.settings import Mistake, SettingsError
@@ -183,9 +183,7 @@ def init(path: Path, client: str, address: str, state_dir: str, names: tuple[str
 
     try:
         directories.make(path.parent, 0o755)
-        descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o640)
-        with os.fdopen(descriptor, "w") as file:
-            file.write(text)
+        atomic_file.create(path, text.encode(), 0o640)
     except OSError as error:
         click.echo(f"error: {path}: cannot be made: {error.strerror}", err=True)
         return EXIT_CANNOT_CREATE

@@ -14,7 +14,7 @@ from quorate.model.files import authkey
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
 from quorate.tools.installation import accounts
-from quorate.tools.setup import corosync, keygen
+from quorate.tools.setup import keygen
 
 
 @pytest.fixture
@@ -371,15 +371,3 @@ def test_keygen_on_corosync_says_whose_key_counts(home: Path, capsys: pytest.Cap
         assert "corosync-keygen" in capsys.readouterr().err
     assert not (home / "authkey").exists()
     assert quorate("keygen", str(home / "another")) == 0  # named: for a cluster to be
-
-
-def test_a_key_of_corosync_is_there_whole_or_not_at_all(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Half a key would stay, for one that exists is kept."""
-
-    def full(descriptor: int) -> None:
-        raise OSError(28, "No space left on device")
-
-    monkeypatch.setattr(corosync.os, "fsync", full)
-    with pytest.raises(OSError):
-        corosync._write_key(home / "key")
-    assert not list(home.glob("*key*"))

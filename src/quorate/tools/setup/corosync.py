@@ -12,6 +12,7 @@ from pathlib import Path
 
 import click
 
+from quorate import atomic_file
 from quorate.model.files import corosync as corosync_conf
 from quorate.model.messages.courier import Problem
 from quorate.model.sentences import say, with_remedy
@@ -53,7 +54,7 @@ def write(settings: Settings, conf: Path | None, force: bool) -> int:
     try:
         write_whole(target, text, 0o644)
         if not key.exists():
-            _write_key(key)
+            atomic_file.create(key, secrets.token_bytes(corosync_conf.KEY_BYTES), 0o400)
             click.echo(f"{key}: new key for Corosync. Copy it to every node (owner root, mode 0400).")
     except OSError as error:
         click.echo(
@@ -72,20 +73,6 @@ def is_example(text: str) -> bool:
         return len(nodes) == 1 and bool(addresses) and all(ip_address(address).is_loopback for address in addresses)
     except (corosync_conf.ConfError, ValueError):
         return False
-
-
-def _write_key(key: Path) -> None:
-    """Whole or not at all: one that exists is kept. Raises OSError."""
-    beside = key.with_name(f".{key.name}.{os.getpid()}")
-    descriptor = os.open(beside, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o400)
-    try:
-        with os.fdopen(descriptor, "wb") as file:
-            file.write(secrets.token_bytes(corosync_conf.KEY_BYTES))
-            file.flush()
-            os.fsync(file.fileno())
-        os.link(beside, key)  # not over one that somebody else has made meanwhile
-    finally:
-        beside.unlink()
 
 
 def examine(settings: Settings) -> Iterator[Problem]:
