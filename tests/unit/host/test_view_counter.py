@@ -1,0 +1,76 @@
+"""The engine's view counter on a disk that loses its power: it never goes back, else one id could mean two views."""
+
+from __future__ import annotations
+
+import os
+import stat
+import threading
+from pathlib import Path
+
+import pytest
+
+from quorate.core.messaging.effects import StoreCounter
+from quorate.host.engine.heartbeat import EngineProcess
+from quorate.host.log import Log
+from tests.waiting import PATIENCE_SECONDS
+
+
+class Disk:
+    """A directory that keeps only what was flushed: a content by fsync of its file, a name by fsync of the directory."""
+
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
+        self.answers = threading.Event()
+        self.answers.set()
+        self._contents: dict[int, bytes] = {}
+        self._files: dict[str, bytes] = {}
+
+    def fsync(self, descriptor: int) -> None:
+        assert self.answers.wait(PATIENCE_SECONDS)
+        found = os.fstat(descriptor)
+        if stat.S_ISDIR(found.st_mode):
+            self._files = {each.name: self._contents.get(each.stat().st_ino, b"") for each in self.directory.iterdir()}
+        else:
+            self._contents[found.st_ino] = Path(f"/proc/self/fd/{descriptor}").read_bytes()
+
+    def lose_power(self) -> None:
+        for each in self.directory.iterdir():
+            each.unlink()
+        for name, content in self._files.items():
+            (self.directory / name).write_bytes(content)
+
+
+class Engine(EngineProcess):
+    """Only the part that keeps the counter: no links and no sockets."""
+
+    def __init__(self, disk: Disk) -> None:
+        self._counter_file = disk.directory / "engine-counter"
+        self._counter_asked = 0
+        self._counter_writer = None
+        self._log = Log("n1", "engine")
+
+
+@pytest.fixture
+def disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Disk:
+    made = Disk(tmp_path)
+    monkeypatch.setattr(os, "fsync", made.fsync)
+    monkeypatch.setattr(threading, "stack_size", lambda size: 0)  # it would hold for the threads of later tests
+    return made
+
+
+def test_a_counter_that_a_view_has_used_outlives_a_power_cut(disk: Disk) -> None:
+    for value in (1500, 2500):
+        Engine(disk)._store_counter(StoreCounter(value))
+        disk.lose_power()
+        assert Engine(disk)._counter_floor() == value
+
+
+def test_no_heartbeat_waits_for_a_counter_that_is_stored_early(disk: Disk) -> None:
+    engine = Engine(disk)
+    disk.answers.clear()
+    engine._store_counter(StoreCounter(1500, is_used=False))
+    assert not engine._counter_file.exists()
+    disk.answers.set()
+    engine._store_counter(StoreCounter(1500))
+    disk.lose_power()
+    assert Engine(disk)._counter_floor() == 1500
