@@ -17,6 +17,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Callable
 from typing import TypeVar, cast
 
+from quorate import frames
 from quorate.host import realtime
 from quorate.model.sentences import say
 from quorate.model.words.errors import said_by
@@ -29,8 +30,7 @@ from ..refused import CommandRefused
 T = TypeVar("T")
 WAITING_MAX = 20  # of one person
 ACT_SECONDS, DOCUMENT_SECONDS = 300, 30
-MEMORY_BYTES_MAX = 2 * 1024**3
-_NUMBER_BYTES = 8
+MEMORY_BYTES_MAX = 2 * 1024**3  # of a process, and so of a frame to or from it
 _HUMBLE, _WORST = 10, 1000  # a process that works on a document is the last at the processor, and the first to end when memory runs out
 
 
@@ -107,9 +107,9 @@ async def _answered(connection: socket.socket, seconds: int, asked: bytes) -> ob
     reader, writer = await asyncio.open_unix_connection(sock=connection)
     try:
         async with asyncio.timeout(seconds):
-            process = os.pidfd_open(await _number(reader))
-            writer.write(_packed(len(asked)) + asked)
-            outcome, found = pickle.loads(await reader.readexactly(await _number(reader)))
+            process = os.pidfd_open(int(await frames.read(reader, MEMORY_BYTES_MAX)))
+            writer.write(frames.frame(asked))
+            outcome, found = pickle.loads(await frames.read(reader, MEMORY_BYTES_MAX))
     except (TimeoutError, OSError, asyncio.IncompleteReadError):
         raise Refused(503, "too-heavy", say("reasons.too-heavy", seconds=seconds), remedy=say("reasons.change-less"), rc=124) from None
     finally:
@@ -125,17 +125,9 @@ async def _answered(connection: socket.socket, seconds: int, asked: bytes) -> ob
     return found
 
 
-async def _number(reader: asyncio.StreamReader) -> int:
-    return int.from_bytes(await reader.readexactly(_NUMBER_BYTES), "big")
-
-
-def _packed(number: int) -> bytes:
-    return number.to_bytes(_NUMBER_BYTES, "big")
-
-
 def _serve(connection: socket.socket, limits: bytes) -> None:
     """In a process that ends afterwards."""
-    connection.sendall(_packed(os.getpid()))
+    connection.sendall(frames.frame(b"%d" % os.getpid()))
     seconds, is_humble = map(int, limits.split())
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     resource.setrlimit(resource.RLIMIT_CPU, (seconds, seconds))
@@ -143,8 +135,7 @@ def _serve(connection: socket.socket, limits: bytes) -> None:
     if is_humble:
         os.nice(_HUMBLE)
         realtime.set_oom_score(_WORST)
-    with connection.makefile("rb") as asked:
-        work, given = pickle.loads(asked.read(int.from_bytes(asked.read(_NUMBER_BYTES), "big")))
+    work, given = pickle.loads(frames.receive(connection, MEMORY_BYTES_MAX))
     outcome: tuple[str, object]
     try:
         outcome = "done", work(*given)
@@ -154,5 +145,4 @@ def _serve(connection: socket.socket, limits: bytes) -> None:
         return
     except Exception as error:  # a mistake of ours: the console's log tells it
         outcome = "failed", f"{type(error).__name__}: {error}"
-    answer = pickle.dumps(outcome)
-    connection.sendall(_packed(len(answer)) + answer)
+    connection.sendall(frames.frame(pickle.dumps(outcome)))

@@ -21,11 +21,10 @@ def exchange(path: Path, question: bytes, *, longest: int, seconds: float) -> by
         connection = sockets.connect(path)
     except OSError as error:
         raise NotRunning(f"{path}: nobody answers ({error.strerror}); is the node running?") from None
-    reader = frames.FrameReader(longest)
     with connection:
         connection.settimeout(seconds)
         connection.sendall(frames.frame(question))
-        while data := connection.recv(65_536):
-            for one in reader.feed(data):
-                return bytes(one)
-    return None
+        try:
+            return frames.receive(connection, longest)
+        except EOFError:
+            return None
