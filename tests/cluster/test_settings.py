@@ -19,14 +19,14 @@ PATIENT_S = 20  # a node that counted by its file would have had the other switc
 CHANGE = """
 import sys, msgspec
 from pathlib import Path
-from quorate.host.commands import stop as control
+from quorate.host import manager_client
 from quorate.host import places
 from quorate.model.messages import protocol
 from quorate.model.settings.changes import options_set
 path = places.places(places.load_settings(Path("/etc/quorate/quorate.toml"))).manager_socket
-agreed = control.ask(path, protocol.SettingsQuery(serial=1), 10).agreed
+agreed = manager_client.ask(path, protocol.SettingsQuery(serial=1), 10).agreed
 following = options_set(agreed, dict([sys.argv[1].split("=")]))
-told = control.ask(path, protocol.SettingsChange(serial=2, request=sys.argv[1], next=following), 40)
+told = manager_client.ask(path, protocol.SettingsChange(serial=2, request=sys.argv[1], next=following), 40)
 print(told.rc, told.message)
 """
 

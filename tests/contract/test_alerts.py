@@ -21,7 +21,8 @@ from click.testing import CliRunner
 
 from quorate.command import quorate
 from quorate.host import clock
-from quorate.host.commands.stop import NotRunning, ask
+from quorate.host.manager_client import ask
+from quorate.host.sockets.exchange import NotRunning
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from tests.unit.alerts.sinks import HttpSink, SmtpSink, running

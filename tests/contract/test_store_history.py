@@ -19,7 +19,7 @@ import pytest
 
 from quorate import frames
 from quorate.host import clock
-from quorate.host.commands.stop import ask
+from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning
 from quorate.model.messages import protocol
 from quorate.model.store import requests as rq

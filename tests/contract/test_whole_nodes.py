@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from quorate import group
-from quorate.host.commands.stop import ask
+from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning
 from quorate.model.messages import protocol
 from tests.waiting import PATIENCE_SECONDS

@@ -14,7 +14,7 @@ from pathlib import Path
 import msgspec
 
 from quorate import frames
-from quorate.host import unprivileged
+from quorate.host import manager_client, unprivileged
 from quorate.host.alerts.answering import MANAGER_SECONDS, QUESTION_BYTES_MAX, SOCKET
 from quorate.host.sockets import listen
 from quorate.model.alerts import answers
@@ -49,7 +49,7 @@ class Hatch:
                 if isinstance(question, protocol.AnswerGiven | protocol.AnswerQuery):
                     bare = type(question)(serial=question.serial, token=question.token, client="answers")
                     async with asyncio.timeout(MANAGER_SECONDS):
-                        writer.write(frames.frame(await self._passed_on(protocol.encode(bare))))
+                        writer.write(frames.frame(await manager_client.pass_on(self._manager, bare, REPLY_BYTES_MAX)))
                         await writer.drain()
         except (OSError, asyncio.IncompleteReadError, msgspec.MsgspecError):
             pass  # the receiver tells who asks that nobody answers
@@ -57,11 +57,3 @@ class Hatch:
             self._open -= 1
             with contextlib.suppress(OSError):
                 writer.close()
-
-    async def _passed_on(self, question: bytes) -> bytes:
-        reader, writer = await asyncio.open_unix_connection(self._manager)
-        try:
-            writer.write(frames.frame(question))
-            return await frames.read(reader, REPLY_BYTES_MAX)
-        finally:
-            writer.close()

@@ -10,14 +10,14 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections import Counter
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
 
 import msgspec
 
 from quorate import frames
-from quorate.host import clock
+from quorate.host import clock, manager_client
 from quorate.model.cib import acl, parse_fragment
 from quorate.model.messages import protocol, visits
 from quorate.model.messages.visits import Judged
@@ -217,25 +217,15 @@ class Porter:
 
     async def _asked(self, request: protocol.Request) -> bytes:
         """The answer as it came. Raises OSError, TimeoutError, IncompleteReadError."""
-        async with asyncio.timeout(ANSWER_SECONDS), self._connected(request) as reader:
-            return await frames.read(reader, protocol.FRAME_BYTES_MAX)
+        async with asyncio.timeout(ANSWER_SECONDS):
+            return await manager_client.pass_on(self._manager, request)
 
     async def _follow(self, request: protocol.Request, writer: asyncio.StreamWriter) -> None:
         """Until the manager ends."""
-        async with self._connected(request) as reader:
+        async with manager_client.answers_to(self._manager, request) as reader:
             while True:
                 writer.write(frames.frame(await frames.read(reader, protocol.FRAME_BYTES_MAX)))
                 await writer.drain()
-
-    @contextlib.asynccontextmanager
-    async def _connected(self, request: protocol.Request) -> AsyncIterator[asyncio.StreamReader]:
-        reader, writer = await asyncio.open_unix_connection(str(self._manager))
-        try:
-            writer.write(frames.frame(protocol.encode(request)))
-            await writer.drain()
-            yield reader
-        finally:
-            writer.close()
 
 
 def _reply(request: visits.Request, rc: int = 0, message: str = "", data: object = None) -> protocol.Reply:

@@ -10,7 +10,7 @@ from urllib.parse import parse_qs
 
 import msgspec
 
-from quorate.host.commands.stop import ask
+from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning
 from quorate.model.alerts import answers
 from quorate.model.messages import protocol

@@ -9,7 +9,7 @@ from pathlib import Path
 import click
 
 from quorate.host import places
-from quorate.host.commands.stop import ask
+from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning
 from quorate.model import settings
 from quorate.model.alerts import OWN_KINDS, answers

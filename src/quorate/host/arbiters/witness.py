@@ -9,16 +9,15 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from pathlib import Path
 
 import msgspec
 from lxml import etree
 
-from quorate import frames
 from quorate.host.arbiters import Surroundings, tls
 from quorate.host.arbiters.http import HttpAnswer, HttpClient, HttpError
 from quorate.host.arbiters.lock import message_in, read_token, told_in, verdict_of
 from quorate.host.engine.carrier import fault_of
+from quorate.host.manager_client import ask_async
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Operation, Question, Verdict
 from quorate.model.messages import protocol
 
@@ -162,12 +161,12 @@ class ManagersFacts:
 
     async def look(self) -> NodeFacts | None:
         """Raises OSError, ValueError."""
-        status = await ask_manager(self._socket, protocol.StatusQuery(serial=1, cib=False))
+        status = await ask_async(self._socket, protocol.StatusQuery(serial=1, cib=False))
         if not isinstance(status, protocol.StatusReply):
             return None
         if self._count % _SERVICES_EVERY == 0:
             xpath = f"//node_state[@uname='{self._node}']"
-            reply = await ask_manager(self._socket, protocol.CibQuery(serial=1, xpath=xpath))
+            reply = await ask_async(self._socket, protocol.CibQuery(serial=1, xpath=xpath))
             if isinstance(reply, protocol.Reply):
                 self._serves = active_in(reply.data) if reply.rc == 0 and isinstance(reply.data, bytes) else 0
         self._count += 1
@@ -177,21 +176,6 @@ class ManagersFacts:
             serves=self._serves,
             faulty_links=await asyncio.to_thread(lambda: sum(bool(fault_of(own)) for own in self._addresses)),
         )
-
-
-async def ask_manager(path: Path, request: protocol.Request) -> protocol.Answer | None:
-    """Raises OSError, ValueError."""
-    reader, writer = await asyncio.open_unix_connection(str(path))
-    try:
-        writer.write(frames.frame(protocol.encode(request)))
-        await writer.drain()
-        received = frames.FrameReader(protocol.FRAME_BYTES_MAX)
-        while data := await reader.read(65_536):
-            for one in received.feed(data):
-                return protocol.decode_answer(one)
-        return None
-    finally:
-        writer.close()
 
 
 def active_in(node_state: bytes) -> int:

@@ -17,6 +17,7 @@ from quorate.host.arbiters import trial
 from quorate.host.arbiters.desk import surroundings
 from quorate.host.disk import command as disk_command
 from quorate.host.manager.daemon import manager_configuration
+from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning
 from quorate.model import settings
 from quorate.model.arbiters import Arbiter
@@ -24,7 +25,6 @@ from quorate.model.harmless import one_line
 from quorate.model.messages import protocol
 
 from .decision_table import text_of
-from .stop import ask
 
 # What --table shows where no node is set up yet: the two natures of word that a row can hold.
 EXAMPLE = (Arbiter(name="lock", kind="lock"), Arbiter(name="gateway", kind="reference"))

@@ -12,6 +12,7 @@ from collections.abc import Callable
 
 from quorate.core.doctor import objection_to_reload
 from quorate.host import clock, places
+from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning
 from quorate.host.supervisor import reloading
 from quorate.model import settings
@@ -20,8 +21,6 @@ from quorate.model.cib.handovers import ATTRIBUTE
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.words import in_words
-
-from .stop import ask
 
 STEADY_NS = 61 * SECOND  # nodes of older versions take an engine that ends more often for faulty (core/manager/returning)
 _AGAIN_SECONDS = 1.0

@@ -11,7 +11,8 @@ from pathlib import Path
 import click
 
 from quorate.host import clock, places
-from quorate.host.sockets.exchange import NotRunning, exchange
+from quorate.host.manager_client import ask
+from quorate.host.sockets.exchange import NotRunning
 from quorate.model import settings
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
@@ -81,15 +82,6 @@ def is_worth_it(path: Path, chosen: settings.Settings, leaving: str, forced: boo
         return click.confirm(f"{in_words(cost.said)}; go on", err=True)
     click.echo(f"warning: {in_words(cost.said)}", err=True)
     return forced
-
-
-def ask(path: Path, request: protocol.Request, timeout_s: int) -> protocol.Answer | None:
-    """One question to the manager; None when it ended before it answered. Raises NotRunning."""
-    try:
-        answer = exchange(path, protocol.encode(request), longest=protocol.FRAME_BYTES_MAX, seconds=timeout_s)
-    except (TimeoutError, ConnectionError):
-        return None
-    return None if answer is None else protocol.decode_answer(answer)
 
 
 def wait_until_gone(path: Path, node: str, timeout_s: int) -> bool:

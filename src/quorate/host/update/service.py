@@ -25,7 +25,8 @@ from quorate.core.update.updater import Job, Result, Seen, Task, Updater
 from quorate.host import clock, places
 from quorate.host.keys import read_private
 from quorate.host.log import Log
-from quorate.host.sockets.exchange import NotRunning, exchange
+from quorate.host.manager_client import ask
+from quorate.host.sockets.exchange import NotRunning
 from quorate.model import python, settings
 from quorate.model.files import remote_key
 from quorate.model.files.authkey import AuthKeyError
@@ -189,9 +190,7 @@ class Service:
     def _ask(self, request: protocol.Request) -> protocol.Answer | None:
         """None while the cluster does not run here, as in the middle of each update."""
         try:
-            path = self._home.run / "manager.sock"
-            answer = exchange(path, protocol.encode(request), longest=protocol.FRAME_BYTES_MAX, seconds=ANSWER_SECONDS)
-            return None if answer is None else protocol.decode_answer(answer)
+            return ask(self._home.run / "manager.sock", request, ANSWER_SECONDS)
         except (NotRunning, OSError, msgspec.MsgspecError):
             return None
 
