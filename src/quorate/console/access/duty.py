@@ -1,6 +1,6 @@
 """For who is on duty and has no session: `/duty` opens the incident of an alert, `/answer` takes the answer to its question.
 
-Looking at an answer's link does nothing; its button does. Programs may POST at once. The manager judges the answer.
+`host.alerts.answering` decides what a request to `/answer` does; here it is shown as a page of the console.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from quorate.model.state.console import Duty
 
 from ..cluster import Cluster, Refused
 from ..values import Incident
-from ..web.elements import Element, element
+from ..web.elements import element
 from ..web.page import button, page, said
 from .entry import Entry
 
@@ -42,24 +42,22 @@ def routes(entry: Entry, cluster: Cluster, manager: Path) -> list[BaseRoute]:
         headers = {"Set-Cookie": await entry.begin_duty(link, incident.id)}
         return page(request, incident.text.text, again, element("p", element("a", address, href=address)), headers=headers)
 
-    async def look(request: Request) -> Response:
-        token = await _token(request)
-        status, text, words = await answering.look(manager, token, "console")
-        if not words:
-            return _told(request, status, said(request, text))
-        given = {"t": token, "s": request.query_params.get("s", "")}
-        hidden = (element("input", type="hidden", name=name, value=value) for name, value in given.items() if value)
-        return _told(request, status, said(request, text), element("form", *hidden, button(words), method="post", action=ANSWER_PATH))
-
     async def answer(request: Request) -> Response:
-        token = await _token(request)
+        given = answering.Request(
+            method=request.method, path=request.url.path, query=parse_qs(request.url.query), headers=dict(request.headers),
+            body=await request.body(),
+        )  # fmt: skip
         try:
-            status, text = await answering.give(manager, token, "console")
+            response = await answering.respond(manager, given, "console")
+        except answering.Unheard as unheard:
+            raise Refused(unheard.status, "no-manager", unheard.said, remedy="quorate answer") from None
         except answering.Refused as refused:
-            raise Refused(refused.status, "no-manager", refused.said, remedy="quorate answer") from None
-        return _told(request, status, said(request, text))
+            raise Refused(refused.status, "malformed", refused.said) from None
+        if given.wants_json:
+            return JSONResponse(response.for_programs(said(request, response.said)), response.status)
+        return _page_of(request, response)
 
-    return [Route(DUTY_PATH, duty), Route(ANSWER_PATH, look), Route(ANSWER_PATH, answer, methods=["POST"])]
+    return [Route(DUTY_PATH, duty), Route(ANSWER_PATH, answer), Route(ANSWER_PATH, answer, methods=["POST"])]
 
 
 def _incident_of(duty: Duty, incidents: tuple[Incident, ...]) -> Incident | None:
@@ -76,19 +74,11 @@ def _is_of(incident: Incident, at: int) -> bool:
     return incident.began_at <= at + _CLOCKS_SECONDS and (incident.ended_at is None or incident.ended_at >= at - _CLOCKS_SECONDS)
 
 
-async def _token(request: Request) -> str:
-    """Raises Refused."""
-    given = answering.Request(
-        method=request.method, path=request.url.path, query=parse_qs(request.url.query), headers=dict(request.headers),
-        body=await request.body(),
-    )  # fmt: skip
-    try:
-        return given.token
-    except answering.Refused as refused:
-        raise Refused(refused.status, "malformed", refused.said) from None
-
-
-def _told(request: Request, status: int, text: str, *more: Element) -> Response:
-    if "application/json" in request.headers.get("accept", ""):
-        return JSONResponse({"status": status, "message": text}, status)
-    return page(request, text, *more, status=status)
+def _page_of(request: Request, response: answering.Response) -> Response:
+    text = said(request, response.said)
+    if not response.button:
+        return page(request, text, status=response.status)
+    given = {"t": response.token, "s": request.query_params.get("s", "")}
+    hidden = (element("input", type="hidden", name=name, value=value) for name, value in given.items() if value)
+    form = element("form", *hidden, button(response.button), method="post", action=ANSWER_PATH)
+    return page(request, text, form, status=response.status)

@@ -1,4 +1,9 @@
-"""An answer that comes by HTTP, to the receiver or to the console: its token is read, and the manager judges it."""
+"""An answer to an alert that comes by HTTP, to the receiver or to the console: its token is read, and the manager judges it.
+
+`respond` decides for both what a request does and what it is told; they only show that on a page of their own. Looking at a link (GET) does
+nothing, since mail filters and previews do it; the page has a button, whose POST is the act. Programs POST at once and get JSON if they ask
+for it.
+"""
 
 from __future__ import annotations
 
@@ -17,8 +22,6 @@ from quorate.model.messages import protocol
 from quorate.model.sentences import Said, say
 from quorate.model.words import in_words
 
-from .tokens import SEND, meaning, status_of
-
 SOCKET = "answers.sock"  # in the run directory, of the courier: for the receiver, which may not ask the manager itself
 QUESTION_BYTES_MAX = 4 * 1024
 QUERY_FIELDS_MAX = 20
@@ -27,6 +30,9 @@ NOTHING_YET = say("entry.nothing-yet")
 ASKING_MAX = 16  # at once, of whom four are heard and the others wait
 _MANAGER = ThreadPoolExecutor(max_workers=4, thread_name_prefix="answers")  # what strangers ask holds up no other work of the process
 TAKEN = say("entry.taken")
+_STATUS = {"malformed": 400, "forged": 403, "foreign": 403, "late": 410, "used": 409}  # by what the manager says of a token
+_SEND = "Send this answer"  # where nobody knows what it says
+_BUTTONS = {"now": "Take over now", "no": "Do not take over"}
 
 
 class Refused(Exception):
@@ -35,6 +41,26 @@ class Refused(Exception):
     def __init__(self, status: int, said: Said) -> None:
         super().__init__(in_words(said))
         self.status, self.said = status, said
+
+
+class Unheard(Refused):
+    """An answer that is understood, but no manager has judged it."""
+
+    def __init__(self, said: Said) -> None:
+        super().__init__(503, said)
+
+
+class Response(msgspec.Struct, frozen=True):
+    """What a request is told. `button`: the words on one that sends `token`; "" for a page without one."""
+
+    status: int
+    said: Said
+    token: str = ""
+    button: str = ""
+
+    def for_programs(self, message: str) -> dict[str, object]:
+        """The JSON object. `message`: `said` in the language of who asks."""
+        return {"status": self.status, "message": message}
 
 
 class Request(msgspec.Struct, frozen=True, kw_only=True):
@@ -74,20 +100,33 @@ def fields(text: str) -> dict[str, list[str]]:
         raise Refused(400, "The fields of the request are malformed.") from None
 
 
-async def look(manager: Path, token: str, client: str) -> tuple[int, Said, str]:
-    """The status of HTTP, what is said, and the words of the button, "" for none. Nothing is done, and only what the cluster has signed is
-    shown."""
+async def respond(manager: Path, request: Request, client: str) -> Response:
+    """The response to a GET, HEAD or POST. `manager`: its socket, `client`: who passes the answer on. Raises Refused or Unheard."""
+    token = request.token
+    if request.method != "POST":
+        return await _look(manager, token, client)
+    reply = await _asked(manager, protocol.AnswerGiven(serial=1, token=token, client=client))
+    return Response(_status_of(reply), reply.message or (TAKEN if reply.rc == 0 else ""))
+
+
+async def _look(manager: Path, token: str, client: str) -> Response:
+    """The page of a link. Nothing is done, and only what the cluster has signed is shown."""
     try:
         reply = await _asked(manager, protocol.AnswerQuery(serial=1, token=token, client=client))
-    except Refused:  # the button may reach a manager that is back by then
-        return 200, NOTHING_YET, SEND
-    return (status_of(reply), reply.message, "") if reply.rc else (200, NOTHING_YET, meaning(reply))
+    except Unheard:  # the button may reach a manager that is back by then
+        return Response(200, NOTHING_YET, token, _SEND)
+    if reply.rc:
+        return Response(_status_of(reply), reply.message)
+    found = reply.data if isinstance(reply.data, dict) else {}
+    button = f"{_BUTTONS[found['word']]}: {found['target']}" if found.get("word") in _BUTTONS else _SEND
+    return Response(200, NOTHING_YET, token, button)
 
 
-async def give(manager: Path, token: str, client: str) -> tuple[int, Said]:
-    """The status of HTTP, and what is said. `manager`: its socket, `client`: who passes the answer on. Raises Refused if it is silent."""
-    reply = await _asked(manager, protocol.AnswerGiven(serial=1, token=token, client=client))
-    return status_of(reply), reply.message or (TAKEN if reply.rc == 0 else "")
+def _status_of(reply: protocol.Reply) -> int:
+    if reply.rc == 0:
+        return 200
+    code = reply.data.get("code", "") if isinstance(reply.data, dict) else ""
+    return _STATUS.get(code, 409 if reply.rc == 107 else 410 if reply.rc == 105 else 503)
 
 
 class _Asking:
@@ -95,9 +134,9 @@ class _Asking:
 
 
 async def _asked(manager: Path, question: protocol.Request) -> protocol.Reply:
-    """Raises Refused."""
+    """Raises Unheard."""
     if _Asking.count >= ASKING_MAX:
-        raise Refused(503, say("entry.many-answers"))
+        raise Unheard(say("entry.many-answers"))
     _Asking.count += 1
     try:
         reply = await asyncio.get_running_loop().run_in_executor(_MANAGER, ask, manager, question, MANAGER_SECONDS)
@@ -106,5 +145,5 @@ async def _asked(manager: Path, question: protocol.Request) -> protocol.Reply:
     finally:
         _Asking.count -= 1
     if not isinstance(reply, protocol.Reply):
-        raise Refused(503, say("entry.no-manager"))
+        raise Unheard(say("entry.no-manager"))
     return reply

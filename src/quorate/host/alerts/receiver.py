@@ -2,8 +2,7 @@
 manager.
 
 It holds no key, decides nothing and has no rights: the courier takes the token to the manager (`courier/answers`), and this shows what that
-says. Looking at a link (GET) does nothing, since mail filters and previews do it; the page has a button, whose POST is the act. Programs
-POST at once and get JSON if they ask for it.
+says. `answering` decides what a request does.
 
 Bounds: 128 connections (for one more the oldest ends), 10 s for a request; more in `requests`, which reads them.
 """
@@ -32,7 +31,7 @@ from quorate.model.confinement import Need
 from quorate.model.messages import protocol
 from quorate.model.words import in_words
 
-from .answering import MANAGER_SECONDS, SOCKET, Refused, Request, give, look
+from .answering import MANAGER_SECONDS, SOCKET, Refused, Request, Response, respond
 from .requests import Exchange
 from .tokens import PATH
 
@@ -40,6 +39,7 @@ CONNECTIONS_MAX = 128
 READ_BYTES = 4 * 1024
 REQUEST_SECONDS = 10.0
 EXIT_CONFIGURATION = 78
+_FAILED = "This receiver has failed. Use the link of another node, or `quorate answer`."
 _HEADERS = {
     "Cache-Control": "no-store",
     "Referrer-Policy": "no-referrer",
@@ -71,33 +71,25 @@ class Receiver:
         try:
             async with asyncio.timeout(REQUEST_SECONDS):
                 request = await _read(exchange, reader, writer)
-            status, message, *form = await self._answer(request)
+            response = await self._answer(request)
+            message = in_words(response.said)
         except Refused as refused:
-            status, message, form = refused.status, str(refused), []
+            response, message = Response(refused.status, refused.said), str(refused)
         except (ConnectionError, TimeoutError, ssl.SSLError):
             raise  # of the reading: the manager's silence is no exception
         except Exception as error:  # a fault of ours must not look like an answer that was taken
             self._log.write("error", "internal-error", {"at": f"answering: {type(error).__name__}: {error}"})
-            status, message, form = (
-                503,
-                "This receiver has failed. Use the link of another node, or `quorate answer`.",
-                [],
-            )
-        writer.write(_response(exchange, status, self._cluster, message, *form))
+            response, message = Response(503, _FAILED), _FAILED
+        writer.write(_shown(exchange, self._cluster, response, message))
         await writer.drain()
 
-    async def _answer(self, request: Request) -> tuple[int, str] | tuple[int, str, str, str]:
-        """Status and what is said; for a form also its token and the words of its button."""
+    async def _answer(self, request: Request) -> Response:
+        """Raises Refused."""
         if request.path != PATH:
             raise Refused(404, "Answers to alerts are received here, and nothing else.")
         if request.method not in ("GET", "HEAD", "POST"):
             raise Refused(405, "Look at the link, or send the answer with POST.")
-        token = request.token
-        if request.method != "POST":
-            status, message, words = await look(self._socket, token, "answers")
-            return (status, in_words(message), token, words) if words else (status, in_words(message))
-        status, message = await give(self._socket, token, "answers")
-        return status, in_words(message)
+        return await respond(self._socket, request, "answers")
 
 
 async def _read(exchange: Exchange, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> Request:
@@ -108,14 +100,15 @@ async def _read(exchange: Exchange, reader: asyncio.StreamReader, writer: asynci
     raise ConnectionResetError(None, "closed before the request was whole")
 
 
-def _response(exchange: Exchange, status: int, cluster: str, message: str, token: str = "", words: str = "") -> bytes:
+def _shown(exchange: Exchange, cluster: str, response: Response, message: str) -> bytes:
+    """`message`: what the response says, in words."""
     if exchange.wants_json:
         kind = "application/json"
-        body = json.dumps({"status": status, "message": message}).encode() + b"\n"
+        body = json.dumps(response.for_programs(message)).encode() + b"\n"
     else:
         kind = "text/html; charset=utf-8"
-        body = _page(cluster, message, token, words).encode()
-    return exchange.answer(status, {"Content-Type": kind, **_HEADERS}, body)
+        body = _page(cluster, message, response.token, response.button).encode()
+    return exchange.answer(response.status, {"Content-Type": kind, **_HEADERS}, body)
 
 
 def _page(cluster: str, message: str, token: str, words: str) -> str:
@@ -140,7 +133,7 @@ def _warm_up() -> None:
     for accepted in (b"application/json", b"text/html"):
         exchange = Exchange()
         exchange.received(b"GET /answer?t=x HTTP/1.1\r\nHost: x\r\nAccept: " + accepted + b"\r\n\r\n")
-        _response(exchange, 200, "", "", "x", "x")
+        _shown(exchange, "", Response(200, "", "x", "x"), "")
     protocol.decode_answer(protocol.encode(protocol.Reply(serial=1)))
 
 

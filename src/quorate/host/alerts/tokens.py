@@ -14,7 +14,6 @@ from quorate.host import keys
 from quorate.model import alerts
 from quorate.model.alerts import answers
 from quorate.model.files import authkey
-from quorate.model.messages import protocol
 from quorate.model.sentences import say
 from quorate.model.signed import signature
 from quorate.model.state.console import Book
@@ -28,28 +27,9 @@ COROSYNC_KEY = Path("/etc/corosync/authkey")
 PATH = "/answer"
 
 
-# what the manager says of a token, as a status of HTTP
-_STATUS = {"malformed": 400, "forged": 403, "foreign": 403, "late": 410, "used": 409}
-SEND = "Send this answer"  # where nobody knows what it says
-_TEXTS = {"now": "Take over now", "no": "Do not take over"}
-
-
-def status_of(reply: protocol.Reply) -> int:
-    if reply.rc == 0:
-        return 200
-    code = reply.data.get("code", "") if isinstance(reply.data, dict) else ""
-    return _STATUS.get(code, 409 if reply.rc == 107 else 410 if reply.rc == 105 else 503)
-
-
 def mark(token: str, key: str) -> str:
     """By which the console knows a link of the cluster's from a stranger's, before the manager has looked at the token."""
     return signature(token, key, "answer")[:_MARK_CHARACTERS]
-
-
-def meaning(reply: protocol.Reply) -> str:
-    """What the button says for an `AnswerQuery`: only what the cluster has signed."""
-    found = reply.data if isinstance(reply.data, dict) else {}
-    return f"{_TEXTS[found['word']]}: {found['target']}" if found.get("word") in _TEXTS else SEND
 
 
 class Links:
