@@ -17,13 +17,14 @@ from quorate.core.arbitration.conditions import Presence, writes_no_more
 from quorate.model.messages.entries import Hello
 from quorate.model.sentences import Sentence, say
 from quorate.model.settings.agreed import Agreed, AgreedError, differences
+from quorate.model.settings.options import OPTIONAL
 
 Counts = tuple[tuple[str, str], ...]  # (node, what it counts by), sorted
 
 
 def counted_by(file: Agreed) -> str:
     """What of it decides who has rights; one line, the same for equal values."""
-    return msgspec.structs.replace(file.bare, links=(), engine="", token_ms=0, token_min_ms=0, watchdog_ms=0).text
+    return msgspec.structs.replace(file.bare, links=(), engine="", token_ms=0, watchdog_ms=0, **OPTIONAL).text
 
 
 def gathered(hellos: Mapping[str, Hello]) -> Counts:

@@ -57,6 +57,7 @@ DRILLS = 8  # a courier answers whether its node could start a service
 UPDATES = 8  # an update of the nodes stands in a set of the cluster's own, and the scheduler knows its marks
 BUNDLES = 8  # the containers of bundles are guest nodes, and run what is inside
 RULES = SAID_REASONS  # the newest that this release knows
+SETTING_RULES = {"token_min_ms": REMOTE_NODES}  # what all members must know before a shared setting leaves its default
 
 
 class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):

@@ -30,6 +30,7 @@ from .options import OPTIONS as OPTIONS
 from .options import TABLES as TABLES
 from .options import Kind as Kind
 from .options import SettingsKey as SettingsKey
+from .options import not_at_default
 from .parts import LINKS_MAX as LINKS_MAX
 from .parts import NAME_PATTERN as NAME_PATTERN
 from .parts import NODES_MAX as NODES_MAX
@@ -137,12 +138,11 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
             "links": [_shared_facts(link) for link in self.links],
         }
         # what is left at its default stays out, so that an older version's digest is the same
+        shared |= not_at_default(self)
         if self.arbiters:
             shared["arbiters"] = [msgspec.to_builtins(arbiter) for arbiter in self.arbiters]
         if any(link.number != place for place, link in enumerate(self.links)):
             shared["numbers"] = [link.number for link in self.links]
-        if self.token_min_ms:
-            shared["token_min_ms"] = self.token_min_ms
         if self.watchdog.device:
             shared["watchdog"] = self.watchdog.timeout_ms
         if self.quorum.last_man_standing:

@@ -15,12 +15,14 @@ from quorate.model.arbiters import Arbiter
 from quorate.model.sentences import Sentence, say
 
 from . import Link, Node, Quorum, SerialLink, Settings
+from .options import SHARED
 
 if TYPE_CHECKING:
     from quorate.model.cib import Cib
 
 SET = "quorate-settings"
 NAME = "quorate-settings"
+_AS_IN_A_FILE = (*SHARED, "nodes", "links", "quorum", "arbiters")  # fields that `Settings` has, too
 
 
 class AgreedError(ValueError):
@@ -30,7 +32,9 @@ class AgreedError(ValueError):
 class Agreed(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """`epoch` grows with each change; 0: of a file, never agreed. `identity`: of the cluster, random, for life. `former`: of a
     change that is not over; both must give a majority, and of each time the longer counts. `awaited`: nodes that were added and have
-    not been here yet: nothing has ever run on them."""
+    not been here yet: nothing has ever run on them.
+
+    The order of the fields is that of the stored text and of messages: a new field comes last, and has a default."""
 
     cluster: str
     nodes: tuple[Node, ...]  # sorted by id
@@ -49,17 +53,8 @@ class Agreed(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     @classmethod
     def of(cls, chosen: Settings) -> Agreed:
         """What a file says of it."""
-        return cls(
-            cluster=chosen.cluster,
-            nodes=chosen.nodes,
-            links=chosen.links,
-            engine=chosen.engine,
-            token_ms=chosen.token_ms,
-            token_min_ms=chosen.token_min_ms,
-            quorum=chosen.quorum,
-            arbiters=chosen.arbiters,
-            watchdog_ms=chosen.watchdog.timeout_ms if chosen.watchdog.device else 0,
-        )
+        watchdog_ms = chosen.watchdog.timeout_ms if chosen.watchdog.device else 0
+        return cls(**{name: getattr(chosen, name) for name in _AS_IN_A_FILE}, watchdog_ms=watchdog_ms)
 
     @classmethod
     def parse(cls, text: str) -> Agreed:
@@ -104,17 +99,7 @@ class Agreed(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     def over(self, local: Settings) -> Settings:
         """The settings of the node whose file `local` is, with what was agreed in place of the file's."""
-        return msgspec.structs.replace(
-            local,
-            cluster=self.cluster,
-            nodes=self.nodes,
-            links=self.links,
-            engine=self.engine,
-            token_ms=self.token_ms,
-            token_min_ms=self.token_min_ms,
-            quorum=self.quorum,
-            arbiters=self.arbiters,
-        )
+        return msgspec.structs.replace(local, **{name: getattr(self, name) for name in _AS_IN_A_FILE})
 
 
 def differences(agreed: Agreed, other: Agreed) -> tuple[Sentence, ...]:
@@ -126,7 +111,7 @@ def differences(agreed: Agreed, other: Agreed) -> tuple[Sentence, ...]:
         ("arbiter", {each.name: each for each in agreed.arbiters}, {each.name: each for each in other.arbiters}),
     ):
         found += _rows(what, ours, theirs)
-    for name in ("cluster", "engine", "token_ms", "token_min_ms", "watchdog_ms"):
+    for name in (*SHARED, "watchdog_ms"):
         found += _value(name, getattr(agreed, name), getattr(other, name))
     for name in agreed.quorum.__struct_fields__:
         found += _value(name, getattr(agreed.quorum, name), getattr(other.quorum, name))

@@ -16,6 +16,7 @@ from quorate.model.sentences import Sentence, say
 
 from . import NAME_PATTERN, NODE_ID_MAX, OPTIONS, Kind, SettingsKey
 from .agreed import Agreed
+from .options import SETTABLE
 from .raw import ChangeError, Raw, examined, raw_of
 
 NETWORKS = ("udp", "multicast", "broadcast")
@@ -199,12 +200,12 @@ def engine_changed(agreed: Agreed, engine: str) -> Agreed:
 
 
 def options_set(agreed: Agreed, values: Mapping[str, str]) -> Agreed:
-    """`token_ms`, `token_min_ms`, the keys of [quorum], `votes.NODE`, `watchdog.timeout_ms`, as text."""
+    """The keys of `SETTABLE` and of [quorum], and `votes.NODE`, as text."""
     raw = raw_of(agreed)
     for name, text in values.items():
         if name.startswith(_VOTES):
             _row(raw, "nodes", name.removeprefix(_VOTES))["votes"] = _value("nodes", "votes", text)
-        elif name in ("token_ms", "token_min_ms"):
+        elif name in SETTABLE:
             raw[name] = _value("", name, text)
         elif name in raw["quorum"]:
             raw["quorum"][name] = _value("quorum", name, text)
@@ -228,7 +229,7 @@ def _no_option(name: str, raw: Raw) -> Sentence:
         return say("changes.not-set-so", name=name, how=elsewhere[name])
     if any(option.name == name and option.table in ("", "watchdog", "alerts", "console") for option in OPTIONS):
         return say("changes.of-machine", name=name)
-    known = ["token_ms", "token_min_ms", *raw["quorum"], "votes.NODE"]
+    known = [*SETTABLE, *raw["quorum"], "votes.NODE"]
     near = difflib.get_close_matches(name, known, n=1, cutoff=0.6)
     return say("changes.unknown", what="option", name=name, there=_there(near, known))
 

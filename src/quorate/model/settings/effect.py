@@ -10,6 +10,7 @@ from quorate.model.sentences import Said, Sentence, say
 
 from . import Link, SerialLink
 from .agreed import Agreed
+from .options import SETTABLE
 
 _WITH_LEASES = frozenset({"lock", "witness"})
 
@@ -74,10 +75,10 @@ def _changes(former: Agreed, agreed: Agreed) -> Iterator[Sentence]:
             yield say("changes.node-votes", node=changed.name, former=each.votes, votes=changed.votes)
     yield from _links(former, agreed, renamed)
     yield from _arbiters(former, agreed)
-    for name in ("token_ms", "token_min_ms", "engine"):
+    for name in (*SETTABLE, "engine"):
         old, new = getattr(former, name), getattr(agreed, name)
         if old != new:
-            yield say("changes.value", name=name, former=str(old), value=str(new))
+            yield say("changes.value", name=name, former=_plain(old), value=_plain(new))
     for name in agreed.quorum.__struct_fields__:
         old, new = getattr(former.quorum, name), getattr(agreed.quorum, name)
         if old != new:

@@ -31,7 +31,8 @@ class Kind(enum.Enum):
 
 
 class SettingsKey(msgspec.Struct, frozen=True, kw_only=True):
-    """`table` is "" for the top, else one of `TABLES`. `required`: it must be written."""
+    """`table` is "" for the top, else one of `TABLES`. `required`: it must be written. `shared`: a key of the top that all nodes
+    have alike; `Settings` and `Agreed` each have a field of its name."""
 
     table: str
     name: str
@@ -39,6 +40,7 @@ class SettingsKey(msgspec.Struct, frozen=True, kw_only=True):
     text: str
     default: Any = None
     required: bool = False
+    shared: bool = False
     minimum: int | None = None
     maximum: int | None = None
     values: tuple[Any, ...] = ()
@@ -51,6 +53,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="cluster",
         kind=Kind.NAME,
         required=True,
+        shared=True,
         text="Name of the cluster. Every packet carries it, so two clusters on one network do not disturb each other.",
     ),
     SettingsKey(
@@ -73,6 +76,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         kind=Kind.TEXT,
         default="heartbeat",
         values=ENGINES,
+        shared=True,
         text="The program that sends heartbeats and messages between the nodes: `heartbeat` is part of quorate, `corosync` is Corosync 3 "
         "([corosync.md](corosync.md)).",
     ),
@@ -83,6 +87,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         default=1000,
         minimum=TOKEN_MS_MIN,
         maximum=30_000,
+        shared=True,
         text="Token time-out in milliseconds. A node counts as lost when no heartbeat from it has arrived on any link for this time. This "
         "is the largest part of an outage.",
     ),
@@ -93,6 +98,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         default=0,
         minimum=0,
         maximum=30_000,
+        shared=True,
         text="If this is set, the token time-out adapts to the links: while heartbeats arrive steadily, it shrinks from `token_ms` to this "
         "value (200 or more, for example 250). When heartbeats are late, it grows again at once "
         "([engine.md](engine.md#a-token-that-adapts)). With 0, the time-out is always `token_ms`. The engine `corosync` "
@@ -495,3 +501,15 @@ OPTIONS: tuple[SettingsKey, ...] = (
 )
 
 TABLES = ("quorum", "nodes", "links", "watchdog", "alerts", "console", "store", "arbiters", "doctor")
+
+# The keys of the top that all nodes have alike.
+SHARED = tuple(option.name for option in OPTIONS if option.shared)
+# Of those, what `quorate set` changes: the cluster's name is for life, and the engine has a command of its own.
+SETTABLE = tuple(name for name in SHARED if name not in ("cluster", "engine"))
+# Of those, what not every release knows, with its default. At its default such a key stands in no digest and no message.
+OPTIONAL = {option.name: option.default for option in OPTIONS if option.name in SETTABLE and option.name != "token_ms"}
+
+
+def not_at_default(settings: object) -> dict[str, Any]:
+    """The keys of `OPTIONAL` that a `Settings` or an `Agreed` has set, with their values."""
+    return {name: getattr(settings, name) for name, default in OPTIONAL.items() if getattr(settings, name) != default}

@@ -19,10 +19,10 @@ from quorate.model.words.errors import SaidError, said_by
 
 from . import Link, Mistake, Settings, SettingsError
 from .agreed import Agreed
+from .options import SHARED
 from .reader import Reader
 
 Raw = dict[str, Any]
-SCALARS = ("cluster", "engine", "token_ms", "token_min_ms")
 _WATCHDOG = "/dev/watchdog"  # stands for whichever a node has: only the time is agreed
 _PLACE = lazy_pattern(r"(nodes|links|arbiters)\[(\d+)\](?:\.(.*))?")
 
@@ -34,7 +34,7 @@ class ChangeError(SaidError):
 def raw_of(agreed: Agreed) -> Raw:
     """Each key with its value, whether it is the default or not. Yours to change."""
     return {
-        **{name: getattr(agreed, name) for name in SCALARS},
+        **{name: getattr(agreed, name) for name in SHARED},
         "quorum": msgspec.structs.asdict(agreed.quorum),
         "nodes": [msgspec.structs.asdict(node) for node in agreed.nodes],
         "links": [_link(link) for link in agreed.links],

@@ -121,18 +121,7 @@ class Reader(ArbiterRules):
         if self.mistakes:
             raise SettingsError(sorted(self.mistakes, key=lambda mistake: mistake.line or 1_000_000))
         return make(
-            cluster=top["cluster"],
-            node=top["node"],
-            key_file=top["key_file"],
-            engine=top["engine"],
-            token_ms=top["token_ms"],
-            token_min_ms=top["token_min_ms"],
-            state_dir=top["state_dir"],
-            run_dir=top["run_dir"],
-            manager_stall_ms=top["manager_stall_ms"],
-            manager_grace_ms=top["manager_grace_ms"],
-            log_file=top["log_file"],
-            self_fence_command=tuple(top["self_fence_command"]),
+            **{**top, "self_fence_command": tuple(top["self_fence_command"])},
             quorum=_quorum_of(quorum),
             nodes=tuple(sorted(built_nodes, key=lambda node: node.id)),
             links=tuple(usable),

@@ -17,8 +17,8 @@ from quorate.model.patterns import lazy_pattern
 
 from . import Settings, SettingsError
 from .agreed import Agreed
-from .options import OPTIONS
-from .raw import SCALARS, Raw, raw_of
+from .options import OPTIONS, SHARED
+from .raw import Raw, raw_of
 
 if TYPE_CHECKING:
     from tomlkit import TOMLDocument
@@ -44,7 +44,7 @@ def text_of(agreed: Agreed) -> str:
     """The part of a file that is the same on all nodes."""
     raw = raw_of(agreed)
     blocks = [_Block("", False, "")]
-    _set_table(blocks, "", {name: raw[name] for name in SCALARS})
+    _set_table(blocks, "", {name: raw[name] for name in SHARED})
     _set_table(blocks, "quorum", raw["quorum"])
     is_explicit = any(link.number != place for place, link in enumerate(agreed.links))
     rows = "".join(_new_row(name, row, is_explicit) for name in _KEYS for row in raw[name])
@@ -119,7 +119,7 @@ def _edited(text: str, present: Settings, agreed: Agreed, is_explicit: bool) -> 
     wanted, former = raw_of(agreed), raw_of(Agreed.of(present))
     blocks = _blocks(text)
     tables = {
-        "": {**{name: wanted[name] for name in SCALARS}, "node": _own_name(present, agreed)},
+        "": {**{name: wanted[name] for name in SHARED}, "node": _own_name(present, agreed)},
         "quorum": wanted["quorum"],
         "watchdog": {"timeout_ms": agreed.watchdog_ms} if agreed.watchdog_ms and present.watchdog.device else {},
     }

@@ -19,7 +19,8 @@ from quorate.model.cib import Cib
 from quorate.model.messages import enrolment
 from quorate.model.settings import Settings, text_of_file
 from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.raw import SCALARS, Raw
+from quorate.model.settings.options import SHARED
+from quorate.model.settings.raw import Raw
 from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit
@@ -32,7 +33,7 @@ from . import resources
 from .document import Document
 from .settings import other_watchdog
 
-_SHARED = (*SCALARS, "quorum", "nodes", "links", "arbiters")
+_OF_CLUSTER = (*SHARED, "quorum", "nodes", "links", "arbiters")
 
 
 class Machine(msgspec.Struct, frozen=True, kw_only=True):
@@ -69,7 +70,7 @@ def plan(call: Invocation, document: Document, node: str | None, *, force: bool)
     if present is not None and _has_run(present):
         text, warnings = _of_member(document, present, old, node), []
     else:
-        text = _with_values(old, {"node": _this_node(document.settings, node, present), **document.values}, gone=_SHARED)
+        text = _with_values(old, {"node": _this_node(document.settings, node, present), **document.values}, gone=_OF_CLUSTER)
         warnings = list(_fitting(call, document, Settings.parse(text, str(path)), force))
     settings = Settings.parse(text, str(path))
     if present is not None and _has_run(present) and (settings.state_dir, settings.key_file) != (present.state_dir, present.key_file):
@@ -107,7 +108,7 @@ def not_applied(document: Document, present: Settings) -> Iterator[str]:
 
 
 def _own(document: Document) -> Raw:
-    return {key: value for key, value in document.values.items() if key not in _SHARED}
+    return {key: value for key, value in document.values.items() if key not in _OF_CLUSTER}
 
 
 def _of_member(document: Document, present: Settings, old: str, node: str | None) -> str:

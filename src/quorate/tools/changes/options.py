@@ -7,6 +7,7 @@ from collections.abc import Sequence
 import click
 
 from quorate.model.settings import changes as change
+from quorate.model.settings.options import SETTABLE
 
 from ..failure import CommandFailed, Exit
 from ..setup import corosync
@@ -15,11 +16,10 @@ from .link import pairs_of
 from .proposal import Wishes, changing, propose
 
 
-@click.command("set")
+@click.command("set", help=f"Set {', '.join(SETTABLE)}, votes.NODE, or an option of [quorum] on all nodes.")
 @click.argument("values", metavar="NAME=VALUE...", nargs=-1, required=True)
 @changing
 def set_options(cluster: Cluster, wishes: Wishes, values: Sequence[str]) -> int:
-    """Set token_ms, token_min_ms, votes.NODE, or an option of [quorum] on all nodes."""
     propose(cluster, wishes, change.options_set(cluster.agreed, pairs_of(values)))
     return Exit.OK
 

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from quorate.model.arbiters import KIND_OPTIONS, NATURES, KindOption, Nature
 from quorate.model.settings import OPTIONS, SettingsKey
+from quorate.model.settings.options import SETTABLE
 
 _TITLES = {
     "": "Top of the file",
@@ -92,7 +93,7 @@ _TAIL = r"""
 
 These settings must be equal on all nodes:
 
-- cluster name, `engine`, `token_ms`, `[quorum]`
+- cluster name, `engine`, {settable}, `[quorum]`
 - nodes: names, ids and votes
 - links: names, ports, addresses and speed
 - arbiters and their options
@@ -113,7 +114,7 @@ use. If you edit all files in the same way and restart all nodes, the cluster us
 | directories, devices, `manager_*` | at the next start of this node |
 | `engine` | at the next start of this node. Nodes with different engines cannot hear each other, so use `quorate engine` instead |
 | `[[links]]` | at the next start of this node, if the new links reach all nodes. In this way you can move the nodes to another network |
-| nodes, votes, `[quorum]`, `[[arbiters]]`, `token_ms` | after `quorate settings adopt`, or when all nodes restart with equal files |
+| nodes, votes, `[quorum]`, `[[arbiters]]`, {settable} | after `quorate settings adopt`, or when all nodes restart with equal files |
 | `cluster` | never. The node does not start (exit code 78), because the data in `state_dir` belongs to the old cluster |
 
 ### If the files differ at the first start
@@ -284,7 +285,7 @@ def page() -> str:
     )
     for kind, options in KIND_OPTIONS.items():
         parts.extend(_kind_row(kind, option) for option in options)
-    return "".join([*parts, _TAIL])
+    return "".join([*parts, _TAIL.replace("{settable}", ", ".join(f"`{name}`" for name in SETTABLE))])
 
 
 def _row(option: SettingsKey) -> str:

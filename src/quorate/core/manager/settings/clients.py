@@ -22,6 +22,7 @@ from quorate.model.messages import entries
 from quorate.model.messages.settings import SettingsChange, SettingsQuery, SettingsReply
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.options import not_at_default
 from quorate.model.words import in_words
 
 from ..cluster import Cluster
@@ -153,7 +154,8 @@ class Clients:
         state, replica = self._cluster.state, self._cluster.replica
         if taken := next((node.name for node in following.nodes if node.name in remote_names(state.cib)), ""):
             return say("refusals.remote-has-name", node=taken)
-        old = replica.older_than(entries.REMOTE_NODES) if replica is not None and following.token_min_ms else ()
+        rules = max((entries.SETTING_RULES[name] for name in not_at_default(following)), default=0)
+        old = replica.older_than(rules) if replica is not None else ()
         return say("refusals.old-release", nodes=old) if old else ""
 
     def _refused_engine(self, agreed: Agreed, following: Agreed) -> tuple[int, Said]:
