@@ -156,9 +156,7 @@ class SimulatedCluster:
     def _engine_settings(self, name: str, machines: dict[str, Machine]) -> EngineConfiguration:
         peers = tuple((NodeId(m.id), m.name) for m in machines.values() if m.name != name)
         return CalmConfiguration(
-            cluster="simulated",
-            token_ms=self.plan.token_ms,
-            token_min_ms=self.plan.token_min_ms,
+            agreed=self._file(machines),
             node=NodeId(machines[name].id),
             nodes=tuple(NodeConfiguration(id=NodeId(m.id), name=m.name) for m in machines.values()),
             links=tuple(
@@ -166,7 +164,7 @@ class SimulatedCluster:
             ),
         )
 
-    def _manager_settings(self, name: str, machines: dict[str, Machine]) -> ManagerConfiguration:
+    def _file(self, machines: dict[str, Machine]) -> Agreed:
         defence = self.plan.defence
         quorum = Quorum(
             two_node=self.plan.two_node,
@@ -175,7 +173,7 @@ class SimulatedCluster:
             last_man_standing_window_ms=max(0, defence.last_man_standing_ms),
             auto_tie_breaker=defence.tie_breaker,
         )
-        file = Agreed(
+        return Agreed(
             cluster="simulated",
             nodes=tuple(Node(name=m.name, id=m.id) for m in machines.values()),
             links=tuple(
@@ -189,10 +187,12 @@ class SimulatedCluster:
             arbiters=defence.arbiters,
             watchdog_ms=WATCHDOG_MS if defence.watchdog else 0,
         )
+
+    def _manager_settings(self, name: str, machines: dict[str, Machine]) -> ManagerConfiguration:
         return ManagerConfiguration(
             cluster="simulated",
             node=name,
-            file=file,
+            file=self._file(machines),
             nodes=tuple((m.name, m.id, 1) for m in machines.values()),
             two_node=self.plan.two_node,
             wait_for_all=self.plan.two_node or self.plan.defence.wait_for_all,

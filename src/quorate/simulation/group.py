@@ -42,6 +42,8 @@ from quorate.core.messaging.events import (
 from quorate.core.messaging.replay import Gatekeeper
 from quorate.model.engine import group, wire
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
+from quorate.model.settings import Node, Quorum
+from quorate.model.settings.agreed import Agreed
 from quorate.simulation.group_checkers import GroupChecker
 from quorate.simulation.network import Network
 from quorate.simulation.world import Computer, Violation, World
@@ -58,15 +60,17 @@ Listener = Callable[[group.EngineEvent], None]
 
 
 def engine_configuration(
-    node: int, nodes: int, links: tuple[str, ...], token_ms: int, speaks: Versions = TODAY, token_min_ms: int = 0
+    node: int, nodes: int, links: tuple[str, ...], token_ms: int, speaks: Versions = TODAY, **shared: int
 ) -> EngineConfiguration:
     """Nodes 1..`nodes`; a link whose name begins with "serial" is a slow line, with "multicast" one where a datagram
-    reaches all."""
+    reaches all. `shared`: more of the agreed settings."""
     ids = range(1, nodes + 1)
+    members = tuple(Node(name=f"node{n}", id=n) for n in ids)
+    agreed = Agreed(cluster=CLUSTER, nodes=members, links=(), engine="heartbeat", token_ms=token_ms, quorum=Quorum())
     return EngineConfiguration(
-        cluster=CLUSTER,
+        agreed=msgspec.structs.replace(agreed, **shared),
         node=NodeId(node),
-        nodes=tuple(NodeConfiguration(id=NodeId(n), name=f"node{n}") for n in ids),
+        nodes=tuple(NodeConfiguration(id=NodeId(each.id), name=each.name) for each in members),
         links=tuple(
             LinkConfiguration(
                 name=name,
@@ -78,8 +82,6 @@ def engine_configuration(
             )
             for number, name in enumerate(links)
         ),
-        token_ms=token_ms,
-        token_min_ms=token_min_ms,
         speaks=speaks,
         fragment_large_bytes=0 if any(name.startswith("serial") for name in links) else LARGE_BYTES,
     )
@@ -368,7 +370,7 @@ class GroupCluster:
         token_ms: int = 1000,
         links: tuple[str, ...] = ("lan",),
         make_engine: EngineFactory = HeartbeatEngine,
-        token_min_ms: int = 0,
+        **shared: int,
     ) -> None:
         self.world = World(seed)
         self.network = Network(self.world, links)
@@ -377,7 +379,7 @@ class GroupCluster:
                 self.network.conditions[link].bytes_per_second = 11_500
         self.token_ns = token_ms * MILLISECOND
         self.checker = GroupChecker(self.world, self.network, self.token_ns)
-        configurations = [engine_configuration(n, nodes, links, token_ms, token_min_ms=token_min_ms) for n in range(1, nodes + 1)]
+        configurations = [engine_configuration(n, nodes, links, token_ms, TODAY, **shared) for n in range(1, nodes + 1)]
         self.nodes = {int(each.node): EngineNode(self.world, self.network, each, make_engine) for each in configurations}
         self.managers = {n: StubManager(node, self.checker) for n, node in self.nodes.items()}
 

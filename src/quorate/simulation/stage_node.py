@@ -15,11 +15,13 @@ from quorate.core import events as ev
 from quorate.core import scheduler
 from quorate.core.manager import ManagerConfiguration
 from quorate.core.messaging import events as engine_ev
-from quorate.core.messaging.configuration import EngineConfiguration, NodeConfiguration
+from quorate.core.messaging.from_settings import configuration_of
 from quorate.model.cib import status
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, NodeId
 from quorate.model.messages import protocol
+from quorate.model.settings import Node, Quorum
+from quorate.model.settings.agreed import Agreed
 
 from .ground import Machine, Running
 from .machine import SimulatedNode
@@ -87,11 +89,9 @@ class StageNode(SimulatedNode):
     plans = 0  # that its manager has asked the scheduler for
 
     def __init__(self, machine: StageMachine, stage: Audience, manager: ManagerConfiguration) -> None:
-        nodes = tuple(NodeConfiguration(id=NodeId(number), name=name) for name, number, _ in manager.nodes)
-        engine = EngineConfiguration(
-            cluster=manager.cluster, token_ms=manager.token_ms, node=NodeId(machine.id), nodes=nodes, links=()
-        )
-        super().__init__(machine, stage, engine, manager)
+        nodes = tuple(Node(name=name, id=number) for name, number, _ in manager.nodes)
+        agreed = Agreed(cluster=manager.cluster, nodes=nodes, links=(), engine=manager.engine, token_ms=manager.token_ms, quorum=Quorum())
+        super().__init__(machine, stage, configuration_of(agreed, NodeId(machine.id)), manager)
         self._views = stage.views
         self._views.add(self)
 

@@ -7,10 +7,9 @@ import random
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.core.messaging.configuration import EngineConfiguration, NodeConfiguration
 from quorate.host.engine.parts import BYTES_MAX, LIFE_NS, UNDER_WAY_MAX, Assembler, cut, is_of
 from quorate.model.engine import wire
-from quorate.model.ids import NodeId
+from quorate.simulation.group import engine_configuration
 
 ROOM = 1400
 SENDER = (0, 2)
@@ -52,7 +51,7 @@ def test_packets_come_whole_in_whatever_order_their_parts_come(sizes: list[int],
 
 
 def test_all_packets_that_may_be_under_way_come_whole_where_each_datagram_takes_its_own_time() -> None:
-    window = EngineConfiguration(cluster="", node=NodeId(1), nodes=(NodeConfiguration(id=NodeId(1), name=""),), links=())
+    window = engine_configuration(1, 1, (), 1000)
     sent = [packet(number, wire.PACKET_BYTES_MAX) for number in range(1, 2 + window.window_bytes // window.fragment_large_bytes)]
     arriving = [part for each in sent for part in cut(each, ROOM)]
     random.Random(1).shuffle(arriving)

@@ -41,6 +41,19 @@ def test_the_beat_is_the_faster_and_the_patience_the_longer_until_all_have_it(fo
     assert changeover.present == changeover.target
 
 
+@pytest.mark.parametrize(("former", "following", "meanwhile"), [(250, 400, 400), (400, 250, 400), (0, 250, 0), (250, 0, 0)])
+def test_the_token_adapts_meanwhile_only_as_far_as_both_allow(former: int, following: int, meanwhile: int) -> None:
+    first, second = (configuration_of(msgspec.structs.replace(settings().agreed, token_min_ms=ms), ME) for ms in (former, following))
+    changeover = Changeover(first)
+    changeover.begin(second, 0)
+    assert not changeover.is_over and changeover.present.token_min_ms == meanwhile
+
+
+def test_what_is_no_business_of_an_engine_is_no_change() -> None:
+    present = settings()
+    assert changed(present, msgspec.structs.replace(present.agreed, identity="other", watchdog_ms=15_000)) == present
+
+
 def test_a_change_during_another_goes_on_from_both() -> None:
     changeover = Changeover(settings(_0="blue"))
     changeover.begin(settings(_1="green", epoch=2), 0)

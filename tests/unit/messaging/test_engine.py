@@ -28,8 +28,8 @@ from quorate.simulation.group import engine_configuration
 class Alone:
     """An engine of a one-node cluster, in its first view after one beat."""
 
-    def __init__(self, nodes: int = 1, **overrides: int) -> None:
-        base = engine_configuration(1, nodes, ("lan",), 1000)
+    def __init__(self, nodes: int = 1, token_ms: int = 1000, **overrides: int) -> None:
+        base = engine_configuration(1, nodes, ("lan",), token_ms)
         self.engine = HeartbeatEngine(msgspec.structs.replace(base, **overrides))
         self.now = 10 * SECOND
         self.log: list[Effect] = []

@@ -14,7 +14,9 @@ from quorate.model.settings.agreed import Agreed
 class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     """`nodes`: (name, id, votes) of every configured node, in the file's order. `settings_digest`: of what must be
     equal on all nodes. `watchdog_ms` 0: the nodes have none. `tie_breakers`: in this order. `file`: what of it all nodes agree on, as
-    this node's file has it; None: nothing is agreed on. Times in milliseconds."""
+    this node's file has it; None: nothing is agreed on. Times in milliseconds.
+
+    Recordings hold these fields by name: none can be removed, and a new one needs a default."""
 
     cluster: str
     node: str
@@ -42,30 +44,24 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     @classmethod
     def of(cls, chosen: Settings, version: str) -> ManagerConfiguration:
         """Of the node whose quorate.toml this is."""
-        return cls(
+        file = Agreed.of(chosen)
+        own = cls(
             cluster=chosen.cluster,
             node=chosen.node,
-            nodes=tuple((node.name, node.id, node.votes) for node in chosen.nodes),
-            two_node=chosen.quorum.two_node,
-            wait_for_all=chosen.quorum.wait_for_all,
+            nodes=(),
             settings_digest=chosen.digest(),
             grace_ms=chosen.manager_grace_ms,
             stall_ms=chosen.manager_stall_ms,
-            watchdog_ms=chosen.watchdog.timeout_ms if chosen.watchdog.device else 0,
-            arbiters=chosen.arbiters,
-            tie_breakers=chosen.quorum.tie_breakers(chosen.nodes),
-            last_man_standing_ms=chosen.quorum.last_man_standing_window_ms if chosen.quorum.last_man_standing else -1,
-            token_ms=chosen.token_ms,
             version=version,
-            engine=chosen.engine,
-            file=Agreed.of(chosen),
+            file=file,
         )
+        return own.under(file)
 
     def under(self, agreed: Agreed) -> ManagerConfiguration:
         """What was agreed in place of the file's. While a change is not over the longer of both times counts, and the arbiters are those of
         before, and beside them those that the next settings need."""
         both = (agreed,) if agreed.former is None else (agreed, agreed.former)
-        watchdogs = [each.watchdog_ms for each in both]
+        times = agreed.with_times_of(agreed.former or agreed)
         windows = [each.quorum.last_man_standing_window_ms for each in both if each.quorum.last_man_standing]
         return msgspec.structs.replace(
             self,
@@ -73,13 +69,13 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
             nodes=tuple((node.name, node.id, node.votes) for node in agreed.nodes),
             two_node=agreed.quorum.two_node,
             wait_for_all=agreed.quorum.wait_for_all,
-            watchdog_ms=max(watchdogs) if all(watchdogs) else 0,
+            watchdog_ms=times.watchdog_ms,
             arbiters=arbiters_of(agreed),
             leaving_arbiters=leaving_arbiters(agreed),
             coming_arbiters=coming_arbiters(agreed),
             tie_breakers=agreed.quorum.tie_breakers(agreed.nodes),
             last_man_standing_ms=max(windows) if len(windows) == len(both) else -1,
-            token_ms=max(each.token_ms for each in both),
+            token_ms=times.token_ms,
             engine=agreed.engine,
         )
 

@@ -50,7 +50,7 @@ class Changeover:
 
     def begin(self, target: EngineConfiguration, now: int) -> None:
         former = self.present
-        is_new = _agreed(target) != _agreed(former)
+        is_new = target.essentials != former.essentials
         self.target = target
         self._former = former if is_new else None
         self._departing = ()
@@ -127,13 +127,8 @@ def both(former: EngineConfiguration, target: EngineConfiguration) -> EngineConf
             *(_with_peers_of(before.get(link.number), link) for link in target.links),
             *(_leaving(link, names) for link in former.links if link.number not in numbers),
         ),
-        token_ms=max(former.token_ms, target.token_ms),
-        token_min_ms=max(former.token_min_ms, target.token_min_ms) if former.token_min_ms and target.token_min_ms else 0,
+        agreed=target.agreed.with_times_of(former.agreed),
     )
-
-
-def _agreed(each: EngineConfiguration) -> tuple[object, ...]:
-    return each.nodes, each.links, each.token_ms, each.token_min_ms
 
 
 def _ids(nodes: Iterable[NodeConfiguration]) -> frozenset[NodeId]:

@@ -11,6 +11,8 @@ import msgspec
 
 from quorate.model.engine import wire
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
+from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.options import SETTABLE
 
 TOKEN_MS_MIN = 200
 TOKEN_MS_MAX = 30_000
@@ -68,25 +70,24 @@ class LinkConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
-    """All durations are derived in nanoseconds; the defaults are those measured for token 1000.
+    """What an engine works by: the `agreed` settings, and their `nodes` and `links` as this node sees them. All durations are derived
+    in nanoseconds; the defaults are those measured for token 1000.
 
     `fragment_bytes` is the payload of one block, `fragment_slow_bytes` where a member is reached by slow links only. A large message is
     cut into blocks of `fragment_large_bytes`, if the view's version has them; 0 where some nodes have a slow line between them: it would
     be silent for too long while it carries one. `window_blocks` may be ordered beyond stable, and `submit_window_blocks` of one sender be
     under way: as many bytes as so many ordinary blocks have. `queue_bytes` is the room offered to the manager; twice as much is taken
     before a submission is refused, because what the manager sent before it read the last FlowControl must not be lost. `speaks`: oldest
-    and newest version of the protocol. `epoch`: of the agreed settings (0: of a file). `token_min_ms`: the token adapts to the links,
-    down to this (0: it does not).
+    and newest version of the protocol.
 
     While settings change (see changeover.py): `pace_ms` is the shortest token that anybody counts by (0: `shortest_ms`), to which
     the heartbeats keep; `leaving` are those of `nodes` that the next settings do not have.
     """
 
-    cluster: str
+    agreed: Agreed
     node: NodeId
     nodes: tuple[NodeConfiguration, ...]
     links: tuple[LinkConfiguration, ...]
-    token_ms: int = 1000
     window_blocks: int = 256
     submit_window_blocks: int = 64
     fragment_bytes: int = 1200
@@ -95,8 +96,6 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     queue_bytes: int = 32 * 1024 * 1024
     queue_slow_bytes: int = 4096
     speaks: tuple[int, int] = (wire.VERSION_OLDEST, wire.VERSION_NEWEST)
-    epoch: int = 0
-    token_min_ms: int = 0
     pace_ms: int = 0
     leaving: tuple[NodeId, ...] = ()
 
@@ -122,8 +121,31 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
                 raise ValueError(f"link {link.name} names peers {unknown} that are not other configured nodes")
 
     @property
+    def essentials(self) -> tuple[object, ...]:
+        """What the nodes must take together: a change of it needs a changeover."""
+        return self.nodes, self.links, *(getattr(self.agreed, name) for name in SETTABLE)
+
+    @property
+    def cluster(self) -> str:
+        return self.agreed.cluster
+
+    @property
+    def epoch(self) -> int:
+        """Of the agreed settings; 0: of a file."""
+        return self.agreed.epoch
+
+    @property
+    def token_ms(self) -> int:
+        return self.agreed.token_ms
+
+    @property
+    def token_min_ms(self) -> int:
+        """The token adapts to the links, down to this; 0: it does not."""
+        return self.agreed.token_min_ms
+
+    @property
     def token_ns(self) -> int:
-        return self.token_ms * MILLISECOND
+        return self.agreed.token_ms * MILLISECOND
 
     @property
     def token_min_ns(self) -> int:

@@ -33,36 +33,27 @@ def configuration_of(agreed: Agreed, node: NodeId) -> EngineConfiguration:
     if own_name is None:
         raise NotForThisNode(f"this node (id {node}) is not in these settings; it goes on with those that it had")
     return EngineConfiguration(
-        cluster=agreed.cluster,
+        agreed=agreed,
         node=node,
         nodes=tuple(NodeConfiguration(id=NodeId(each.id), name=each.name) for each in agreed.nodes),
         links=tuple(_link(agreed, link, own_name) for link in agreed.links if ends_at(link, own_name)),
-        token_ms=agreed.token_ms,
-        token_min_ms=agreed.token_min_ms,
-        epoch=agreed.epoch,
         fragment_large_bytes=0 if any(isinstance(link, settings.SerialLink) for link in agreed.links) else LARGE_BYTES,
     )
 
 
 def changed(present: EngineConfiguration, agreed: Agreed) -> EngineConfiguration:
-    """The next after `present`, with its bounds. Raises as `configuration_of`."""
+    """The next after `present`, with its bounds; `present` itself if nothing differs for an engine. Raises as `configuration_of`."""
     if agreed.cluster != present.cluster:
         raise NotForThisNode(
             f"the cluster is {present.cluster} to this node's engine and {agreed.cluster} in these settings; a cluster gets another "
             "name only while all its nodes are stopped"
         )
     made = configuration_of(agreed, present.node)
-    return msgspec.structs.replace(
-        present,
-        nodes=made.nodes,
-        links=made.links,
-        token_ms=made.token_ms,
-        token_min_ms=made.token_min_ms,
-        epoch=made.epoch,
-        fragment_large_bytes=made.fragment_large_bytes,
-        pace_ms=0,
-        leaving=(),
+    here = msgspec.structs.replace(
+        present, nodes=made.nodes, links=made.links, fragment_large_bytes=made.fragment_large_bytes, pace_ms=0, leaving=()
     )
+    is_same = here == present and (made.epoch, made.essentials) == (present.epoch, present.essentials)
+    return present if is_same else msgspec.structs.replace(here, agreed=agreed)
 
 
 def ends_at(link: settings.Link, name: str) -> bool:

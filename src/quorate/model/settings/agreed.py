@@ -85,6 +85,15 @@ class Agreed(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         reaches = bool(networks) and all(names <= set(link.addresses) for link in networks)
         return msgspec.structs.replace(self, links=file.links) if reaches else self
 
+    def with_times_of(self, former: Agreed) -> Agreed:
+        """What counts while some nodes may still work by `former`: of each time the longer, and off what either has switched off."""
+        return msgspec.structs.replace(
+            self,
+            token_ms=max(self.token_ms, former.token_ms),
+            token_min_ms=_longer_or_off(self.token_min_ms, former.token_min_ms),
+            watchdog_ms=_longer_or_off(self.watchdog_ms, former.watchdog_ms),
+        )
+
     def name_of(self, node_id: int) -> str | None:
         return next((node.name for node in self.nodes if node.id == node_id), None)
 
@@ -100,6 +109,10 @@ class Agreed(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     def over(self, local: Settings) -> Settings:
         """The settings of the node whose file `local` is, with what was agreed in place of the file's."""
         return msgspec.structs.replace(local, **{name: getattr(self, name) for name in _AS_IN_A_FILE})
+
+
+def _longer_or_off(one_ms: int, other_ms: int) -> int:
+    return max(one_ms, other_ms) if one_ms and other_ms else 0
 
 
 def differences(agreed: Agreed, other: Agreed) -> tuple[Sentence, ...]:
