@@ -184,6 +184,7 @@ def test_a_node_alone_needs_no_link() -> None:
         ("quorum = 3", "must be a table"),
         ("[nodes]\nname = 'n1'", "must be a list of tables"),
         ("\x00", "this is not TOML"),
+        pytest.param("cluster = " + "[" * 5000, "is nested too deeply", id="deep"),
     ],
 )
 def test_what_is_no_configuration_at_all(text: str, words: str) -> None:

@@ -1,7 +1,8 @@
-"""A TOML file as a typed value: every mistake with its line, its key and what to do.
+"""The reader of TOML files: bytes as text, text as plain values, and those as a typed value.
 
-The shape is a msgspec Struct; what must fit together in it says `examine`, which gives (path, what is wrong, remedy) for each
-mistake. `path` is as in ("nodes", 0, "address").
+Each mistake has its line, its key and what to do. For `read` the shape is a msgspec Struct; what must fit together in it says `examine`,
+which gives (path, what is wrong, remedy) for each mistake. `path` is as in ("nodes", 0, "address"). quorate.toml has a table of keys in
+place of a shape (`model/settings/reader.py`).
 """
 
 from __future__ import annotations
@@ -17,17 +18,52 @@ from msgspec import inspect
 
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Said, Sentence, say
-from quorate.model.settings import Mistake, SettingsError
+from quorate.model.settings.parts import Mistake, SettingsError
 
 from . import saved_text
 from .toml_lines import Path, key_text, line_of, lines_of
 
-FILE_BYTES_MAX = 1 << 20
+FILE_BYTES_MAX = saved_text.CONFIGURATION_BYTES_MAX
 CORRECT_IT = say("mistakes.correct-it")
+NAME_THE_FILE = say("mistakes.name-file")
 
 Finding = tuple[Path, Said, Said]
 _T = TypeVar("_T")
 
+
+class NotToml(ValueError):
+    """Text that cannot be parsed. The error's own text is the parser's; `mistake` is for people."""
+
+    def __init__(self, error: str, mistake: Mistake) -> None:
+        super().__init__(error)
+        self.mistake = mistake
+
+
+class TooDeep(NotToml):
+    """Text with more lists or tables inside each other than the parser can follow."""
+
+
+def text_of(data: bytes, source: str, if_too_long: Said = NAME_THE_FILE) -> str:
+    """The text of a file as it was read (up to FILE_BYTES_MAX + 1 bytes of it). Raises SettingsError."""
+    if len(data) > FILE_BYTES_MAX:
+        raise SettingsError([_without_key(source, say("mistakes.too-long", most=FILE_BYTES_MAX), if_too_long)])
+    try:
+        return saved_text.text_of(data)
+    except saved_text.NotText as error:
+        raise SettingsError([_without_key(source, error.said, saved_text.REMEDY)]) from None
+
+
+def values_of(text: str, source: str = "") -> dict[str, Any]:
+    """The plain values in a text, whatever its keys are. Raises NotToml."""
+    try:
+        return tomllib.loads(text)
+    except RecursionError as error:
+        raise TooDeep(str(error), _without_key(source, say("mistakes.too-deep"), NAME_THE_FILE)) from None
+    except tomllib.TOMLDecodeError as error:
+        where = re.search(r"at line (\d+), column (\d+)", str(error))
+        line = int(where[1]) if where else text.count("\n") + 1
+        what = say("mistakes.no-toml", error=re.sub(r"\s*\(at [^)]*\)", "", str(error)))
+        raise NotToml(str(error), _without_key(source, what, say("mistakes.correct-line"), line)) from None
 
 
 def read(
@@ -39,23 +75,18 @@ def read(
     remedy: Said = CORRECT_IT,
 ) -> _T:
     """Raises SettingsError with every mistake that was found. `remedy`: for a value of the wrong kind."""
-    lines: dict[Path, int] = {}
+    text = text_of(data, source)
+    lines = lines_of(text)
 
     def mistake(path: Path, what: Said, todo: Said) -> Mistake:
         return Mistake(source=source, line=line_of(path, lines), key=key_text(path), what=what, remedy=todo)
 
-    if len(data) > FILE_BYTES_MAX:
-        raise SettingsError([mistake((), say("mistakes.too-long", most=FILE_BYTES_MAX), say("mistakes.name-file"))])
     try:
-        text = saved_text.text_of(data)
-        lines.update(lines_of(text))
-        raw = tomllib.loads(text)
-    except saved_text.NotText as error:
-        raise SettingsError([mistake((), error.said, saved_text.REMEDY)]) from None
-    except tomllib.TOMLDecodeError as error:
+        raw = values_of(text, source)
+    except TooDeep as error:
+        raise SettingsError([error.mistake]) from None
+    except NotToml as error:
         raise SettingsError([mistake((), say("mistakes.other-than-toml", error=str(error)), say("mistakes.correct-text"))]) from None
-    except RecursionError:
-        raise SettingsError([mistake((), say("mistakes.too-deep"), say("mistakes.name-file"))]) from None
     try:
         value = msgspec.convert(raw, kind)
     except msgspec.ValidationError as error:
@@ -64,6 +95,10 @@ def read(
     if found:
         raise SettingsError(found)
     return value
+
+
+def _without_key(source: str, what: Said, remedy: Said, line: int = 0) -> Mistake:
+    return Mistake(source=source, line=line, key="", what=what, remedy=remedy)
 
 
 _WORDS = {  # what stands there, and what to write

@@ -19,7 +19,7 @@ import msgspec
 
 from quorate.model.arbiters import Arbiter
 from quorate.model.files import saved_text
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import say
 
 from .advice import Advice, advice
 from .alerts import AlertsTable
@@ -48,21 +48,14 @@ from .parts import Watchdog as Watchdog
 from .store import StoreTable
 
 CONFIG_FILE_DEFAULT = "/etc/quorate/quorate.toml"
-FILE_BYTES_MAX = 1024 * 1024
+FILE_BYTES_MAX = saved_text.CONFIGURATION_BYTES_MAX
 
 
 def text_of_file(data: bytes, source: str) -> str:
     """Of quorate.toml as it was read (up to FILE_BYTES_MAX + 1 bytes of it). Raises SettingsError."""
+    from quorate.model.files import toml  # as in `Settings.parse`
 
-    def unreadable(what: Said, remedy: Said) -> SettingsError:
-        return SettingsError([Mistake(source=source, line=0, key="", what=what, remedy=remedy)])
-
-    if len(data) > FILE_BYTES_MAX:
-        raise unreadable(say("mistakes.too-long", most=FILE_BYTES_MAX), say("mistakes.no-configuration"))
-    try:
-        return saved_text.text_of(data)
-    except saved_text.NotText as error:
-        raise unreadable(error.said, saved_text.REMEDY) from None
+    return toml.text_of(data, source, say("mistakes.no-configuration"))
 
 
 class Settings(msgspec.Struct, frozen=True, kw_only=True):

@@ -8,13 +8,12 @@ from __future__ import annotations
 import difflib
 import ipaddress
 import itertools
-import re
-import tomllib
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, TypeVar
 
 import msgspec
 
+from quorate.model.files.toml import NotToml, values_of
 from quorate.model.files.toml_lines import Path, key_text, line_of, lines_of
 from quorate.model.sentences import Said, Sentence, say
 
@@ -152,19 +151,9 @@ class Reader(ArbiterRules):
 
     def _load(self) -> dict[str, Any]:
         try:
-            return tomllib.loads(self.text)
-        except tomllib.TOMLDecodeError as error:
-            where = re.search(r"at line (\d+), column (\d+)", str(error))
-            line = int(where[1]) if where else self.text.count("\n") + 1
-            what = re.sub(r"\s*\(at [^)]*\)", "", str(error))
-            mistake = Mistake(
-                source=self.source,
-                line=line,
-                key="",
-                what=say("mistakes.no-toml", error=what),
-                remedy=say("mistakes.correct-line"),
-            )
-            raise SettingsError([mistake]) from error
+            return values_of(self.text, self.source)
+        except NotToml as error:
+            raise SettingsError([error.mistake]) from error
 
     def _subtable(self, raw: dict[str, Any], name: str) -> dict[str, Any]:
         value = raw.get(name, {})

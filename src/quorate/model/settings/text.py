@@ -7,12 +7,12 @@ file whose shape does not allow that (tables in one line, say) is written anew, 
 
 from __future__ import annotations
 
-import tomllib
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 import msgspec
 
+from quorate.model.files.toml import values_of
 from quorate.model.patterns import lazy_pattern
 
 from . import Settings, SettingsError
@@ -125,7 +125,7 @@ def _edited(text: str, present: Settings, agreed: Agreed, is_explicit: bool) -> 
     }
     for name, values in tables.items():
         _set_table(blocks, name, values)
-    raw = tomllib.loads(text)
+    raw = values_of(text)
     for name, key in _KEYS.items():
         order = [row[key] for row in _in_order_of_file(name, raw, former)]
         _set_rows(blocks, name, order, {row[key]: row for row in wanted[name]}, key, is_explicit)
@@ -254,7 +254,7 @@ def _anew(text: str, present: Settings, agreed: Agreed) -> str:
     """The same values, as one would write them from nothing."""
     import tomlkit
 
-    raw, wanted = tomllib.loads(text), raw_of(agreed)
+    raw, wanted = values_of(text), raw_of(agreed)
     raw |= {**wanted, "node": _own_name(present, agreed)}
     if agreed.watchdog_ms and present.watchdog.device:
         raw["watchdog"] = {**raw["watchdog"], "timeout_ms": agreed.watchdog_ms}

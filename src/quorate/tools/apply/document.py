@@ -9,12 +9,12 @@ from __future__ import annotations
 import json
 import os
 import re
-import tomllib
 from collections.abc import Iterator
 from typing import Any
 
 import msgspec
 
+from quorate.model.files.toml import NotToml, TooDeep, values_of
 from quorate.model.files.toml_lines import Path
 from quorate.model.sentences import Said, say
 from quorate.model.settings import OPTIONS, TABLES, Mistake, Settings, SettingsError, text_of_file
@@ -109,16 +109,16 @@ class _DocumentReader(Reader):
     def _parsed(self) -> Raw:
         first = next((line.strip() for line in self.text.splitlines() if line.strip() and not line.lstrip().startswith("#")), "")
         try:
-            return self._json() if first.startswith("{") else tomllib.loads(self.text)
-        except RecursionError:
+            return self._json() if first.startswith("{") else values_of(self.text, self.source)
+        except (RecursionError, TooDeep):
             raise self._unusable(say("mistakes.too-deep"), say("mistakes.name-file")) from None
-        except tomllib.TOMLDecodeError:
+        except NotToml as error:
             if keyword_of(first.split()[0]) is not None and first.split()[1:2] != ["="]:
                 raise self._unusable("it has only crm text", "put it below [resources], between crm = ''' and '''") from None
             if first.startswith("<") or _YAML.match(first) or os.path.splitext(self.source)[1] in (".yml", ".yaml"):
                 other = "XML" if first.startswith("<") else "YAML"
                 raise self._unusable(f"it looks like {other}", "write TOML or JSON; `quorate apply --export` prints an example") from None
-            return super()._load()  # which tells the line
+            raise SettingsError([error.mistake]) from None
 
     def _json(self) -> Raw:
         try:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import difflib
 import os
-import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -16,6 +15,7 @@ import msgspec
 import tomlkit
 
 from quorate.model.cib import Cib
+from quorate.model.files.toml import values_of
 from quorate.model.messages import enrolment
 from quorate.model.settings import Settings, text_of_file
 from quorate.model.settings.agreed import Agreed
@@ -75,7 +75,7 @@ def plan(call: Invocation, document: Document, node: str | None, *, force: bool)
     settings = Settings.parse(text, str(path))
     if present is not None and _has_run(present) and (settings.state_dir, settings.key_file) != (present.state_dir, present.key_file):
         raise CommandFailed(Exit.CONFIG, f"state_dir or key_file is not as in {path}; stop the node, move the files, and edit it there")
-    is_same = present is not None and tomllib.loads(old) == tomllib.loads(text)
+    is_same = present is not None and values_of(old) == values_of(text)
     machine = Machine(
         node=settings.node, nodes=tuple(each.name for each in document.settings.nodes), file=str(path), key_file=settings.key_file,
         has_key=os.path.lexists(settings.key_file), has_joined=_has_joined(settings), is_running=is_running(present or settings),
@@ -102,7 +102,7 @@ def not_applied(document: Document, present: Settings) -> Iterator[str]:
     """A warning where keys of this machine differ from the document."""
     path = Path(present.source)
     old = text_of_file(path.read_bytes(), str(path))
-    before, after = tomllib.loads(old), tomllib.loads(_with_values(old, _own(document)))
+    before, after = values_of(old), values_of(_with_values(old, _own(document)))
     if keys := [key for key in after if before.get(key) != after[key]]:
         yield f"{path} differs in {', '.join(keys)}, which each machine has for itself; type `quorate apply --local FILE` on each node"
 
@@ -169,7 +169,7 @@ def _fitting(call: Invocation, document: Document, settings: Settings, force: bo
 
 def _with_values(text: str, values: Raw, gone: tuple[str, ...] = ()) -> str:
     """Comments and other keys stay. `gone`: keys that are only as `values` has them."""
-    file, before = tomlkit.parse(text), tomllib.loads(text)
+    file, before = tomlkit.parse(text), values_of(text)
     for key in gone:
         if key in before and before[key] != values.get(key):
             del file[key], before[key]

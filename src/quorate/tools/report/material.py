@@ -13,7 +13,6 @@ import shutil
 import subprocess
 import sys
 import time
-import tomllib
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from datetime import datetime
@@ -25,6 +24,7 @@ import msgspec
 from quorate import __version__
 from quorate.model import python
 from quorate.model.files.saved_text import text_of
+from quorate.model.files.toml import values_of
 from quorate.model.messages import courier
 from quorate.model.patterns import lazy_pattern
 from quorate.model.state.history import DIRECTORY as HISTORY
@@ -90,7 +90,7 @@ class _Node:
         try:
             with open(config, "rb") as file:
                 self.text = text_of(file.read(CONFIG_BYTES_MAX))
-            settings = tomllib.loads(self.text)
+            settings = values_of(self.text)
         except (OSError, ValueError) as error:  # a report is made of broken nodes, too
             self.text = f"{config}: {error}\n"
         self.state = str(settings.get("state_dir") or STATE_DEFAULT)
