@@ -262,8 +262,10 @@ class CorosyncEngine:
                 return
             self._corosync_failed(error)
             return
-        for news in (*changes, *self._links.faults(now)):
-            self._local.tell_manager(news, now)
+        for change in changes:
+            self._local.tell_manager(change, now)
+        for fault in self._links.faults(now):
+            self._local.tell_manager(fault, now)
         self._look_for_peers(now)
 
     def _look_for_peers(self, now: int) -> None:

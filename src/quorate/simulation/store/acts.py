@@ -145,9 +145,9 @@ def new_disk(pair: Pair, node: Node) -> str:
 
 
 def swapped_disk(pair: Pair, node: Node) -> str:
-    """It has gone on alone when its disk is lost, and only the other's older one is there. Later the lost disk is found, and put back unless
-    the new one has its place by then. The last disk with values is not taken away: two empty disks begin another store."""
-    if not node.peer.disk.load().crew.disks:
+    """It has gone on alone when its disk is lost, and only the other's older one is there. Later the lost disk is found. It is put back
+    unless the new one has its place by then. The last disk with values is not taken away: two empty disks begin another store."""
+    if not _other(pair, node).disk.load().crew.disks:
         return "has the only disk with values"
     lost, own = node.disk, Disk(f"disk-{node.name}-{pair.world.now}", pair.world, pair.luck)
     pair.manager.is_rebooting = False
