@@ -25,6 +25,8 @@ PATIENCE_NS = 600 * SECOND
 AWAY_SECONDS = 12.0  # with etcd nobody fences: so long a node is off, or its cables are out
 AFTER_SECONDS = 2.0
 FAILING_SECONDS = 25.0  # for which a power switch refuses: longer than Patroni's ttl
+_BEHIND_NS = 60 * SECOND  # by then a standby that is promoted at all accepts commits
+_PATRONI_LOG = "/var/log/patroni.log"
 _RECENT = 200  # commits before a fault that are looked for after it. In the end all are
 _ADDRESS = f"""\
 crm configure primitive pg-address IPaddr2 params ip={FLOATING} cidr_netmask=24 op monitor interval=30s timeout=120s \\
@@ -66,6 +68,7 @@ class Databases:
         self._lab, self._synchronous, self._with_etcd = lab, synchronous, with_etcd
         self._notes = [Notes(Path(lab.directory) / node / WRITTEN.removeprefix("/var/"), node) for node in NODES]
         self._commits: list[Commit] = []
+        self._counted: set[int] = set()  # numbers of commits that an earlier round has lost
 
     def configure(self) -> None:
         """The fencing of docs/install.md, and the address of docs/patroni.md."""
@@ -124,9 +127,11 @@ class Databases:
         pages = []
         for node in NODES:
             pages.append(f"---- {node}")
-            for path in ("/var/log/patroni.log", "/var/log/boot-0.log"):
-                pages.append("\n".join((Path(self._lab.directory) / node / path.removeprefix("/var/")).read_text().splitlines()[-12:]))
+            pages += (*self._tail(node, _PATRONI_LOG), *self._tail(node, "/var/log/boot-0.log"))
         return "\n".join(pages)
+
+    def _tail(self, node: str, path: str) -> list[str]:
+        return (Path(self._lab.directory) / node / path.removeprefix("/var/")).read_text().splitlines()[-12:]
 
     # ---- faults -----------------------------------------------------------------------------------------------------
 
@@ -157,9 +162,11 @@ class Databases:
         self._lab.power_on()  # whoever is off, or was fenced and not started again
         now, server_now = self.settle()
         recent = self.commits()[known:]
+        lost = {each.number for each in self._missing(now, recent)} - self._counted
+        self._counted |= lost
         return Round(
             fault=fault, fencing=fencing, pause_ns=pause(recent, struck, clock.now()), has_moved=now != primary,
-            was_stopped=now != primary or server_now != server, lost=len(self._missing(now, recent)),
+            was_stopped=now != primary or server_now != server, lost=len(lost),
         )  # fmt: skip
 
     def _ask(self, node: str, query: str) -> str:
@@ -184,16 +191,23 @@ class Databases:
             time.sleep(0.2)
 
     def _await_commits(self, struck: int) -> None:
-        """Until the one that is left accepts them again, and has done so for a moment. With etcd it may never do."""
+        """Until the one that is left accepts them again, and has done so for a moment. With etcd it may never do, nor does a
+        standby that is too far behind."""
         deadline = struck + (int(AWAY_SECONDS * SECOND) if self._with_etcd else PATIENCE_NS)
         since = max(struck + 3 * SECOND, clock.now())
         while clock.now() < deadline:
+            if clock.now() > struck + _BEHIND_NS and self._is_too_far_behind():
+                return
             later = [each for each in self.commits()[-_RECENT:] if each.began > since]
             if not self._with_etcd and later and clock.now() - min(later).acknowledged > AFTER_SECONDS * SECOND:
                 return
             time.sleep(0.3)
         if not self._with_etcd:
             raise Trouble(f"nobody accepts commits after {PATIENCE_NS // SECOND} s\n{self._logs()}")
+
+    def _is_too_far_behind(self) -> bool:
+        """Patroni does not promote the standby that is left (`maximum_lag_on_failover`)."""
+        return any("exceeds maximum replication lag" in line for node in NODES for line in self._tail(node, _PATRONI_LOG))
 
     # ---- the verdict ------------------------------------------------------------------------------------------------
 
