@@ -259,15 +259,18 @@ def pair(tmp_path: Path) -> Iterator[list[StoreNode]]:
         node.cut_power()
 
 
-def examine(pair: list[StoreNode], rounds: int, seed: int) -> int:
-    """How many calls there were."""
+def examine(pair: list[StoreNode], rounds: int, seed: int, least: int = 0) -> int:
+    """How many calls there were. On a fast machine the rounds are short: they are repeated until there are `least` calls."""
 
     async def scenario() -> list[Client]:
         await both_open(pair)
         clients = [Client(f"c{number}", pair[number % 2], seed) for number in range(8)]
         over = asyncio.Event()
         working = [asyncio.create_task(client.work(over)) for client in clients]
-        await trouble(pair, rounds, random.Random(seed))
+        luck = random.Random(seed)
+        await trouble(pair, rounds, luck)
+        while sum(len(calls) for client in clients for calls in client.calls.values()) < least:
+            await trouble(pair, rounds, luck)
         await asyncio.sleep(1)
         over.set()
         await asyncio.gather(*working)
@@ -293,9 +296,8 @@ def test_the_history_of_eight_clients_is_that_of_one_store(pair: list[StoreNode]
 @pytest.mark.soak
 @pytest.mark.parametrize("seed", range(2, 6))
 def test_long_histories_are_those_of_one_store(pair: list[StoreNode], seed: int) -> None:
-    count = examine(pair, rounds=5, seed=seed)
+    count = examine(pair, rounds=5, seed=seed, least=600)
     print(f"seed {seed}: {count} calls are linearizable; the clocks of new boots were {'' if may_step() else 'not '}stepped")
-    assert count > 500
 
 
 async def claimed(node: StoreNode, names: list[str]) -> dict[str, str]:
