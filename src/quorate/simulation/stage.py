@@ -73,7 +73,7 @@ class Device(msgspec.Struct):
 
 
 class Stage:
-    """`nodes` by name; `network` is cut and mended through `wires`. Time passes in `world`."""
+    """`nodes` by name; after a change of `network`, call `views.wires_changed`. Time passes in `world`."""
 
     def __init__(self, world: World, settings: Sequence[ManagerConfiguration], cib: bytes, links: Sequence[str] = LINKS) -> None:
         self.world = self.clock = world

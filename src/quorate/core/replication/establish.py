@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 
+import msgspec
+
 from quorate.core import effects as fx
 from quorate.core.arbitration.conditions import Presence, settled_by
 from quorate.model.cib import status
@@ -19,7 +21,7 @@ from quorate.model.engine.group import View
 from quorate.model.messages import entries
 from quorate.model.messages.entries import Hello
 from quorate.model.sentences import Said, say
-from quorate.model.settings.agreed import agreed_in
+from quorate.model.settings.agreed import agreed_in, has_place
 from quorate.model.words import in_words
 
 from .apply import bump_status, drop_requests, settle, write_node_state
@@ -105,6 +107,8 @@ def _accusers(node: str, boot_id: str, hellos: Mapping[str, Hello], source: str)
 def _welcome(state: ReplicatedState, plan: Plan, hello: Hello, carried_out: Collection[tuple[str, str]]) -> None:
     """A member that said hello: its boot, its history, its unexecuted requests. One that has been synced elsewhere may have changed what
     runs there."""
+    if plan.rules >= entries.FORMER_NAMES and not has_place(state.cib, hello.node):
+        hello = msgspec.structs.replace(hello, status=None)  # it comes again under its new name, and is probed then
     record = state.record(hello.node)
     rebooted = record.boot_id not in ("", hello.boot_id)
     restarted = record.incarnation not in (0, hello.incarnation)

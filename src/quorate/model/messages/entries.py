@@ -56,7 +56,8 @@ WON_KEYS = 8  # what a node has won in the store counts like services when two s
 DRILLS = 8  # a courier answers whether its node could start a service
 UPDATES = 8  # an update of the nodes stands in a set of the cluster's own, and the scheduler knows its marks
 BUNDLES = 8  # the containers of bundles are guest nodes, and run what is inside
-RULES = SAID_REASONS  # the newest that this release knows
+FORMER_NAMES = 9  # a node that joins under the name that it had before it was renamed brings no history
+RULES = FORMER_NAMES  # the newest that this release knows
 SETTING_RULES = {"token_min_ms": REMOTE_NODES}  # what all members must know before a shared setting leaves its default
 
 
