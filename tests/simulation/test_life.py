@@ -7,7 +7,7 @@ import pytest
 
 from quorate.model.ids import SECOND
 from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.changes import node_added, options_set
+from quorate.model.settings.changes import arbiter_removed, node_added, options_set
 from quorate.simulation.daily import rest
 from quorate.simulation.life import away_acts
 from quorate.simulation.life.acts import ACTS
@@ -15,6 +15,7 @@ from quorate.simulation.life.aim import worst_sides
 from quorate.simulation.life.campaign import hunt, life_of, run_seed
 from quorate.simulation.life.cluster import LOOK_NS, Cluster, address, first_settings
 from quorate.simulation.life.planted import BUGS
+from quorate.simulation.life.run import LOCK
 from quorate.simulation.world import World
 
 from .hash_seeds import outputs
@@ -49,6 +50,26 @@ def test_changes_while_a_node_is_away_leave_the_others_their_quorum(change: str)
     """In these lives there is an arbiter."""
     seed = next(seed for seed in range(8, 99) if life_of(seed, (change,)).stage.arbiters.models)
     assert run_seed(seed, (change,)).violation == ""
+
+
+def test_a_node_that_missed_the_removal_of_its_arbiter_gets_no_quorum() -> None:
+    """It starts where it reaches the lock service and the fence device, but not the other node."""
+    world = World(1)
+    cluster = Cluster(world, ["n1", "n2"], (LOCK,))
+    world.run_until(80 * SECOND)
+    serving, away = cluster.stage.nodes.values()
+    boot = serving.machine.boot
+    away.ask_to_stop()
+    world.run_until(100 * SECOND)
+    answer = cluster.ask("n1", arbiter_removed(cluster.present("n1"), LOCK.name))
+    assert answer is not None and answer.rc == 0
+    world.run_until(130 * SECOND)
+    cluster.stage.network.partition((1,), (2,))
+    cluster.stage.views.wires_changed()
+    away.start_software()
+    world.run_until(170 * SECOND)
+    assert not away.manager.situation.rights.quorate
+    assert serving.machine.boot == boot and serving.manager.situation.rights.quorate
 
 
 def test_a_renamed_machine_is_fenced_by_its_outlet() -> None:

@@ -45,6 +45,7 @@ TIMER = "arbitration-next"
 LOOK_EVERY = 5  # intervals between two looks at an arbiter whose word is not needed now
 HEAD_START_NS = 500 * MILLISECOND  # of the side that serves: what two healthy nodes differ by in noticing their loss
 RETRY_NS = 200 * MILLISECOND  # before something is said again that the log lost
+RENEWALS = 2  # of a grant while the settings change: the first may have been asked for before they did
 MARGIN_NS = SECOND  # beyond an arbiter's timeout: then its driver is taken to be silent
 
 
@@ -153,6 +154,9 @@ class Arbitration:
         self._moved |= {each.name for each in asked if not (each.name in self._given and self._given[each.name].is_one_with(each))}
         self._lines = lines_of([each for each in asked if each.nature is not Nature.POSTPONE], self._lines)
         self._postponing = tuple(each for each in arbiters if each.nature is Nature.POSTPONE)
+        for line in self._lines.values():
+            line.renewals_due = RENEWALS if line.votes and electorate.former is not None and not self.facts.complete else 0
+            line.next_at = min(line.next_at, now) if line.renewals_due else line.next_at
         self._recount(now)
         self.version += 1
 
@@ -198,6 +202,11 @@ class Arbitration:
             granted=granted, leaving=going, coming=arriving, awaited=awaited, objections=tuple(objections), unheard=tuple(unheard),
             grace=thinking,
         )  # fmt: skip
+
+    def knows_change(self, now: int) -> bool:
+        """Whether the arbiters whose grants count here have recorded the lineage of the change that is under way. From then on they refuse
+        a node that was away and has the former settings, also when nobody holds them any more."""
+        return not any(line.renewals_due and line.heard is not None and line.heard.counts(now) for line in self._lines.values())
 
     def postponed(self, now: int) -> tuple[str, ...]:
         """Lost nodes against which nothing may be done yet, sorted."""
@@ -288,6 +297,9 @@ class Arbitration:
         before = line.words.get(entry.holder) if verdict is Verdict.OBJECTS else line.heard
         if verdict is Verdict.GRANTED and not (before is not None and before.counts(now)):
             self.granted_at = now
+        if verdict is Verdict.GRANTED and line.renewals_due:
+            line.renewals_due -= 1
+            line.next_at = now if line.renewals_due else line.next_at
         if line.votes:
             line.words.clear()
         line.words[entry.holder] = Heard(

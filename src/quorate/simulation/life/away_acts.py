@@ -77,6 +77,8 @@ def _act(kind: str, change: Change) -> Act:
             if not _sent_away(life, name, how) or (agreed := life.present()) is None:
                 return ""
             done = _made(life, change(life, agreed, name))
+            if done and kind == "arbiter-remove" and how != "here":
+                _back_unheard(life, name, how)
             _brought_back(life, name, how)
         except ChangeError:
             return ""  # without this node it cannot be
@@ -125,6 +127,19 @@ def _made(life: Life, following: Agreed) -> bool:
         life.done(following, answers[0].agreed)
         return True
     return False
+
+
+def _back_unheard(life: Life, name: str, how: str) -> None:
+    """It starts by the former settings, and reaches the former arbiter, but no other node. It must not get quorum."""
+    node, network = life.stage.nodes[name], life.stage.network
+    if node.manager is not None:
+        return  # it has booted since it was fenced, and knows of the change
+    network.partition((node.id,), [other.id for other in life.stage.nodes.values() if other is not node])
+    life.stage.views.wires_changed()
+    node.boot() if how == "lost" else node.start_software()
+    life.world.run_until(life.world.now + LOST_NS)
+    network.heal()
+    life.stage.views.wires_changed()
 
 
 def _brought_back(life: Life, name: str, how: str) -> None:

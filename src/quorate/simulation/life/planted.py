@@ -9,6 +9,7 @@ from unittest import mock
 import msgspec
 
 from quorate.core.arbitration.conditions import Presence
+from quorate.core.arbitration.machine import Arbitration
 from quorate.core.effects import CancelTimer, StopNode
 from quorate.core.manager import cluster, configuration
 from quorate.core.manager import machine as manager
@@ -22,7 +23,7 @@ from quorate.core.replication import establish, membership, replica
 from quorate.core.replication.replica import Replica
 from quorate.model.arbiters import Arbiter
 from quorate.model.cib import status
-from quorate.model.ids import SECOND
+from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages.settings import SettingsChange
 from quorate.model.sentences import Said, Sentence
 from quorate.model.settings.agreed import Agreed
@@ -128,6 +129,17 @@ def leaving_arbiter_ignored() -> list[Any]:
 @bug("settings are changed by which those who are here have no quorum", "tie-breaker")
 def quorum_given_away() -> list[Any]:
     return [mock.patch.object(place, "costs_quorum", lambda state, arbitration, step, now: "") for place in (clients, steps)]
+
+
+@bug("an arbiter is let go before it knows of the change: it grants to a node that has the former settings", "arbiter-remove")
+def arbiter_not_told() -> list[Any]:
+    def reconfigure(self: Arbitration, *given: Any) -> None:
+        original(self, *given)
+        for line in self.lines:
+            line.renewals_due, line.next_at = 0, max(line.next_at, line.last_at + line.arbiter.interval_ms * MILLISECOND)
+
+    original = Arbitration.reconfigure
+    return [mock.patch.object(Arbitration, "reconfigure", reconfigure)]
 
 
 @bug("the wait for a node's own end goes on when no arbiter binds it any more", "arbiter-remove")

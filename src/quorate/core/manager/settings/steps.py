@@ -78,6 +78,8 @@ class Steps:
                 return None
             if self._is_void(agreed):
                 return agreement.undone(agreed)
+            if not self._arbitration.knows_change(now):
+                return None
             return None if to_ending(cluster.state, cluster.situation.view, agreed) else agreement.ended(agreed)
         if come := set(agreed.awaited) & set(cluster.situation.online):
             return agreement.arrival(agreed, come)
