@@ -165,7 +165,7 @@ def minority_shrinks() -> list[Any]:
 
     def is_quorate(electorate: Any, known: Any) -> Any:
         here = tuple(n for n in electorate.votes if known.presences.get(n) in (Presence.ONLINE, Presence.GRACED))
-        return original(msgspec.structs.replace(electorate, voters=here, former=()), known)
+        return original(msgspec.structs.replace(electorate, voters=here, former=None), known)
 
     return [mock.patch.object(quorum, "is_quorate", is_quorate)]
 
