@@ -251,7 +251,9 @@ class AskArbiter(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class StopNode(msgspec.Struct, frozen=True, kw_only=True):
-    """This node must not go on: `reboot`/`off` by self-fencing (sysrq or the like), or `exit` of the manager.
+    """The effect that ends this node, which must not go on: `reboot`/`off` by self-fencing (sysrq or the like), or `exit` of the manager.
+    `how` is "reboot", "off", "exit" or "left" (the whole stack stops: a clean departure, or one that took too long). `is_emptied`: nothing
+    runs here any more, so that the watchdog may be disarmed.
 
     how: "reboot" | "off" | "exit" | "left" (the whole stack stops: a clean departure, or one that took too long). `is_emptied`:
     nothing runs here any more, so that the watchdog may be disarmed."""

@@ -18,8 +18,8 @@ class ManagerRequest(msgspec.Struct, frozen=True):
 
 
 class ManagerGone(msgspec.Struct, frozen=True):
-    """Its connection ended, or it has shown no sign of life for too long. It leaves the group, and takes part in no group of
-    applications; the node stays."""
+    """The event that this node's manager is gone: its connection ended, or it has shown no sign of life for too long. It leaves the group,
+    and takes part in no group of applications; the node stays."""
 
     cause: str
 
@@ -45,7 +45,7 @@ class CancelTimer(msgspec.Struct, frozen=True):
 
 
 class EngineReport(msgspec.Struct, frozen=True):
-    """For the engine's own log."""
+    """The effect that writes a line to the engine's own log."""
 
     code: str
     fields: tuple[tuple[str, str], ...] = ()

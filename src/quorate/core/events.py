@@ -175,7 +175,7 @@ class ArbiterAnswered(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class FileRead(msgspec.Struct, frozen=True, kw_only=True):
-    """This node's quorate.toml has changed: what it says of the cluster's settings."""
+    """The event that this node's quorate.toml has changed. `file` is what it says of the cluster's settings."""
 
     file: Agreed
 

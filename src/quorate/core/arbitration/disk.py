@@ -76,7 +76,7 @@ class Done(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Questioned(msgspec.Struct, frozen=True, kw_only=True):
-    """`client`: the driver's own number for who waits."""
+    """The event that a client has a question for the disk as an arbiter. `client` is the driver's own number for the one who waits."""
 
     client: int
     question: Question
@@ -101,7 +101,7 @@ class Standing(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class EndFailed(msgspec.Struct, frozen=True, kw_only=True):
-    """This node could not be ended; the watchdog will."""
+    """The event that the attempt to end this node has failed. The watchdog will end it."""
 
 
 Event = Union[Begun, Done, Questioned, Fired, Standing, EndFailed]
@@ -142,7 +142,7 @@ class Alarm(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Say(msgspec.Struct, frozen=True, kw_only=True):
-    """For the log: severity, code and fields as everywhere."""
+    """The effect that writes a line to the node's log, with severity, code and fields as everywhere."""
 
     severity: str
     code: str

@@ -74,8 +74,8 @@ class Look(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Lease:
-    """`names`: of each slot's node; the list may grow. `margin_ms`: how long this node may still act after its lease, told to the
-    others."""
+    """This node's part in choosing who holds the lease on a quorum disk. `names` has the node of each slot; the list may grow. `margin_ms`
+    is how long this node may still act after its lease, and is told to the others."""
 
     def __init__(
         self, *, slot: int, boot: bytes, names: Sequence[str], base_term: int, drift_ppm: int, margin_ms: int

@@ -22,7 +22,8 @@ RETURN_TOKENS = 2  # links that come back together have proved themselves within
 
 
 class Absence:
-    """`began`: start of this manager, in ns. `awaits_lapse`: an absent node's right has not lapsed yet."""
+    """Decides how long the DC waits for absent nodes, and when they count as off without fencing. `began` is the start of this manager, in
+    ns. `awaits_lapse` says that an absent node's right has not lapsed yet."""
 
     def __init__(self, token_ms: int, out: fx.Effects) -> None:
         self.token_ms = token_ms

@@ -20,7 +20,8 @@ ERROR_MAX = 300  # characters
 
 
 class Failing(msgspec.Struct):
-    """`times`: in a row. `planned`: epoch of the last configuration for which there was a plan; -1: none is known."""
+    """Counts the failures of the scheduler, and tells all nodes when they repeat. `times` counts the failures in a row. `planned` is the
+    epoch of the last configuration for which there was a plan, or -1 if none is known."""
 
     node: str
     times: int = 0

@@ -30,7 +30,8 @@ PAUSE_TIMER = "controller-pause"
 
 
 class Firing:
-    """`in_transit`: keys of actions that were given to the log and have no place in it yet."""
+    """Begins the actions of a transition as soon as they may begin. `in_transit` has the keys of actions that were given to the log and
+    have no place in it yet."""
 
     def __init__(self, fencer: Fencer, absence: Absence, pauses: Pauses, out: fx.Effects) -> None:
         self._fencer = fencer

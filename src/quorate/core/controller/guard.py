@@ -15,7 +15,8 @@ GUARD_TIMER = "controller-guard"
 
 
 class Guard:
-    """`delay_ms`: the cluster's delay, in which a word goes to a node and back."""
+    """Watches pending actions, and counts them as timed out if their executor gives no answer. `delay_ms` is the cluster's delay, in which
+    a message goes to a node and back."""
 
     def __init__(self, out: fx.Effects) -> None:
         self._out = out

@@ -40,7 +40,8 @@ _ARRIVES = ("start", "migrate_to")  # with these a resource comes to a node; it 
 
 
 class Habit(msgspec.Struct):
-    """`times`: in a row. `first`, `last`, `until`: ns. `told`: people know of it. `spared`: the next time waits for nothing."""
+    """The record of an action that repeats, and of the pause before its next try. `times` counts the tries in a row. `first`, `last` and
+    `until` are in ns. `told`: people know of it. `spared`: the next try waits for nothing."""
 
     times: int = 0
     first: int = 0

@@ -1,4 +1,4 @@
-"""When the DC looks again by itself: at the recheck interval's end, and when a date comes that changes the outcome.
+"""The times at which the DC runs the scheduler again by itself: the end of the recheck interval, and a date that changes the outcome.
 
 Dates are of the wall clock, timers of the one clock that nobody sets. So while a date is awaited the wall clock is looked at now and
 then: when somebody has put it forward, the date is over long before its timer.
@@ -14,7 +14,8 @@ LOOK_NS = 30 * SECOND  # between two looks at the wall clock
 
 
 class Recheck(msgspec.Struct):
-    """`date`: wall second, None: none is awaited. `end`: of the interval, by the one clock; 0: there is none."""
+    """The time of the DC's next recheck. `date` is a second of the wall clock, or None if no date is awaited. `end` is the end of the
+    recheck interval, by the clock that nobody sets, or 0 if there is no interval."""
 
     date: int | None = None
     end: int = 0

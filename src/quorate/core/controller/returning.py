@@ -19,7 +19,7 @@ from .transition import is_fencing
 
 
 class Returning:
-    """Of this DC: another one counts anew."""
+    """Keeps the deadlines by which nodes that left with running services must be back. They belong to this DC: another one counts anew."""
 
     def __init__(self) -> None:
         self._until: dict[str, int] = {}  # ns, by node; what is over stays while the node should be fenced

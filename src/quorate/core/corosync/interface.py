@@ -43,15 +43,15 @@ class Lost(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class TotemChanged(msgspec.Struct, frozen=True, kw_only=True):
-    """In the group's stream: from here on messages belong to this ring."""
+    """The event that Corosync has formed a new ring. It comes in the group's stream: from here on messages belong to this ring."""
 
     ring: Ring
     nodes: tuple[int, ...]
 
 
 class MembersChanged(msgspec.Struct, frozen=True, kw_only=True):
-    """In the group's stream: nodes whose engine is in the group now. A node in both `left` and `joined` is another
-    run."""
+    """The event that the members of the group have changed. It comes in the group's stream, and names the nodes whose engine is in the
+    group. A node in both `left` and `joined` has another run of its engine."""
 
     members: tuple[int, ...]
     left: tuple[int, ...] = ()
@@ -59,7 +59,7 @@ class MembersChanged(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Received(msgspec.Struct, frozen=True, kw_only=True):
-    """In the group's stream: a message, this node's own too."""
+    """The event that a message has arrived in the group's stream. This node's own messages arrive too."""
 
     node: int
     data: bytes
@@ -70,7 +70,8 @@ class Drained(msgspec.Struct, frozen=True):
 
 
 class QuorumChanged(msgspec.Struct, frozen=True, kw_only=True):
-    """From the quorum service, on a stream of its own: it may come before or after the group's news of the ring."""
+    """The event that Corosync's quorum service reports its state. It comes on a stream of its own, so it may come before or after the
+    group's news of the ring."""
 
     ring: Ring
     nodes: tuple[int, ...]
@@ -84,7 +85,7 @@ class Sent(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Paused(msgspec.Struct, frozen=True, kw_only=True):
-    """This process, or Corosync under it, did not run for longer than the token."""
+    """The event that this process, or Corosync under it, did not run for longer than the token."""
 
     gap_ms: int
 

@@ -42,7 +42,8 @@ _WEIGHT = {State.OK: 0, State.UNKNOWN: 1, State.WARNING: 2, State.SPLIT_BRAIN: 3
 
 
 class Judgement(msgspec.Struct, frozen=True, kw_only=True):
-    """`subject`: an address, a lock, a node. `what`, `remedy`: their words are in `quorate.model.words`."""
+    """One thing that the detector has found. `subject` is an address, a lock or a node. The words of `what` and `remedy` are in
+    `quorate.model.words`."""
 
     state: State
     code: str

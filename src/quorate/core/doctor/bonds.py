@@ -21,7 +21,7 @@ _MOUNTS = "Filesystem"
 
 
 class Bond(msgspec.Struct, frozen=True, kw_only=True):
-    """By this constraint or group a service runs only where, or only after, a fence device does."""
+    """A constraint or group (`by`) that lets a service run only where, or only after, a fence device does."""
 
     by: str
     service: str

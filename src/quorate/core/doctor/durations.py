@@ -41,8 +41,8 @@ NAMED_MAX = 6
 
 
 class Misfit(msgspec.Struct, frozen=True, kw_only=True):
-    """`interval`: as written, "" where the action is done once. `advised_s`: what would fit. `holder`: the element in which the time-out
-    stands, which is the resource or its template."""
+    """A time-out that does not fit what its operation really needs. `interval` is as written, or "" where the action is done once.
+    `advised_s` is what would fit. `holder` is the element in which the time-out stands, which is the resource or its template."""
 
     resource: str
     holder: str

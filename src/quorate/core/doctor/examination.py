@@ -112,7 +112,7 @@ def meaning(code: str) -> Sentence:
 
 
 class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
-    """`accepted`: findings that somebody lives with, each with the reason."""
+    """All findings of one examination. `accepted` has the findings that somebody lives with, each with the reason."""
 
     findings: tuple[Finding, ...]
     accepted: tuple[tuple[Finding, str], ...] = ()

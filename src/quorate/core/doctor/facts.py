@@ -25,7 +25,8 @@ class Card(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Machine(msgspec.Struct, frozen=True, kw_only=True):
-    """This node. `cards` by its own addresses. `offsets`: of its time zone from UTC, in the coming year."""
+    """What the doctor knows of this node's machine. `cards` has the network cards by the node's own addresses. `offsets` are those of its
+    time zone from UTC, in the coming year."""
 
     problems: tuple[Problem, ...] = ()
     cards: Mapping[str, Card] = msgspec.field(default_factory=dict)
@@ -47,7 +48,8 @@ class Peer(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Running(msgspec.Struct, frozen=True, kw_only=True):
-    """`troubles`: what the manager has noticed on the network lately and what is not known to be over."""
+    """What the doctor knows of a running cluster. `troubles` is what the manager has noticed on the network lately and what is not known to
+    be over."""
 
     status: protocol.StatusReply
     troubles: tuple[protocol.Trouble, ...] = ()

@@ -30,7 +30,8 @@ Places = Mapping[str, frozenset[str]]
 
 
 class Crowded(msgspec.Struct, frozen=True, kw_only=True):
-    """If `lost` fails, `node` gets these `services`, and needs more memory than it has."""
+    """A node that would run out of memory after the loss of another. If `lost` fails, `node` gets these `services`, and needs more memory
+    than it has."""
 
     lost: str
     node: str

@@ -38,7 +38,8 @@ def state_beside(node: Node, fenced: Collection[str]) -> NodeState:
 
 
 class Seen:
-    """`nodes`: members and remote nodes. `services`: those that should run here, with their states."""
+    """The states of the nodes and services of a running cluster. `nodes` has members and remote nodes. `services` has those that should run
+    here, with their states."""
 
     def __init__(self, cib: Cib, now: int, reply: StatusReply) -> None:
         self.cib, self.reply = cib, reply

@@ -12,9 +12,9 @@ from .facts import Facts
 
 
 class Stance(msgspec.Struct, frozen=True, kw_only=True):
-    """`fencing`: the option is on. `watchdog_wait_ms`: after which a lost node's watchdog is counted on; 0: it is not. `votes`: an
-    arbiter decides between the halves. `lapses`: the right of a lost node ends by time, so that a takeover needs no device.
-    `both_may_go_on`: each half may have quorum, or goes on without it."""
+    """The configured protection against a split brain. `fencing`: the option is on. `watchdog_wait_ms`: after which a lost node's watchdog
+    is counted on; 0: it is not. `votes`: an arbiter decides between the halves. `lapses`: the right of a lost node ends by time, so that a
+    takeover needs no device. `both_may_go_on`: each half may have quorum, or goes on without it."""
 
     fencing: bool
     devices: tuple[Device, ...]

@@ -23,8 +23,8 @@ SEEN_MAX = 8192
 
 
 class Activity:
-    """`active`: the request that brought each to life, in the order in which they came to it. `changes` grows with whatever may have
-    changed what is `possible`."""
+    """Keeps track of the resources that may be running on this node. `active` has the request that brought each to life, in the order in
+    which they came to life. `changes` grows with whatever may have changed what is `possible`."""
 
     def __init__(self) -> None:
         self.active: dict[Name, ActionRequest] = {}

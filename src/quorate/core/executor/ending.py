@@ -1,5 +1,5 @@
-"""With what a resource is ended: by the agent and as what it was started, because the configuration may have changed since, or not
-know it any more."""
+"""Chooses the agent and the parameters with which a resource is ended: those with which it was started, because the configuration may have
+changed since, or not know it any more."""
 
 from __future__ import annotations
 

@@ -12,7 +12,8 @@ from quorate.model.agents import AgentError, parse_metadata
 
 
 class AgentFacts(msgspec.Struct, frozen=True, kw_only=True):
-    """`restart`: parameters whose change needs a restart; None: the agent cannot reload. `private`: secret ones."""
+    """What the executor needs of an agent's metadata. `restart` has the parameters whose change needs a restart, and is None if the agent
+    cannot reload. `private` has the secret ones."""
 
     restart: tuple[str, ...] | None = None
     private: tuple[str, ...] = ()

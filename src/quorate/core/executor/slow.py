@@ -20,7 +20,8 @@ _NAMED_MAX = 5
 
 
 class Slow(msgspec.Struct, frozen=True):
-    """`cause`: the sentence, None where no rule fits. `after_ns`: how long the action had run. `is_alive`: of the service."""
+    """What a look at a slow action has found. `cause` is the sentence, or None where no rule fits. `after_ns` is how long the action had
+    run. `is_alive` says whether the service is alive."""
 
     cause: Sentence | None
     subject: tuple[str, ...]

@@ -28,7 +28,8 @@ HANGS_MS, HANGS_TIMES = 15_000, 2  # an order hangs after the longer of: this, a
 
 
 class _Late(msgspec.Struct):
-    """`boot_id`: that was lost in the moment of the end; None: none was."""
+    """A fencing order for a former boot of its target that has worked. `boot_id` is the boot that was lost in the moment in which the order
+    ended, or None if none was."""
 
     ended_at: int
     back_by: int

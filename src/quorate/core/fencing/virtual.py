@@ -98,8 +98,8 @@ def ways(
 
 
 class HadQuorum(msgspec.Struct, frozen=True):
-    """`ever`: this node has had quorum since it booted. `outvoted_since`: BOOTTIME ns since when it has none, and another
-    partition may have it."""
+    """Whether this node has had quorum, and since when it is outvoted. `ever`: it has had quorum since it booted. `outvoted_since`:
+    BOOTTIME ns since when it has none, and another partition may have it."""
 
     ever: bool = False
     outvoted_since: int | None = None

@@ -10,7 +10,7 @@ from quorate.model.zones import UTC, LocalTime, Zone
 
 
 class WallTime(msgspec.Struct):
-    """`at`: the BOOTTIME instant at which the driver said `wall`."""
+    """The wall clock, counted on from the time that the driver said last. `at` is the BOOTTIME instant at which the driver said `wall`."""
 
     wall: int = 0
     at: int = 0

@@ -31,9 +31,9 @@ LOCKS_MAX_DEFAULT = 1_000
 
 
 class Lock(msgspec.Struct, frozen=True, kw_only=True):
-    """`owner`: of the newest lease, also when it has run out. `lease_ms`: its length, counted from when it was last granted or
-    extended, long enough to cover all of it; 0: released, or never granted. `expires_at`: BOOTTIME ns, of this run of
-    the service only."""
+    """The state of one lock. `owner` is the owner of the newest lease, also when it has run out. `lease_ms` is its length, counted from
+    when it was last granted or extended, long enough to cover all of it; 0: released, or never granted. `expires_at` is in BOOTTIME ns, and
+    holds for this run of the service only."""
 
     name: str
     owner: str = ""
@@ -48,7 +48,8 @@ class Lock(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Request(msgspec.Struct, frozen=True, kw_only=True):
-    """`token`: of the lease that is renewed or released; to acquire, of the one that the owner still has by its own clock, or 0."""
+    """A request about one lock. `token` is that of the lease that is renewed or released. To acquire, it is that of the lease that the
+    owner still has by its own clock, or 0."""
 
     lock: str
     operation: Operation
@@ -71,7 +72,8 @@ class Outcome(enum.Enum):
 
 
 class Reply(msgspec.Struct, frozen=True, kw_only=True):
-    """`lock`: as it is now. `wait_ms`: after what time it may be worth asking again, as far as is known; 0: unknown."""
+    """The answer to a request about a lock. `lock` is its state after the request. `wait_ms` is the time after which it may be worth asking
+    again, as far as is known; 0: unknown."""
 
     outcome: Outcome
     lock: Lock

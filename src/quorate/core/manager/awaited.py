@@ -12,7 +12,8 @@ from quorate.model.words import in_words
 
 
 class Awaited(msgspec.Struct, frozen=True, kw_only=True):
-    """`command`: ends it, if there is one. `stops_all`: nothing at all is started here meanwhile."""
+    """One thing that the cluster waits for. `command` ends the wait, if there is such a command. `stops_all`: nothing at all is started
+    here meanwhile."""
 
     code: str
     said: Sentence

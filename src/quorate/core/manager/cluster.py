@@ -22,8 +22,9 @@ class InvariantError(Exception):
 
 
 class Cluster:
-    """`configuration`: by the settings that were agreed last, which `settings` puts here. The manager sees to the rest. `replica`: this
-    node's part in the log; None until the manager has started. `wall`: seconds; `local` is the same, for dates."""
+    """The values that the parts of a manager have in common. `configuration` follows the settings that were agreed last; `settings` puts it
+    here. The manager sees to the rest. `replica` is this node's part in the log, and None until the manager has started. `wall` is in
+    seconds; `local` is the same, for dates."""
 
     def __init__(self, configuration: ManagerConfiguration, state: ReplicatedState) -> None:
         self.configuration = configuration

@@ -12,9 +12,9 @@ from quorate.model.settings.agreed import Agreed
 
 
 class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
-    """`nodes`: (name, id, votes) of every configured node, in the file's order. `settings_digest`: of what must be
-    equal on all nodes. `watchdog_ms` 0: the nodes have none. `tie_breakers`: in this order. `file`: what of it all nodes agree on, as
-    this node's file has it; None: nothing is agreed on. Times in milliseconds.
+    """The settings that a manager works by. `nodes`: (name, id, votes) of every configured node, in the file's order. `settings_digest`:
+    the digest of what must be equal on all nodes. `watchdog_ms` is 0 if the nodes have no watchdog. `tie_breakers` count in this order.
+    `file`: the settings that all nodes agree on, as this node's file has them; None: nothing is agreed on. Times are in milliseconds.
 
     Recordings hold these fields by name: none can be removed, and a new one needs a default."""
 

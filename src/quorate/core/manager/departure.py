@@ -24,7 +24,7 @@ DEPARTURE_TIMER = "node-departure"
 
 
 class Departure:
-    """`is_wanted`: this node's manager was asked to stop."""
+    """Takes this node out of its cluster when it is asked to stop. `is_wanted`: this node's manager was asked to stop."""
 
     def __init__(
         self, cluster: Cluster, out: Outputs, *, attributes: Attributes, executor: Executor, judge: Judge, memory: Memory

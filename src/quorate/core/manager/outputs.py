@@ -10,8 +10,8 @@ from quorate.core.replication.output import Output
 
 
 class Outputs:
-    """`effects`: for the driver, in this order. `inner`: what the manager gives to the log and the machines, or to the driver, when what
-    was there before is done."""
+    """Collects what the manager has to do because of one event. `effects` are for the driver, in this order. `inner` is what the manager
+    gives to the log and the machines, or to the driver, when what was there before is done."""
 
     def __init__(self) -> None:
         self.effects: list[fx.Effect] = []

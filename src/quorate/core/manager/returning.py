@@ -26,8 +26,8 @@ ENDS_MAX = 5
 
 
 class _Engine(msgspec.Struct):
-    """Of one node: `sign_at` the last sign that its machine is alive without it, `spent_ns` and `ends` since it was steady last. A loss
-    before `changes_until` is not its fault."""
+    """What is known of the losses of one node's engine. `sign_at` is the last sign that the machine is alive without it. `spent_ns` and
+    `ends` count since it was steady last. A loss before `changes_until` is not its fault."""
 
     sign_at: int | None = None
     lost_at: int | None = None
@@ -38,7 +38,8 @@ class _Engine(msgspec.Struct):
 
 
 class Returning:
-    """`names`: the nodes that are spared now; `version` grows when they change. `latest`: until when, if signs come all the while."""
+    """Decides which lost nodes are spared because they are expected back. `names` are these nodes; `version` grows when they change.
+    `latest` says until when each is spared, if signs come all the while."""
 
     def __init__(self) -> None:
         self.names: tuple[str, ...] = ()

@@ -37,7 +37,8 @@ _KEYS = ("wrong-key", "key-epoch")
 
 
 class Sign(msgspec.Struct, frozen=True, kw_only=True):
-    """Of `node`. `link`: where it was seen, or the name of the arbiter that has granted it its vote. `address`: of the node there."""
+    """A sign that `node`, which is outside the cluster, is alive. `link` is where it was seen, or the name of the arbiter that has granted
+    it its vote. `address` is the node's address there."""
 
     kind: str
     node: str

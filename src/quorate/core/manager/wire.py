@@ -6,8 +6,8 @@ from quorate.model.engine import group
 
 
 class Wire:
-    """`links`: the last word on each, by peer and name; `turns` counts how often one has come or gone. `status`, `keys`: None until the
-    engine has told them."""
+    """Keeps what the engine has last said of its links and keys. `links` has the last word on each link, by peer and name; `turns` counts
+    how often one has come or gone. `status` and `keys` are None until the engine has told them."""
 
     def __init__(self) -> None:
         self.links: dict[tuple[int, str], group.LinkChanged] = {}

@@ -17,7 +17,7 @@ CALM_AFTER_TROUBLE_NS = 600 * SECOND
 
 
 class Steadiness(msgspec.Struct):
-    """Of a link that is up."""
+    """How long a link that is up may be silent, adapted to the gaps between its packets."""
 
     wait_ns: int
     calm_since: int

@@ -1,4 +1,4 @@
-"""From the settings that an engine works by to the next ones, without losing anybody.
+"""Takes an engine from the settings that it works by to the next ones, without losing any node.
 
 Nodes take a change at different moments, some of them seconds late. So each works by both, the former and the next, until all
 whom it hears have the next and are heard by its links, and a token more:

@@ -35,11 +35,11 @@ OWNERS: dict[str, type] = {owner.__name__: owner for owner in (Alerts, Controlle
 
 
 class Wire:
-    """In a checkpoint, in place of a method of an object."""
+    """The placeholder for a method of an object in a checkpoint."""
 
 
 class Document:
-    """In a checkpoint, in place of a `Cib`: its number among the documents."""
+    """The placeholder for a `Cib` in a checkpoint: its number among the documents."""
 
 
 class Text(msgspec.Struct, frozen=True, array_like=True):

@@ -20,7 +20,7 @@ from quorate.model.words.errors import SaidError
 
 
 class Moment(msgspec.Struct, frozen=True, array_like=True):
-    """`at`: BOOTTIME ns. `kind`: the event's class. `effects`: the digest."""
+    """One recorded event. `at` is in BOOTTIME ns. `kind` is the event's class. `effects` is the digest of what came of it."""
 
     at: int
     kind: str
@@ -29,7 +29,7 @@ class Moment(msgspec.Struct, frozen=True, array_like=True):
 
 
 class MomentError(SaidError):
-    """It is damaged or of another release. The text is the end of a sentence."""
+    """A recorded event cannot be read: it is damaged or of another release. The text is the end of a sentence."""
 
 
 Heard = tuple[int, ev.Outer, list[fx.Effect]]

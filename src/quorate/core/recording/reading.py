@@ -42,7 +42,7 @@ _TUPLES = {"TUPLE1": 1, "TUPLE2": 2, "TUPLE3": 3}
 
 
 class CheckpointError(SaidError):
-    """It is damaged, of another release, or not made by this program. The text is the end of a sentence."""
+    """A checkpoint cannot be read: it is damaged, of another release, or not made by this program. The text is the end of a sentence."""
 
 
 class _Class(msgspec.Struct, frozen=True):
@@ -56,7 +56,7 @@ class _Mark:
 
 
 class Reader:
-    """`makers`: what stands in place of these classes is made by a function of the caller's."""
+    """Reads one pickle without trusting it. For the classes in `makers`, a function of the caller's makes what stands in their place."""
 
     def __init__(self, data: bytes, makers: Mapping[type, Callable[..., object]]) -> None:
         self._data = data

@@ -35,7 +35,7 @@ _FIRST_CALL = 1 << 40  # the connections of this node have lower numbers
 
 
 class Away(msgspec.Struct, frozen=True, kw_only=True):
-    """`has_left`: it has asked to."""
+    """A remote node that is away, and is called from time to time. `has_left`: it has asked to leave."""
 
     name: str
     address: str

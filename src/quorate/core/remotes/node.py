@@ -29,14 +29,14 @@ class Say(msgspec.Struct, frozen=True):
 
 
 class Leave(msgspec.Struct, frozen=True):
-    """This machine was asked to stop, and the cluster has let it go."""
+    """The effect that lets this remote machine stop. It was asked to, and the cluster has let it go or is not connected."""
 
 
 Out = Union[fx.Effect, Say, Leave]
 
 
 class _Facts(msgspec.Struct, frozen=True, array_like=True):
-    """For the next run in this boot: with what parameters services run, no probe can tell."""
+    """The requests with which services run here, kept for the next run in this boot: no probe can tell their parameters."""
 
     boot_id: str
     activities: tuple[entries.ActionRequest, ...]

@@ -1,4 +1,4 @@
-"""When a member says how far it is with the view's entries."""
+"""Decides when a member acknowledges how far it is with the view's entries."""
 
 from __future__ import annotations
 

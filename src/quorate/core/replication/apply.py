@@ -49,9 +49,9 @@ LAPSE = "(lapse)"  # the device of a fencing that is nothing but time: the node 
 
 
 class Applied(msgspec.Struct, frozen=True, kw_only=True):
-    """`rc`: Pacemaker exit code. `config`: the configuration changed, so the entry belongs in the journal. `void`: the entry
-    had no place here and its submitter must derive it anew. `fault`: an error of ours that it met, for the log. `changed`: False
-    for what stood there already."""
+    """The outcome of applying one entry. `rc` is a Pacemaker exit code. `config`: the configuration changed, so the entry belongs in the
+    journal. `void`: the entry had no place here and its submitter must derive it anew. `fault`: an error of ours that it met, for the log.
+    `changed` is False for what stood there already."""
 
     rc: int = OK
     message: Said = ""

@@ -32,7 +32,8 @@ class Slot(msgspec.Struct):
 
 
 class Commits:
-    """`index`: the last entry that was applied, `committed`: the last that is committed. They count from 1 in each view."""
+    """Counts how far the entries of a view are applied, acknowledged and committed. `index` is the last entry that was applied, `committed`
+    the last that is committed. They count from 1 in each view."""
 
     def __init__(self) -> None:
         self.index = 0

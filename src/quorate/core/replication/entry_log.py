@@ -1,4 +1,4 @@
-"""From entry to commit.
+"""Takes the entries of the log from their arrival to their commit.
 
 Commit. A configuration entry: on disk at a majority of the electorate's votes, or at all members when every absent node
 is settled (or by force). Every other entry: received by a majority of votes, or by all synced members, whose rights

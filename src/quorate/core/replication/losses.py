@@ -25,7 +25,7 @@ _TELLING = TOLD | {"monitor"}
 
 
 class Life(msgspec.Struct, frozen=True, array_like=True):
-    """`request`: the last operation that has shown the instance alive."""
+    """The record that an instance of a clone is alive. `request` is the last operation that has shown it."""
 
     request: ActionRequest
     is_promoted: bool

@@ -24,7 +24,8 @@ Instance = tuple[str, str]  # node, resource as its history is kept there
 
 
 class Notice(msgspec.Struct, frozen=True, array_like=True):
-    """`request`: the operation. `to`: the instances that have not been told."""
+    """A notification that is still owed to instances of a clone. `request` is the operation to tell of. `to` has the instances that have
+    not been told."""
 
     request: ActionRequest
     to: tuple[Instance, ...]

@@ -20,7 +20,8 @@ NO_ROOM = frozenset({FULL, "left", "overflow"})  # causes of a loss after which 
 
 
 class Outbox:
-    """`room`: bytes that the engine still takes, when it told last; 0: try again later."""
+    """Sends this node's messages in its view, and keeps the entries that must wait. `room` is how many bytes the engine still took when it
+    told last; 0: try again later."""
 
     def __init__(self, out: list[Output]) -> None:
         self._out = out

@@ -58,10 +58,10 @@ def outdated(hellos: Mapping[str, Hello]) -> tuple[str, ...]:
 
 
 class Plan(msgspec.Struct, frozen=True, kw_only=True):
-    """`source`: name of the member whose state all start from. `epoch`: to be promised by all. `needs`: members that do
-    not hold the source's state. `own_history`: members whose own node_state replaces what the source has of them.
-    `fresh`: members whose history is unknown (new manager or unsynced): erase it and probe. `rules`: of the log's later rules, those that
-    all members know."""
+    """How the members of a view come to one starting state. `source`: name of the member whose state all start from. `epoch`: to be
+    promised by all. `needs`: members that do not hold the source's state. `own_history`: members whose own node_state replaces what the
+    source has of them. `fresh`: members whose history is unknown (new manager or unsynced): erase it and probe. `rules`: of the log's later
+    rules, those that all members know."""
 
     source: str
     epoch: int

@@ -27,8 +27,8 @@ JOURNAL_BYTES_MAX = 4 * 1024 * 1024
 
 
 class Saving:
-    """`promised`: the newest epoch that this node has taken part in. `dirty`: it has applied configuration entries that were never
-    committed, or forced ones."""
+    """Decides what this replica writes to its disk. `promised` is the newest epoch that this node has taken part in. `dirty`: it has
+    applied configuration entries that were never committed, or forced ones."""
 
     def __init__(self, state: ReplicatedState, promised: int, out: list[Output]) -> None:
         self._state = state

@@ -100,8 +100,8 @@ _decoder: msgspec.msgpack.Decoder[_StateRow] = msgspec.msgpack.Decoder(_StateRow
 
 
 class ReplicatedState(msgspec.Struct, kw_only=True):
-    """`position`: how far the configuration is; `lineages`: what it has behind it. `forked`: the named fork by an operator's forced
-    write, "" if none."""
+    """The state that all synced members hold alike. `position` is how far the configuration is; `lineages` is what it has behind it.
+    `forked` names the fork by an operator's forced write, and is "" if there is none."""
 
     cib: Cib
     position: Position = msgspec.field(default_factory=lambda: Position(0, 0))

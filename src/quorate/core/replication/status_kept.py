@@ -25,7 +25,7 @@ _OF_STATUS = (b"status", b"lrm", b"node_state")
 
 
 class AtStake(msgspec.Struct, frozen=True):
-    """`history`: an `lrm_resource` as it was before the change."""
+    """A resource's history on a node that a change by hand could take away. `history` is the `lrm_resource` as it was before the change."""
 
     node: str
     history: Element

@@ -22,8 +22,9 @@ from .guard import OWN, guarded
 
 
 class Replayed(msgspec.Struct, frozen=True, kw_only=True):
-    """`reached`: position of the last change that could be applied; None: there was none. `problem`: why it was the last, as
-    there are more. `lineages`: what the configuration has behind it."""
+    """The configuration after the journal was applied to the last generation. `reached` is the position of the last change that could be
+    applied; None: there was none. `problem` says why it was the last, if there are more. `lineages` is what the configuration has behind
+    it."""
 
     cib: Cib
     lineages: Reaches = ()

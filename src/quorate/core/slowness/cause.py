@@ -13,7 +13,8 @@ def who(name: str, pid: int) -> Sentence:
 
 
 class Cause(msgspec.Struct, frozen=True):
-    """`code`: of what is at the end of the chain. `subject`: the same for all that wait for the same."""
+    """The reason why a process waits. `code` is that of what is at the end of the chain. `subject` is the same for all that wait for the
+    same thing."""
 
     code: str
     subject: tuple[str, ...]

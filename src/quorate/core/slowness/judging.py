@@ -1,4 +1,4 @@
-"""From an operation's first process to the one whose wait explains the others, and what that waits for.
+"""Follows an operation's processes from the first to the one whose wait explains the others, and finds what that one waits for.
 
 A shell waits for its child, a reader for who writes into its pipe, a client for its server: these are followed. The last one is judged
 by `storage`, `network` and the rules here. Decided here: only what lasted for the whole look counts, and where the processes wait for

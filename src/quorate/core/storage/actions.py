@@ -1,4 +1,4 @@
-"""When an agent's action is done, and what a monitor says. Codes are those of OCF."""
+"""Decides when an agent's action is done, and what a monitor says. Codes are those of OCF."""
 
 from __future__ import annotations
 

@@ -21,8 +21,8 @@ class _Client(msgspec.Struct):
 
 
 class Clients:
-    """`silent_ns`: a connection from which nothing came for so long is lost. It must be longer than the clients' ping interval and
-    shorter than the time after which they go on by another path."""
+    """Watches the connections of a front's clients, and notices when one is lost. A connection from which nothing came for `silent_ns` is
+    lost. That time must be longer than the clients' ping interval and shorter than the time after which they go on by another path."""
 
     def __init__(self, silent_ns: int) -> None:
         self._silent_ns = silent_ns

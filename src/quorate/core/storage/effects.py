@@ -48,7 +48,7 @@ class Find(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class LogIn(msgspec.Struct, frozen=True, kw_only=True):
-    """At the lending of `owner` that was found."""
+    """The step that logs in to the volume that `owner` lends, after it was found."""
 
     owner: str
 
@@ -88,7 +88,7 @@ class SetTimer(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class LogLine(msgspec.Struct, frozen=True, kw_only=True):
-    """For the log of the node."""
+    """The effect that writes a line to the log of the node."""
 
     severity: str
     text: str

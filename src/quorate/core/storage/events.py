@@ -25,9 +25,10 @@ class Asked(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Looked(msgspec.Struct, frozen=True, kw_only=True):
-    """`flows`: as in `Facts`, None: a step was changing the table. `client_lost`: since requests were last seen to flow, a client's
-    connection has ended or is silent, so that the client may have sent its requests by another path. `borrower_silent`: the
-    controller to which we lend is. `copies`: good copies of the write-back journal, None without a journal."""
+    """The event that the keeper has looked at the front. `flows` is as in `Facts`, or None if a step was changing the table. `client_lost`:
+    since requests were last seen to flow, a client's connection has ended or is silent, so that the client may have sent its requests by
+    another path. `borrower_silent`: the controller to which we lend is silent. `copies`: good copies of the write-back journal, None
+    without a journal."""
 
     flows: bool | None = None
     client_lost: bool = False

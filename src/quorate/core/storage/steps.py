@@ -45,7 +45,7 @@ class Want(enum.Enum):
 
 
 class Goal(msgspec.Struct, frozen=True):
-    """`owner`: of REMOTE; of HOLD the next one, "" if that is not known."""
+    """The state that a front should reach. `owner` is the owner for REMOTE; for HOLD it is the next one, or "" if that is not known."""
 
     want: Want
     owner: str = ""

@@ -15,7 +15,7 @@ END = OWN + b"claims0"  # the first key behind them
 
 
 class Holder(msgspec.Struct, frozen=True, array_like=True):
-    """`name`: one of several on the node."""
+    """The holder of a claim. `name` tells it from other holders on the same node."""
 
     node: str
     boot: str

@@ -70,7 +70,8 @@ class Able(Protocol):
 
 
 class Clients:
-    """`waiting`: not proposed yet. `proposed`: by their number, not arrived yet. `logged`: by their place in the log."""
+    """Keeps the requests of this node's clients until they are answered. `waiting` are not proposed yet. `proposed` have not arrived yet,
+    and are kept by their number. `logged` are kept by their place in the log."""
 
     def __init__(self, node: str, boot: str, log: Log, leases: Leases, fresh: int) -> None:
         self._node, self._boot, self._log, self._leases = node, boot, log, leases

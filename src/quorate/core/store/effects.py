@@ -31,7 +31,7 @@ class Replace(msgspec.Struct, frozen=True):
 
 
 class SetMark(msgspec.Struct, frozen=True):
-    """At once, before the next effect. None: delete it."""
+    """The effect that writes the mark in the run directory, at once, before the next effect. None deletes it."""
 
     mark: disk.Mark | None
 
@@ -57,7 +57,7 @@ class KeepValues(msgspec.Struct, frozen=True):
 
 
 class Note(msgspec.Struct, frozen=True):
-    """For the log of the node."""
+    """The effect that writes a line to the log of the node."""
 
     severity: str
     code: str

@@ -59,7 +59,7 @@ class Tick(msgspec.Struct, frozen=True):
 
 
 class Leave(msgspec.Struct, frozen=True):
-    """This node leaves the cluster, or only the store (`is_store`), and goes on running."""
+    """The event that this node leaves the cluster, or only the store (`is_store`), and goes on running."""
 
     is_store: bool = False
 
@@ -71,7 +71,7 @@ class AcceptLoss(msgspec.Struct, frozen=True):
 
 
 class Asked(msgspec.Struct, frozen=True):
-    """By a client of this node; the answer bears the same number."""
+    """The event that a client of this node has sent a request. The answer bears the same number."""
 
     number: int
     request: Request

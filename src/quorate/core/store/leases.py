@@ -17,7 +17,8 @@ STEP_NS_MAX = SECOND
 
 
 class Counted(msgspec.Struct):
-    """`renewed_at`: by `Leases.age`. `is_ending`: this node has asked for its end. `is_gone`: that is in the log."""
+    """A lease whose time this node counts. `renewed_at` is measured by `Leases.age`. `is_ending`: this node has asked for its end.
+    `is_gone`: that end is in the log."""
 
     lease: Lease
     renewed_at: int

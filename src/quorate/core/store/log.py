@@ -23,7 +23,8 @@ _RECORD_BYTES = 16
 
 
 class Saving(msgspec.Struct, frozen=True, kw_only=True):
-    """On its way to the disk. `length`: of the log with it. `image`: another node's state; `is_all`: a `Replace`."""
+    """A write that is on its way to the disk. `length` is that of the log with it. `image` is another node's state. `is_all`: the write is
+    a `Replace`."""
 
     length: int
     began_at: int

@@ -48,9 +48,10 @@ class Mode(enum.Enum):
 
 
 class Store:
-    """`image`: what the disk has, `mark`: what the run directory has. `fresh`: a random number below 2**40, another one for each process.
-    `broken`: the files cannot be read, a sentence of `store`; it takes part all the same, so that the other need not wait. `reason`: why
-    nothing can be changed. `is_released`: this node has left the store, and the other goes on without it."""
+    """The state machine of the store on one node. `image`: what the disk has, `mark`: what the run directory has. `fresh`: a random number
+    below 2**40, another one for each process. `broken`: the files cannot be read, a sentence of `store`; it takes part all the same, so
+    that the other need not wait. `reason`: why nothing can be changed. `is_released`: this node has left the store, and the other goes on
+    without it."""
 
     def __init__(
         self, node: str, other: str, boot: str, disk: str, image: Image, mark: Mark | None, fresh: int, now: int, broken: str = ""

@@ -19,9 +19,10 @@ _FAILURES = "fail-count-"
 
 
 class Sight(msgspec.Struct, frozen=True, kw_only=True):
-    """`nodes`: members and remote nodes; `boots`: of those that are here. `active`: the primitives that may run on each node. `failures`:
-    (node, primitive) that nobody has cleaned up. `words`: told in the node's present boot. `is_idle`: the DC has nothing left to do.
-    `waited_s`: since this DC has first seen the present step. `minute`: of the local day."""
+    """The facts about the cluster on which the next step of an update depends. `nodes`: members and remote nodes; `boots`: of those that
+    are here. `active`: the primitives that may run on each node. `failures`: (node, primitive) that nobody has cleaned up. `words`: told in
+    the node's present boot. `is_idle`: the DC has nothing left to do. `waited_s`: since this DC has first seen the present step. `minute`:
+    of the local day."""
 
     nodes: tuple[str, ...]
     boots: dict[str, str]

@@ -36,7 +36,8 @@ FIRST_TASKS = {
 
 
 class Result(msgspec.Struct, frozen=True, kw_only=True):
-    """`problem`: "" when all went well. Of an installation: `reboot`, why one is needed; `kernel`, which one is to run after it."""
+    """The outcome of one task of the updater. `problem` is "" when all went well. After an installation, `reboot` says why a reboot is
+    needed, and `kernel` which kernel is to run after it."""
 
     problem: str = ""
     survey: Survey | None = None
@@ -71,7 +72,8 @@ class Seen(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Updater:
-    """`job`: as the disk has it. `wants_reboot`: the system waits for its turn."""
+    """Decides the next task of an update on one node. `job` is as the disk has it. `wants_reboot`: the system waits for its turn to
+    reboot."""
 
     def __init__(self, node: str, boot_id: str, job: Job) -> None:
         self.node, self._boot_id = node, boot_id

@@ -35,7 +35,7 @@ class Cut(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Outcome(msgspec.Struct, frozen=True, kw_only=True):
-    """Of a contest. `wins` None: not decided before `at`."""
+    """The outcome of a contest for the side that asks. `wins` is None if it is not decided before `at`."""
 
     wins: bool | None
     at: int = 0
@@ -43,7 +43,7 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Permission(msgspec.Struct, frozen=True, kw_only=True):
-    """`done`: it is cut already. `why`: one sentence."""
+    """The answer to whether a node's power may be cut. `done`: it is cut already. `why` is one sentence."""
 
     may: bool
     done: bool = False

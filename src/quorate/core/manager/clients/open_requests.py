@@ -22,7 +22,8 @@ TIMER = "request-deadline"
 
 
 class Open(msgspec.Struct):
-    """`entry`: that was made of it; None of a fencing, which has several. `index`: where the entry stands in this view, once applied."""
+    """A client's request that is not answered yet. `entry` is the log entry that was made of it; None for a fencing, which has several.
+    `index` is where the entry stands in this view, once applied."""
 
     client: int
     serial: int
@@ -47,7 +48,7 @@ def _is_roots(event: ev.Asked) -> bool:
 
 
 class OpenRequests:
-    """By request id, in the order in which they came."""
+    """The requests of clients that are not answered yet, by request id, in the order in which they came."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster

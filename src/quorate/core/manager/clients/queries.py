@@ -32,7 +32,7 @@ LOOK_NS = SECOND
 
 
 class Queries:
-    """`was_synced`: this manager has been in the cluster."""
+    """Answers the questions of clients from this node's replica. `was_synced`: this manager has been in the cluster."""
 
     def __init__(self, cluster: Cluster, attributes: Attributes, page: StatusPage) -> None:
         self._cluster = cluster

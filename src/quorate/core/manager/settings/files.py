@@ -18,7 +18,8 @@ _FILE = "settings-file:"  # begins the request of a note that tells of a member'
 
 
 class Files:
-    """`passed`: what this node's file says, if other settings were agreed since it was edited: no wish of anybody's any more."""
+    """Keeps track of the nodes' settings files that differ from what was agreed. `passed` is what this node's file says, if other settings
+    were agreed since it was edited: it is nobody's wish any more."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster

@@ -15,7 +15,7 @@ _OF_VIEWS = (group.ViewChanged, group.Delivered, group.SubmissionLost)
 
 
 class Meeting:
-    """`until`: ns of BOOTTIME."""
+    """Holds back the views of a new engine until all nodes have met on it, or the time is over. `until` is that time, in ns of BOOTTIME."""
 
     def __init__(self) -> None:
         self.until = 0

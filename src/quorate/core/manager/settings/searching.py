@@ -33,8 +33,9 @@ SAY_NS = 20 * SECOND  # the supervisor takes back an engine that is not agreed o
 
 
 class Search:
-    """`between`: the former and the next engine of a change that may not have ended on all nodes; empty: there is none. `is_new`: since
-    this manager began there was no view. `is_alone`: nobody else was met on the present engine."""
+    """Looks for the other nodes on both engines after a change of the engine. `between`: the former and the next engine of a change that
+    may not have ended on all nodes; empty: there is none. `is_new`: since this manager began there was no view. `is_alone`: nobody else was
+    met on the present engine."""
 
     def __init__(self, cluster: Cluster, executor: Executor, signs: Signs) -> None:
         self._cluster = cluster

@@ -44,7 +44,7 @@ LOOK_NS = 100 * MILLISECOND
 
 
 class _Trial(msgspec.Struct):
-    """`has_left`: the former engine has ended."""
+    """A change of the engine that is under way and not agreed on yet. `has_left`: the former engine has ended."""
 
     engine: str
     former: str
@@ -54,8 +54,9 @@ class _Trial(msgspec.Struct):
 
 
 class Switching:
-    """`engine`: that runs here. `problem`: why the last change of it was undone; empty: it was not. `away_until`: until then this node may
-    be without a group and keep what it runs, because its engine is changed; 0: it is not."""
+    """Changes the engine under a running cluster, and goes back if the nodes do not meet on the new one. `engine` is the one that runs
+    here. `problem`: why the last change of it was undone; empty: it was not. `away_until`: until then this node may be without a group and
+    keep what it runs, because its engine is changed; 0: it is not."""
 
     def __init__(self, cluster: Cluster, returning: Returning, search: Search) -> None:
         self._cluster = cluster

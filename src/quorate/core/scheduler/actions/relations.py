@@ -1,4 +1,4 @@
-"""From orderings to relations between actions."""
+"""Turns orderings into relations between actions."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""That a node must be fenced: a fact while the status section is read, and an action as soon as there are any."""
+"""Records that a node must be fenced: as a fact while the status section is read, and as an action as soon as there are actions."""
 
 from __future__ import annotations
 

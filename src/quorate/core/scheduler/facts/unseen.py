@@ -31,8 +31,9 @@ FAILED_THERE = "never-seen"  # why a node is forbidden
 
 
 class Unseen(msgspec.Struct, frozen=True, eq=False):
-    """`operations`: what failed there, oldest first, and perhaps what is under way. `is_served`: another node serves with it. `managed`:
-    the cluster was to look after it, before this was read."""
+    """A resource that was never seen to run on a node, because its agent only fails there. `operations`: what failed there, oldest first,
+    and perhaps what is under way. `is_served`: another node serves with it. `managed`: the cluster was to look after it, before this was
+    read."""
 
     rsc: Resource
     node: Node
