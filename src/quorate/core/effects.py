@@ -252,8 +252,6 @@ class AskArbiter(msgspec.Struct, frozen=True, kw_only=True):
 
 class StopNode(msgspec.Struct, frozen=True, kw_only=True):
     """The effect that ends this node, which must not go on: `reboot`/`off` by self-fencing (sysrq or the like), or `exit` of the manager.
-    `how` is "reboot", "off", "exit" or "left" (the whole stack stops: a clean departure, or one that took too long). `is_emptied`: nothing
-    runs here any more, so that the watchdog may be disarmed.
 
     how: "reboot" | "off" | "exit" | "left" (the whole stack stops: a clean departure, or one that took too long). `is_emptied`:
     nothing runs here any more, so that the watchdog may be disarmed."""
@@ -308,7 +306,7 @@ class Effects(list[Effect]):
         self.append(CancelTimer(name=name))
 
     def take(self) -> list[Effect]:
-        """For who carries them out; the next event begins with none."""
+        """Hand out the effects to the one who carries them out. The next event begins with none."""
         effects = list(self)
         self.clear()
         return effects

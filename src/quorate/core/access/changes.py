@@ -104,7 +104,7 @@ def _elements_in(xml: bytes) -> int:
 
 
 def refusal(cib: Cib, request: protocol.CibChange, user: str, groups: tuple[str, ...], wall: int) -> Refusal | None:
-    """By what the request says, whatever it would find."""
+    """Why a change is refused, or None. It is judged by what the request says, whatever it would find."""
     is_restricted = acl.is_restricted(cib, user, wall)
     if is_restricted and (refused := _writes_nothing(cib, user, groups) or _too_large(cib, request)):
         return refused

@@ -17,7 +17,8 @@ RESOURCES: Final = ("primitive", "group", "clone", "master", "bundle")
 
 
 def reduced(whole: protocol.StatusReply, seen: Cib, resources: frozenset[str], *, with_document: bool) -> protocol.StatusReply:
-    """`seen`: what the user may read; `resources`: all there are. A sentence that names something else is left out."""
+    """The status as a restricted user may see it. `seen` is what the user may read; `resources` are all there are. A sentence that names
+    something else is left out."""
     names = _nodes_of(seen)
     hidden = hidden_names(whole, seen, resources)
     banners = [pair for pair in zip(whole.banners, whole.sentences, strict=True) if not names_any(pair[0], hidden)]
@@ -41,7 +42,7 @@ def reduced(whole: protocol.StatusReply, seen: Cib, resources: frozenset[str], *
 
 
 def hidden_names(whole: protocol.StatusReply, seen: Cib, resources: frozenset[str]) -> frozenset[str]:
-    """Of nodes and resources that are not in `seen`."""
+    """The names of the nodes and resources that are not in `seen`."""
     return frozenset(node.name for node in whole.nodes) - _nodes_of(seen) | resources - resources_of(seen)
 
 

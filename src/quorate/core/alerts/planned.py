@@ -31,7 +31,7 @@ class Planned:
         self._until.pop(name, None)
 
     def timers(self, now: int) -> list[fx.Effect]:
-        """When to look again."""
+        """The timer for the next look, if something still waits."""
         waiting = [until for until in (*self._until.values(), *(until for until, _ in self._links.values())) if now < until]
         return [fx.SetTimer(name=TIMER, at=min(waiting))] if waiting else []
 

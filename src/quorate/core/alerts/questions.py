@@ -44,7 +44,7 @@ class Questions:
         )
 
     def recall(self, record: model.Asked) -> None:
-        """From the disk."""
+        """Restore the state of a question from a record on the disk."""
         key = (record.question.id, record.alert)
         if record.number < 0:
             self._open.pop(key, None)
@@ -52,7 +52,7 @@ class Questions:
             self._open[key] = Open(record.question, record.alert, record.number, record.wall, 0)
 
     def resume(self, alerts: Sequence[model.Alert], now: int, wall: int) -> list[fx.Effect]:
-        """After a restart: what was left of each wait."""
+        """Go on after a restart with what was left of each wait."""
         for each in self._open.values():
             recipients = _persons(alerts, each.alert)
             if recipients:

@@ -75,7 +75,8 @@ class Eviction:
 
     @property
     def wait_ms(self) -> int:
-        """From the moment in which the letter is in the box; 0 where silence proves nothing."""
+        """How long to wait before a silent node counts as off, from the moment in which the letter is in the box; 0 where silence proves
+        nothing."""
         if not self._death_ms:
             return 0
         return max(self._letter_ms, disk_timing.letter_wait_ms(self._death_ms, self._drift_ppm))

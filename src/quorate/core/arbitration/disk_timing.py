@@ -49,7 +49,7 @@ class Times(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def times_of(chosen: Settings, arbiter: Arbiter) -> Times:
-    """As quorate.toml has them."""
+    """The times of a quorum disk and the watchdog, as quorate.toml has them."""
     beat_ms = int(arbiter.options.get("beat_ms") or INTERVAL_MS)
     return Times(
         token_ms=chosen.token_ms,
@@ -70,7 +70,7 @@ def feed_ms(watchdog_ms: int) -> int:
 
 
 def death_ms(times: Times) -> int:
-    """From a letter on the disk until its node is off, by that node's clock; 0 where nothing would force it."""
+    """The longest time from a letter on the disk until its node is off, by that node's clock; 0 where nothing would force it."""
     if not times.watchdog_ms:
         return 0
     unwatched = max(times.watch_ms, times.token_ms + VIEW_MS + STALE_MS)
@@ -88,7 +88,8 @@ def letter_wait_ms(death: int, drift_ppm: int) -> int:
 
 
 def node_end_ms(manager_stall_ms: int, watchdog_ms: int) -> int:
-    """From the moment in which a node's manager hangs until the node is off; 0 without a watchdog: then never for certain."""
+    """The longest time from the moment in which a node's manager hangs until the node is off. It is 0 without a watchdog: then the node is
+    never off for certain."""
     return manager_stall_ms + STAMP_MS + feed_ms(watchdog_ms) + watchdog_ms if watchdog_ms else 0
 
 

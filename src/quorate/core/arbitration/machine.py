@@ -223,7 +223,7 @@ class Arbitration:
     # ---- inputs -----------------------------------------------------------------------------------------------------
 
     def pass_time(self, now: int) -> None:
-        """Before anything else at each event: what has run out counts no more."""
+        """Stop counting what has run out. This comes before anything else at each event."""
         if now >= self._next_change:
             self._recount(now)
 
@@ -282,7 +282,7 @@ class Arbitration:
         return self._drain()
 
     def applied(self, entry: entries.ArbiterGrant, now: int, *, mine: bool, index: int) -> list[fx.Effect]:
-        """`index`: its place in the view's log."""
+        """Take in an arbiter's answer that has come through the log. `index` is its place in the view's log."""
         line = self._lines.get(entry.arbiter)
         if line is None:
             return []
@@ -332,7 +332,7 @@ class Arbitration:
         return self._drain()
 
     def leave(self, now: int) -> list[fx.Effect]:
-        """This node leaves cleanly: others need not wait for its leases to run out. Nothing is asked any more."""
+        """Release this node's leases as it leaves cleanly, so that others need not wait for them to run out. Nothing is asked any more."""
         self._has_left = True
         for line in self._lines.values():
             if line.votes and line.is_holder:

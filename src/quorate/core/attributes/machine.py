@@ -62,7 +62,8 @@ class Attributes:
             del self._on_way[key]
 
     def lost(self, update: entries.AttributeUpdate, now: int, *, pauses: bool) -> Sequence[fx.Effect]:
-        """`pauses`: the engine has no room for it now; by then a newer value may wait."""
+        """Try again to log an update that was lost on its way. `pauses`: the engine has no room for it at present, so it is tried later; by
+        then a newer value may wait."""
         if not pauses:
             return [fx.Log(entry=update)]
         self.applied(update)  # it is not on its way any more

@@ -46,7 +46,7 @@ class Absence:
             self._could_fence = situation.rights.fence
 
     def begin(self) -> None:
-        """This node has become DC."""
+        """Start afresh, because this node has become DC."""
         self._lapsing.clear()
         self._patience_set = 0
 

@@ -68,6 +68,6 @@ def _input(name: str) -> str:
 
 
 def said(cib: Cib, dc: str | None) -> Sentence | None:
-    """For whoever looks at the cluster, on any node."""
+    """The sentence that says that the DC's scheduler fails, or None. It is for whoever looks at the cluster, on any node."""
     told = known_attribute(cib, dc, ATTRIBUTE) if dc is not None else None
     return None if dc is None or told is None else say("manager.scheduler-fails", node=dc, error=told)

@@ -168,7 +168,8 @@ class Firing:
 
 
 def serving(situation: ev.Situation, state: ReplicatedState) -> Callable[[str], str]:
-    """By node whose manager executes what is for it: its own, or of a remote node its host's. "" for one that is out of reach."""
+    """A function that says whose manager executes the actions for a node: its own, or for a remote node its host's. It gives "" for a node
+    that is out of reach."""
 
     def serves(node: str) -> str:
         executor = host_of(state.cib, node) if node in remote_names(state.cib) else node

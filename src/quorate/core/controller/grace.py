@@ -35,7 +35,7 @@ class Grace:
                 self._out.report("warning", "manager-gone", node=name, grace_ms=str(self._grace_ms))
 
     def lapse(self, now: int, state: ReplicatedState) -> None:
-        """By the DC: the time of these is over."""
+        """Log which managers have been gone for longer than their grace. The DC does this."""
         for name, since in sorted(self._since.items()):
             if now < since + self._grace_ms * MILLISECOND:
                 continue
@@ -50,5 +50,5 @@ class Grace:
         self._lapsed.discard((entry.node, entry.incarnation))
 
     def begin(self) -> None:
-        """This node has become DC."""
+        """Forget which lapses were logged, because this node has become DC."""
         self._lapsed.clear()

@@ -108,7 +108,7 @@ class Controller:
 
     @property
     def token_ms(self) -> int:
-        """After this silence a node counts as lost."""
+        """The silence after which a node counts as lost."""
         return self._absence.token_ms
 
     @token_ms.setter
@@ -133,7 +133,7 @@ class Controller:
 
     @property
     def is_idle(self) -> bool:
-        """This node is the DC and has nothing left to do."""
+        """Whether this node is the DC and has nothing left to do."""
         return self.state_name == "S_IDLE"
 
     def options(self, state: ReplicatedState) -> ClusterOptions:

@@ -7,5 +7,5 @@ from quorate.model.options import ClusterOptions
 
 
 def actions_at_once(options: ClusterOptions) -> int:
-    """On one node: node-action-limit, within what an executor runs at once."""
+    """How many actions may run at once on one node: node-action-limit, within what an executor runs at once."""
     return min(max(0, options.node_action_limit), PARALLEL_MAX) or PARALLEL_MAX

@@ -85,7 +85,7 @@ class Pauses:
         self._refused.clear()
 
     def until(self, action: Action, now: int) -> int:
-        """When the action may begin; 0: now."""
+        """The time at which the action may begin; 0 if it may at once."""
         if action.operation in _NEVER_HELD or action.kind is not ActionKind.RESOURCE and action.operation != "clear_failcount":
             return 0
         place = place_of(action)
@@ -129,7 +129,7 @@ class Pauses:
             habit.until = now + _pause(habit.times - _free(place))
 
     def slowed_down(self, now: int) -> list[Sentence]:
-        """For whoever looks at the cluster."""
+        """A sentence for each action that is slowed down, for whoever looks at the cluster."""
         slow = {
             place: habit.times
             for place, habit in sorted(self._habits.items())
@@ -149,7 +149,7 @@ class Pauses:
         ]
 
     def refuse(self, asked: ActionResult, now: int) -> None:
-        """It was not carried out, for a reason that may last: no second time at full speed."""
+        """Note that an action was not carried out, for a reason that may last. It is not tried a second time at full speed."""
         place = (asked.node, asked.resource, asked.operation, asked.interval_ms)
         self._habits.pop(place, None)
         if (anywhere := self._habits.get((ANYWHERE, *place[1:]))) is not None:

@@ -28,7 +28,8 @@ class Recheck(msgspec.Struct):
         return (self.date is not None and wall >= self.date) or bool(self.end and now >= self.end)
 
     def next_look(self, now: int, wall: int) -> int | None:
-        """For the timer; None: nothing is awaited. A date that has come meanwhile is looked at in a second, not at once again and again."""
+        """The time for which to set the timer, or None if nothing is awaited. A date that has come meanwhile is looked at in a second, not
+        at once again and again."""
         times = [self.end] if self.end else []
         if self.date is not None:
             times.append(now + min(max(1, self.date - wall) * SECOND, LOOK_NS))

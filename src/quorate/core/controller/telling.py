@@ -22,8 +22,9 @@ def belated(
     serves: Callable[[str], str],
     tail: str,
 ) -> Iterator[ActionRequest]:
-    """`told_by_graph`: keys of operations whose news the graph carries itself. `serves`: which
-    manager executes what is for a node; "" if it is out of reach. `tail`: the end of a transition key."""
+    """The requests for notifications that are owed and that no graph has. `told_by_graph` has the keys of operations whose news the graph
+    carries itself. `serves` says which manager executes what is for a node; "" if it is out of reach. `tail` is the end of a transition
+    key."""
     number = FIRST_ACTION
     for _, notice in sorted(owed.items()):
         about = notice.request

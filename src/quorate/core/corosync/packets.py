@@ -74,5 +74,5 @@ def encode(packet: Packet) -> bytes:
 
 
 def decode(data: bytes) -> Packet:
-    """Raises msgspec.ValidationError or msgspec.DecodeError."""
+    """The packet that the bytes hold. Raises msgspec.ValidationError or msgspec.DecodeError."""
     return decoded(_decoder, data)

@@ -107,7 +107,8 @@ def _is_constraint(cib: Cib, name: str) -> bool:
 
 
 def started_early(cib: Cib) -> tuple[Early, ...]:
-    """Of each service its first path that is on a file system of the cluster, by the nearest mount point above it."""
+    """The services that may start before the file system with their data. For each, its first such path on a file system of the cluster
+    counts, by the nearest mount point above it."""
     services = [each for each in all_primitives(cib) if kind_of(cib, each)[0] != "stonith"]
     mounts: dict[str, list[str]] = {}
     for each in services:

@@ -58,7 +58,7 @@ def wanted_parts(group: Resource) -> list[Resource]:
 
 
 def state_of(rsc: Resource, failures: Collection[str]) -> State:
-    """`failures`: `with_failures` of its working set."""
+    """The state of a resource as a whole. `failures` is `with_failures` of its working set."""
     if rsc.kind is Kind.PRIMITIVE:
         return _of_primitive(rsc, rsc.history_id in failures)
     if rsc.kind is Kind.GROUP:

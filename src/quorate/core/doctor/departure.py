@@ -49,7 +49,7 @@ class Cost(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def said(self) -> Sentence:
-        """As in "after this 2 of 4 nodes are left: no quorum; web and db stop"."""
+        """The cost as a sentence, as in "after this 2 of 4 nodes are left: no quorum; web and db stop"."""
         left = say("doctor.members-left", members=self.members, nodes=self.nodes) if self.members else say("doctor.nobody-left")
         if self.arbiters:
             left = say("effects.kept-by-arbiters", left=left, arbiters=self.arbiters)
@@ -57,7 +57,7 @@ class Cost(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def losses(self) -> Said:
-        """"" when it is harmless."""
+        """What is lost, in words; "" when it is harmless."""
         quorum = say("doctor.quorum-lost") if self.quorum else ""
         stopped = say("doctor.services-stop", services=_shown(self.services)) if self.services else ""
         losses = [each for each in (quorum, stopped, *(say("store.primary-is-demoted", node=name) for name in self.primaries)) if each]

@@ -17,7 +17,7 @@ _DAY = 86_400
 
 
 def findings(facts: Facts) -> Iterator[Finding]:
-    """Of services that still exist. Nothing is said where nobody has ever used the drill."""
+    """The findings of checks and drills, for services that still exist. Nothing is said where nobody has ever used the drill."""
     if facts.cib is None or facts.drills is None or facts.is_planned:
         return
     for check in facts.drills.checks:

@@ -55,7 +55,7 @@ class Misfit(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def place(self) -> str:
-        """As the shell's `set` names the operation."""
+        """The operation's name as the shell's `set` takes it."""
         return ".".join(filter(None, (self.holder, self.operation, self.interval)))
 
     @property
@@ -64,7 +64,8 @@ class Misfit(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def misfits(cib: Cib, found: Durations) -> list[Misfit]:
-    """In the order of the configuration. Resources of one template share its time-outs: the one that needs most counts."""
+    """The time-outs that do not fit, in the order of the configuration. Resources of one template share its time-outs: the one that needs
+    most counts."""
     measured = list(_measured(cib, found))
     sharing: dict[str, list[Misfit]] = {}
     for each in measured:
@@ -167,7 +168,7 @@ def _holder(operation: Element | None, primitive: Element) -> str:
 
 
 def default_timeout_ms(cib: Cib) -> int:
-    """Of actions that have none of their own."""
+    """The time-out of actions that have none of their own."""
     defaults = cib.section("op_defaults")
     sets = ordered_sets(defaults, "meta_attributes") if defaults is not None else []
     return parse_interval_ms(pair_value(sets, "timeout"), STOP_MS_DEFAULT) or STOP_MS_DEFAULT

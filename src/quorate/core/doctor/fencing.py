@@ -200,7 +200,7 @@ def _controllers(facts: Facts, stance: Stance) -> Iterator[Finding]:
 
 
 def switches_one(device: Device) -> bool:
-    """It switches the same machine whoever is meant: its agent knows one only, or the outlet is fixed."""
+    """Whether a device switches the same machine whoever is meant: its agent knows one only, or the outlet is fixed."""
     if device.options.get("pcmk_host_argument", "none") != "none":
         return False
     if device.agent in CONTROLLERS and not is_true(device.parameters.get("port_as_ip")):

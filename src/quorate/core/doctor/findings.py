@@ -50,7 +50,7 @@ def as_told(said: Said) -> Sentence:
 
 
 def begun(text: str, names: Collection[str] = ()) -> str:
-    """As a sentence begins, unless it begins with the name of something: a key, a device, one of these nodes."""
+    """The text with a capital first letter, unless it begins with the name of something: a key, a device, one of these nodes."""
     word = text.split(" ", 1)[0]
     return text[:1].upper() + text[1:] if word.isalpha() and word not in names else text
 

@@ -41,12 +41,12 @@ class Crowded(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def needs(self) -> str:
-        """In GiB, rounded up."""
+        """The memory that the node needs, in GiB, rounded up."""
         return _gib(self.needs_mib, math.ceil)
 
     @property
     def has(self) -> str:
-        """In GiB, rounded down."""
+        """The memory that the node has, in GiB, rounded down."""
         return _gib(self.has_mib, math.floor)
 
     @property
@@ -54,12 +54,12 @@ class Crowded(msgspec.Struct, frozen=True, kw_only=True):
         return say("cluster.next-crowded", lost=self.lost, node=self.node, needs=self.needs, has=self.has, names=self.services)
 
     def plain(self) -> dict[str, Any]:
-        """For JSON."""
+        """The fields as plain values, for JSON."""
         return {"lost": self.lost, "node": self.node, "needs_mib": self.needs_mib, "has_mib": self.has_mib, "services": [*self.services]}
 
 
 def crowded(cib: Cib, now: int, usage: Sequence[NodeUsage]) -> Iterator[Crowded]:
-    """For each lost node the fullest of the others, if it is too full."""
+    """The nodes that a loss would leave short of memory: for each lost node the fullest of the others, if it is too full."""
     sizes = sizes_of(usage)
     if not sizes:
         return
@@ -81,7 +81,7 @@ def _gib(mib: int, rounded: Callable[[float], int]) -> str:
 
 
 def sizes_of(usage: Sequence[NodeUsage]) -> dict[str, int]:
-    """Of each service in MiB."""
+    """The most memory that each service has needed, in MiB."""
     sizes: dict[str, int] = {}
     for node in usage:
         for service in node.services:

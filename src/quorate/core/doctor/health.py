@@ -32,7 +32,7 @@ def findings(facts: Facts) -> Iterator[Finding]:
 
 
 def red(cib: Cib, node: str) -> tuple[str, ...]:
-    """Its health attributes that say so."""
+    """The names of a node's health attributes that are red."""
     holders = (*cib.root.iterfind("configuration/nodes/node"), *cib.status.iterchildren("node_state"))
     pairs = (pair for holder in holders if holder.get("uname") == node for pair in holder.iter("nvpair"))
     found = (pair.get("name", "") for pair in pairs if (pair.get("value") or "").lower() == "red")

@@ -77,7 +77,7 @@ def _of_problem(problem: Problem, node: str) -> Finding:
 
 
 def nodes(facts: Facts, points: Sequence[Point] = ()) -> Iterator[Finding]:
-    """`points`: the verdict."""
+    """The findings about the nodes of a running cluster. `points` is the verdict."""
     if facts.running is not None:
         yield from _nodes(facts.running.status, points, is_cut=bool(_cut_links(facts.running)))
 

@@ -72,7 +72,7 @@ _SEVERITIES: Mapping[str, Severity] = {"notice": Severity.ADVICE, "warning": Sev
 
 
 def points(facts: Facts) -> tuple[Point, ...]:
-    """Of a cluster that runs."""
+    """The verdict on a cluster that runs; empty for any other."""
     if facts.running is None or facts.cib is None or facts.is_planned:
         return ()
     return verdict(facts.cib, facts.now, facts.running.status)

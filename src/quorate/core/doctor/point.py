@@ -44,7 +44,7 @@ class Point(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def code(self) -> str:
-        """Without the part of the program: "down", "next-failed"."""
+        """The code of the sentence, without the part of the program: "down", "next-failed"."""
         return self.said.code.partition(".")[2]
 
 
@@ -54,7 +54,7 @@ def remark(level: Level, name: str, /, **fields: Field) -> Point:
 
 
 def in_full(point: Point, now: int) -> Sentence:
-    """With its reason, how long ago it began, and what to do."""
+    """A point as a sentence with its reason, how long ago it began, and what to do."""
     found = _since_when(say("cluster.because", problem=point.said, why=point.why) if point.why else point.said, point, now)
     return say("cluster.because", problem=found, why=point.step) if point.step else found
 
@@ -69,7 +69,7 @@ def _since_when(found: Sentence, point: Point, now: int) -> Sentence:
 
 
 def as_line(point: Point, now: int) -> Sentence:
-    """In full, with the first command."""
+    """A point in full, with its first command."""
     said = in_full(point, now)
     if not point.commands:
         return said

@@ -11,7 +11,7 @@ CODE = "disk-full"
 
 
 def problem_of_room(directory: str, free: int, total: int) -> Problem | None:
-    """`free`: bytes that root may still write there. None: enough."""
+    """The problem that a disk is nearly full, or None if it has enough room. `free` is how many bytes root may still write there."""
     percent = 100 - 100 * free // total if total else 0
     if free >= LOW_BYTES and percent < FULL_PERCENT:
         return None

@@ -33,7 +33,7 @@ def state_of_node(node: NodeFacts, fenced: dict[str, FenceRecord]) -> NodeState:
 
 
 def state_beside(node: Node, fenced: Collection[str]) -> NodeState:
-    """Of a remote or guest node, which is no member."""
+    """The state of a remote or guest node, which is no member."""
     return "fencing" if node.name in fenced else "online" if node.online else "absent" if node.unclean else "off"
 
 

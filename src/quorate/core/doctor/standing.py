@@ -32,7 +32,7 @@ _OF_SETTINGS = ("manager.fencing-off", "manager.quorum-ignored", "manager.two-ac
 
 
 def verdict(cib: Cib, now: int, reply: StatusReply) -> tuple[Point, ...]:
-    """At least one. `cib`: the document of the reply."""
+    """What there is to say of the cluster: at least one point, the most important first. `cib` is the document of the reply."""
     if not reply.configuration_synced:
         return (remark("error", "not-joined", node=reply.node),)
     if not reply.nodes or cib.root.find("status/node_state") is None:  # by access lists

@@ -47,7 +47,7 @@ CODES = (
 
 
 def relevant(facts: Facts) -> Facts:
-    """Without problems of files that mean nothing in this cluster."""
+    """The facts without those problems of files that mean nothing in this cluster."""
     sets = storage_of(facts.cib.root).sets if facts.cib is not None else ()
     idle = set(FILES) if not sets else set() if any(each.volumes for each in sets) else _OF_FRONTS
 

@@ -29,7 +29,7 @@ _ANSWERS = {  # by the exit code of an agent
 
 
 def why_down(seen: Seen, rsc: Resource) -> Said:
-    """"" where only the scheduler's reasons say more."""
+    """Why a service is down; "" where only the scheduler's reasons say more."""
     failed = [each for part in primitives_of(rsc) for each in part.failures if each.node.online]
     if failed:
         return _failure(failed)
@@ -101,8 +101,8 @@ def not_tried(seen: Seen, rsc: Resource) -> tuple[str, ...]:
 
 
 def since(rsc: Resource) -> int | None:
-    """When the last trouble began, as far as the histories say: they keep the last stop and the last failure on each node. When a start is
-    tried again and again, they forget its beginning."""
+    """The time at which the last trouble began, as far as the histories say: they keep the last stop and the last failure on each node.
+    When a start is tried again and again, they forget its beginning."""
     parts = list(primitives_of(rsc))
     if any(_is_retried(part) for part in parts):
         return None

@@ -45,7 +45,8 @@ class Activity:
         self._doubtful = {(request.node, request.resource): request for request in activities}
 
     def resume(self, active: Mapping[str, bool], node: str) -> list[ActionRequest]:
-        """By the history of `node`, which is this one, these run on: whether promoted. Returns with what they were brought to life."""
+        """Count as active again what runs on by the history of `node`, which is this one. `active` names these resources, and says whether
+        each is promoted. Returns the requests that brought them to life."""
         found = [(name, request) for name, request in self._doubtful.items() if name[0] == node and name[1] in active]
         for name, request in found:
             self._came_to_life(name, request, promoted=active[name[1]])
@@ -73,7 +74,7 @@ class Activity:
         return request
 
     def history_cleared(self, cleared: HistoryCleared) -> None:
-        """With what it runs the next probe says: somebody may have changed it by hand."""
+        """Note that a history was cleared. The next probe says with what the resource runs: somebody may have changed it by hand."""
         for known in (self.active, self._doubtful):
             for (node, resource), request in known.items():
                 if cleared.node in (None, node) and cleared.concerns(resource):

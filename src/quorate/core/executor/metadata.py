@@ -23,7 +23,7 @@ NO_FACTS = AgentFacts()
 
 
 def read_facts(xml: bytes) -> AgentFacts | None:
-    """None for what is no metadata."""
+    """Read the facts from an agent's metadata. Returns None for what is no metadata."""
     try:
         metadata = parse_metadata(xml)
     except AgentError:
@@ -32,5 +32,5 @@ def read_facts(xml: bytes) -> AgentFacts | None:
 
 
 def spaced(names: tuple[str, ...]) -> str:
-    """As Pacemaker keeps such a list, so that " name " can be searched in it; empty for none."""
+    """The names with spaces around them, as Pacemaker keeps such a list, so that " name " can be searched in it; empty for none."""
     return f"  {' '.join(names)}  " if names else ""

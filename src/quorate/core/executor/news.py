@@ -31,7 +31,7 @@ class News:
         self.polled: dict[Name, None] = {}  # that run, and of whose end nobody would tell this node
 
     def started(self, name: Name, now: int) -> None:
-        """Its start is over."""
+        """Note when a service's start was over."""
         self._started[name] = now
         if len(self._started) > FORGOTTEN_MAX:
             self._started.pop(next(iter(self._started)))
@@ -89,7 +89,8 @@ def counts(monitor: Recurring, has_failed: bool, system_stops: bool) -> bool:
 
 
 def next_at(monitor: Recurring, now: int) -> int:
-    """When it runs again after a run that ends now. One that an event has begun does not put off the next ordinary one."""
+    """The time at which a monitor runs again after a run that ends at `now`. A run that an event has begun does not put off the next
+    ordinary one."""
     if monitor.due <= now:
         monitor.due = now + monitor.request.interval_ms * MILLISECOND
     if monitor.heard is None:
@@ -100,7 +101,7 @@ def next_at(monitor: Recurring, now: int) -> int:
 
 
 def concerned(event: ev.ServiceNews, instances: Iterable[Instance]) -> Iterator[Instance]:
-    """Of an address or a mount: services that have it among their parameters."""
+    """The services that an event is about. For an address or a mount, these are the services that have it among their parameters."""
     if event.about == "service":
         yield from (each for each in instances if each.name[1] == event.name)
         return

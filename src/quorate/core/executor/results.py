@@ -55,7 +55,7 @@ def needs_metadata(request: ActionRequest) -> bool:
 
 
 def agent_name(request: ActionRequest) -> str:
-    """As `LoadMetadata` names it: class[:provider]:type."""
+    """The agent's name as `LoadMetadata` has it: class[:provider]:type."""
     parts = (request.agent_class, request.provider, request.agent)
     return ":".join(part for part in parts if part)
 
@@ -91,7 +91,8 @@ def outcome(event: AgentExited, request: ActionRequest) -> Outcome:
 
 
 def only_slow(request: ActionRequest, *, is_promoted: bool) -> Outcome:
-    """Of a monitor that ran out of time, while the service answers its clients. Pacemaker has a code for what runs and is not well."""
+    """The outcome of a monitor that ran out of time, while the service answers its clients. Pacemaker has a code for what runs and is not
+    well."""
     return OCF_DEGRADED_PROMOTED if is_promoted else OCF_DEGRADED, COMPLETE, say("slowness.told", time=f"{request.timeout_ms / 1000:g}s")
 
 

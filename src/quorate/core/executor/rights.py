@@ -23,7 +23,8 @@ class Holdings:
         self._promoted: dict[tuple[str, str], None] = {}
 
     def situation_changed(self, situation: Situation, active: dict[tuple[str, str], bool]) -> None:
-        """`active`: what is active here now, and whether it is promoted."""
+        """Take in a new situation; while this node may take over, note what it holds. `active` has what is active here, and whether it is
+        promoted."""
         self.situation = situation
         if self._may_take_over():
             self._held = dict.fromkeys(active)

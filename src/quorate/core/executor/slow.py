@@ -47,7 +47,7 @@ def takes_long(request: ActionRequest, slow: Slow) -> Sentence:
 
 
 def reports(request: ActionRequest, slow: Slow, look: Look) -> list[fx.Report]:
-    """For this node's log: the sentence, or the bare facts."""
+    """The report of a slow action for this node's log: the sentence, or the bare facts."""
     fields = {"resource": request.resource, "operation": request.operation, "time": f"{slow.after_ns / SECOND:.0f}s"}
     if slow.cause is not None:
         return [fx.Report(severity="notice", code="agent-slow", fields={**fields, "why": in_words(slow.cause)})]

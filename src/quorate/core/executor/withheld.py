@@ -70,7 +70,7 @@ class Withheld:
         self.release(event.agent)
 
     def release(self, agent: str) -> None:
-        """With what the metadata says, or without it."""
+        """Log the results that have waited for this agent's metadata, with what the metadata says, or without it."""
         waiting = self._waiting.pop(agent, None)
         if waiting is None:
             return

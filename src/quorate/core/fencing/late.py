@@ -46,7 +46,7 @@ class LateOrders:
         self._orders[target] = _Late(now, now + (now - began) + RESERVE_NS)
 
     def back_by(self, target: str, boot_id: str, now: int) -> int:
-        """Until when this boot of the target, which is lost, need not be fenced; 0: it is not for a late order that it is lost."""
+        """The time until which this boot of the target, which is lost, need not be fenced; 0 if it is not lost because of a late order."""
         late = self._orders.get(target)
         if late is None:
             return 0
@@ -62,7 +62,8 @@ def _late(target: str, boot_id: str, state: ReplicatedState) -> list[entries.Fen
 
 
 def struck_by(target: str, boot_id: str, state: ReplicatedState, begun: Mapping[str, int], now: int) -> int:
-    """Until when such an order may strike; 0: there is none, or it hangs. `begun`: request -> since when it is known."""
+    """The time until which an order for a former boot may strike the target; 0 if there is none, or it hangs. `begun` says since when each
+    request is known."""
     requests = _late(target, boot_id, state)
     devices = read_devices(state.cib) if requests else ()
     latest = 0

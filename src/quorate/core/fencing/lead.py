@@ -23,7 +23,7 @@ MEASURED_SHARE, MEASURED_MORE_MS = 1.5, 500  # the next time may take longer tha
 
 
 def lead_ms(state: ReplicatedState, devices: Sequence[Device], token_ms: int) -> int:
-    """By how much the one that should live must be first, to be surely first."""
+    """The time by which the node that should live must be first, to be surely first."""
     return NOTICE_TOKENS * token_ms + max((shot_ms(state, device, devices) for device in devices), default=UNMEASURED_MS)
 
 

@@ -386,7 +386,7 @@ class Fencer:
         return []
 
     def release(self) -> None:
-        """This node is not the DC any more."""
+        """Drop the wanted fencings that no operator has asked for, because this node is not the DC any more."""
         self._wants = {need: want for need, want in self._wants.items() if want.by_operator}
 
     def asked(

@@ -71,7 +71,8 @@ def delay_ms(
 
 
 def head_start_ms(state: ReplicatedState, options: ClusterOptions, devices: Sequence[Device], token_ms: int) -> int:
-    """By how much the side that should not win waits; 0 where the configuration says that it does not, or how else."""
+    """The time that the side that should not win waits before it fences; 0 where the configuration says that it does not wait, or sets the
+    delay in another way."""
     if any(device.has_delay for device in devices):
         return 0
     chosen = options.priority_fencing_delay_ms
@@ -98,6 +99,6 @@ def is_ill(cib: Cib, node: str) -> bool:
 
 
 def node_id(state: ReplicatedState, name: str) -> int:
-    """0 for one that is no member. Nothing is noted down of it: the replicas would differ."""
+    """The id of a node, or 0 for one that is no member. Nothing is noted down of such a node: the replicas would differ."""
     record = state.nodes.get(name)
     return 0 if record is None else record.id

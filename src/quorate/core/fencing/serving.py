@@ -123,8 +123,8 @@ class Serving:
             self._counted.clear()
 
     def note(self, index: int, state: ReplicatedState, *, with_won: bool = True) -> None:
-        """After entry `index` of the view. Where nobody has said what has changed, all is counted. `with_won`: all members count what the
-        nodes have won in the store."""
+        """Record what each node serves after entry `index` of the view. Where nobody has said what has changed, all is counted. `with_won`:
+        all members count what the nodes have won in the store."""
         version = state.cib.version
         seen = (version.admin_epoch, version.epoch, version.num_updates)
         if self._steps and seen == self._seen:
@@ -160,7 +160,7 @@ class Serving:
             self._steps.pop()
 
     def enter_view(self, members: Collection[int]) -> None:
-        """After `leave_view`."""
+        """Begin a new view; if a member was lost, keep what the nodes served before. It is called after `leave_view`."""
         if self._members - set(members):
             self.parted = self._members - set(members)
             self.shared = self._steps[0].loads if self._steps else None

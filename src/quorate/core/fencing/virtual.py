@@ -45,7 +45,7 @@ class Ways(msgspec.Struct, frozen=True, kw_only=True):
         return virtual_device(LAPSE, self.lapse_ms) if self.lapse_ms else None
 
     def wait_ms(self, device: Device) -> int:
-        """Of a virtual device, now; 0: it cannot be counted on."""
+        """How long to wait at present for a virtual device; 0 if it cannot be counted on."""
         return self.lapse_ms if device.id == LAPSE else self.watchdog_ms
 
 
@@ -76,7 +76,7 @@ def counts_on_target(cib: Cib, devices: Sequence[str]) -> bool:
 
 
 def may_be_armed(cib: Cib, node: str) -> bool:
-    """False when the node has said that its watchdog is not armed."""
+    """Whether the node's watchdog may be armed. False when the node has said that it is not."""
     return status.get_attribute(cib, node, UNARMED) is None
 
 

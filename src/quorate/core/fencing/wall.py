@@ -22,7 +22,7 @@ class WallTime(msgspec.Struct):
 
     @property
     def local(self) -> LocalTime:
-        """As the driver said it, for rules with dates."""
+        """The time and zone as the driver said them, for rules with dates."""
         return LocalTime(self.wall, self.zone)
 
     def seconds(self, now: int) -> int:

@@ -52,7 +52,7 @@ def serves(target: str, action: str, need: Need) -> bool:
 
 
 def pause_ns(failures: int) -> int:
-    """Before the next attempt: 1 s after the first failure, doubled by each further one up to a minute."""
+    """The pause before the next attempt to fence: 1 s after the first failure, doubled by each further one up to a minute."""
     return min(BACKOFF_NS_MAX, SECOND << min(failures - 1, 10)) if failures else 0
 
 

@@ -191,7 +191,7 @@ class LockTable:
         return Moment(now=self._now, last_token=self.last_token, settled_at=self.settled_at, is_in_doubt=is_in_doubt)
 
     def lock(self, name: str) -> Lock:
-        """As it is recorded; without an owner: nothing is."""
+        """The lock as it is recorded. If nothing is recorded, it has no owner."""
         return self._locks.get(name) or Lock(name=name)
 
     def handle(self, request: Request, now: int) -> Reply:

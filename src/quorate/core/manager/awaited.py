@@ -22,17 +22,17 @@ class Awaited(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def told(self) -> Waiting:
-        """For a client."""
+        """This wait in the form that a client gets."""
         return Waiting(code=self.code, text=in_words(self.said), command=self.command, stops_all=self.stops_all, said=self.said)
 
 
 def shown(names: Sequence[str], most: int) -> Sentence:
-    """So many of them, with spaces between."""
+    """A list of at most `most` of the names, with spaces between."""
     return _shown("manager.names", names, most)
 
 
 def row(names: Sequence[Said], most: int) -> Sentence:
-    """So many of them, with commas between."""
+    """A list of at most `most` of the names, with commas between."""
     return _shown("manager.row", names, most)
 
 

@@ -38,7 +38,7 @@ class Cluster:
 
     @property
     def node(self) -> str:
-        """This one."""
+        """The name of this node."""
         return self.configuration.node
 
     @property

@@ -43,7 +43,7 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 
     @classmethod
     def of(cls, chosen: Settings, version: str) -> ManagerConfiguration:
-        """Of the node whose quorate.toml this is."""
+        """The configuration of the node whose quorate.toml `chosen` is."""
         file = Agreed.of(chosen)
         own = cls(
             cluster=chosen.cluster,
@@ -81,7 +81,7 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def node_id(self) -> int:
-        """0: it is not a node of the cluster any more."""
+        """The id of this node, or 0 if it is not a node of the cluster any more."""
         return next((node_id for name, node_id, _ in self.nodes if name == self.node), 0)
 
     @property

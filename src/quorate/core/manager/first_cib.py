@@ -12,7 +12,7 @@ from .safety import rests_on_fencing
 
 
 def first_cib(configuration: ManagerConfiguration) -> Cib:
-    """Its nodes and its name. Equal on all nodes with equal settings."""
+    """The first CIB of a cluster, with its nodes and its name. It is equal on all nodes with equal settings."""
     cib = Cib.empty(feature_set=configuration.feature_set, cluster_name=configuration.cluster)
     options = cib.configuration.find("crm_config/cluster_property_set")
     assert options is not None

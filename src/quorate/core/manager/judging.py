@@ -224,9 +224,9 @@ class Judge:
         return self._stop_ms
 
     def lapses(self, rights: ev.Rights, presences: Mapping[str, Presence]) -> tuple[tuple[str, int, int], ...]:
-        """For each lost node how many milliseconds its right may outlast the last moment in which it could have had one, and
-        the BOOTTIME ns at which that is over; nothing where the other side may keep without votes, or where no node certainly
-        ends itself."""
+        """The times at which the rights of lost nodes lapse. For each lost node: how many milliseconds its right may outlast the last
+        moment in which it could have had one, and the BOOTTIME ns at which that is over. It is empty where the other side may keep without
+        votes, or where no node certainly ends itself."""
         cluster, arbitration = self._cluster, self.arbitration
         configuration = cluster.configuration
         sound = is_sound(

@@ -33,7 +33,7 @@ class Losses:
         return tuple(self._known.values())
 
     def recall(self, losses: Iterable[Loss]) -> None:
-        """Of an earlier manager."""
+        """Take over the losses that an earlier manager has noted."""
         self._known = {(each.node, each.boot_id, each.loss): each for each in losses}
 
     def applied(self, event: ev.Applied, now: int) -> None:

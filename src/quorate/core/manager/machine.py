@@ -142,12 +142,12 @@ class Manager:
 
     @property
     def replication(self) -> Replication | None:
-        """None until it has started."""
+        """This node's part in the log, or None until the manager has started."""
         return self._cluster.replica
 
     @property
     def leaving(self) -> bool:
-        """It was asked to stop."""
+        """Whether this manager was asked to stop."""
         return self._departure.is_wanted
 
     # ---- the one entry ----------------------------------------------------------------------------------------------

@@ -147,7 +147,7 @@ class Memory:
             self._judge.unmoved.add((name, absent.boot_id))
 
     def resume(self) -> None:
-        """This manager has the cluster's state for the first time."""
+        """Tell the executor what runs on from an earlier manager, when this manager has the cluster's state for the first time."""
         if self._has_resumed:
             return
         self._has_resumed = True

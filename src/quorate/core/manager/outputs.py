@@ -27,6 +27,6 @@ class Outputs:
         self.effects.append(fx.Report(severity=severity, code=code, fields=fields))
 
     def take(self) -> list[fx.Effect]:
-        """For the driver; the next event begins with none."""
+        """Hand out the effects for the driver. The next event begins with none."""
         effects, self.effects = self.effects, []
         return effects

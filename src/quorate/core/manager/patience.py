@@ -20,7 +20,7 @@ class Patience:
         self._until = 0
 
     def agreed(self, token_ms: int, now: int) -> None:
-        """This token is the cluster's."""
+        """Note that the cluster has agreed on this token."""
         if token_ms < self._agreed_ms:
             self._until = now + FOLLOWS_NS
         self._agreed_ms = token_ms

@@ -52,12 +52,14 @@ class Returning:
         engine.sign_at = max(engine.sign_at or 0, at)
 
     def expect(self, node: str, until: int) -> None:
-        """It is here, and its engine will be replaced: not its fault, whatever has been. What `changes` was told holds."""
+        """Expect the loss of a node that is here, because its engine will be replaced. That is not its fault, whatever has been. What
+        `changes` was told holds."""
         former = self._engines.get(node, _Engine())
         self._engines[node] = _Engine(sign_at=until, changes_until=former.changes_until)
 
     def changes(self, node: str, until: int) -> None:
-        """As `expect`, and all nodes get another engine: until then it may be without a group and keep what it runs."""
+        """Expect the loss of a node, as `expect` does, because all nodes get another engine. Until `until` it may be without a group and
+        keep what it runs."""
         self._engines[node] = _Engine(changes_until=until)
 
     def changing(self) -> tuple[tuple[str, int], ...]:

@@ -55,12 +55,12 @@ class Sign(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def kind_of(code: str) -> str:
-    """Of packets that the engine could not use, by the code of its diagnosis."""
+    """The kind of sign for packets that the engine could not use, by the code of its diagnosis."""
     return "key" if code in _KEYS else "engine" if code == "other-engine" else "packets"
 
 
 def written(signs: Iterable[Sign]) -> str | None:
-    """As an attribute's value; None: there is none. The first of each kind is enough."""
+    """The signs as the value of an attribute, or None if there is none. The first of each kind is enough."""
     found = {(each.node, KINDS.index(each.kind)): each for each in sorted(signs, key=lambda each: each.link, reverse=True)}
     return " ".join(f"{each.kind}|{each.node}|{each.link}|{each.address}" for _, each in sorted(found.items())) or None
 

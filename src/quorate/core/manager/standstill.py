@@ -78,7 +78,7 @@ class Standstill:
         return self._told.keys()
 
     def lasting(self, now: int) -> tuple[Awaited, ...]:
-        """Of what stands that which was told."""
+        """The present waits of the cluster that have been told already."""
         return tuple(each for each in self.waiting(now) if _key(each) in self._told) if self._told else ()
 
     def settle(self, now: int) -> list[fx.Effect]:

@@ -28,7 +28,8 @@ _REASON_CHARACTERS_MAX = 200
 
 
 def of_lost(state: ReplicatedState, online: Collection[str], fencer: Fencer, name: str, sign: Sign | None) -> Awaited:
-    """`sign`: that it is alive. Then no word of a person helps, and what keeps it out is to be mended."""
+    """What waits for the fencing of a lost node. `sign` is a sign that it is alive. Then no word of a person helps, and what keeps it out
+    is to be mended."""
     elsewhere = {resource for other in online for resource in held(state.cib, other)}
     names = tuple(resource for resource in held(state.cib, name) if resource not in elsewhere)
     failed = fencer.failed(name, state)

@@ -50,7 +50,7 @@ class Updating:
 
     @property
     def updates(self) -> Updates | None:
-        """None: a later release has written them."""
+        """The state of the updates in the CIB, or None if a later release has written it."""
         return updates_in(self._cluster.state.cib)
 
     @property

@@ -24,7 +24,7 @@ class Voters:
         self._away_since: dict[str, int] = {}
 
     def move(self, now: int) -> list[Output]:
-        """By the DC of a side with quorum: the next step of the electorate, once the former one is committed."""
+        """Put the next step of the electorate into the log, once the former one is committed. Only the DC of a side with quorum does so."""
         cluster = self._cluster
         window_ms = cluster.configuration.last_man_standing_ms
         situation, replica = cluster.situation, cluster.replica

@@ -287,7 +287,7 @@ class FailureDetector:
         return any(now - link.heard_at < self._configuration.token_ns for link in peer.links.values())
 
     def deadline(self) -> int | None:
-        """When `judge` may next find something."""
+        """The time at which `judge` may next find something."""
         heard = [link.heard_at for peer in self.peers.values() for link in peer.links.values() if link.up]
         if not heard:
             return None
@@ -302,7 +302,7 @@ class FailureDetector:
         return min(due for peer in self.peers.values() if (due := self._silent_at(peer, wait)) is not None)
 
     def excuse_all(self, now: int) -> None:
-        """After a pause of our own: every silence so far may be ours."""
+        """Count the silence of all links anew after a pause of our own: every silence so far may be ours."""
         for peer in self.peers.values():
             for link in peer.links.values():
                 link.one_way_since = now

@@ -100,7 +100,7 @@ class ViewChanges:
         self._configuration = configuration
 
     def stay_together(self, until: int) -> None:
-        """So long nobody who is heard is left for others."""
+        """Keep the members together until `until`: so long nobody who is heard is left for others."""
         self._together_until = until
 
     def in_use(self) -> frozenset[int]:
@@ -387,7 +387,7 @@ class ViewChanges:
     # ---- our own pause ------------------------------------------------------------------------------------------
 
     def on_stall(self, gap: int, now: int) -> None:
-        """This node did nothing for `gap`, more than half a token: others may have lost it. Beyond a token they
+        """React to a stall: this node did nothing for `gap`, more than half a token, so others may have lost it. Beyond a token they
         have."""
         self._paused_until = now + self._configuration.proving_ns_max + self._configuration.pause_window_ns
         if gap > self._configuration.token_ns:

@@ -52,7 +52,7 @@ class LinkConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def method(self) -> int:
-        """As beats say it."""
+        """The number by which beats name the kind of this link."""
         return wire.METHODS.index(self.kind.value) + 1
 
     @property
@@ -131,7 +131,7 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def epoch(self) -> int:
-        """Of the agreed settings; 0: of a file."""
+        """The epoch of the agreed settings; 0 if they come from a file."""
         return self.agreed.epoch
 
     @property
@@ -219,10 +219,10 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def patience_ns(self) -> int:
-        """So long a node waits for the node that should propose; then it does without it for as long."""
+        """How long a node waits for the node that should propose; then it does without it for as long."""
         return 2 * self.token_ns
 
     @property
     def pause_window_ns(self) -> int:
-        """So long after its own pause a node forms no view that lacks a former member."""
+        """How long after its own pause a node forms no view that lacks a former member."""
         return 3 * self.token_ns

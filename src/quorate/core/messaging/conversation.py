@@ -394,7 +394,7 @@ class Conversation:
                 self._send_blocks(peer, log, packet.ranges)
 
     def on_filled(self, packet: wire.Filled, now: int) -> bool:
-        """True if this made `complete` possible."""
+        """Take in the blocks that were fetched to end a view. Returns True if this made `complete` possible."""
         section = self._section
         if section is None or packet.view != section.view:
             return False

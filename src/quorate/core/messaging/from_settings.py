@@ -28,7 +28,7 @@ class NotForThisNode(ValueError):
 
 
 def configuration_of(agreed: Agreed, node: NodeId) -> EngineConfiguration:
-    """Raises NotForThisNode, or ValueError if the settings are damaged."""
+    """The engine's configuration for a node, by the agreed settings. Raises NotForThisNode, or ValueError if the settings are damaged."""
     own_name = agreed.name_of(node)
     if own_name is None:
         raise NotForThisNode(f"this node (id {node}) is not in these settings; it goes on with those that it had")

@@ -134,7 +134,7 @@ class Sequencer:
         return None
 
     def acknowledge(self, member: int, received: int, now: int) -> None:
-        """Raises `stable` when the slowest member has moved."""
+        """Note how far a member has received. `stable` grows when the slowest member has moved."""
         if member not in self.acked or not self.acked[member] < received <= self.top:
             return
         was = self.acked[member]

@@ -120,7 +120,7 @@ class Outbox:
             self.dropped += 1
 
     def control(self, peers: tuple[NodeId, ...], packet: wire.Packet, version: int | None = None) -> None:
-        """By every link that leads to each peer; what is large goes by a slow link only if there is no better."""
+        """Send a control packet by every link that leads to each peer. A large one goes by a slow link only if there is no better."""
         by_link: dict[str, list[NodeId]] = {}
         is_large = bool(self._paced) and wire.sealed_bytes(packet) > SLOW_CONTROL_BYTES
         for peer in peers:
@@ -138,7 +138,7 @@ class Outbox:
         priority: Priority = Priority.NORMAL,
         version: int | None = None,
     ) -> None:
-        """By the best link to each peer; by several where none is sure."""
+        """Send a packet by the best link to each peer, or by several where none is sure."""
         by_link: dict[str, list[NodeId]] = {}
         for peer in peers:
             for link in self._detector.ways(peer):

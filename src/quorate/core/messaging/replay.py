@@ -108,7 +108,8 @@ class Gatekeeper:
     def opened(
         self, peer: NodeId, link: int, incarnation: int, sequence: int, packet: wire.Packet, now: int, nonce: int
     ) -> Outcome:
-        """`nonce`: 63 fresh random bits, used only if a new challenge has to be made."""
+        """Decide whether an authenticated packet is fresh and goes up to the engine. `nonce` is 63 fresh random bits, used only if a new
+        challenge has to be made."""
         state = self._peers[peer]
         if incarnation != state.admitted:
             return self._from_stranger(state, incarnation, packet, now, nonce)

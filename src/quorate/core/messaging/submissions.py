@@ -54,8 +54,8 @@ class SubmissionQueue:
         self._controls.append((kind, incarnation))
 
     def forget_manager(self) -> list[int]:
-        """Its tokens in order; what is not yet in blocks is dropped, what is under way will be delivered without a
-        token."""
+        """Forget the manager's submissions, and return their tokens in order. What is not yet in blocks is dropped; what is under way will
+        be delivered without a token."""
         tokens = [s.token for s in (*self._sent, *self._waiting) if s.token is not None]
         for submission in self._sent:
             submission.token = None
@@ -146,7 +146,7 @@ class SubmissionQueue:
         self.outstanding_bytes -= block.payload_bytes
 
     def delivered(self, number: int) -> int | None:
-        """This node delivers its own submission: the token, or None if its manager is gone."""
+        """Note that this node delivers its own submission. Returns the token, or None if its manager is gone."""
         submission = self._sent.popleft()
         assert submission.number == number, f"delivered submission {number}, expected {submission.number}"
         self.queued_bytes -= len(submission.payload)

@@ -28,8 +28,8 @@ from .rights import Electorate
 
 
 def electorate_of(agreed: Agreed) -> Electorate:
-    """Without the voters of `last_man_standing`, which stand elsewhere. A node that was added gets its vote when it has come: until then
-    all is as if it were not there."""
+    """The electorate that these settings make, without the voters of `last_man_standing`, which stand elsewhere. A node that was added gets
+    its vote when it has come: until then all is as if it were not there."""
     seated = tuple(node for node in agreed.nodes if node.name not in agreed.awaited)
     quorum = _of_the_seated(agreed, seated) if agreed.awaited else agreed.quorum
     return Electorate(
@@ -79,7 +79,7 @@ def coming_arbiters(agreed: Agreed) -> tuple[Arbiter, ...]:
 
 
 def leaving_arbiters(agreed: Agreed) -> frozenset[str]:
-    """Of those of before, who counts for the former settings only."""
+    """The names of the former arbiters that count for the former settings only."""
     former = agreed.former
     if former is None:
         return frozenset()

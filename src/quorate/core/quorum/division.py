@@ -24,7 +24,7 @@ def sides_may_overlap(electorate: Electorate, policy: str) -> bool:
 
 
 def one_may_take_over(electorate: Electorate, policy: str) -> bool:
-    """After some cut there is a side that takes over what the other had."""
+    """Whether after some cut there is a side that takes over what the other had."""
     return any(_may_take_over(electorate, policy, taking) for taking, _ in _divisions(electorate))
 
 

@@ -28,7 +28,8 @@ def counted_by(file: Agreed) -> str:
 
 
 def gathered(hellos: Mapping[str, Hello]) -> Counts:
-    """By the hellos of a view, equal on all its members: what each of them counts by, and what they heard of others before."""
+    """What each member of a view counts votes by, and what the members heard of other nodes before. It is taken from the hellos, so it is
+    equal on all members."""
     return tuple(
         sorted({pair for name, hello in hellos.items() for pair in hello.counts if pair[0] == name or pair[0] not in hellos})
     )

@@ -46,7 +46,7 @@ class Voters(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def parse(text: str) -> Voters | None:
-    """None for what is none; then all nodes vote."""
+    """The voters that a text names. None if it is no list of voters; then all nodes vote."""
     head, _, former = text.partition("/")
     number, *names = head.split() or [""]
     if not number.isdecimal() or not names:
@@ -55,7 +55,7 @@ def parse(text: str) -> Voters | None:
 
 
 def text_in(cib: Cib) -> str:
-    """As it stands in its own set, whatever other sets say. Empty: all nodes vote."""
+    """The list of voters as it stands in its own property set, whatever other sets say. It is empty if all nodes vote."""
     options = cib.section("crm_config")
     for each in options.iterchildren("cluster_property_set") if options is not None else ():
         if each.get("id") == SET:

@@ -96,7 +96,7 @@ class Electorate(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def counted(self) -> tuple[tuple[dict[str, int], int], ...]:
-        """Of each electorate that must agree: the votes of those who vote now, and how many of them are a majority."""
+        """The votes of the present voters, and how many of them are a majority, for each electorate that must agree."""
         voters = {name: votes for name, votes in self.votes.items() if self.voters is None or name in self.voters}
         return ((voters, self.majority), *(self.former.counted if self.former is not None else ()))
 
@@ -113,7 +113,8 @@ class Electorate(msgspec.Struct, frozen=True, kw_only=True):
         return alone and (self.former is None or self.former.shuts_out(names))
 
     def has_majority(self, names: tuple[str, ...]) -> bool:
-        """Of disks, for the log: of this electorate, and of the former one while a change is not over."""
+        """Whether these nodes are a majority of this electorate, and of the former one while a change is not over. The log counts disks by
+        it."""
         return self.count(names) >= self.majority and (self.former is None or self.former.has_majority(names))
 
 

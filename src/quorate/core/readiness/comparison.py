@@ -100,7 +100,8 @@ def questions(answers: Mapping[str, Readiness]) -> dict[str, dict[str, tuple[tup
 
 
 def lacks(answers: Mapping[str, Readiness], details: Mapping[str, Readiness], now: int) -> tuple[Lack, ...]:
-    """`details`: the answers to `questions`. What is the same for several services is told once. The worst comes first."""
+    """What the nodes lack to run the services. `details` has the answers to `questions`. What is the same for several services is told
+    once. The worst comes first."""
     found: dict[tuple[str, Sentence], tuple[list[str], Severity]] = {}
     for service in _services(answers):
         best = reference(service, answers)

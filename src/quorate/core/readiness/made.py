@@ -8,7 +8,7 @@ _ENDS = (".pid", ".sock", ".socket", ".log", ".lock", ".state", ".err", ".rdb", 
 
 
 def is_made(path: str, kind: str) -> bool:
-    """Of folders only those that do not outlive a boot."""
+    """Whether a service or the machine makes this path while it works. Of folders, only those count that do not outlive a boot."""
     if kind == "folder":
         return path.startswith(_VOLATILE)
     return kind in ("socket", "pipe") or path.startswith(_AT_RUNTIME) or path.endswith(_ENDS)

@@ -59,7 +59,7 @@ _encoder = msgspec.msgpack.Encoder()
 
 
 def taken(manager: Manager) -> bytes:
-    """Raises pickle.PicklingError for what no checkpoint can hold."""
+    """A checkpoint of the manager. Raises pickle.PicklingError for what no checkpoint can hold."""
     return finished(StatePickler, manager)
 
 

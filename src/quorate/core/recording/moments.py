@@ -61,7 +61,7 @@ def encode(heard: Iterable[Heard]) -> bytes:
 
 
 def decode(data: bytes) -> list[Moment]:
-    """Raises MomentError."""
+    """The recorded events that the bytes hold. Raises MomentError."""
     try:
         return _moments.decode(data)
     except msgspec.MsgspecError as error:
@@ -69,7 +69,7 @@ def decode(data: bytes) -> list[Moment]:
 
 
 def event_of(moment: Moment) -> ev.Outer:
-    """Raises MomentError."""
+    """The decoded event of a moment. Raises MomentError."""
     decoder = _events.get(moment.kind)
     if decoder is None:
         raise MomentError(say("recordings.unknown-event", kind=moment.kind[:80]))

@@ -65,7 +65,7 @@ class Reader:
         self._memo: list[Any] = []
 
     def read(self) -> object:
-        """Raises CheckpointError."""
+        """The value that the pickle holds. Raises CheckpointError."""
         if len(self._data) > BYTES_MAX:
             raise CheckpointError(say("recordings.too-long", most=BYTES_MAX))
         try:

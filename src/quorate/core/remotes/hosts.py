@@ -147,7 +147,7 @@ class Hosts:
     # ---- the actions of the resource --------------------------------------------------------------------------------
 
     def run(self, effect: fx.RunAgent, now: int) -> list[Out]:
-        """In place of an agent's program. Exactly one `AgentExited` follows."""
+        """Carry out an operation of a connection, in place of an agent's program. Exactly one `AgentExited` follows."""
         found = self._remotes.get(effect.resource)
         match effect.operation:
             case "start" | "migrate_from":
@@ -174,7 +174,7 @@ class Hosts:
         return self._take()
 
     def kill(self, key: str) -> list[Out] | None:
-        """None: it is none of these."""
+        """End a running operation of a connection as killed. Returns None if `key` belongs to none of them."""
         for found in self._remotes.values():
             if key in found.runs:
                 del found.runs[key]
@@ -471,7 +471,7 @@ class Hosts:
 
 
 def port_of(text: str) -> int:
-    """0 for what is no TCP port."""
+    """The TCP port that a text names, or 0 if it names none."""
     number = whole(text) if text.isdecimal() else 0
     return number if number < 65536 else 0
 

@@ -54,7 +54,8 @@ _SEEN = (acl.Rule(kind=acl.Access.READ, xpath="/cib"), *_FOR_MEMBERS)
 
 
 def is_trusted(cib: Cib, node: str) -> bool:
-    """By the resource that connects it, its template, or the defaults of all resources."""
+    """Whether a remote or guest node is configured as trusted: by the resource that connects it, its template, or the defaults of all
+    resources."""
     resource = _connecting(cib, node)
     if resource is None:
         return False

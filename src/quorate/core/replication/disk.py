@@ -28,7 +28,7 @@ class DiskWrites:
         return key, timer
 
     def holds(self, key: int, index: int) -> None:
-        """That write is the journal's record of an entry of this view."""
+        """Note that the write `key` is the journal's record of entry `index` of this view."""
         self._records[key] = index
 
     def end(self, key: int) -> bool:
@@ -49,11 +49,12 @@ class DiskWrites:
 
     @property
     def is_short(self) -> bool:
-        """Of room, by the last word."""
+        """Whether the disk is short of room, by the last report."""
         return bool(self._shortage)
 
     def note_shortage(self, text: str) -> tuple[fx.Report, ...]:
-        """`text`: how little room there is, nothing when there is enough."""
+        """Note whether the disk is short of room, and report a change. `text` says how little room there is, and is empty when there is
+        enough."""
         if text == self._shortage:
             return ()
         self._shortage = text
@@ -61,7 +62,8 @@ class DiskWrites:
         return (fx.Report(severity=severity, code=code, fields={"text": text}),)
 
     def watch(self, now: int) -> tuple[int, tuple[fx.SetTimer, ...]]:
-        """At DISK_TIMER: the seconds for which the oldest write has had no answer, 0 while one may still come."""
+        """Check at DISK_TIMER whether the disk hangs. Returns the seconds for which the oldest write has had no answer (0 while one may
+        still come), and the timer to set."""
         key, oldest = next(iter(self._since.items()), (0, now))
         if not key:
             return 0, ()

@@ -42,8 +42,8 @@ def establish(
     known: Sequence[tuple[str, int]],
     idle: Sequence[str] = (),
 ) -> None:
-    """`known`: name and id of every node by the files; what was agreed comes first. `idle`: nodes that are up with another cluster's state,
-    and run nothing."""
+    """Turn the source's state into the starting state of the view. `known` has name and id of every node by the files; what was agreed
+    comes first. `idle` are nodes that are up with another cluster's state, and run nothing."""
     agreed = agreed_in(state.cib)
     for name, node_id in known if agreed is None else ():
         state.record(name).id = node_id
@@ -70,8 +70,8 @@ def establish(
 def goes_down(
     state: ReplicatedState, node: str, boot_id: str, hellos: Mapping[str, Hello], source: str
 ) -> list[fx.Report | fx.StopNode]:
-    """Before `establish`: while this node was away others were told that this very boot of it is off, and they count on
-    that. So it goes down; what it says and does for that, else nothing.
+    """The effects that take this node down, if others were told while it was away that this very boot of it is off: they count on that.
+    Otherwise there are none. It is called before `establish`.
 
     `state` is the source's, which does not say so when the source is this node: then the others' hellos do. Of two that hold
     each other for off the source stays, so that one is left."""

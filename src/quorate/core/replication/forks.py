@@ -19,8 +19,9 @@ def version_of(cib: Cib) -> tuple[int, int, int]:
 
 
 def keep_fork(mine: ReplicatedState, winner: ReplicatedState, *, dirty: bool, source: str) -> list[fx.Effect]:
-    """Before `winner`, the state of the node `source`, takes the place of `mine`. `dirty`: `mine` holds changes that were
-    never committed. Nothing where both have the same configuration; nothing is kept where the winner has all changes of `mine`."""
+    """The effects that save and report this node's configuration before `winner`, the state of the node `source`, takes the place of
+    `mine`. `dirty`: `mine` holds changes that were never committed. There are none where both have the same configuration; nothing is kept
+    where the winner has all changes of `mine`."""
     digest = mine.cib.config_digest()
     if digest == winner.cib.config_digest():
         return []

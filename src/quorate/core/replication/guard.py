@@ -129,7 +129,8 @@ def _by_the_cluster(cib: Cib, operation: Operation) -> Outcome:
 
 
 def follows(cib: Cib, operation: Operation) -> bool:
-    """False for a step of an update that was decided from another state than the present one: two cannot both count."""
+    """Whether an operation may follow the present state of an update. False for a step of an update that was decided from another state
+    than the present one: two cannot both count."""
     try:
         following = update_marks.proposed(operation.xml)
     except msgspec.MsgspecError:

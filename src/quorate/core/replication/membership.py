@@ -43,7 +43,7 @@ def objection(state: ReplicatedState, step: Agreed) -> Said:
 
 
 def applied(state: ReplicatedState, entry: entries.Entry, rules: Rules) -> Applied:
-    """`apply_entry`, and what follows from a step of the settings."""
+    """Apply an entry with `apply_entry`, and do what follows from a step of the settings."""
     if not isinstance(entry, entries.Change):
         return apply_entry(state, entry, rules)
     if rules.lineage_reached and entry.request not in state.fates and (why := _refusal(state, entry)):
@@ -68,8 +68,8 @@ def _refusal(state: ReplicatedState, entry: entries.Change) -> Said:
 
 
 def enrol(state: ReplicatedState, step: Agreed | None) -> None:
-    """After the settings have changed, or at the start of a view: nodes that are awaited count as gone, those that have no place any more
-    are forgotten."""
+    """Bring the state's nodes in line with the agreed settings: nodes that are awaited count as gone, those that have no place any more are
+    forgotten. It is called after the settings have changed, and at the start of a view."""
     if step is None:
         return
     places = {node.name: node.id for each in (step, step.former) if each is not None for node in each.nodes}
@@ -86,7 +86,7 @@ def enrol(state: ReplicatedState, step: Agreed | None) -> None:
 
 
 def forget(state: ReplicatedState, name: str) -> None:
-    """As if there had never been such a node."""
+    """Remove a node from the state, as if there had never been such a node."""
     for key in [key for key, each in state.pending.items() if name in (each.executor, each.node)]:
         del state.pending[key]
     for key in [key for key, fence in state.fences.items() if fence.request.target == name]:

@@ -38,14 +38,14 @@ class Outbox:
         return not self.waiting and self.room != 0
 
     def keep(self, entry: entries.Entry) -> list[Output]:
-        """Until it can be sent. Beyond the bound it is lost and told."""
+        """Keep an entry until it can be sent. If too many wait, it is lost, and that is told."""
         if len(self.waiting) >= WAITING_MAX:
             return [ev.EntryLost(entry=entry, cause=FULL)]
         self.waiting.append(entry)
         return []
 
     def send_waiting(self, view: ViewId, now: int) -> None:
-        """In order: as much as the engine has room for, the rest a moment later."""
+        """Send the waiting entries in order: as many as the engine has room for, the rest a moment later."""
         if self.room == 0:
             return
         sent = 0

@@ -28,7 +28,8 @@ def meets(result: ActionResult) -> bool:
 
 
 def meet(state: ReplicatedState, result: ActionResult, *, follows: bool) -> None:
-    """`follows`: all members know what was never seen on a node."""
+    """Record that the connection to a remote or guest node has come up, and in which boot of it. `follows`: all members know what was never
+    seen on a node."""
     name, boot_id = result.resource, result.output
     record = state.record(name)
     is_same = record.boot_id == boot_id and settled_by(record.presence) is None

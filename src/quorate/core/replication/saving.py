@@ -109,7 +109,7 @@ class Saving:
         )
 
     def lineage_begins(self, epoch: int, now: int) -> None:
-        """Without a change, whose record would say it."""
+        """Write to the disk that a new lineage begins. There is no change whose record would say it."""
         self._position = self._state.position
         self._out.append(self._promise(self._key(now), epoch))
 
@@ -138,8 +138,8 @@ class Saving:
         self._out.append(self._generation(self._key(now), cib))
 
     def leaves(self, node: str, changes: int, now: int) -> None:
-        """This node has been let go. What runs here unmanaged only its own disk knows, if it is the last. The others may leave after it
-        in the same way, and this one be the first to return."""
+        """Save which unmanaged resources run on, when this node has been let go. What runs here unmanaged only its own disk knows, if it is
+        the last. The others may leave after it in the same way, and this one be the first to return."""
         state = self._state
         cib = state.cib.copy()
         for name, resources in sorted(unmanaged(cib.root, parse_integer(status.get_attribute(cib, node, "shutdown") or "") or 0).items()):

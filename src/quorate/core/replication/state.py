@@ -60,12 +60,12 @@ _Coded = TypeVar("_Coded", entries.ActionResult, entries.FenceRequest, entries.F
 
 
 def coded_by(later: int, entry: _Coded) -> _Coded:
-    """As all members keep it that know the log's rules up to `later`: else the replicas would differ."""
+    """The entry in the form in which all members keep it that know the log's rules up to `later`: else the replicas would differ."""
     return entry if later >= entries.SAID_REASONS else msgspec.structs.replace(entry, said=msgspec.UNSET)
 
 
 def result_by(later: int, result: entries.FenceResult) -> entries.FenceResult:
-    """As `coded_by`."""
+    """The result of a fencing in the form in which all members keep it, as with `coded_by`."""
     known = result if later >= entries.MEASURED_FENCINGS else msgspec.structs.replace(result, took_ms=msgspec.UNSET)
     return coded_by(later, known)
 
@@ -172,7 +172,7 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
     # ---- bounded tables -------------------------------------------------------------------------------------
 
     def remember_fate(self, request: str, rc: int, message: Said) -> None:
-        """In words: members of other releases keep the same."""
+        """Remember how a request has ended. The message is kept in words, so that members of other releases keep the same."""
         if not request:
             return
         self.fates[request] = (rc, shortened(in_words(message), FATE_CHARACTERS_MAX))
@@ -224,12 +224,12 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
         return data
 
     def digest(self) -> str:
-        """Of everything that replicas must hold alike."""
+        """A digest of everything that replicas must hold alike."""
         return hashlib.md5(self.encode(), usedforsecurity=False).hexdigest()
 
     @classmethod
     def decode(cls, data: bytes, position: Position) -> ReplicatedState:
-        """Raises msgspec.MsgspecError, ValueError, or CibError for what is not a state."""
+        """The state that a snapshot holds. Raises msgspec.MsgspecError, ValueError, or CibError for what is not a state."""
         row = _decoder.decode(data)
         state = cls(cib=Cib.parse(row.cib), position=position, forked=row.forked, lineages=row.lineages)
         for node in row.nodes:

@@ -33,7 +33,7 @@ class Replayed(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def replayed(xml: bytes, journal: Sequence[tuple[Position, bytes]]) -> Replayed:
-    """Raises CibError for a generation that is no configuration."""
+    """Apply the journal to a generation of the configuration. Raises CibError for a generation that is no configuration."""
     cib = Cib.parse(xml)
     forget_all_but_holders(cib)
     cib.touch()

@@ -58,7 +58,8 @@ def set_followed(cib: Cib, node: str, yes: bool) -> None:
 
 
 def agree_on_marks(cib: Cib, rules: int, hellos: Collection[Hello], needs: Collection[str]) -> None:
-    """When a view begins, before anybody gets the state. `rules`: those that all members know. `needs`: who gets the state.
+    """Bring the marks of unseen resources into a form that all members treat alike. It is called when a view begins, before anybody gets
+    the state. `rules` are those that all members know. `needs` are the members that get the state.
 
     Earlier releases leave the marks as they are. So where a member of one keeps its state, all do, else they would differ from then on in
     what they take for running. Those of rule 7 go by the marks, but know them by one name only."""
@@ -70,8 +71,8 @@ def agree_on_marks(cib: Cib, rules: int, hellos: Collection[Hello], needs: Colle
 
 
 def follow_nobody(cib: Cib) -> None:
-    """Before a member of an earlier release gets the state. It would keep what it does not know, and would not act by it, so its state
-    would differ from then on."""
+    """Mark all nodes as not followed, before a member of an earlier release gets the state. It would keep what it does not know, and would
+    not act by it, so its state would differ from then on."""
     for name in status.node_names(cib):
         set_followed(cib, name, False)
 
@@ -92,7 +93,8 @@ def _rename_marks(cib: Cib, former: str, name: str) -> None:
 
 
 def still_followed(cib: Cib, known: NodeRecord, hello: Hello, *, has_own_history: bool) -> bool:
-    """When a member says hello. `known`: of the node, until then. `has_own_history`: what it tells takes the place of what the log has."""
+    """Whether the log has followed a member that says hello ever since its boot. `known` is the node's record until then.
+    `has_own_history`: what it tells takes the place of what the log has."""
     is_new = known.boot_id != hello.boot_id
     if is_new and hello.status is None:
         return not hello.synced and not hello.active
@@ -146,7 +148,8 @@ def _has(cib: Cib, node: str, resource: str) -> bool:
 
 
 def mark(cib: Cib, entry: ActionRequest | ActionResult, marks: Marks) -> None:
-    """After it was recorded. An answer of the agent ends the doubt, and what is left of the failures before."""
+    """Put the marks on a resource's history, after the entry was recorded. An answer of the agent ends the doubt, and what is left of the
+    failures before."""
     history = status.find_history(cib, entry.node, entry.resource) if marks else None
     if history is None:
         return

@@ -22,7 +22,7 @@ class Cause(msgspec.Struct, frozen=True):
 
     @classmethod
     def of(cls, code: str, process: Process, subject: str = "", /, **fields: Field) -> Cause:
-        """`subject`: what is waited for; "" if it is about the process alone."""
+        """Make the cause with this code for a process. `subject` is what is waited for, or "" if it is about the process alone."""
         said = say(f"slowness.{code}", process=who(process.name, process.pid), **fields)
         return cls(code, (code, subject or str(process.pid)), said)
 

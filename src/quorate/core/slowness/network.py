@@ -23,7 +23,7 @@ def alone(process: Process) -> Cause | None:
 
 
 def cause(process: Process, servers: Sequence[Process]) -> Cause | None:
-    """`servers`: of this machine, at the other end."""
+    """The peer that a process waits for, as a cause, or None. `servers` are the processes of this machine at the other end."""
     sockets = conversations(process)
     if any(each.state == "listening" for each in process.sockets):
         return None  # it waits for its clients
@@ -57,7 +57,7 @@ def _of_open(process: Process, socket: Socket, servers: Sequence[Process]) -> Ca
 
 
 def conversations(process: Process) -> list[Socket]:
-    """Without those that a program has with itself."""
+    """The sockets by which a process talks to others, without those that a program has with itself."""
     others = [each for each in process.sockets if each.kind != "other" and each.state != "listening" and each.ends != (process.pid,)]
     return [each for each in others if each.kind != "unix" or each.peer or each.ends]
 

@@ -23,7 +23,7 @@ _FILLING = ("wait_for_partner", "fifo_open")
 
 
 def cause(process: Process, look: Look) -> Cause | None:
-    """Of one in state D."""
+    """What a process in state D waits for, or None if no rule fits."""
     if _stands_in(process, *_OWN_LIMIT):
         return Cause.of("no-memory-in-group", process, "memory")
     if _stands_in(process, *_SWAPPED):
@@ -40,7 +40,7 @@ def cause(process: Process, look: Look) -> Cause | None:
 
 
 def asleep(process: Process) -> Cause | None:
-    """Of one in state S: some file systems let it sleep so."""
+    """What file or file system a process in state S waits for, or None. Some file systems let it sleep in that state."""
     if process.call in ("mount", "umount2"):
         return _mounting(process)
     if not process.file.startswith("/"):

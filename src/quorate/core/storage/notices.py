@@ -19,7 +19,7 @@ class Notice(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def notice_in(environment: Mapping[str, str]) -> Notice | None:
-    """None where the action is no notification."""
+    """The notification that an agent's environment describes, or None where the action is no notification."""
     kind, operation = (environment.get(f"{_PREFIX}notify_{name}", "").strip() for name in ("type", "operation"))
     if kind not in ("pre", "post") or not operation:
         return None
@@ -27,7 +27,7 @@ def notice_in(environment: Mapping[str, str]) -> Notice | None:
 
 
 def nodes_in(environment: Mapping[str, str], name: str) -> tuple[str, ...]:
-    """Of a list such as `promoted_uname`."""
+    """The nodes of a list in the environment, such as `promoted_uname`."""
     given = environment.get(f"{_PREFIX}notify_{name}")
     if given is None:
         given = environment.get(f"{_PREFIX}notify_{_OLD_NAMES.get(name, name)}", "")

@@ -62,7 +62,7 @@ class Known(msgspec.Struct, kw_only=True):
 
 
 def next_step(me: str, goal: Goal, facts: Facts, known: Known) -> Step | None:
-    """None: the front is as it should be."""
+    """The next step towards the goal, or None if the front is as it should be."""
     if goal.want is Want.GONE:
         return _to_end(facts)
     if not facts.exists:

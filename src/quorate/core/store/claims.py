@@ -35,7 +35,7 @@ def holder_of(row: Row) -> Holder:
 
 
 def taken(name: str, mine: bytes, lease: int) -> Transaction:
-    """By this node: also if it has the claim already, whose time then begins anew."""
+    """The transaction that takes a claim for this node. It does so also if the node has the claim already, whose time then begins anew."""
     own = Transaction((Compare(key(name), "value", mine),), (Put(key(name), mine, lease),))
     return Transaction((Compare(key(name), "created", 0),), (Put(key(name), mine, lease),), (own,))
 
@@ -45,5 +45,5 @@ def released(name: str, mine: bytes) -> Transaction:
 
 
 def told(name: str, row: Row | None, *, is_mine: bool) -> Claimed:
-    """`row`: the claim's, None if nobody has it."""
+    """The answer that says who has a claim. `row` is the claim's row, or None if nobody has it."""
     return Claimed(name, "" if row is None else holder_of(row).node, is_mine=row is not None and is_mine)

@@ -253,7 +253,7 @@ class Clients:
                 yield Answer(each.client, Unavailable(why or "slow", may_count=True))
 
     def lose(self, number: int, now: int) -> Iterator[Answer]:
-        """Its fate is unknown. The end of a lease is asked for again: nobody else does it."""
+        """Give up a proposal whose fate is unknown. The end of a lease is asked for again: nobody else does it."""
         lost = self.proposed.pop(number, None)
         if lost is None:
             return

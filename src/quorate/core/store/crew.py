@@ -24,7 +24,7 @@ def may_go_on_alone(disk: str, crew: Crew, *, is_unbroken: bool) -> bool:
 
 
 def alone(disk: str, crew: Crew) -> Crew:
-    """On disk before the first change that the other node does not have."""
+    """The next crew, of this disk alone. It must be on disk before the first change that the other node does not have."""
     return Crew(crew.generation + 1, (disk,))
 
 

@@ -53,7 +53,7 @@ class Leases:
         ]  # fmt: skip
 
     def ends(self, number: int) -> None:
-        """This node asks for its end; from here on it is not renewed."""
+        """Note that this node asks for the end of a lease. From here on it is not renewed."""
         if number in self.counted:
             self.counted[number].is_ending = True
 
@@ -63,7 +63,7 @@ class Leases:
             self.counted[number].is_ending = self.counted[number].is_gone
 
     def is_gone(self, number: int) -> None:
-        """Its end is in the log."""
+        """Note that the end of a lease is in the log."""
         if number in self.counted:
             self.counted[number].is_ending = self.counted[number].is_gone = True
 

@@ -61,7 +61,7 @@ class Log:
 
     @property
     def has_crew_under_way(self) -> bool:
-        """Then `crew` is about to change, and no next one can be made from it."""
+        """Whether a crew is being saved. Then `crew` is about to change, and no next one can be made from it."""
         return any(saving.crew is not None for saving in self.saves.values())
 
     def image(self) -> Image:
@@ -86,7 +86,7 @@ class Log:
         return Save(self._begin(Saving(length=self.length, began_at=now, crew=crew)), (Manned(crew),))
 
     def join(self, image: Image, now: int) -> Replace:
-        """This state counts when it is saved."""
+        """Begin to save another node's state in place of this one's. It counts when it is saved."""
         length = image.count + len(image.tail)
         return Replace(self._begin(Saving(length=length, began_at=now, image=image, crew=image.crew, is_all=True)), image)
 
@@ -108,7 +108,7 @@ class Log:
         self.saves.clear()
 
     def done(self, number: int) -> Saving | None:
-        """None: nobody waits for it any more."""
+        """Note that a write has reached the disk, and return it. Returns None if nobody waits for it any more."""
         saving = self.saves.pop(number, None)
         if saving is None:
             return None

@@ -59,7 +59,7 @@ class Table:
 
     @property
     def size(self) -> int:
-        """In bytes, about."""
+        """The approximate size of the table in bytes."""
         return self._bytes
 
     def in_use(self, node: str) -> str:
@@ -69,7 +69,7 @@ class Table:
         return found.decode(errors="replace")
 
     def won(self, node: str) -> Won:
-        """By the leases of this node."""
+        """What a node has won in the store by its leases."""
         claimed = sum(is_within(key, claims.PREFIX, claims.END) for key in self._won_by(node))
         return Won(len(self._won_by(node)) - claimed, min(claimed, 1))
 

@@ -19,7 +19,8 @@ from quorate.model.settings import Settings
 def against_leaving(
     cib: Cib, status: StatusReply, settings: Settings | None, node: str, now: int, may_stop: Collection[str], silent: Collection[str] = ()
 ) -> Said:
-    """"" when nothing is. `may_stop`: primitives that need no second place. `silent`: arbiters that do not answer."""
+    """What speaks against a node's leaving; "" when nothing does. `may_stop` are primitives that need no second place. `silent` are
+    arbiters that do not answer."""
     ws = unpack(cib.root, now)
     parts = {top.id: [part for part in primitives(top) if not part.is_fencing_device] for top in ws.resources}
     here = [part for each in parts.values() for part in each if any(place.name == node for place in part.running_on)]

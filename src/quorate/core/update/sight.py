@@ -43,7 +43,7 @@ class Sight(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def remote_nodes(cib: Cib) -> tuple[str, ...]:
-    """Without guest nodes, which are services."""
+    """The names of the remote nodes, without guest nodes, which are services."""
     resources = cib.section("resources")
     return tuple(connected_in(resources)) if resources is not None else ()
 
@@ -68,8 +68,9 @@ def words_in(state: ReplicatedState, nodes: Collection[str]) -> dict[str, Word]:
 def sight_of(
     state: ReplicatedState, members: Collection[str], online: Collection[str], now: int, *, is_idle: bool, waited_s: int = 0
 ) -> Sight:
-    """`online`: members that have the state of this view. Others may be here, too: for a moment after each change of the view, and while
-    their manager is replaced. `now`: wall seconds, with their zone."""
+    """Read from the state what the next step of an update depends on. `online` are the members that have the state of this view. Others may
+    be here, too: for a moment after each change of the view, and while their manager is replaced. `now` is in wall seconds, with their
+    zone."""
     cib, boots = state.cib, state.boot_ids
     remotes = remote_nodes(cib)
     present = [name for name in members if is_present(state.presence(name))]

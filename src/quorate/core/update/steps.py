@@ -40,7 +40,7 @@ NOTES_MAX = 10
 
 
 def following(updates: Updates, sight: Sight) -> Updates | None:
-    """Without a new serial."""
+    """The state of the updates after the next step, without a new serial; None while the DC waits."""
     if updates.rebooting is not None:
         return _rebooted(updates, updates.rebooting, sight)
     if (granted := _reboot_turn(updates, sight)) is not None:
@@ -181,7 +181,7 @@ def _fetching(run: Run, sight: Sight) -> Run | None:
 
 
 def minutes_left(between: tuple[int, int], minute: int) -> int:
-    """Of the window; 0 outside of it."""
+    """The minutes that are left of the time window; 0 outside of it."""
     start, end = between
     length, passed = (end - start) % DAY_MINUTES, (minute - start) % DAY_MINUTES
     return max(0, length - passed)
@@ -265,7 +265,7 @@ def _installing(run: Run, sight: Sight) -> Run | None:
 
 
 def late(run: Run, sight: Sight) -> Run:
-    """It stays empty when it comes after all."""
+    """Stop the run because its node is late. The node stays empty when it comes after all."""
     return _stop(run, sight, say("update.late", node=run.node, seconds=run.options.timeout_s), keeps_empty=True)
 
 

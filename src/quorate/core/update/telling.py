@@ -8,7 +8,7 @@ from quorate.model.words import readable
 
 
 def cause_of(run: Run) -> Said:
-    """Of its last stop. A later release may have written it."""
+    """The cause of the run's last stop. A later release may have written it."""
     last = run.stops[-1] if run.stops else ""
     return readable(last, last if isinstance(last, str) else last.code)
 

@@ -145,7 +145,7 @@ class Updater:
         return turn is not None and (turn.node, turn.boot_id) == (self.node, self._boot_id)
 
     def word(self, seen: Seen) -> Word | None:
-        """None: there is nothing to tell."""
+        """What this node has to tell of its update, or None if there is nothing to tell."""
         job, run = self.job, seen.updates.run
         if run is None or run.id != job.run:
             return Word(boot_id=self._boot_id, wants_reboot=True) if self.wants_reboot else None

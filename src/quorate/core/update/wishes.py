@@ -15,7 +15,7 @@ _AWAY = (Step.INSTALLING, Step.CHECKING)  # the node must come back first
 
 
 def granted(updates: Updates, wish: UpdateChange, sight: Sight, user: str) -> Updates | Said:
-    """Without a new serial."""
+    """The state of the updates after a wish, without a new serial, or why the wish is refused."""
     run = updates.run
     if wish.verb == "plan":
         return _planned(updates, wish, sight, user)

@@ -191,14 +191,15 @@ class Witness:
         return Permission(may=False, why=say("witness.no-grant", node=by))
 
     def begin_cut(self, node: str) -> bool:
-        """False: it is under way already."""
+        """Note that the cut of a node's power begins. Returns False if it is under way already."""
         if node in self._cutting:
             return False
         self._cutting.add(node)
         return True
 
     def cut_ended(self, node: str, boot_id: str, is_off: bool, now: int) -> None:
-        """`is_off`: the device has confirmed. A failed one is tried again with the next extension of the grant."""
+        """Note that the cut of a node's power has ended. `is_off`: the device has confirmed. A failed one is tried again with the next
+        extension of the grant."""
         self._cutting.discard(node)
         known = self._known.get(node)
         if is_off and (known is None or known.state.boot_id == boot_id or not boot_id):

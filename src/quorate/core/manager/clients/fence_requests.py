@@ -107,7 +107,8 @@ class FenceRequests:
         return self._open.close(key, rc=RC_TIMEOUT, message=say("refusals.fencing-goes-on"))
 
     def client_gone(self, client: int) -> None:
-        """It waits no longer: somebody has interrupted the command, perhaps. What has begun goes on."""
+        """Withdraw the fencings that only this client wants, because it waits no longer: somebody has interrupted the command, perhaps.
+        What has begun goes on."""
         for key, waiting in self._open:
             request = waiting.request
             if waiting.client == client and isinstance(request, protocol.FenceAsked) and not self._is_wanted_by_others(key, request):

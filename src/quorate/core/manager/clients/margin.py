@@ -19,7 +19,8 @@ _GO_ON = ("ignore", "freeze")  # policies that stop nothing for want of quorum
 
 
 def thin_quorum(cluster: Cluster, arbitration: Arbitration, now: int) -> Sentence | None:
-    """None where it can, and while all nodes are here: how many may fail then is a matter of the configuration."""
+    """A warning that the loss of one more node would cost the quorum. None where it would not, and while all nodes are here: how many may
+    fail then is a matter of the configuration."""
     rights, presences, electorate = cluster.situation.rights, cluster.state.presences, cluster.electorate
     away = tuple(name for name in electorate.votes if presences.get(name) not in (Presence.ONLINE, Presence.JOINING, Presence.GRACED))
     if not rights.quorate or not away or rights.policy in _GO_ON:

@@ -66,7 +66,7 @@ class OpenRequests:
         return iter(list(self._open.items()))
 
     def is_full(self, event: ev.Asked) -> bool:
-        """For who asks: root has as much room as all others together."""
+        """Whether there is no room for another request of the one who asks. Root has as much room as all others together."""
         is_roots = _is_roots(event)
         return len(self._open) >= OPEN_MAX and sum(waiting.is_roots == is_roots for waiting in self._open.values()) >= OPEN_MAX
 
@@ -106,12 +106,12 @@ class OpenRequests:
         return [told]
 
     def close(self, key: str, rc: int = 0, message: Said = "") -> fx.Answer:
-        """Its answer is due."""
+        """Close a request whose answer is due, and return that answer."""
         waiting = self._open.pop(key)
         return self.answer(waiting.client, waiting.serial, rc, message)
 
     def answer(self, client: int, serial: int, rc: int = 0, message: Said = "") -> fx.Answer:
-        """With the version of the configuration that it stands for."""
+        """An answer to a client, with the version of the configuration that it stands for."""
         version = self._cluster.state.cib.version
         data = {"version": [version.admin_epoch, version.epoch, version.num_updates]}
         return answer(client, serial, rc, message, data)

@@ -78,7 +78,7 @@ class Queries:
         return fx.Answer(client=event.client, answer=answer)
 
     def attribute(self, node: str, name: str, set_type: str = "instance_attributes") -> str | None:
-        """Also what this node was told and has not logged yet."""
+        """The value of a node's attribute, including what this node was told and has not logged yet."""
         update = self._attributes.expected(node, name, set_type)
         current = known_attribute(self._cluster.state.cib, node, name, set_type)
         if update is None:

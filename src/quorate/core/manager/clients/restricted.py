@@ -55,7 +55,7 @@ def readable(cluster: Cluster, event: ev.Asked) -> Iterator[Cib | None]:
 
 
 def attributes(cluster: Cluster, event: ev.Asked, name: str, values: dict[str, str]) -> dict[str, str]:
-    """Of a transient attribute's values by node those that the one who asks may read in the CIB, or could if all stood there yet."""
+    """The values of a transient attribute, by node, that the one who asks may read in the CIB, or could if all stood there yet."""
     if not is_restricted(cluster, event):
         return values
     cib = cluster.state.cib

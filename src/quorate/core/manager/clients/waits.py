@@ -56,7 +56,7 @@ class Waits:
         return bool(self._own or self._told)
 
     def add(self, key: str, client: int, request: protocol.WaitIdle, now: int) -> bool:
-        """False: there is no room for another."""
+        """Add a client's wait. Returns False if there is no room for another."""
         if len(self._own) >= WAITS_MAX:
             return False
         self._own[key] = Wait(client, request.serial, now + request.timeout_ms * MILLISECOND)

@@ -196,7 +196,8 @@ class Writes:
         return self._logged.submit(event, word.request, word, now)
 
     def failure(self, event: ev.Asked, request: protocol.ResourceFail) -> list[Output]:
-        """By hand: written as the result of an `asyncmon` that nobody ran, as Pacemaker does."""
+        """Log a resource's failure that was reported by hand. It is written as the result of an `asyncmon` that nobody ran, as Pacemaker
+        does."""
         cluster = self._cluster
         state = status.find_node_state(cluster.state.cib, request.node)
         history = (

@@ -30,8 +30,8 @@ class Files:
         self.passed: Agreed | None = None
 
     def start(self, agreed: Agreed | None) -> None:
-        """With the configuration from the disk: a file that differs from what was agreed by then has been edited. A node that has never
-        agreed takes what the others have."""
+        """Compare this node's file with the configuration from the disk: a file that differs from what was agreed by then has been edited.
+        A node that has never agreed takes what the others have."""
         configuration = self._cluster.configuration
         if agreed is not None and not configuration.is_file_written:
             self._look_at(configuration.file, agreed)
@@ -44,7 +44,8 @@ class Files:
         self._edited = file if is_edited else None
 
     def read(self, file: Agreed, agreed: Agreed | None) -> list[Output]:
-        """This node's has changed while the manager runs."""
+        """Take in this node's file, which has changed while the manager runs, and tell the members if it proposes something else than
+        before."""
         cluster, before = self._cluster, self.proposal(agreed)
         self._look_at(file, agreed)
         proposal = self.proposal(agreed)
@@ -82,7 +83,7 @@ class Files:
         self._told.clear()
 
     def proposals(self, agreed: Agreed | None) -> dict[str, Agreed]:
-        """Of the members whose file says something else than was agreed."""
+        """The settings in the files of those members whose file says something else than was agreed."""
         replica = self._cluster.replica
         hellos = replica.hellos if replica is not None else {}
         found = {name: _parsed(hello.file.decode(errors="replace")) for name, hello in hellos.items()}

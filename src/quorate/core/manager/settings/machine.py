@@ -48,7 +48,7 @@ class AgreedSettings:
         self._clients = Clients(cluster, arbitration, self._files, self._switching)
 
     def start(self) -> None:
-        """With the configuration from the disk."""
+        """Begin to follow the settings in the configuration from the disk."""
         self.follow()
         self._files.start(self.agreed)
 
@@ -59,7 +59,7 @@ class AgreedSettings:
 
     @property
     def away_until(self) -> int:
-        """Until then this node may be without a group, because all change their engine; 0: they do not."""
+        """The time until which this node may be without a group, because all change their engine; 0 if they do not."""
         return self._switching.away_until
 
     @property
@@ -105,7 +105,7 @@ class AgreedSettings:
     # ---- what is heard ----------------------------------------------------------------------------------------------
 
     def read(self, file: Agreed) -> list[Output]:
-        """This node's file has changed while the manager runs."""
+        """Take in this node's file, which has changed while the manager runs."""
         return self._files.read(file, self.agreed)
 
     def noted(self, entry: entries.Noted) -> None:

@@ -116,7 +116,8 @@ class Switching:
         return self.engine if is_found and self.engine != agreed.engine else ""
 
     def settle(self, agreed: Agreed, is_edited: bool, now: int) -> list[fx.Effect]:
-        """`is_edited`: this node's file says something else than was agreed."""
+        """Take the next step of a change of the engine: begin it, end it, go back, or look for the others. `is_edited`: this node's file
+        says something else than was agreed."""
         out: list[fx.Effect] = []
         engine = agreed.engine
         if self._word:

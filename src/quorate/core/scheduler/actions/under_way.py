@@ -40,7 +40,7 @@ def _stays(rsc: Resource, node: Node, task: str) -> bool:
 
 
 def take_back(ws: WorkingSet) -> None:
-    """After everything has its place: what lasts is read as it was before it began; what ends is needed."""
+    """Take back what is under way, after everything has its place: what lasts is read as it was before it began; what ends is needed."""
     places: frozenset[Place] = ws.extra.get("lasting", frozenset())
     for begun in all_begun(ws):
         rsc, node = begun.rsc, begun.node

@@ -20,7 +20,8 @@ ASKED_AGAIN = "asked-again"  # meta attribute of such a probe, when it was plann
 
 
 def end_unseen(ws: WorkingSet) -> None:
-    """After everything else has its order and its notifications."""
+    """Stop unseen resources, or ask their agent again if the stop has failed. This comes after everything else has its order and its
+    notifications."""
     for unseen in all_unseen(ws):
         if unseen.is_under_way or unseen.is_resting or not _can_act(unseen.node):
             continue

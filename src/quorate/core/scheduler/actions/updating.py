@@ -47,7 +47,7 @@ _DEPTH = 24  # how far changes of members are followed before their collective's
 
 
 def completion_key(key: str, rsc: Resource) -> str:
-    """For a collective, the action that says all of it is done."""
+    """The key of the action that says that all of a collective's action is done. Other keys stay as they are."""
     if rsc.kind is Kind.PRIMITIVE or "notify" in key:
         return key
     _, task, interval = split_key(key)

@@ -98,7 +98,7 @@ def runs_on(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
 
 
 def what_frees(node: Node) -> str:
-    """Of what a node holds that has left the cluster."""
+    """A sentence that says how to free what a node holds that has left the cluster."""
     choice = f"start the cluster software there, or confirm that the machine is off (stonith_admin --confirm {node.name})"
     return f"{node.name} left the cluster while it ran there; {choice}"
 
@@ -173,7 +173,7 @@ def ban(ws: WorkingSet, rsc: Resource, node: Node, why: str) -> None:
 
 
 def ban_everywhere(ws: WorkingSet, rsc: Resource) -> None:
-    """It must not come up again anywhere."""
+    """Ban a resource from all nodes: it must not come up again anywhere."""
     rsc.allowed = {node.index: -INFINITY for node in ws.nodes}
 
 

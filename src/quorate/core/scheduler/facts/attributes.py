@@ -37,7 +37,7 @@ class AttributeSets(PairSets):
         super().__init__(blocks, partial(resolve, ws), first_id)
 
     def merge(self, into: dict[str, str], given: RuleInput | None, ws: WorkingSet, overwrite: bool = False) -> None:
-        """As `apply`; what the rules say of time and of themselves is kept."""
+        """Put the values into `into`, as `apply` does. What the rules say of time and of themselves is kept in the working set."""
         self.apply(into, given, overwrite)
         if self.has_rules and given is not None:
             ws.recheck(given.next_change)

@@ -31,7 +31,7 @@ class Change(enum.Enum):
 
 
 def digest_of(pairs: Mapping[str, str]) -> str:
-    """As the executor records it."""
+    """The digest of these parameters, as the executor records it."""
     return parameters_digest(pairs)
 
 
@@ -124,5 +124,5 @@ def add_fencing_digests(ws: WorkingSet, action: Action, node: Node) -> None:
 
 
 def needs_host_name(ws: WorkingSet, rsc: Resource) -> bool:
-    """Its address is that of the container's host, which is not decided yet."""
+    """Whether the address of a remote connection is that of the container's host, which is not decided yet."""
     return rsc.is_remote_connection and rsc.container is not None and parameters(ws, rsc, None).get("addr") == "#uname"

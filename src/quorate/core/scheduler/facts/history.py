@@ -105,7 +105,7 @@ def unpack_node_history(ws: WorkingSet, node: Node, state: etree._Element) -> No
 
 
 def unpack_doubts(ws: WorkingSet) -> None:
-    """When all other histories are read: what was never seen where its agent fails."""
+    """Read the histories of what was never seen where its agent fails, after all other histories are read."""
     doubts = ws.extra.pop("doubts", [])
     noted = [unseen.note_unseen(ws, *doubt) for doubt in doubts]
     for doubt, found in zip(doubts, noted, strict=True):

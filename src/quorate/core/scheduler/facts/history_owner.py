@@ -168,7 +168,8 @@ def removed_resource(ws: WorkingSet, node: Node, element: etree._Element) -> Res
 
 
 def seek_removed(ws: WorkingSet, node: Node, element: etree._Element) -> None:
-    """It may run there and nothing else is known. What is configured is probed anyhow; what is not is looked for as what it was."""
+    """Have a removed resource looked for on a node where it may run, while nothing else is known. What is configured is probed anyhow; what
+    is not is looked for as what it was."""
     rsc = named(ws, str(element.get("id"))) or removed_resource(ws, node, element)
     if rsc is not None and rsc.removed:
         note_sought(ws, rsc, node)

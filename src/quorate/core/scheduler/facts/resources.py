@@ -274,7 +274,8 @@ def _unpack_clone(ws: WorkingSet, rsc: Resource, element: etree._Element) -> boo
 
 
 def most_instances(ws: WorkingSet, rsc: Resource, wanted: int) -> int:
-    """Of a clone or bundle. Each costs time in every plan, whether or not it can ever run."""
+    """The number of instances of a clone or bundle: as wanted, up to a limit. Each costs time in every plan, whether or not it can ever
+    run."""
     most = max(INSTANCES_MAX, len(ws.nodes))
     if wanted > most:
         ws.warn("instances-max", say("warnings.instances-max", resource=rsc.id, wanted=wanted, most=most), rsc.id)

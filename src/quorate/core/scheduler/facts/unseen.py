@@ -99,7 +99,8 @@ def _places(rsc: Resource) -> Iterator[Node]:
 
 
 def keep_off(ws: WorkingSet, unseen: Unseen) -> None:
-    """Of what is served elsewhere. Only what is configured for the probe or the stop by itself can ask for more than that."""
+    """Keep an unseen resource that is served elsewhere off its node. Only what is configured for the probe or the stop by itself can ask
+    for more than that."""
     rsc, node = unseen.rsc, unseen.node
     ban(ws, concerned(rsc), node, FAILED_THERE)
     if node.online and not node.unclean:

@@ -40,7 +40,7 @@ def apply_colocation(
 
 
 def follow_nobody(ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation) -> None:
-    """Of a clone or a bundle it is the instances that follow."""
+    """Do nothing: of a clone or a bundle it is the instances that follow."""
 
 
 def sort_nodes(ws: WorkingSet, indexes: list[int], scores: dict[int, int] | None, active: Node | None) -> list[int]:

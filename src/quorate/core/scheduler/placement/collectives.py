@@ -56,7 +56,8 @@ def follow_with_group(
 def attract_to_group(
     ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation,
 ) -> None:
-    """With a group means with its last member, or for an optional one, with any."""
+    """Apply a colocation with a group. If its members are colocated, a mandatory one means with the last member, an optional one with the
+    first. Otherwise an optional one means with any member."""
     if primary.provisional or not primary.children:
         return
     if is_colocated(primary):

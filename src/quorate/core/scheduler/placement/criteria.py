@@ -67,7 +67,7 @@ def apply_stickiness(ws: WorkingSet, rsc: Resource) -> None:
 
 
 def apply_exclusive_discovery(ws: WorkingSet, rsc: Resource) -> None:
-    """With resource-discovery=exclusive only the nodes of such constraints are left."""
+    """Apply resource-discovery=exclusive: only the nodes of such constraints are left."""
     if not (rsc.exclusive_discovery or rsc.top.exclusive_discovery):
         return
     for child in rsc.children:
@@ -96,8 +96,9 @@ def apply_bans(ws: WorkingSet) -> None:
 
 
 def keep_off_remotes(ws: WorkingSet) -> None:
-    """With the policy freeze a side without quorum goes on with what it has. What it moved to a remote node would live there after it was
-    fenced, and the other side would start it a second time."""
+    """Keep running resources from moving to remote nodes while the cluster is frozen. With the policy freeze a side without quorum goes on
+    with what it has. What it moved to a remote node would live there after it was fenced, and the other side would start it a second
+    time."""
     if ws.has_quorum or ws.quorum_policy is not QuorumPolicy.FREEZE or not is_ours(ws):
         return
     remotes = [node for node in ws.nodes if node.is_remote]

@@ -264,7 +264,7 @@ def place_all(ws: WorkingSet, rsc: Resource) -> None:
 def keep_matching(
     ws: WorkingSet, dependent: Resource, constraint: Colocation, values: dict[str | None, int],
 ) -> None:
-    """Only nodes whose attribute matches one of `values` stay; their scores grow by what the primary had there."""
+    """Keep only the nodes whose attribute matches one of `values`. Their scores grow by what the primary had there."""
     allowed = dependent.allowed
     for index in allowed:
         value = colocation_attribute(ws.nodes[index], constraint.node_attribute, dependent)

@@ -261,7 +261,8 @@ def _in_role(clone: Resource, constraint: Colocation) -> Iterator[tuple[Resource
 
 
 def attract(ws: WorkingSet, clone: Resource, dependent: Resource, constraint: Colocation) -> None:
-    """Before the dependent is placed: nodes that match an instance in the role attract it, or are the only ones left.
+    """Apply a colocation with a role of a promotable clone, before the dependent is placed. Nodes that match an instance in the role
+    attract it, or are the only ones left.
 
     One promotable clone with another by the promoted role is let in everywhere: it must start before it is promoted.
     """

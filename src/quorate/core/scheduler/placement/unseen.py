@@ -18,7 +18,8 @@ PATIENCE = 2  # so often the agent is asked again, with pauses (`actions/unseen`
 
 
 def give_up_waiting(ws: WorkingSet) -> None:
-    """When it is known where resources may run, and before they are placed."""
+    """Fence a node whose agent goes on failing for a resource that could run elsewhere. This comes when it is known where resources may
+    run, and before they are placed."""
     for unseen in all_unseen(ws):
         rsc, node = unseen.rsc, unseen.node
         if unseen.is_served or not unseen.managed or unseen.is_under_way or unseen.times_asked < PATIENCE or not node.online:

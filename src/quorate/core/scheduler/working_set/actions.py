@@ -82,7 +82,7 @@ def find_actions(rsc: Resource, key: str, node: Node | None = None) -> list[Acti
 
 
 def made_already(candidates: list[Action], node: Node | None) -> Action | None:
-    """Of the actions with one key that on the node, the newest first; one without a node takes this one."""
+    """The newest of the actions with one key that is on the node, or None. An action without a node takes this one."""
     if node is None:
         return candidates[-1]
     for candidate in reversed(candidates):
