@@ -58,7 +58,8 @@ def _names_of_failures(cib: Cib) -> set[tuple[str | None, ...]]:
 
 
 def _is_of_failures(name: str) -> bool:
-    """As `fail-count-web#start_0`. Those that begin with # are the cluster's own, and options of nodes."""
+    """Whether an attribute's name is about failures, as `fail-count-web#start_0` is. Those that begin with # are the cluster's own, and
+    options of nodes."""
     return name.startswith(("fail-count-", "last-failure-")) or "#" in name[1:]
 
 

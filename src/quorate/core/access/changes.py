@@ -94,7 +94,8 @@ def _too_large(cib: Cib, request: protocol.CibChange) -> Refusal | None:
 
 
 def _elements_in(xml: bytes) -> int:
-    """Without reading it, where an angle bracket can only be written as one. UTF-7 writes it in another way as well."""
+    """The number of elements in the XML. It is counted without parsing where an angle bracket can only be written as one. UTF-7 writes it
+    in another way as well."""
     if _UTF_8.match(xml) is not None:
         return xml.count(b"<") - xml.count(b"</")
     try:
@@ -153,7 +154,8 @@ def crowded(xml: bytes | None) -> Refusal | None:
 
 
 def _may_be_crowded(xml: bytes) -> bool:
-    """Without reading it: a tag with so many equals signs, or a patch set with so many attributes."""
+    """Whether the XML may have too many attributes, judged without parsing it: a tag with so many equals signs, or a patch set with so many
+    attributes."""
     if _UTF_8.match(xml) is None or xml.count(b"<change-attr") > ATTRIBUTES_MAX:
         return True
     return any(tag.count(b"=") > ATTRIBUTES_MAX for tag in xml.split(b"<"))
@@ -186,7 +188,8 @@ def settled(cib: Cib, entry: entries.Change) -> entries.Change | Refusal:
 
 
 def _tried(cib: Cib, entry: entries.Change) -> Refusal | None:
-    """On a copy. What nobody foresaw is a refusal, as in the log: it must not end the manager of the node where somebody asks."""
+    """Try a change on a copy, and return why it is refused, or None. What nobody foresaw is a refusal, as in the log: it must not end the
+    manager of the node where somebody asks."""
     before = _concerned(cib, entry)
     try:
         after, reports = acl_trial.tried(before, entry.user, operation_of(entry), entry.groups)
@@ -239,7 +242,8 @@ def _readable(cib: Cib, entry: entries.Change, found: list[Element]) -> list[Ele
 
 
 def _concerned(cib: Cib, entry: entries.Change) -> Cib:
-    """For a trial: without the status, most of a large document, where the change can have nothing to do with it."""
+    """The CIB on which to try a change. It is without the status, most of a large document, where the change can have nothing to do with
+    that."""
     if entry.xpath is not None:
         is_inside = entry.xpath.startswith("/cib/configuration/")
     else:

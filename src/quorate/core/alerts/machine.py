@@ -292,7 +292,7 @@ class Alerts:
         self, kind: str, values: dict[str, str], *, id: str = "", lanes: Sequence[tuple[str, str]] | None = None,
         report: fx.Report | None = None, fields: Mapping[str, str] | None = None,
     ) -> None:  # fmt: skip
-        """`fields`: what Pacemaker's contract has no variable for (QUORATE_alert_*)."""
+        """Queue an alert for its recipients. `fields` has what Pacemaker's contract has no variable for (QUORATE_alert_*)."""
         lanes = self._lanes(kind) if lanes is None else lanes
         if not lanes:
             return
@@ -359,8 +359,8 @@ class Alerts:
         self._news("fencing-owed", {"node": target, "task": "owed", "desc": desc})
 
     def _old_fences(self, state: ReplicatedState) -> None:
-        """At the first sight of the state: what was fenced while a manager of this boot was away is news, the rest is
-        history."""
+        """Go through the past fencings at the first sight of the state. What was fenced while a manager of this boot was away is news, the
+        rest is history."""
         for fence in state.fences.values():
             result = fence.result
             if result is None or result.void or f"fence:{result.id}" in self._told:

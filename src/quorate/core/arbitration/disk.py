@@ -406,7 +406,7 @@ class DiskNode:
     # ---- the others ----------------------------------------------------------------------------------------------------
 
     def _add_slots(self, slots: Sequence[Record | Fault]) -> None:
-        """For nodes that came to the disk after this process; its settings may not know them."""
+        """Add the slots of nodes that came to the disk after this process; its settings may not know them."""
         for slot in range(len(self._names), len(slots)):
             record = slots[slot]
             self._names.append(f"node {record.node_id}" if isinstance(record, Record) else f"slot {slot}")

@@ -268,7 +268,8 @@ def read_again(first: bytes, known: Header) -> Header | None:
 
 
 def _header_copy(data: bytes, cluster: str, keys: Sequence[bytes], own_keys: tuple[bytes, ...] = ()) -> Header | Fault:
-    """`keys`: of the cluster; `own_keys`: of the disk itself, where that is known."""
+    """Read one copy of the header, or say why it cannot be used. `keys` are those of the cluster; `own_keys` those of the disk itself,
+    where they are known."""
     opened = _open(data, KIND_HEADER, None)
     if isinstance(opened, Fault):
         return opened

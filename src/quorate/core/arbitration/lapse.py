@@ -66,7 +66,7 @@ def stop_ms(cib: Cib, resource: str) -> int:
 
 
 def _timeouts(operation: Element) -> list[str]:
-    """Its own, and those in its meta attributes, whatever rules they stand under."""
+    """The time-outs of an operation: its own, and those in its meta attributes, whatever rules they stand under."""
     inside = operation.iterfind("meta_attributes/nvpair")
     found = [operation.get("timeout"), *(pair.get("value") for pair in inside if pair.get("name") == "timeout")]
     return [text for text in found if text]

@@ -354,7 +354,7 @@ class Arbitration:
         return former is not None and self._wants_votes(line, former.needed, self._votes_before, now)
 
     def _votes_before(self, line: Line) -> int:
-        """By the settings that are being left."""
+        """An arbiter's votes by the settings that are being left."""
         name = line.arbiter.name
         return 0 if name in self.coming and name not in self.leaving else line.arbiter.weight
 
@@ -363,7 +363,7 @@ class Arbitration:
         return self.coming.get(name, 0 if name in self.leaving else line.arbiter.weight)
 
     def _wants_votes(self, line: Line, needed: int, votes_of: Callable[[Line], int], now: int) -> bool:
-        """`votes_of`: an arbiter, there."""
+        """Whether this side wants an arbiter's votes in one electorate. `votes_of` gives the votes that an arbiter has there."""
         facts = self.facts
         if not votes_of(line) or self._within_reach(line, votes_of, now) < needed:
             return False  # it would not be enough: leave it to the others

@@ -76,8 +76,8 @@ class Absence:
         return RETURN_TOKENS * self.token_ms * MILLISECOND
 
     def _may_return(self, node: str, now: int, state: ReplicatedState) -> bool:
-        """This side has just got its quorum back: others that were parted may be on their way, too. Nobody is shot, or taken for
-        off, for a link that comes back a moment later than the others."""
+        """Whether a lost node may be about to return, because this side has just got its quorum back: others that were parted may be on
+        their way, too. Nobody is shot, or taken for off, for a link that comes back a moment later than the others."""
         lost = state.presence(node) in (Presence.LOST, Presence.UNSEEN)
         return lost and self._gained_at is not None and now < self._gained_at + self._return_ns
 

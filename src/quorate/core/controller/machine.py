@@ -235,7 +235,7 @@ class Controller:
         self._effects.report("notice", "dc-active", transition_uuid=self._uuid(), members=" ".join(situation.online))
 
     def _retire(self) -> None:
-        """Not DC any more: forget what was under way; the new DC finds it in the replicated state."""
+        """Forget what was under way, because this node is not DC any more; the new DC finds it in the replicated state."""
         self._active = False
         self.transition = None
         self._running = False
@@ -651,6 +651,6 @@ class Controller:
         )
 
     def _uuid(self) -> str:
-        """Of this manager's run: transition keys of two runs never meet."""
+        """The UUID of this manager's run: transition keys of two runs never meet."""
         digest = hashlib.sha256(f"{self.node}:{self._incarnation}".encode()).hexdigest()
         return f"{digest[:8]}-{digest[8:12]}-{digest[12:16]}-{digest[16:20]}-{digest[20:32]}"

@@ -384,7 +384,7 @@ class CorosyncGroup:
             self._install()
 
     def _install(self) -> None:
-        """If all have told the same, the view begins here."""
+        """Begin the new view, if all have told the same."""
         agreeing = self._agreeing
         told = [self._standings[member] for member in agreeing if member in self._standings]
         agreed = [each for each in told if each.mark == self._mark and each.members == agreeing]
@@ -428,7 +428,7 @@ class CorosyncGroup:
         return ViewId(ring.sequence, ring.node, number)
 
     def _begin_view(self, view: group.View) -> None:
-        """For the manager."""
+        """Begin a view for the manager, and tell it."""
         if (self._previous.counter, self._previous.coordinator) == (view.id.counter, view.id.coordinator):
             self._outgoing.again()
         else:
@@ -565,7 +565,7 @@ class CorosyncGroup:
 
 
 def _came_along(other: packets.Standing, mine: packets.Standing) -> bool:
-    """In the same view before, with the same messages."""
+    """Whether the other node was in the same view before, with the same messages."""
     return (
         mine.previous != NO_VIEW
         and other.previous == mine.previous

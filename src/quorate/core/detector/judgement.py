@@ -187,7 +187,7 @@ def _standby(address: AddressSeen, node: NodeSeen, primaries: Sequence[NodeSeen]
 
 
 def _serves(node: NodeSeen) -> bool:
-    """It certainly lives, and so does each of its services."""
+    """Whether a node certainly lives, and so does each of its services."""
     are_its_own = not node.has_shared
     return node.alive is Truth.YES and are_its_own and all(truth is Truth.YES for truth in node.services.values())
 

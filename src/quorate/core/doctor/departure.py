@@ -152,7 +152,7 @@ def keeps_quorum(
 
 
 def _lost(before: etree._Element, after: etree._Element, now: int, everything: bool = False) -> tuple[str, ...]:
-    """By the names that people gave: a group that stops as a whole is one."""
+    """The services that stop between `before` and `after`, by the names that people gave: a group that stops as a whole is one."""
     present = unpack(before, now)
     running = {plain_name(part) for part in _parts(present) if part.running_on and part.managed and not part.is_fencing_device}
     running -= {plain_name(part) for part in _parts(present) if target_role(part) is Role.STOPPED}  # somebody has just stopped it

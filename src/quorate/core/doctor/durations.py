@@ -138,7 +138,7 @@ def _advised(operation: str, may_ms: int, took: Took) -> int:
 
 
 def _step(ms: int) -> int:
-    """As people write time-outs."""
+    """The time in seconds, rounded up to a value such as people write for time-outs."""
     return next((seconds for seconds in _STEPS_S if seconds * 1000 >= ms), -(-ms // 3600_000) * 3600)
 
 

@@ -125,7 +125,7 @@ def _disabled(facts: Facts, stance: Stance) -> Iterator[Finding]:
 
 
 def _has_failed_stop(cib: Cib) -> bool:
-    """With fencing, its node would be fenced at once."""
+    """Whether the history has a failed stop. With fencing, its node would be fenced at once."""
     stops = (record for record in cib.status.iter("lrm_rsc_op") if record.get("operation") == "stop")
     return any(record.get("rc-code") not in ("0", "7", "193") for record in stops)
 
@@ -215,7 +215,7 @@ def _only_controllers(facts: Facts, node: str, devices: Sequence[Device]) -> boo
 
 
 def _stopped_devices(facts: Facts, devices: Sequence[Device]) -> Iterator[Finding]:
-    """Of a running cluster: a device whose resource is started nowhere does not answer its monitor."""
+    """The findings about fence devices that are started nowhere in a running cluster: such a device does not answer its monitor."""
     if facts.running is None or not facts.running.status.quorate or facts.cib is None or facts.is_planned:
         return
     cib, waits = facts.cib, facts.options.watchdog_wait_ms > 0
@@ -240,7 +240,7 @@ def _stopped_devices(facts: Facts, devices: Sequence[Device]) -> Iterator[Findin
 
 
 def _tried(facts: Facts, unfenceable: Collection[str], *, both: bool) -> Iterator[Finding]:
-    """Of those that something could fence."""
+    """The findings about nodes whose fencing has failed, worked last long ago, or was never tried although something could fence them."""
     if facts.tried is None:
         return
     never, old, broken = [], [], []
@@ -300,7 +300,7 @@ def _with_memory(facts: Facts, record: Mapping[str, Tried]) -> Mapping[str, Trie
 
 
 def _has_booted_since(facts: Facts, node: str) -> bool:
-    """As the verdict sees it: then the fencing may have worked after all."""
+    """Whether a node has booted since its last failed fencing, as the verdict sees it. Then the fencing may have worked after all."""
     reply = facts.running.status if facts.running is not None else None
     failed = [fence for fence in reply.fences if fence.target == node and fence.state == "failed"] if reply is not None else []
     boots = {each.name: each.boot_id for each in reply.nodes} if reply is not None else {}
@@ -352,8 +352,8 @@ def _is_measured(facts: Facts, devices: Sequence[Device]) -> bool:
 
 
 def _lead_ms(facts: Facts, devices: Sequence[Device], names: Sequence[str]) -> int:
-    """By how much one of two nodes is surely first: by the head start, or by the devices' own delays. Beside these only the delay
-    for priorities counts, where a resource has one."""
+    """The time by which one of two nodes is surely first: by the head start, or by the devices' own delays. Beside these only the delay for
+    priorities counts, where a resource has one."""
     cib, options = facts.cib, facts.options
     assert cib is not None
     if not any(device.has_delay for device in devices):

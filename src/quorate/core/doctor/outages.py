@@ -113,7 +113,7 @@ def copies(facts: Facts, points: Sequence[Point]) -> Iterator[Finding]:
 
 
 def _is_told(point: Point) -> bool:
-    """Its step is a fact. What is to be done the remedy says."""
+    """Whether a point's step is only a fact. Then the remedy says what is to be done."""
     return isinstance(point.step, Sentence) and point.step.code == "cluster.not-tried"
 
 
@@ -145,7 +145,7 @@ def _has_failed(point: Point) -> bool:
 
 
 def _reason(point: Point) -> str:
-    """Its code; of several services that of the first."""
+    """The code of a point's reason; for several services that of the first."""
     why = point.why
     if isinstance(why, Sentence) and why.code == "cluster.of-one":
         why = why.fields["why"]  # type: ignore[assignment]  # a sentence, too

@@ -30,7 +30,7 @@ def findings(facts: Facts) -> Iterator[Finding]:
 
 
 def _card(facts: Facts, link: NetworkLink) -> Card:
-    """Of this node's address."""
+    """The network card of this node's address on a link."""
     address = link.addresses[facts.settings.node]
     return facts.machine.cards.get(address) or Card(interface="", network=_guessed(address), carrier="")
 

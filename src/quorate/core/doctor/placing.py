@@ -116,7 +116,7 @@ def _homesick(cib: Cib) -> Iterator[Finding]:
 
 
 def _given(cib: Cib, resource: Element | None, name: str) -> str | None:
-    """Of the resource, its template, what it is in, or the defaults."""
+    """The value of a meta attribute: of the resource, its template, what it is in, or the defaults."""
     if resource is None:
         return None
     template = cib.find_id(resource.get("template") or "")

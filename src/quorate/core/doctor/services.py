@@ -116,7 +116,7 @@ def _new_monitors(cib: Cib, primitive: Element) -> Iterator[str]:
 
 
 def _is_exclusive(primitive: Element) -> bool:
-    """Not one of many alike: outside of clones, or in one that is globally unique or promotable."""
+    """Whether a primitive is not one of many alike: it is outside of clones, or in one that is globally unique or promotable."""
     for holder in primitive.iterancestors(*_CLONES):
         if holder.tag == "bundle":
             return False
@@ -193,7 +193,7 @@ def _lock(cib: Cib, lock: Element) -> Iterator[Finding]:
 
 
 def _longest_stop_ms(cib: Cib, after: dict[str, set[str]], lock: str) -> int:
-    """Of the chain of stops that takes longest; a circle of orders is gone through once."""
+    """The time of the chain of stops that takes longest; a circle of orders is gone through once."""
     known: dict[str, int] = {}  # name -> its own stop and all before it
     begun: set[str] = set()
     stack = [lock]

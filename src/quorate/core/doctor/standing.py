@@ -100,7 +100,7 @@ def _at_work(seen: Seen, names: tuple[str, ...]) -> Point:
 
 
 def _commands(reply: StatusReply, nodes: Collection[str]) -> tuple[str, ...]:
-    """That ask the device which has not fenced one of them, or answer the question about the first one."""
+    """The commands that ask the device which has not fenced one of the nodes, or that answer the question about the first one."""
     if device := _failing_device(reply, nodes):
         return (f"stonith_admin --query {device}",)
     asked = next((each.node for each in reply.questions if each.node in nodes and "now" in each.words), None)
@@ -108,7 +108,7 @@ def _commands(reply: StatusReply, nodes: Collection[str]) -> tuple[str, ...]:
 
 
 def _failing_device(reply: StatusReply, nodes: Collection[str]) -> str:
-    """It was to fence one of them and could not; "" where the manager names none."""
+    """The device that was to fence one of the nodes and could not; "" where the manager names none."""
     for each in reply.waiting:
         look = each.said.fields.get("look") if each.said is not None and each.said.fields.get("node") in nodes else None
         while isinstance(look, Sentence) and look.code != "manager.fencing-fails":
@@ -131,7 +131,7 @@ def _step(reply: StatusReply, nodes: Collection[str]) -> Said:
 
 
 def _goes_on_alone(reply: StatusReply) -> bool:
-    """Without quorum, because somebody has configured it so."""
+    """Whether this side goes on without quorum, because somebody has configured it so."""
     return not reply.quorate and "fence" in reply.rights
 
 
@@ -163,7 +163,7 @@ def _stopped(seen: Seen, down: Sequence[Resource], lost: tuple[str, ...]) -> Poi
 
 
 def _about(seen: Seen, services: Sequence[Resource], point: Point) -> Point:
-    """With the reason of the first one that has any, and what to do."""
+    """The point about these services, with the reason of the first one that has any, and what to do."""
     told = ((rsc, why) for rsc in services if (why := why_down(seen, culprit(rsc) or rsc)))
     first, why = next(told, (services[0], ""))
     blamed = culprit(first) or first
@@ -207,7 +207,7 @@ def _next(seen: Seen) -> Iterator[Point]:
 
 
 def _updated(reply: StatusReply) -> Iterator[Point]:
-    """It comes first, because it is why a node is away or empty."""
+    """The points about an update. They come first, because the update is why a node is away or empty."""
     for said in reply.sentences:
         if said.code.startswith("update."):
             what, step = problem_and_remedy(said)
@@ -298,7 +298,7 @@ _BOUND: tuple[tuple[str, Level, str], ...] = (
 
 
 def _how(seen: Seen, resting: Sequence[str]) -> Sentence:
-    """In which way they rest."""
+    """The words for the way in which these nodes rest: standby, maintenance, or some of each."""
     standby = [seen.ws.node_by_name[name].standby for name in resting]
     if all(standby):
         return say("cluster.in-standby")
@@ -357,8 +357,8 @@ def _rest(seen: Seen, before: Sequence[Point]) -> Iterator[Point]:
 
 
 def _needs_arbiter(seen: Seen, *, may_object: bool) -> bool:
-    """Without its vote, one more lost node costs the quorum. If it `may_object`, its silence is an objection as soon as a node is lost, and
-    takes all rights, whatever the votes and the policy are."""
+    """Whether the cluster needs an arbiter: without its vote, one more lost node costs the quorum. If it `may_object`, its silence is an
+    objection as soon as a node is lost, and takes all rights, whatever the votes and the policy are."""
     reply = seen.reply
     if not reply.quorate or _thin(reply):
         return False

@@ -533,7 +533,7 @@ class Executor:
             self._stopped_locally(instance.name, results.with_last_words(ended, event, job.request), now)
 
     def _only_slow(self, instance: Instance, job: Job, monitor: Recurring, event: ev.AgentExited, now: int) -> results.Outcome | None:
-        """In place of a failure: the service is slow, and answers its clients."""
+        """The outcome to record in place of a failure if the service is only slow and answers its clients; else None."""
         since, monitor.told_since = monitor.told_since, 0
         is_late = event.timed_out and not event.alive and monitor.last is not None and monitor.last[0] in results.ACTIVE_CODES
         if not is_late or job.slow is None or not job.slow.is_alive or not self._only_tells(instance.name[1]):

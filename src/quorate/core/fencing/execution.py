@@ -394,7 +394,7 @@ class Execution:
         return known if known is not None and known[2] == device else None
 
     def _without_list(self, job: Job, device: Device, event: ev.AgentExited) -> bool | None:
-        """Its list has failed: whether it knows the target by the last one; None: it has never given one, and may be asked for the
+        """Whether a device whose list has failed knows the target, by its last list. None: it has never given one, and may be asked for the
         status."""
         last = self._last_list(device)
         if last is not None:
@@ -510,7 +510,7 @@ class Execution:
 
     @staticmethod
     def _has_time(job: Job, timeout_ms: int, event: ev.AgentExited, now: int) -> bool:
-        """For another try of what has failed."""
+        """Whether there is time for another try of what has failed."""
         used = (now - job.began) / MILLISECOND / max(1, timeout_ms)
         return used < RETRY_SHARE and not event.missing and not event.alive
 
@@ -556,8 +556,8 @@ class Execution:
 
     @staticmethod
     def _is_forgotten(job: Job, state: ReplicatedState) -> bool:
-        """This node has met others, perhaps the target itself, and goes on with their state, which does not know of the request. The
-        target will be switched off all the same, and who does not know why would have it fenced again."""
+        """Whether the state does not know of the job's request. This node has met others then, perhaps the target itself, and goes on with
+        their state. The target will be switched off all the same, and who does not know why would have it fenced again."""
         request = job.request
         return request.id not in state.fences and state.boot_ids.get(request.target, "") == request.boot_id
 

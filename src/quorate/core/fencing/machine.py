@@ -252,9 +252,9 @@ class Fencer:
                 self._effects.append(fx.StopNode(how=how, cause=f"to be fenced, by its own end: {request.cause}"))
 
     def _obey(self, result: entries.FenceResult, state: ReplicatedState) -> None:
-        """This node hears that it has been fenced: its device, or the person who confirmed it, was wrong. The others
-        count on its being down, so it goes down now. (`fence-reaction` knows no milder way: a stack that merely stops
-        would leave the services beside those that are being started elsewhere.)"""
+        """Take this node down if it hears that it has been fenced: its device, or the person who confirmed it, was wrong. The others count
+        on its being down, so it goes down at once. (`fence-reaction` knows no milder way: a stack that merely stops would leave the
+        services beside those that are being started elsewhere.)"""
         if result.target != self.node or not result.confirmed or result.void or result.action == "on":
             return
         if result.boot_id != state.boot_ids.get(self.node, "") or result.device == LAPSE:
@@ -306,7 +306,8 @@ class Fencer:
             self._effects.append(fx.SetTimer(name=WANT_TIMER, at=now))
 
     def _tell_liars(self, state: ReplicatedState) -> None:
-        """On every node: each keeps a record of its own of what fencing can do."""
+        """Report the devices whose confirmation has newly been refuted. Every node does so: each keeps a record of its own of what fencing
+        can do."""
         known, self._liars = self._liars, liars(state)
         for device, target in sorted(self._liars.items()):
             if known.get(device) != target:

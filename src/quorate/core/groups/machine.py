@@ -300,7 +300,7 @@ class GroupLayer:
             del self._by_name[client.name]
 
     def _out(self, cause: str) -> None:
-        """This node is in no view: who was a member is none any more, who waits to become one goes on waiting."""
+        """End all memberships, because this node is in no view. Who waits to become a member goes on waiting."""
         self._view = self._settlement = None
         self._awaited = set()
         self._together = set()

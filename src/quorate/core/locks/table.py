@@ -171,8 +171,8 @@ class LockTable:
         settle_ms: int = 0,
         locks_max: int = LOCKS_MAX_DEFAULT,
     ) -> None:
-        """As it is after a start at `now`. `locks`: from the disk. `settle_ms`: above 0 where the disk may
-        hold an old state, or nothing any more; after that time every lease that it does not know has run out."""
+        """Make the table as it is after a start at `now`. `locks` come from the disk. `settle_ms` is above 0 where the disk may hold an old
+        state, or nothing any more; after that time every lease that it does not know has run out."""
         self._locks = {
             lock.name: msgspec.structs.replace(lock, expires_at=now + lock.lease_ms * NS_PER_MS if lock.lease_ms else 0)
             for lock in locks

@@ -280,7 +280,8 @@ class Judge:
         return out
 
     def _is_demoted(self, situation: ev.Situation, now: int) -> bool:
-        """Without quorum this policy lets stay what is not promoted, and the scheduler sees to the rest; an objection takes that, too."""
+        """Whether the policy `demote` holds. Without quorum it lets stay what is not promoted, and the scheduler sees to the rest; an
+        objection takes that, too."""
         objected = self.arbitration.facts.lost and self.standing(now).objections
         return situation.synced and situation.rights.policy == "demote" and not objected
 

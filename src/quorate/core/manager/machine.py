@@ -535,7 +535,7 @@ class Manager:
         return True
 
     def _note_in_cib(self, situation: ev.Situation) -> None:
-        """As Pacemaker's tools look for it."""
+        """Write the quorum and the DC into the CIB, where Pacemaker's tools look for them."""
         root = self._cluster.state.cib.root
         is_kept = situation.rights.deliberating and not situation.rights.is_disputed
         root.set("have-quorum", "1" if situation.rights.quorate or is_kept else "0")
@@ -571,5 +571,5 @@ class Manager:
 
 
 def _names(configuration: ManagerConfiguration) -> tuple[tuple[str, int], ...]:
-    """With the id of each."""
+    """The names of the configured nodes, with the id of each."""
     return tuple((name, node_id) for name, node_id, _ in configuration.nodes)

@@ -98,7 +98,7 @@ class Returning:
 
     @staticmethod
     def _latest(engine: _Engine, patience_ns: int) -> int:
-        """Until when it is spared, if signs come all the while."""
+        """The time until which a node is spared, if signs come all the while."""
         if engine.lost_at is None:
             return 0
         changes_until = engine.changes_until if engine.lost_at < engine.changes_until else 0
@@ -106,7 +106,7 @@ class Returning:
 
     @staticmethod
     def _end(engine: _Engine, patience_ns: int) -> int:
-        """Until when it is spared by the signs that have come."""
+        """The time until which a node is spared by the signs that have come."""
         latest = Returning._latest(engine, patience_ns)
         without_signs = Returning._latest(msgspec.structs.replace(engine, sign_at=None), patience_ns)
         return latest if engine.sign_at is None else max(without_signs, min(latest, engine.sign_at + SIGN_NS))

@@ -91,7 +91,7 @@ class _Crowd:
         return majority << 16 | clique.bit_count()
 
     def _rank(self, clique: int) -> _Rank:
-        """Of those with equal outline the lowest is the best."""
+        """The rank of a clique. Of those with equal outline the lowest is the best."""
         ages = tuple(sorted(age for index, age in enumerate(self._ages) if clique >> index & 1))
         rejoining = (clique & self._rejoining).bit_count()
         return rejoining, -self._incumbents(clique), ages, self.members(clique)

@@ -259,7 +259,7 @@ class FailureDetector:
         return due is not None and now >= due
 
     def _silent_at(self, peer: Peer, wait: int) -> int | None:
-        """From when on it is lost, if nothing more is heard. None: it is not heard at all."""
+        """The time from which a peer is lost, if nothing more is heard; None if it is not heard at all."""
         ways = [link for link in peer.links.values() if link.up]
         darkness = [self._dark_at(link) if wait < self._configuration.token_ns else None for link in ways]
         dark = [at for at in darkness if at is not None]
@@ -271,7 +271,7 @@ class FailureDetector:
         return max(self.awake_since, *lit) + wait
 
     def _dark_at(self, link: PeerLink) -> int | None:
-        """When its lost carrier counts as silence."""
+        """The time at which a link's lost carrier counts as silence, or None."""
         since = self._dark_since.get(link.link.name)
         if since is None or len(self.peers) > 1 or link.heard_at > since:
             return None
@@ -297,7 +297,7 @@ class FailureDetector:
         return max(due, self.judge_after)
 
     def _next_silent(self) -> int:
-        """When `_is_silent` may next say so; some link is up."""
+        """The time at which `_is_silent` may next say so. Some link must be up."""
         wait = self.wait_ns
         return min(due for peer in self.peers.values() if (due := self._silent_at(peer, wait)) is not None)
 
@@ -341,7 +341,7 @@ class FailureDetector:
         return tuple(n for n, p in self.peers.items() if link_name in p.links and p.links[link_name].up)
 
     def _down_all(self, peer: Peer, cause: str, now: int) -> list[LinkTurn]:
-        """For the peer's own reason: no loss of the links."""
+        """Take all links to a peer down, for a reason of the peer's own: it is no loss of the links."""
         turns = []
         for name, link in peer.links.items():
             if link.up:

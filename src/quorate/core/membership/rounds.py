@@ -181,8 +181,7 @@ class ViewChanges:
         self._propose(now)
 
     def _proposal_due(self, now: int) -> int | None:
-        """When to propose the wanted members; None: not before something else happens (looked at again with each
-        beat)."""
+        """The time at which to propose the wanted members; None: not before something else happens (looked at again with each beat)."""
         configuration = self._configuration
         view = self._conversation.view
         if self._deserted(self._wanted, now):
@@ -200,8 +199,8 @@ class ViewChanges:
         return max(due, self._not_before)
 
     def _deserted(self, members: tuple[int, ...], now: int) -> tuple[int, ...]:
-        """After a pause of our own, while the settings' nodes change, and for somebody who has older settings and may not know them
-        all: former members whom this node hears and whom these members lack."""
+        """The former members whom this node hears and whom these members lack. They count only after a pause of our own, while the
+        settings' nodes change, and for somebody who has older settings and may not know them all."""
         view = self._conversation.view
         if view is None:
             return ()
@@ -216,7 +215,8 @@ class ViewChanges:
         return peer is not None and bool(peer.token_ms) and peer.epoch < self._configuration.epoch
 
     def _is_ahead(self, node: NodeId) -> bool:
-        """It leaves nobody for a node with older settings, which is told the new ones: that takes longer, and is no reason to go alone."""
+        """Whether a node has newer settings than this one. Such a node leaves nobody for a node with older settings, which is told the new
+        ones: that takes longer, and is no reason to go alone."""
         peer = self._detector.peers.get(node)
         return peer is not None and bool(peer.token_ms) and peer.epoch > self._configuration.epoch
 

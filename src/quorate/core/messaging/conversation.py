@@ -123,7 +123,7 @@ class Conversation:
         return self._configuration.fragment_slow_bytes if self.is_narrow else self._configuration.fragment_bytes
 
     def _large_bytes(self, now: int) -> int:
-        """Of a block of a large message; 0: as all others. A large one is lost with any of its frames."""
+        """The size of a block of a large message; 0: as all others. A large block is lost with any of its frames."""
         is_clean = self._lost_at is None or now >= self._lost_at + CLEAN_TOKENS * self._configuration.token_ns
         has_them = self.log.version >= wire.LARGE_BLOCKS_SINCE and is_clean and not self.is_narrow
         return self._configuration.fragment_large_bytes if has_them else 0

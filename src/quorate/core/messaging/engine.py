@@ -583,7 +583,7 @@ class HeartbeatEngine:
         return now - since >= SETTINGS_NS
 
     def _diagnose(self, code: str, peer: NodeId | None, link: str | None, fields: dict[str, str], now: int) -> None:
-        """At most one of a kind in ten seconds."""
+        """Tell a diagnosis, but at most one of a kind in ten seconds."""
         key = (code, peer, link)
         at = self._diagnosed_at.get(key)
         if at is not None and now - at < group.DIAGNOSIS_GAP_NS:

@@ -216,7 +216,7 @@ class Reader:
             self._stack.append(_struct(made)(*arguments))
 
     def _on_build(self, _: None) -> None:
-        """Its state, written into the object as it is: no method of it is called."""
+        """Write an object's state into it as it is: no method of the object is called."""
         state, owner = self._value(), self._stack[-1]
         if not type(owner).__module__.startswith(ROOMS) or isinstance(owner, (msgspec.Struct, enum.Enum, type)):
             raise CheckpointError(say("recordings.changes-value", kind=type(owner).__name__))

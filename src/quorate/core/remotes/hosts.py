@@ -196,7 +196,7 @@ class Hosts:
         self._call(found, now)
 
     def _look(self, effect: fx.RunAgent, found: Remote | None) -> None:
-        """Of one that is called again the answer waits for what comes of that."""
+        """Answer a monitor of a connection. If the node is being called again, the answer waits for what comes of that."""
         if found is None:
             self._exit(effect.key, _NOT_RUNNING)
         elif found.phase is Phase.UP:
@@ -210,7 +210,7 @@ class Hosts:
         self._out.append(ev.AgentExited(key=key, rc=rc, reason=reason, output=output, timed_out=timed_out))
 
     def _drop(self, found: Remote, rc: int = _ERROR) -> None:
-        """`rc`: for the actions that wait."""
+        """Forget a connection. The actions that wait for it end with `rc`."""
         del self._remotes[found.name]
         self._out.append(fx.CancelTimer(name=TIMER + found.name))
         for key in found.runs:

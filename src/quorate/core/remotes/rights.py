@@ -177,7 +177,7 @@ def _stays_what_it_is(before: Cib, after: Cib, node: str) -> bool:
 
 
 def _entries(cib: Cib, node: str) -> list[dict[str, str]]:
-    """Its own in the list of nodes."""
+    """A node's own entries in the list of nodes."""
     found = cib.configuration.iterfind("nodes/node")
     return [dict(attributes_of(each)) for each in found if each.get("uname") == node]
 
@@ -206,7 +206,7 @@ def _has_history(cib: Cib, node: str, resource: str) -> bool:
 
 
 def _is_sound(result: entries.ActionResult) -> bool:
-    """It is stored on all members, which also calculate with it."""
+    """Whether the texts and numbers of a result are within bounds. It is stored on all members, which also calculate with it."""
     values = [getattr(result, name) for name in result.__struct_fields__]
     numbers = (value for value in values if isinstance(value, int))
     return sum(len(value) for value in values if isinstance(value, str)) <= BYTES_MAX and all(-1 <= each < NUMBER_MAX for each in numbers)

@@ -265,8 +265,8 @@ def _marks_of(state: ReplicatedState, entry: entries.ActionRequest | entries.Act
 
 
 def _close_monitors(state: ReplicatedState, entry: entries.ActionRequest, rules: Rules) -> None:
-    """As the executor does: a change of the resource's state ends its monitors, and a new one takes the place of the same.
-    One that had not been heard of yet never will be."""
+    """Close the monitors that a request ends, as the executor does: a change of the resource's state ends its monitors, and a new one takes
+    the place of the same. One that had not been heard of yet never will be."""
     if entry.interval_ms:
         _close(state, entry.node, entry.resource, (entry.operation, entry.interval_ms))
     elif entry.operation not in entries.LEAVES_MONITORS:
@@ -468,7 +468,7 @@ def _peer_lapsed(state: ReplicatedState, entry: entries.PeerLapsed) -> Applied:
 
 
 def _takeover_word(state: ReplicatedState, entry: entries.TakeoverWord) -> Applied:
-    """For this boot of a lost node; the last word counts."""
+    """Record a person's word on the takeover from this boot of a lost node; the last word counts."""
     record, node = state.nodes.get(entry.node), entry.node
     message: Said
     if record is None:

@@ -204,7 +204,7 @@ class Replication(EntryLog):
 
     @property
     def _held_something(self) -> bool:
-        """By its disk, this node left the cluster in this boot while services ran on it; nobody else may know."""
+        """Whether, by its disk, this node left the cluster in this boot while services ran on it; nobody else may know."""
         return self._saving.is_holder(self.identity.node, self.identity.boot_id)
 
     def _own_status(self) -> bytes | None:

@@ -97,7 +97,7 @@ def _note_told(owed: Owed, notice: ActionRequest, operation: str) -> None:
 
 
 def _forget(owed: Owed, instance: Instance) -> None:
-    """It runs no longer, so it needs to know nothing."""
+    """Strike an instance from all notices: it runs no longer, so it needs to know nothing."""
     for there in list(owed):
         _strike(owed, there, instance)
 

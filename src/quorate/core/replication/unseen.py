@@ -105,7 +105,7 @@ def still_followed(cib: Cib, known: NodeRecord, hello: Hello, *, has_own_history
 
 
 def _has_begun_something(own: Element) -> bool:
-    """By its history, which is about to be forgotten."""
+    """Whether a node may run something by its own history, which is about to be forgotten."""
     return any(may_run(each) and not never_seen(each) for each in own.iterfind("lrm/lrm_resources/lrm_resource"))
 
 

@@ -149,7 +149,7 @@ def assign_resources(ws: WorkingSet) -> None:
 
 
 def _sort_resources(ws: WorkingSet) -> None:
-    """With utilization, what matters more is assigned first."""
+    """Sort the resources so that, with utilization, what matters more is assigned first."""
     order = sort_nodes(ws, [node.index for node in ws.nodes], None, None)
 
     def key(rsc: Resource) -> tuple[int, ...]:

@@ -28,8 +28,7 @@ def is_alive(look: Look, found: Cause) -> bool:
 
 
 def only_tells(cib: Cib, resource: str) -> bool:
-    """Whether a slow monitor of the resource is only to be told of. That is set by the configuration of the resource, its template, what it
-    is in, or the defaults of all."""
+    """Whether a resource has `on-slow=tell`: by its own configuration, its template, what it is in, or the defaults of all."""
     primitive = found if (found := cib.configured(resource)) is not None else cib.configured(resource.rpartition(":")[0])
     if primitive is None:
         return False

@@ -104,7 +104,7 @@ class _Judge:
             yield from (each for each in self._look.processes if each.parent == process.pid and "-" not in each.states)
 
     def _served(self, process: Process, depth: int) -> Cause | None:
-        """By another process of this machine, or by another machine."""
+        """The cause if a process waits to be served by another process of this machine, or by another machine."""
         servers = [self._known[end] for socket in network.conversations(process) for end in socket.ends if end in self._known]
         behind = _only([found for each in servers if (found := self._follow(each, depth)) is not None])
         answer = network.cause(process, servers)
@@ -113,7 +113,7 @@ class _Judge:
     # ---- all of them together --------------------------------------------------------------------------------------------
 
     def _work(self) -> Cause | None:
-        """Of an agent that starts one program after the other: none of them lasts for the whole look."""
+        """The cause for an agent that starts one program after the other: none of them lasts for the whole look."""
         first = self._known[self._look.first]
         moments = len(first.states)  # of one that was found at the end of a socket first, not all moments are known
         own = [each for each in self._look.processes if each.part == "operation" and len(each.states) == moments]
@@ -138,7 +138,7 @@ def _only(found: list[Cause]) -> Cause | None:
 
 
 def _idle(process: Process, awaited: Process) -> Cause | None:
-    """Of one that waits for another, which itself waits for work."""
+    """The cause for a process that waits for another, which itself waits for work."""
     if awaited.states.strip("S"):
         return None
     if process.call not in _WAITS and process.ends:

@@ -108,7 +108,7 @@ class Front:
         self._turn_to(goal)
 
     def _goal_after(self, event: Asked) -> Goal | None:
-        """None: the action changes nothing here."""
+        """The goal after an agent's action, or None if the action changes nothing here."""
         match event.action:
             case "start":
                 if self.facts.exists and (self.goal.want is Want.REAL or not event.owner) and self.goal.want is not Want.GONE:

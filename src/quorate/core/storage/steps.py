@@ -87,7 +87,7 @@ def _to_close(facts: Facts) -> Step | None:
 
 
 def _to_part(facts: Facts) -> Step | None:
-    """From the peer."""
+    """The next step to part from the peer, or None."""
     if facts.lends:
         return TakeBack()
     return LogOut() if facts.session else None

@@ -124,7 +124,8 @@ class Clients:
         return Unavailable("lease-ending") if found.is_ending else Granted(number, found.lease.ttl_ms)
 
     def _grant(self, ttl_ms: int) -> Granted:
-        """Only this node knows it, until a change uses it. Who knows its number may end it, so the number cannot be guessed from others."""
+        """Grant a new lease. Only this node knows it, until a change uses it. Who knows its number may end it, so the number cannot be
+        guessed from others."""
         self._granted += 1
         number = int.from_bytes(hashlib.blake2b(b"%d %d" % (self._fresh, self._granted), digest_size=8).digest()) >> 2
         self._leases.add(Lease(number, ttl_ms, self._node, self._boot))
@@ -151,7 +152,7 @@ class Clients:
         return claims.value(claims.Holder(self._node, self._boot, request.holder or ""))
 
     def _has(self, request: Claim) -> bool:
-        """Without a time. Only this node could take it away from itself."""
+        """Whether the one who asks has this claim already, without a time. Only this node could take it away from itself."""
         name, row = request.name, self._log.table.rows.get(claims.key(request.name))
         lease = self._leases.counted.get(row.lease) if row is not None and row.value == self._value(request) else None
         return lease is not None and not lease.is_ending and lease.lease.ttl_ms == 0 and not self._is_releasing(name)

@@ -225,7 +225,7 @@ class Store:
             self._out.append(Send(Piece(view=self._view, data=data[at : at + PIECE_BYTES], is_last=at + PIECE_BYTES >= len(data))))
 
     def _joined(self) -> None:
-        """This node has the state of the source on disk."""
+        """Tell the other node that this one has the state of the source on disk."""
         if self.log.crew.disks == self._pair():
             self._set_unbroken(True)
         self._out.append(Send(Have(view=self._view, crew=self.log.crew)))
@@ -513,7 +513,8 @@ class Store:
             self.clients.waiting.append(Open(0, LeasesEnded((*due, *over)), now))
 
     def _is_over(self, lease: Lease) -> bool:
-        """Of another boot. The two nodes never compare their clocks, but for a node that stepped aside and goes on running."""
+        """Whether a lease of another boot is over. The two nodes never compare their clocks, but for a node that stepped aside and goes on
+        running."""
         if lease.node == self.node:
             return lease.boot != self.boot
         if lease.node != self.other or self.mode is not Mode.ALONE:

@@ -42,7 +42,7 @@ def against_leaving(
 
 
 def _unpromoted(cib: Cib, node: str, now: int, clones: Collection[str]) -> tuple[str, ...]:
-    """Of these, those that no other node could promote, as while a replica catches up."""
+    """Those of `clones` that no other node could promote, as while a replica catches up."""
     if not clones:
         return ()
     after = deepcopy(cib.root)

@@ -67,12 +67,12 @@ def enter(run: Run, step: Step, wall: int, **changes: Any) -> Run:
 
 
 def _turned(run: Run, **changes: Any) -> Run:
-    """With the present turn changed."""
+    """The run with the present turn changed."""
     return replace(run, turns=tuple(replace(turn, **changes) if turn.node == run.node else turn for turn in run.turns))
 
 
 def _stop(run: Run, sight: Sight, cause: Said, *, keeps_empty: bool = False) -> Run:
-    """`keeps_empty`: the doubt is about the node itself."""
+    """The run, stopped for this cause, or abandoned if it was ending. `keeps_empty`: the doubt is about the node itself."""
     stops = (*run.stops, cause)[-STOPS_MAX:]
     if run.is_ending and not keeps_empty:
         return enter(run, Step.ABANDONED, sight.wall, stops=stops)
@@ -129,7 +129,7 @@ def _of_the_node(run: Run, sight: Sight) -> Said:
 
 
 def _doubted(run: Run, sight: Sight) -> Run | None:
-    """With a first doubt about the others."""
+    """The run with a first doubt about the other nodes, or None if there is no such doubt."""
     doubt = "" if run.doubt else trouble(sight, run.boots, but=run.node)
     return replace(run, doubt=doubt) if doubt else None
 
@@ -138,7 +138,7 @@ def _doubted(run: Run, sight: Sight) -> Run | None:
 
 
 def _answers(run: Run, sight: Sight) -> dict[str, Word] | Run | None:
-    """When all that are left have done it; or the run, stopped."""
+    """The words of all nodes that are left, when all have done the step; or the run, stopped; or None while it waits."""
     words = {}
     for turn in run.left:
         word = _word(run, sight, turn.node)
@@ -188,7 +188,7 @@ def minutes_left(between: tuple[int, int], minute: int) -> int:
 
 
 def _minutes_needed(run: Run) -> int:
-    """As long as the slowest node so far, but never more than a window that has just opened."""
+    """The minutes that a node's turn needs: as long as the slowest node so far, but never more than a window that has just opened."""
     assert run.options.between is not None
     longest = max((turn.ended_at - turn.began_at for turn in run.turns if turn.is_done and turn.began_at), default=0)
     return min(max(TURN_MINUTES_MIN, longest // 60 + 1), minutes_left(run.options.between, run.options.between[0]) - 1)

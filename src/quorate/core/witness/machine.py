@@ -71,7 +71,8 @@ class _Grant(msgspec.Struct, frozen=True, kw_only=True):
 
 class Witness:
     def __init__(self, nodes: tuple[str, ...], *, settle_ns: int, silent_ns: int, cuts: bool = True) -> None:
-        """`silent_ns`: what is older is not known any more. `cuts`: losers are cut without being asked for."""
+        """Begin with nothing known of the nodes. What is older than `silent_ns` is not known any more. `cuts`: losers are cut without being
+        asked for."""
         self.nodes = nodes
         self._settle_ns = settle_ns
         self._silent_ns = silent_ns

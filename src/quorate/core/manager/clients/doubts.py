@@ -85,7 +85,7 @@ class Doubts:
         return self._said("refusals.alive-no-removal" if self._has_stopped(name) else "refusals.alive-fence-first", name)
 
     def _of_change(self, name: str) -> Sentence | None:
-        """It is replaced or renamed: what was there counts as gone, as after a removal."""
+        """The objection to replacing or renaming a node that is alive, or None. What was there would count as gone, as after a removal."""
         return self._said("answers.alive-unless-forced" if self._has_stopped(name) else "answers.alive-unless-fenced", name)
 
     def _has_stopped(self, name: str) -> bool:

@@ -66,7 +66,7 @@ class Logged:
         return self._cluster.situation.rights.write or (entry.forced and not acl.is_restricted(state.cib, entry.user, wall))
 
     def _log(self, key: str, waiting: Open, entry: entries.Entry) -> Output:
-        """For the log as it is now, or answered where there is nothing to log."""
+        """Give an entry to the log in the form that fits the present state, or answer the request where there is nothing to log."""
         if isinstance(entry, entries.Change):
             settled = changes.settled(self._cluster.state.cib, entry)
             if isinstance(settled, changes.Refusal):

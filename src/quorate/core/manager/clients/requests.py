@@ -91,7 +91,7 @@ class Requests:
         self._metadata: dict[str, list[tuple[int, int]]] = {}
 
     def _as_meant(self, request: protocol.Request) -> protocol.Request:
-        """With its node as the cluster spells it (NODE1 is node1), and with times that a timer can have."""
+        """The request with its node as the cluster spells it (NODE1 is node1), and with times that a timer can have."""
         known = self._cluster.state.nodes
         names = {field: getattr(request, field, None) for field in ("node", "target")}
         meant: dict[str, str | int] = {
@@ -236,7 +236,7 @@ class Requests:
         return self._inner_attribute(entry, event, now) if isinstance(entry, entries.AttributeUpdate) else []
 
     def _inner_attribute(self, entry: entries.AttributeUpdate, event: ev.Applied | ev.Committed | ev.EntryLost, now: int) -> list[Output]:
-        """Of an update that nobody waits for."""
+        """Handle the fate of an attribute update that nobody waits for."""
         if isinstance(event, ev.EntryLost):
             return list(self._attributes.lost(entry, now, pauses=event.cause in NO_ROOM))
         if isinstance(event, ev.Applied) and event.mine:
@@ -277,7 +277,7 @@ class Requests:
         return fx.Answer(client=event.client, answer=told)
 
     def _changed(self) -> list[Output]:
-        """For subscribers."""
+        """The notices for subscribers, if something has changed since each was told last."""
         if not self._subscribers:
             return []
         version, view = self._cluster.state.cib.version, self._cluster.situation.view

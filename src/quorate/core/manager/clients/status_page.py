@@ -159,7 +159,7 @@ class StatusPage:
                 yield found
 
     def _links(self) -> tuple[protocol.LinkState, ...]:
-        """Without those of nodes and links that were removed: their last word is that they are down."""
+        """The states of the links, without those of nodes and links that were removed: their last word is that they are down."""
         configuration, told = self._cluster.configuration, self._wire.status
         peers = {node_id for _, node_id, _ in configuration.nodes}
         agreed, file = self._settings.agreed, self._settings.proposal
@@ -225,7 +225,7 @@ class StatusPage:
 
 
 def _address(link: Link, node: str, engine: str) -> str:
-    """As the engine names it."""
+    """A node's address on a link, as the engine names it."""
     if isinstance(link, SerialLink):
         return link.devices.get(node, "")
     address = link.addresses.get(node, "")

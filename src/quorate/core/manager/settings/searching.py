@@ -99,7 +99,7 @@ class Search:
         return is_whole and is_agreed and replica is not None and replica.settings_everywhere
 
     def _leaves_at(self, agreed: Agreed, engine: str, is_edited: bool, now: int) -> int | None:
-        """When this node changes to the other engine if nothing happens; None: it does not."""
+        """The time at which this node changes to the other engine if nothing happens; None if it does not."""
         situation, former = self._cluster.situation, self.between[0]
         if self._viewed_at is None:
             return self._said_at + NO_VIEW_NS if engine != former and self._changes else None

@@ -81,7 +81,7 @@ class Switching:
         return [name for name, _, _ in self._cluster.configuration.nodes if name not in online]
 
     def _missing(self) -> list[str]:
-        """From the engine's view, which is there before the managers have talked."""
+        """The nodes that are not in the engine's view, which is there before the managers have talked."""
         replica = self._cluster.replica
         members = replica.view.members if replica is not None and replica.view is not None else ()
         return [name for name, node_id, _ in self._cluster.configuration.nodes if node_id not in members]
@@ -158,7 +158,7 @@ class Switching:
         return [told, fx.SwitchEngine(engine=engine, at=at, meet_by=at + TOLD_NS, between=self._search.between)]
 
     def _later_ns(self, node: str) -> int:
-        """By so much another node may keep its services longer than this one would."""
+        """How much longer another node may keep its services than this one would."""
         cluster = self._cluster
         later_ns = LEAD_NS + cluster.configuration.token_ms * MILLISECOND
         return later_ns if cluster.options.stonith_enabled else later_ns + all_stops_ms(cluster.state.cib, node) * MILLISECOND

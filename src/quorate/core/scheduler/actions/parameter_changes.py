@@ -91,7 +91,8 @@ def deferred_checks(ws: WorkingSet) -> None:
 def _agent_changed(
     ws: WorkingSet, rsc: Resource, node: Node, agent: tuple[str | None, ...], active: bool,
 ) -> bool:
-    """`agent`: class, provider and type in the history."""
+    """Whether a resource's agent has changed; if so, an active resource is restarted. `agent` is class, provider and type in the
+    history."""
     if agent == (rsc.agent_class or None, rsc.agent_provider or None, rsc.agent_type or None):
         return False
     trigger_unfencing(ws, rsc, node, "Device definition changed", None)

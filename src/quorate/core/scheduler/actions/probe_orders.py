@@ -32,8 +32,8 @@ def order_probes(ws: WorkingSet) -> None:
 
 
 def _doubt_stops_nobody(ws: WorkingSet, doubted: set[tuple[int, str]]) -> None:
-    """After a refresh nothing is known of a resource, though it runs: what needs it there is not stopped before its probe has ended,
-    whether this has begun or not."""
+    """Order the probe of a refreshed resource before the stops of what needs it there, whether the probe has begun or not. After a refresh
+    nothing is known of a resource, though it runs."""
     probes = [
         action
         for action in ws.actions
@@ -90,7 +90,8 @@ def _before_stops(ws: WorkingSet, probe_action: Action, stops: list[Action]) -> 
 
 
 def _demotions_before(stop: Action) -> list[Action]:
-    """Of what is promoted where it is to be stopped: it would be demoted at once, and promoted again when the probe has found all well."""
+    """The demotions of what is promoted where it is to be stopped. It would be demoted at once, and promoted again when the probe has found
+    all well."""
     if stop.rsc is None or stop.task != "stop" or not stop.rsc.top.promotable:
         return []
     return [one for one in find_actions(stop.rsc, op_key(stop.rsc.id, "demote"), stop.node) if not one.flags & PSEUDO]

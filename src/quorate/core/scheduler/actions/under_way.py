@@ -58,7 +58,8 @@ def take_back(ws: WorkingSet) -> None:
 
 
 def _await(ws: WorkingSet, rsc: Resource, task: str) -> None:
-    """Its end is an event of each that it belongs to, and its fellows are told."""
+    """Note that the end of a task is awaited. That end is an event of each collective that the resource belongs to, and its fellows are
+    told."""
     awaited: set[tuple[str, str]] = ws.extra.setdefault("awaited", set())
     holder: Resource | None = rsc
     while holder is not None:

@@ -36,7 +36,8 @@ def _can_act(node: Node) -> bool:
 
 
 def _asked_at(unseen: Unseen) -> int:
-    """By the DC's clock. That of the node may be wrong, most of all after a boot: it counts for the first time only."""
+    """The time at which the agent was asked last, by the DC's clock. That of the node may be wrong, most of all after a boot: it counts for
+    the first time only."""
     by_dc = max((parse_score_integer(op.xml.get(ASKED_AT) or "0") for op in unseen.operations), default=0)
     return by_dc or unseen.operations[-1].last_change or 0
 

@@ -32,7 +32,7 @@ def note_refused(ws: WorkingSet) -> None:
 
 
 def _is_exclusive(rsc: Resource) -> bool:
-    """Of a promotable clone it is the promotion."""
+    """Whether a resource must not run twice. For a promotable clone that holds of the promotion."""
     clone = rsc.enclosing_clone
     return not rsc.is_fencing_device and (clone is None or clone.unique or clone.promotable)
 

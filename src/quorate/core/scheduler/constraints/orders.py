@@ -135,7 +135,7 @@ def _symmetrical(ws: WorkingSet, element: etree._Element, parent_kind: str, set_
 
 
 def _flags(kind: str, first_task: str, symmetry: str) -> int:
-    """`symmetry`: "asymmetric", "symmetric", "inverse"."""
+    """The flags of an ordering of this kind. `symmetry` is "asymmetric", "symmetric" or "inverse"."""
     if kind == OPTIONAL:
         return ORDERED
     if kind == SERIAL:

@@ -55,7 +55,7 @@ class Migrations:
         )
 
     def _end(self, node_name: str, task: str, other: str, name: str) -> Operation | None:
-        """That node's entry of the migration."""
+        """The entry of the migration in that node's history, or None."""
         return next((entry for entry in self._history(node_name) if entry.task == task and entry.xml.get(other) == name), None)
 
     def _arrival(self, departure: Operation, source: str, target: str) -> Operation | None:

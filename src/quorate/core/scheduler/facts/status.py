@@ -126,7 +126,7 @@ def _apply_standard_attributes(ws: WorkingSet, node: Node) -> None:
 
 
 def _is_leaving(node: Node) -> bool:
-    """Its shutdown was asked for: the attribute holds the moment, or 0."""
+    """Whether a node's shutdown was asked for: the attribute holds the moment, or 0."""
     return node.attributes.get("shutdown", "0") != "0"
 
 

@@ -26,8 +26,8 @@ def _is_own(rsc: Resource) -> bool:
 
 
 def _retry_at(ws: WorkingSet, rsc: Resource, node: Node) -> int:
-    """When (wall seconds) a start that failed on `node` is tried again without anybody's word; 0: never. What else has failed there is
-    forgotten with it, but nothing is while a stop has failed too."""
+    """The time (wall seconds) at which a start that failed on `node` is tried again without anybody's word; 0: never. What else has failed
+    there is forgotten with it, but nothing is while a stop has failed too."""
     if not _is_own(rsc) and not (rsc.is_fencing_device and is_ours(ws)):
         return 0  # in another manager's configuration its own rules hold
     if "failure-timeout" in rsc.meta or any(op.xml.get("on-fail") == "block" for op in rsc.configured):

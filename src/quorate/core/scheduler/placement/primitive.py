@@ -78,8 +78,8 @@ def _gather(ws: WorkingSet, rsc: Resource) -> None:
 
 
 def _keep_away(rsc: Resource, constraint: Colocation) -> None:
-    """Only where constraints lead in a circle does the dependent have its place before the primary: the ban holds for
-    both (docs/decisions/0112)."""
+    """Ban the primary from the node on which its dependent is placed already. Only where constraints lead in a circle does the dependent
+    have its place before the primary: the ban holds for both (docs/decisions/0112)."""
     dependent = constraint.dependent
     if (
         dependent.kind is Kind.PRIMITIVE and not dependent.provisional and dependent.assigned is not None

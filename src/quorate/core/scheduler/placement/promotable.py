@@ -82,7 +82,7 @@ def _is_believed(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
 
 
 def _alike(ws: WorkingSet, rsc: Resource) -> tuple[dict[int, Resource], set[int]]:
-    """For what cannot be told from `rsc`: which of it is active on a node, and the nodes where its state is known."""
+    """The instances that cannot be told from `rsc`: which of them is active on each node, and the nodes where their state is known."""
     clone, name = rsc.top, strip_instance(rsc.id)
     tables: dict[tuple[int, str], tuple[dict[int, Resource], set[int]]] = ws.extra.setdefault("anonymous", {})
     found = tables.get((clone.index, name))
@@ -232,7 +232,7 @@ def _can_host(node: Node) -> bool:
 
 
 def _is_frozen(ws: WorkingSet, instance: Resource) -> bool:
-    """Without quorum and frozen, nobody gains a role."""
+    """Whether an instance may not be promoted because the cluster is frozen: without quorum and frozen, nobody gains a role."""
     return instance.role < Role.PROMOTED and not ws.has_quorum and ws.quorum_policy is QuorumPolicy.FREEZE
 
 
