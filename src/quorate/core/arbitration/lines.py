@@ -47,10 +47,11 @@ class Line(msgspec.Struct):
     taken_back_at: int = 0  # place in the view's log of the word that it counts no more; 0: none
     unreleased: int = -1  # epoch of a release that was not answered
     floor: int = 0  # an epoch of this lineage that the arbiter has recorded
-    renewals_due: int = 0  # grants that must still come by the log, until the arbiter surely knows of a change of the settings
     last: ArbiterAnswer | None = None
     last_at: int = 0
     until: dict[int, int] = msgspec.field(default_factory=dict)  # key of a question -> end of its grant, until the log has it
+    renewals_due: int = 0  # grants that must still come by the log, until the arbiter surely knows of a change of the settings
+    renewals_until: int = 0  # the change waits for them no longer than this
 
     @property
     def votes(self) -> bool:
