@@ -72,6 +72,21 @@ def test_a_node_that_missed_the_removal_of_its_arbiter_gets_no_quorum() -> None:
     assert serving.machine.boot == boot and serving.manager.situation.rights.quorate
 
 
+def test_an_arbiter_that_has_just_died_is_removed_while_its_grant_still_counts() -> None:
+    """It cannot learn of the change. To wait for that would cost the quorum."""
+    world = World(1)
+    cluster = Cluster(world, ["n1", "n2"], (LOCK,))
+    world.run_until(80 * SECOND)
+    cluster.stage.nodes["n2"].ask_to_stop()
+    world.run_until(100 * SECOND)
+    cluster.stage.arbiters.models[LOCK.name].is_down = True
+    world.run_until(101 * SECOND)
+    answer = cluster.ask("n1", arbiter_removed(cluster.present("n1"), LOCK.name))
+    assert answer is not None and answer.rc == 0
+    world.run_until(160 * SECOND)
+    assert cluster.stage.nodes["n1"].manager.situation.rights.quorate
+
+
 def test_a_renamed_machine_is_fenced_by_its_outlet() -> None:
     """The power switch has the former name. This life has a remote node, too."""
     outcome = run_seed(11, ("tie-breaker", "rename"))

@@ -155,10 +155,18 @@ class Arbitration:
         self._lines = lines_of([each for each in asked if each.nature is not Nature.POSTPONE], self._lines)
         self._postponing = tuple(each for each in arbiters if each.nature is Nature.POSTPONE)
         for line in self._lines.values():
-            line.renewals_due = RENEWALS if line.votes and electorate.former is not None and not self.facts.complete else 0
-            line.next_at = min(line.next_at, now) if line.renewals_due else line.next_at
+            line.renewals_due = 0
+            if electorate.former is not None and not self.facts.complete:
+                self._renew_for_change(line, now)
         self._recount(now)
         self.version += 1
+
+    def _renew_for_change(self, line: Line, now: int) -> None:
+        """Has a grant that counts renewed at once. The change needs it to end, so it waits for half of what is left of it at most."""
+        heard = line.heard
+        if line.votes and heard is not None and heard.counts(now):
+            line.renewals_due, line.next_at = RENEWALS, min(line.next_at, now)
+            line.renewals_until = now + min(RENEWALS * line.arbiter.timeout_ms * MILLISECOND, (heard.until - now) // 2)
 
     # ---- what others ask --------------------------------------------------------------------------------------------
 
@@ -205,8 +213,9 @@ class Arbitration:
 
     def knows_change(self, now: int) -> bool:
         """Whether the arbiters whose grants count here have recorded the lineage of the change that is under way. From then on they refuse
-        a node that was away and has the former settings, also when nobody holds them any more."""
-        return not any(line.renewals_due and line.heard is not None and line.heard.counts(now) for line in self._lines.values())
+        a node that was away and has the former settings, also when nobody holds them any more. One that does not answer in time is not
+        waited for."""
+        return not any(line.renewals_due and now < line.renewals_until for line in self._lines.values())
 
     def postponed(self, now: int) -> tuple[str, ...]:
         """Lost nodes against which nothing may be done yet, sorted."""
@@ -642,6 +651,7 @@ class Arbitration:
     def _instants(self, now: int) -> list[int]:
         """What lies ahead by which rights may change."""
         ahead = [line.heard.until for line in self._lines.values() if line.heard is not None and line.heard.counts(now)]
+        ahead += [line.renewals_until for line in self._lines.values() if line.renewals_due and now < line.renewals_until]
         if self._grace_until > now:
             ahead.append(self._grace_until)
         ahead += [at for lost in self.facts.lost if now < (at := self.postponed_until(lost)) < NEVER]
