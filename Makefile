@@ -49,7 +49,7 @@ help:
 	@echo "make demo-ansible  an Ansible play takes three empty nodes to a served address; needs root (ALL=1: also bad input, a new node and lost ones; ANSIBLE=newest)"
 	@echo "make soak-update  quorate update on three machines with systemd: a reboot, a broken package, power cuts in each step (ONLY=\"reboot broken\")"
 	@echo "make demo-storage  two storage controllers and a client as virtual machines: a port fails, then the power"
-	@echo "make soak-storage  the same ROUNDS=20 times, and what can happen in the middle of a takeover"
+	@echo "make soak-storage  the same ROUNDS=20 times, also with NFS and lost disks, and an hour of changes among faults (CASES=aged: one case)"
 	@echo "make bundles-podman  the tests of services inside bundles with podman itself, in an image that is made here"
 	@echo "make booth       booth between two clusters: a site is lost and comes back, with both loss policies"
 	@echo "make soak-store  PostgreSQL with Patroni on two nodes: ROUNDS=5 power cuts and as many cable cuts, with the store and with etcd (WITH=\"--modes sync\")"

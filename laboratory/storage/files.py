@@ -1,97 +1,61 @@
-"""A set whose volume is a file system by NFS, and a client that has a file of it open and locked while the set moves and is taken over."""
+"""A set whose volume is a file system by NFS. The client has a file of it open and locked all the time."""
 
 from __future__ import annotations
 
-import re
-import time
+from collections.abc import Sequence
+from dataclasses import replace
 
-from .machines import CONTROLLERS, Trouble
-from .stack import Stack, on_both, until
+from .exports import SHELF, Export
+from .machines import CONTROLLERS
+from .stack import Stack, Told, on_both, until
+from .writes import Verdict
 
-SET, ADDRESS = "md31", "10.77.4.100"
-WANTED = (
-    f"{SET} --disks /dev/shelf/d3,/dev/shelf/d4,/dev/shelf/d5 --volume home:256M --home c1 --export nfs --address {ADDRESS}/24"
-)
-SERVED = f"VIP-{SET.removeprefix('md')}"
-SAID = "/run/holder"
-_HOLDER = """
-import fcntl, os, time
-
-with open("/mnt/home/locked", "w") as file, open("/run/holder", "w", buffering=1) as log:
-    fcntl.lockf(file, fcntl.LOCK_EX)
-    number = errors = 0
-    while True:
-        try:
-            os.pwrite(file.fileno(), b"%12d" % number, 0)
-            os.fsync(file.fileno())
-            number += 1
-        except OSError as error:
-            errors += 1
-            print(error, file=log)
-        print(f"{number} writes, {errors} errors", file=log)
-        time.sleep(0.2)
-"""
-_CLIENT = f"""set -e
-cat > /run/holder.py
-modprobe -a nfs nfsv4; mkdir -p /mnt/home
-mount -t nfs4 -o vers=4.2 {ADDRESS}:/srv/{SET}/home /mnt/home
-systemd-run -q --unit holder python3 /run/holder.py
-"""
+ADDRESS = "10.77.4.100"
+_LOCKS = "grep -qs 'type: lock' /proc/fs/nfsd/clients/*/states"
 
 
-class Files:
-    def __init__(self, stack: Stack) -> None:
-        self._stack, self._machines = stack, stack.machines
+class Files(Export):
+    kind = "NFS"
 
-    def make(self) -> None:
-        on_both(lambda each: self._machines.run(each, "systemctl enable --now -q nfs-server"))
-        self._stack.make_plain(WANTED)
-        self._arrives("c1")
-        self._machines.run("client", _CLIENT, data=_HOLDER.encode())
-        self._goes_on()
+    def __init__(self, stack: Stack, disks: Sequence[str] = SHELF[3:6]) -> None:
+        super().__init__(stack, "md31", disks, "home")
 
-    def _arrives(self, controller: str) -> None:
-        look = f"crm_resource --resource {SERVED} --locate"
-        until(f"{controller} serves the files", lambda: self._stack.says(controller, look, f"running on: {controller}"))
+    @property
+    def wanted(self) -> str:
+        return f"{super().wanted} --export nfs --address {ADDRESS}/24"
 
-    def _goes_on(self) -> None:
-        """The client writes to the file that it has open since the beginning, under its lock. Raises Trouble."""
-        before = self._writes()
-        until("the client goes on writing", lambda: self._writes() > before + 1)
-        locks = "cat /proc/fs/nfsd/clients/*/states"
-        if not any(self._stack.says(each, locks, "type: lock") for each in CONTROLLERS):
-            raise Trouble("no server knows of the client's lock any more")
+    @property
+    def served(self) -> str:
+        return f"{{ read -rd '' known < /proc/net/fib_trie; [[ $known == *{ADDRESS}* ]]; }}"
 
-    def _writes(self) -> int:
-        found = re.search(r"^(\d+) writes, (\d+) errors", self._machines.ask("client", f"tail -n 1 {SAID}")[1])
-        if found and found[2] != "0":
-            raise Trouble(f"{found[2]} writes of the client to its open file have failed")
-        return int(found[1]) if found else 0
+    def is_served(self, told: Told, *, alone: bool) -> bool:
+        """The first release says nothing of files."""
+        is_running = told["state"] in ("home", "away") and not told.get("unsure")
+        return is_running and not any(each["missing"] for each in told.get("files", {}).values())
 
-    def move(self) -> None:
-        """There and back again. A file system that could not be unmounted would cost the controller its power."""
-        for to, here in (("c2", "c1"), ("c1", "c2")):
-            self._stack.was_off(here)
-            self._machines.run(here, f"crm_resource --resource {SET} --move --node {to} --lifetime PT20M")
-            self._arrives(to)
-            self._goes_on()
-            self._machines.run(here, f"crm_resource --resource {SET} --clear")
-            if self._stack.was_off(here):
-                raise Trouble(f"{here} was fenced, and it was healthy")
+    def create(self) -> None:
+        on_both(lambda each: self._machines.run(each, "systemctl enable --now -q nfs-server; sync"))
+        super().create()
 
-    def power(self) -> None:
-        time.sleep(6)  # the agent has written down who has something open
-        self._machines.order("off", "c1")
-        self._arrives("c2")
-        self._goes_on()
+    def connect(self, volume: str) -> str:
+        directory = self._stack.sets()[self.name]["files"][volume]["directory"]
+        mount = f"mkdir -p /mnt/{volume}; mountpoint -q /mnt/{volume} || mount -t nfs4 -o vers=4.2 {ADDRESS}:{directory} /mnt/{volume}"
+        until(f"the client mounts {directory}", lambda: self._machines.ask("client", mount)[0] == 0)
+        return f"/mnt/{volume}/locked"
 
-    def home(self) -> None:
-        self._machines.run("c2", f"quorate storage give-back {SET}")
-        self._arrives("c1")
-        self._goes_on()
+    def begin(self) -> None:
+        super().begin()
+        record = "compgen -G '/srv/*/*/.nfs-clients' > /dev/null && grep -qs . /srv/*/*/.nfs-clients"
+        self._stack.wait(self.node, "the agent has written down who has something open", record)
 
-    def end(self) -> None:
-        """The set leaves, and its disks are free for others."""
-        self._machines.run("client", "systemctl stop holder; umount -f /mnt/home")
-        self._machines.run("c1", f"quorate storage delete {SET} --yes")
-        self._machines.run("c1", "mdadm --zero-superblock /dev/shelf/d3 /dev/shelf/d4 /dev/shelf/d5")
+    def disconnect(self, volume: str) -> None:
+        self._machines.run("client", f"umount /mnt/{volume}")
+
+    def size(self) -> int:
+        return int(self._machines.run("client", f"stat -f -c %b /mnt/{self.volume}"))
+
+    def verdict(self) -> Verdict:
+        """A lock that no server knows counts as an error."""
+        found = super().verdict()
+        is_locked = any(self._machines.ask(each, _LOCKS)[0] == 0 for each in dict.fromkeys((self.node, *CONTROLLERS)))
+        return found if is_locked else replace(found, errors=found.errors + 1, more=f"{found.more} no server knows the lock")

@@ -14,7 +14,7 @@ from pathlib import Path
 TOP = Path(__file__).resolve().parents[2]
 CONTROLLERS = ("c1", "c2")
 ALL = ("c1", "c2", "client", "shelf")
-COMMAND_SECONDS = 300.0
+COMMAND_SECONDS = 900.0
 STARTS = 4  # `lab up` waits for five minutes, and goes on where it was when it is called again
 
 
@@ -46,6 +46,12 @@ def needs(*, is_built: bool = True) -> str | None:
 
 def say(text: str) -> None:
     print(f"{time.strftime('%H:%M:%S')} load {os.getloadavg()[0]:4.1f}  {text}", flush=True)
+
+
+def waiting(condition: str, seconds: int) -> str:
+    """For a shell in a machine: it fails if `condition` is not so in time. It starts no process, which costs much there."""
+    rest = "read -rt 0.3 -u 9"
+    return f"( exec 9<> <(:); SECONDS=0; until {condition}; do [ $SECONDS -lt {seconds} ] || exit 1; {rest}; done; exit 0 )"
 
 
 def make_ready() -> None:

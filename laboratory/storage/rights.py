@@ -7,11 +7,11 @@ from __future__ import annotations
 
 import re
 
-from .machines import Machines, Trouble
+from .machines import Machines, Trouble, waiting
 
 UNIT, SAID = "rights", "/run/rights"
 _PROGRAM = """
-import glob, re, signal, socket, sys, time
+import glob, os, re, signal, socket, time
 
 def is_there(name):
     number = {"c1": 1, "c2": 2}[name.rpartition(":")[2]]
@@ -21,17 +21,25 @@ def is_there(name):
         return False
     return True
 
-def end(*_):
-    print(f"{looks} looks, {twice} with two who may write")
-    sys.exit()
+def tell(*_):
+    global looks, twice
+    with open("/run/rights.new", "w") as file:
+        print(f"{looks} looks, {twice} with two who may write", file=file)
+    os.rename("/run/rights.new", "/run/rights")
+    looks = twice = 0
 
-signal.signal(signal.SIGTERM, end)
+signal.signal(signal.SIGUSR1, tell)
 places = glob.glob("/sys/kernel/config/target/core/iblock_0/d*/pr/res_pr_registered_i_pts")
 looks = twice = 0
+tell()
 while places:
     for place in places:
-        with open(place) as file:
-            found = set(re.findall(r"Node: ([^,\\s]+)", file.read()))
+        try:
+            file = os.open(place, os.O_RDONLY)
+        except FileNotFoundError:  # the shelf offers this disk anew
+            continue
+        found = set(re.findall(r"Node: ([^,\\s]+)", os.read(file, 4096).decode()))
+        os.close(file)
         if len(found) > 1 and all(map(is_there, found)):
             twice += 1
             print(time.strftime("%H:%M:%S"), place.split("/")[-3], *sorted(found), flush=True)
@@ -45,16 +53,14 @@ class Rights:
         self._machines = machines
 
     def begin(self) -> None:
-        self._machines.run(
-            "shelf",
-            f"""cat > /run/rights.py; systemctl stop {UNIT} 2>/dev/null; systemctl reset-failed {UNIT} 2>/dev/null; rm -f {SAID}
-            systemd-run -q --unit {UNIT} -p StandardOutput=file:{SAID} -p StandardError=file:{SAID} python3 /run/rights.py""",
-            data=_PROGRAM.encode(),
-        )
+        """Unless somebody looks already."""
+        start = f"systemd-run -q --collect --unit {UNIT} python3 -IS /run/rights.py && {waiting(f'[ -e {SAID} ]', 100)}"
+        self._machines.run("shelf", f"cat > /run/rights.py; [ -e {SAID} ] || {{ {start}; }}", data=_PROGRAM.encode())
 
-    def end(self) -> int:
-        """How often two might have written to a disk. Raises Trouble."""
-        said = self._machines.run("shelf", f"systemctl stop {UNIT}; cat {SAID}")
+    def count(self) -> int:
+        """How often two might have written to a disk since this was asked last. Raises Trouble."""
+        ask = f"rm {SAID}; systemctl kill --signal=USR1 {UNIT} && {waiting(f'[ -e {SAID} ]', 100)}; cat {SAID}"
+        said = self._machines.run("shelf", ask)
         found = re.search(r"^(\d+) looks, (\d+) with", said, re.MULTILINE)
         if found is None or found[1] == "0":
             raise Trouble(f"nobody has looked at the rights to the disks: {said.strip()[-1000:] or 'it said nothing'}")

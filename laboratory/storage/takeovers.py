@@ -6,9 +6,13 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
 
-from .machines import CONTROLLERS
-from .stack import SET, Stack, until
+from .exports import SET, Export
+from .machines import CONTROLLERS, Trouble
+from .stack import Stack, until
 
 ARRAY = f"/sys/block/{SET}"
 SERVED = f"{ARRAY}/holders/*/holders/*"  # the front on the volume
@@ -26,30 +30,57 @@ class Takeovers:
     def __init__(self, stack: Stack) -> None:
         self._stack, self._machines = stack, stack.machines
 
+    @contextmanager
+    def unfenced(self, *controllers: str) -> Iterator[None]:
+        """These, or both, are healthy meanwhile. Raises Trouble."""
+        for each in controllers or CONTROLLERS:
+            self._stack.was_off(each)
+        yield
+        for each in controllers or CONTROLLERS:
+            if self._stack.was_off(each):
+                raise Trouble(f"{each} was fenced, and it was healthy")
+
     def port(self) -> None:
         """D3: the home controller's port to the client loses its link."""
-        self._machines.run("c1", "ip link set san1 down")
-        self._comes_to("c2")
-        until("c2 serves after the port of c1 has failed", lambda: self._stack.is_back() and self._stack.serves("c2"))
-        self._machines.run("c1", "ip link set san1 up")
+        with self.unfenced():
+            self._machines.run("c1", "ip link set san1 down")
+            self.comes_to("c2")
+            until("c2 serves after the port of c1 has failed", lambda: self._stack.is_back("c2"))
+            self._machines.run("c1", "ip link set san1 up")
+            self._stack.await_paths()
 
     def give_back(self) -> None:
-        """D4."""
-        question = f"quorate storage give-back {SET} --dry-run"
-        until("c1 can have the set back", lambda: self._machines.ask("c2", question)[0] == 0)
-        self._machines.run("c2", f"quorate storage give-back {SET}")
-        until("c1 serves again", lambda: self._stack.is_back() and self._stack.serves("c1"))
+        """D4. The command refuses a set that lacks something: this is moved as the page says."""
+        with self.unfenced():
+            for export in self._stack.exports:
+                if export.node != "c1":
+                    until(f"c1 can have {export.name} back", partial(self._is_given_back, export))
+            until("c1 serves again", lambda: self._stack.is_back("c1"))
 
-    def power(self) -> None:
-        """D2: the home controller's power is cut."""
-        self._machines.order("off", "c1")
-        self._comes_to("c2")
-        until("c2 serves after the power of c1 was cut", lambda: self._stack.serves("c2", alone=True))
+    def _is_given_back(self, export: Export) -> bool:
+        code, said = self._machines.ask("c2", f"quorate storage give-back {export.name}")
+        if code and f"{export.name} runs, but" in said and not export.is_whole and "has no link" not in said:
+            self.move(export, "c1")
+        elif code and "has failed on c1 before" in said:
+            raise Trouble(said.strip())
+        return not code or export.node == "c1"
 
-    def _comes_to(self, controller: str) -> None:
-        """A shell waits there: a command of quorate would take the processor away from the takeover, and the client waits."""
-        look = f'for try in $(seq 200); do compgen -G "{SERVED}" > /dev/null && exit; sleep 0.3; done; exit 1'
-        until(f"{controller} has the volume", lambda: self._machines.ask(controller, look)[0] == 0)
+    def move(self, export: Export, to: str) -> None:
+        self._machines.run(to, f"crm resource move {export.name} {to}")
+        self._stack.wait(to, f"{to} has {export.name}", export.served)
+        self._machines.run(to, f"crm resource clear {export.name}")
+        export.node = to
+
+    def power(self, victim: str = "c1") -> None:
+        """D2: a controller's power is cut."""
+        (other,) = set(CONTROLLERS) - {victim}
+        with self.unfenced(other):
+            self._machines.order("off", victim)
+            self.comes_to(other)
+            until(f"{other} serves after the power of {victim} was cut", lambda: self._stack.serves(other, alone=True))
+
+    def comes_to(self, controller: str) -> None:
+        self._stack.wait(controller, f"{controller} has the volumes", " && ".join(each.served for each in self._stack.exports))
 
     def back(self) -> None:
         self._stack.await_paths()
@@ -58,7 +89,7 @@ class Takeovers:
     def home(self) -> None:
         """Whatever has happened before."""
         self.back()
-        if not self._stack.serves("c1"):
+        if any(each.node != "c1" for each in self._stack.exports):
             self.give_back()
 
     # ---- what comes on top of another takeover ------------------------------------------------------------------------
@@ -72,7 +103,7 @@ class Takeovers:
         self._machines.run("c1", f"crm_resource --resource {SET} --move --node c2 --lifetime PT10M")
         until(f"{victim} is off", lambda: self._stack.was_off(victim))
         (other,) = set(CONTROLLERS) - {victim}
-        self._comes_to(other)
+        self.comes_to(other)
         self.back()
         self._machines.run("c2", f"crm_resource --resource {SET} --clear")
 

@@ -8,6 +8,7 @@ import pytest
 
 from laboratory.storage.machines import Trouble
 from laboratory.storage.rounds import Round, summary, totals
+from laboratory.storage.witness import SIZE, fault_of, stamp
 from laboratory.storage.writes import parse
 
 GOOD = """8921 writes acknowledged in 62.1 s (144/s), 0 errors
@@ -40,3 +41,10 @@ def test_the_last_line_counts_all_rounds() -> None:
     said = "storage: 17842 writes acknowledged, 4 lost, 2 errors; longest pause: port 3.4 s, give back 0.0 s, power 6.2 s"
     assert summary(rounds) == said
     assert totals(rounds)[1] == "power: 0 of 1 without a lost write or an error; pause 6.2 to 6.2 s"
+
+
+def test_the_witness_knows_a_lost_block_and_a_torn_one() -> None:
+    """Write 5 was acknowledged, and write 6 got no answer."""
+    assert [fault_of(stamp(3, number), 3, 5, 6) for number in (4, 5, 6, 7)] == ["lost", "", "", "lost"]
+    assert fault_of(stamp(2, 5), 3, 5, 6) == fault_of(bytes(SIZE), 0, 0, 0) == "lost"
+    assert fault_of(stamp(3, 5)[:512] + stamp(3, 6)[512:], 3, 5, 6) == "torn"

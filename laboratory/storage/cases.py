@@ -1,0 +1,107 @@
+"""What the laboratory can show, each by its name. All begin with a cluster that has no set, or with one that was kept."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+
+from .disks import Disks
+from .exports import SET, SHELF, Export, Volume
+from .files import Files
+from .machines import CONTROLLERS
+from .mirrored import Mirrored
+from .rounds import Event, Rounds
+from .takeovers import STEPS, Takeovers
+
+
+def begin(rounds: Rounds, *exports: Export) -> Takeovers:
+    """The client writes to these sets, and they are at home."""
+    takeovers = Takeovers(rounds.stack)
+    for export in exports:
+        export.make()
+    for export in exports:
+        export.begin()
+        rounds.say(f"the client writes to {export.name} by {export.kind}")
+    rounds.watch("at home", takeovers.home)
+    return takeovers
+
+
+def volume(rounds: Rounds, *, is_small: bool = True) -> Volume:
+    return Volume(rounds.stack, SET, SHELF[:3], "lun", is_small=is_small)
+
+
+def three(takeovers: Takeovers) -> list[tuple[str, Event]]:
+    """A port fails, then the power; the sets are given back each time."""
+    return [("port", takeovers.port), ("give back", takeovers.give_back), ("power", takeovers.power), ("return", takeovers.back),
+            ("give back", takeovers.give_back)]  # fmt: skip
+
+
+def demonstration(rounds: Rounds) -> None:
+    for name, event in three(begin(rounds, volume(rounds, is_small=False))):
+        rounds.watch(name, event)
+
+
+def plain(rounds: Rounds, count: int, words: Sequence[str] = ()) -> None:
+    """The three takeovers `count` times, then once all that can happen in the midst of one. With `words`, only those of the latter that
+    have one of them in their name, `count` times."""
+    takeovers = begin(rounds, volume(rounds))
+    for name, event in three(takeovers) * (0 if words else count):
+        rounds.watch(name, event)
+    for name, event in chosen(list(_mishaps(takeovers)), words) * (count if words else 1):
+        rounds.watch(name, event)
+        rounds.watch("at home", takeovers.home)
+
+
+def chosen(events: Sequence[tuple[str, Event]], words: Sequence[str]) -> list[tuple[str, Event]]:
+    return [(name, event) for name, event in events if not words or any(word in name for word in words)]
+
+
+def _mishaps(takeovers: Takeovers) -> Iterator[tuple[str, Event]]:
+    for step in STEPS:
+        for victim in CONTROLLERS:
+            yield f"power of {victim} when the set is {step}", partial(takeovers.power_at, step, victim)
+    for seconds in (2, 10):  # before and after the others have noticed it
+        yield f"frozen for {seconds} s", partial(takeovers.freeze, seconds)
+    yield "frozen, and declared dead", takeovers.declared_dead
+    yield "heartbeat cable", takeovers.heartbeat
+    for first in CONTROLLERS:
+        yield f"both off, {first} first", partial(takeovers.both, first)
+
+
+def aged(rounds: Rounds, count: int, words: Sequence[str] = ()) -> None:
+    """The three takeovers of a set by iSCSI and one by NFS, `count` times at each stage of their disks. The two sets are at different
+    stages, and both count. With the word `iSCSI` or `NFS`, only this set."""
+    exports = [each for each in (volume(rounds), Files(rounds.stack)) if not words or each.kind in words]
+    takeovers = begin(rounds, *exports)
+    disks = {export: Disks(rounds.stack, export) for export in exports}
+    stages: dict[Export, str] = {}
+
+    def go_on() -> None:
+        for export in exports:
+            stages[export] = disks[export].go_on()
+        while len(set(stages.values())) < len(exports):
+            stages[exports[-1]] = disks[exports[-1]].go_on()
+
+    def checked(event: Event) -> None:
+        event()
+        for export in exports:
+            disks[export].check(stages[export])
+
+    for _ in range(-(-3 * count // len(exports))):
+        rounds.watch("disks change", go_on)
+        for name, event in three(takeovers):
+            rounds.watch(name, partial(checked, event), stages)
+
+
+def cached(rounds: Rounds, count: int, words: Sequence[str] = ()) -> None:
+    """The mirror of a write cache is lost, and then a controller."""
+    export = Mirrored(rounds.stack)
+    takeovers = begin(rounds, export)
+    events: list[tuple[str, Event]] = [(f"mirror lost, then power of {each}", partial(export.lost, each)) for each in CONTROLLERS]
+    for name, event in chosen(events, words) * (count if words else 1):
+        export.await_cache()
+        rounds.watch(name, event)
+        rounds.watch("at home", takeovers.home)
+
+
+Case = Callable[[Rounds, int, Sequence[str]], None]
