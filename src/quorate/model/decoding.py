@@ -20,7 +20,7 @@ class Decoder(Protocol[_T_co]):
 
 
 def decoded(decoder: Decoder[_T_co], data: bytes | memoryview) -> _T_co:
-    """Raises msgspec.DecodeError, which is a ValueError."""
+    """Decode bytes that others have sent. Raises msgspec.DecodeError, which is a ValueError."""
     try:
         return decoder.decode(data)
     except (UnicodeDecodeError, RecursionError) as error:

@@ -19,9 +19,9 @@ _ESCAPED = (("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\"))
 
 
 class Mount(msgspec.Struct, frozen=True, kw_only=True):
-    """`number`: the kernel's, for as long as it is mounted. `device`: its numbers, as in `/sys/dev/block`; those of btrfs and a few
-    others are none. `has_failed`: an error has made its file system read-only. `has_own_reason`: the mount was read-only before its file
-    system, or has come after that."""
+    """A mounted file system. `number`: the kernel's, for as long as it is mounted. `device`: its numbers, as in `/sys/dev/block`; those of
+    btrfs and a few others are none. `has_failed`: an error has made its file system read-only. `has_own_reason`: the mount was read-only
+    before its file system, or has come after that."""
 
     number: str
     place: str
@@ -33,8 +33,8 @@ class Mount(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def on_disks(mountinfo: str, before: Iterable[Mount] = ()) -> Iterator[Mount]:
-    """In the order in which they were mounted: what is mounted later may hide an earlier one of the same place. `before`: from the last
-    look."""
+    """The mounts of disks, in the order in which they were mounted: what is mounted later may hide an earlier one of the same place.
+    `before`: from the last look."""
     by_source: dict[str, list[_Line]] = {}
     found = list(_lines(mountinfo))
     for each in found:
@@ -50,7 +50,7 @@ def on_disks(mountinfo: str, before: Iterable[Mount] = ()) -> Iterator[Mount]:
 
 
 class _Line(NamedTuple):
-    """`fields`: before the dash."""
+    """A line of mountinfo. `fields`: before the dash."""
 
     fields: list[str]
     kind: str
@@ -63,7 +63,7 @@ class _Line(NamedTuple):
 
     @property
     def is_read_only(self) -> bool:
-        """This mount, whatever its file system is."""
+        """Whether this mount is read-only, whatever its file system is."""
         return "ro" in self.fields[5].split(",")
 
 
@@ -90,8 +90,9 @@ def _with_own_reason(found: Iterable[_Line], known: Mapping[str, Mount]) -> set[
 
 
 def _has_failed(mounts: Sequence[_Line], apart: Container[str]) -> bool:
-    """`mounts`: all of one file system. `apart`: those that are read-only for a reason of their own. In the first look none is known. But
-    a directory that is mounted read-only beside the whole, as for a container, never shows that an administrator wanted the whole so."""
+    """Whether an error has broken a file system, or made it read-only. `mounts`: all of one file system. `apart`: those that are read-only
+    for a reason of their own. In the first look none is known. But a directory that is mounted read-only beside the whole, as for a
+    container, never shows that an administrator wanted the whole so."""
     if any(not _BROKEN.isdisjoint(each.says) for each in mounts):
         return True
     if not any("ro" in each.says for each in mounts):
@@ -112,7 +113,7 @@ def _is_below(path: str, place: str) -> bool:
 
 
 def _plain(text: str) -> str:
-    """The kernel writes blanks and some others in octal."""
+    """A field of mountinfo without its escapes. The kernel writes blanks and some others in octal."""
     for code, character in _ESCAPED:
         text = text.replace(code, character)
     return text

@@ -19,7 +19,7 @@ def same(one: str, other: str) -> bool:
 
 
 def as_known(name: str, known: Iterable[str]) -> str:
-    """In the spelling of the known nodes; as it is for one that is not among them."""
+    """A node's name in the spelling of the known nodes; unchanged if it is not among them."""
     names = tuple(known)
     return name if name in names else next((each for each in names if same(each, name)), name)
 
@@ -39,7 +39,7 @@ class ByNodeName(dict[str, Value]):
         self._spelt.setdefault(name.lower(), name)
 
     def __reduce__(self) -> tuple[type[ByNodeName[Value]], tuple[dict[str, Value]]]:
-        """For copies and recordings: made from its values."""
+        """Say how copies and recordings make it again: from its values."""
         return type(self), (dict(self),)
 
     def __missing__(self, name: str) -> Value:

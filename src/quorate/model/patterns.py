@@ -30,5 +30,5 @@ class _Pattern:
 
 
 def lazy_pattern(text: AnyStr, flags: int = 0) -> re.Pattern[AnyStr]:
-    """As `re.compile`, for constants of a module. A mistake in `text` shows at the first use."""
+    """A regular expression that is compiled at its first use, for constants of a module. A mistake in `text` shows at the first use."""
     return cast("re.Pattern[AnyStr]", _Pattern(text, flags))

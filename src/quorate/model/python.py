@@ -17,7 +17,8 @@ def options() -> str:
 
 
 def without_variables(environment: Mapping[str, str]) -> dict[str, str]:
-    """For programs of others, which may be in Python and start it without options: no PYTHONPATH, PYTHONSTARTUP and so on."""
+    """The environment for programs of others, which may be in Python and start it without options: no PYTHONPATH, PYTHONSTARTUP and so
+    on."""
     return {name: value for name, value in environment.items() if not name.startswith("PYTHON")}
 
 

@@ -17,7 +17,8 @@ PATHS_MAX: Final = 3000  # that one service may name
 
 
 class Fact(msgspec.Struct, frozen=True, array_like=True):
-    """`kind`: what is told. `name`: of what. `value`: "" where there is none. `by`: the parameter or file that names it."""
+    """One fact about what a service needs on a node. `kind`: what is told. `name`: of what. `value`: "" where there is none. `by`: the
+    parameter or file that names it."""
 
     kind: str
     name: str
@@ -38,7 +39,7 @@ class CouldStart(msgspec.Struct, frozen=True, kw_only=True, tag="could-start"):
 
 
 class Told(msgspec.Struct, frozen=True, kw_only=True):
-    """Of one primitive. `is_active`: it runs on the node. `unseen`: what could not be looked at, with the reason."""
+    """What a node tells of one primitive. `is_active`: it runs on the node. `unseen`: what could not be looked at, with the reason."""
 
     facts: tuple[Fact, ...] = ()
     is_active: bool = False
@@ -46,7 +47,7 @@ class Told(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Readiness(msgspec.Struct, frozen=True, kw_only=True):
-    """`packages`: the version of each that is installed; empty where that could not be learnt."""
+    """A node's answer to `CouldStart`. `packages`: the version of each that is installed; empty where that could not be learnt."""
 
     node: str
     packages: dict[str, str] = {}
@@ -58,7 +59,7 @@ _decoder = msgspec.msgpack.Decoder(Readiness)
 
 
 def decode_readiness(data: bytes) -> Readiness:
-    """Raises msgspec.MsgspecError."""
+    """Decode a node's answer. Raises msgspec.MsgspecError."""
     return _decoder.decode(data)
 
 
@@ -86,8 +87,8 @@ class Candidate(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Look(msgspec.Struct, frozen=True, kw_only=True):
-    """`disks`: mount point -> whether it is mounted here, of the cluster's file systems. `marks`: the node's own names and addresses, which
-    differ by nature."""
+    """What is to be looked at on a node. `disks`: mount point -> whether it is mounted here, of the cluster's file systems. `marks`: the
+    node's own names and addresses, which differ by nature."""
 
     node: str
     candidates: tuple[Candidate, ...]

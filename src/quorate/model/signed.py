@@ -20,7 +20,7 @@ def sign(value: msgspec.Struct, key: str, purpose: str) -> str:
 
 
 def read(text: str, kind: type[Kind], key: str, purpose: str) -> Kind | None:
-    """None: not signed by this key for this purpose, or by another version."""
+    """The value in a signed text; None if it is not signed by this key for this purpose, or by another version."""
     body, _, given = text.partition(".")
     if not key or len(text) > CHARACTERS_MAX or not text.isascii():
         return None

@@ -33,5 +33,6 @@ def _looks(state: Element, resource: str) -> Iterator[Element]:
 
 
 def _age(entry: Element) -> tuple[int, int]:
-    """Greater for a later one. The last failure of a recurring monitor stays on record beside what this says since, under one call."""
+    """A key that sorts records by age: greater for a later one. The last failure of a recurring monitor stays on record beside what this
+    says since, under one call."""
     return int(entry.get("call-id") or 0), int(entry.get("last-rc-change") or 0)

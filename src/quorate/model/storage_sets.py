@@ -26,8 +26,8 @@ _CLONES = ("clone", "master")
 
 
 class Volume(msgspec.Struct, frozen=True, kw_only=True):
-    """`front`: the primitive; `clone`: what it is in ("" for one that was left alone). `clients`: who may use it, nothing for all; `user`:
-    as whom they log in, "" for no password. `known_as`: what its iSCSI targets are called."""
+    """A volume of a storage set. `front`: the primitive; `clone`: what it is in ("" for one that was left alone). `clients`: who may use
+    it, nothing for all; `user`: as whom they log in, "" for no password. `known_as`: what its iSCSI targets are called."""
 
     name: str
     front: str
@@ -53,7 +53,7 @@ class Share(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Port(msgspec.Struct, frozen=True, kw_only=True):
-    """`attribute`: of a node; it is 0 there while the interface has no link."""
+    """A network interface that the cluster monitors. `attribute`: of a node; it is 0 there while the interface has no link."""
 
     interface: str
     attribute: str
@@ -61,7 +61,7 @@ class Port(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class StorageSet(msgspec.Struct, frozen=True, kw_only=True):
-    """`resource`: its id. `home`: a node, "" if it has none. `journal`: the device of its write cache."""
+    """A RAID set with its volumes. `resource`: its id. `home`: a node, "" if it has none. `journal`: the device of its write cache."""
 
     name: str
     resource: str
@@ -83,19 +83,20 @@ class StorageSet(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Storage(msgspec.Struct, frozen=True, kw_only=True):
-    """`controllers`: node -> the resource that claims its disks when it is dead. `monitored`: all ports that are looked after."""
+    """All storage sets of a configuration. `controllers`: node -> the resource that claims its disks when it is dead. `monitored`: all
+    ports that are looked after."""
 
     sets: tuple[StorageSet, ...] = ()
     controllers: Mapping[str, str] = {}
     monitored: tuple[Port, ...] = ()
 
     def named(self, name: str) -> StorageSet | None:
-        """By its name, or that of its resource."""
+        """The set with this name, or with a resource of this name."""
         return next((each for each in self.sets if name in (each.name, each.resource)), None)
 
 
 def storage_of(root: Element) -> Storage:
-    """`root`: the element `cib`. Nothing where there is no storage set."""
+    """The storage sets that a configuration describes. `root`: the element `cib`. Nothing where there is no storage set."""
     primitives = list(root.iterfind("configuration/resources//primitive"))
     if not any(each.get("type") in (RAID, *_ATTRIBUTES) or each.get("template") for each in primitives):
         return Storage()
@@ -161,7 +162,7 @@ def _shares(root: Element, name: str) -> Iterator[Share]:
 
 
 def _ports(found: list[tuple[Element, Element | None]]) -> dict[str, Port]:
-    """By attribute."""
+    """The monitored ports, by attribute."""
     ports: dict[str, Port] = {}
     for primitive, template in found:
         if begin := next((each for kind, each in _ATTRIBUTES.items() if is_agent(primitive, template, kind)), ""):
@@ -193,5 +194,6 @@ def _needed(locations: list[Element], ports: Mapping[str, Port]) -> tuple[Port, 
 
 
 def strict_name(text: str) -> str:
-    """As it may stand in an iSCSI name (RFC 3722). Initiators write names in lower case, and LIO compares those of targets exactly."""
+    """A text as it may stand in an iSCSI name (RFC 3722). Initiators write names in lower case, and LIO compares those of targets
+    exactly."""
     return text.lower().replace("_", "-")

@@ -1,4 +1,4 @@
-"""In which encoding a program of our own writes: the same for every command."""
+"""The encoding in which a program of our own writes: the same for every command."""
 
 from __future__ import annotations
 

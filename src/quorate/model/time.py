@@ -231,7 +231,7 @@ class CalendarMoment(NamedTuple):
 
 
 def calendar_moment(moment: int, zone: Zone = UTC) -> CalendarMoment:
-    """As the calendar and the clock on the wall show it in `zone`."""
+    """The fields of a moment, as the calendar and the clock on the wall show it in `zone`."""
     days, rest = divmod(moment + zone.offset(moment), DAY)
     day = datetime.date.fromordinal(days + EPOCH_DAY)
     week_year, week, week_day = day.isocalendar()

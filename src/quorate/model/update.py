@@ -25,7 +25,7 @@ Reboot = Literal["never", "when-needed", "always"]
 
 
 class Step(enum.Enum):
-    """From `CLEARING` to `WATCHING` they are about one node, and are gone through for each."""
+    """The steps of an update. From `CLEARING` to `WATCHING` they are about one node, and are gone through for each."""
 
     SURVEYING = "surveying"  # each node finds out what it would install
     PLANNED = "planned"  # somebody reads the plan
@@ -50,8 +50,8 @@ AT_REST = (Step.HELD, Step.STOPPED)
 
 
 class Options(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """`program`: in place of the package manager. `between`: minutes of the day, by the DC's clock. `timeout_s`: of each step. `may_stop`:
-    primitives that need no second place. `is_drilled`: nodes are compared as by `quorate drill --check`."""
+    """The options of an update. `program`: in place of the package manager. `between`: minutes of the day, by the DC's clock. `timeout_s`:
+    of each step. `may_stop`: primitives that need no second place. `is_drilled`: nodes are compared as by `quorate drill --check`."""
 
     reboot: Reboot = "when-needed"
     program: tuple[str, ...] = ()
@@ -85,10 +85,11 @@ class Turn(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Run(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """`order`: grows with each step, and names what the nodes are to do in it. `node`: whose turn it is. `emptied`: the node that takes no
-    services. `boots`: of all nodes when the turn began; the node's own as its order has it. `serving`: primitives that ran then. `doubt`:
-    why the run stops as soon as the node is back. `is_agreed`: somebody has said yes to the plan. `is_ending`: it was abandoned while a
-    node was away. `has_begun`: a node was done since the start or the last `resume`. `stops`: causes, the last one is the present one."""
+    """One run of an update. `order`: grows with each step, and names what the nodes are to do in it. `node`: whose turn it is. `emptied`:
+    the node that takes no services. `boots`: of all nodes when the turn began; the node's own as its order has it. `serving`: primitives
+    that ran then. `doubt`: why the run stops as soon as the node is back. `is_agreed`: somebody has said yes to the plan. `is_ending`: it
+    was abandoned while a node was away. `has_begun`: a node was done since the start or the last `resume`. `stops`: causes, the last one is
+    the present one."""
 
     id: str
     by: str
@@ -111,7 +112,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     @property
     def key(self) -> str:
-        """Of the present order."""
+        """The key of the present order."""
         return f"{self.id}/{self.order}"
 
     @property
@@ -155,7 +156,7 @@ class Updates(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Package(msgspec.Struct, frozen=True, array_like=True):
-    """`former`: "" for a new one."""
+    """A package that an update installs. `former`: "" for a new one."""
 
     name: str
     version: str
@@ -195,7 +196,7 @@ class Word(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 def read_word(text: str | None) -> Word | None:
-    """None for what is none."""
+    """The word in a text; None for what is none."""
     try:
         return msgspec.json.decode(text, type=Word) if text else None
     except msgspec.MsgspecError:
@@ -209,5 +210,5 @@ def has_work(survey: Survey, options: Options) -> bool:
 
 
 def clock_of(between: tuple[int, int]) -> str:
-    """As `--between` has it."""
+    """A window of the day as `--between` has it."""
     return "-".join(f"{minute // 60:02}:{minute % 60:02}" for minute in between)

@@ -20,7 +20,8 @@ _SCORE_WORDS = {
 
 
 def boolean(text: str | None) -> bool | None:
-    """True or False in any case of letters; None when it is absent or neither (with a blank beside it, too, as in Pacemaker)."""
+    """The truth value of a word, in any case of letters; None when it is absent or neither (with a blank beside it, too, as in
+    Pacemaker)."""
     return None if text is None else _BOOLEANS.get(text.lower())
 
 

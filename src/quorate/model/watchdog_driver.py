@@ -19,7 +19,7 @@ _FIRST = (10, 130)  # /dev/watchdog: the old name of /dev/watchdog0, without fil
 
 
 class Driver(msgspec.Struct, frozen=True, kw_only=True):
-    """`most_s` 0: any time. All 0 and empty: the kernel says nothing."""
+    """What a watchdog's driver can do. `most_s` 0: any time. All 0 and empty: the kernel says nothing."""
 
     identity: str = ""
     least_s: int = 0
@@ -37,7 +37,7 @@ def directory(major: int, minor: int) -> str:
 
 
 def driver(files: Mapping[str, str]) -> Driver:
-    """Of the files' contents; those that are not there or make no sense are passed over."""
+    """The driver that these contents of its files describe; those that are not there or make no sense are passed over."""
 
     def number(name: str) -> int:
         text = files.get(name, "").strip()
@@ -50,7 +50,7 @@ def driver(files: Mapping[str, str]) -> Driver:
 
 
 def seconds(timeout_ms: int) -> int:
-    """Drivers count whole ones."""
+    """A time-out in whole seconds, rounded up: drivers count whole ones."""
     return -(-timeout_ms // 1000)
 
 

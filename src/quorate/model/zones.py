@@ -28,7 +28,7 @@ _POSIX = lazy_pattern(r"^(?:<[A-Za-z0-9+-]{3,}>|[A-Za-z]{3,})[+-]?\d{1,2}(?::\d{
 
 
 class Zone(msgspec.Struct, frozen=True):
-    """`name`: for people. `data`: a TZif file's content; empty: UTC."""
+    """A time zone. `name`: for people. `data`: a TZif file's content; empty: UTC."""
 
     name: str = "UTC"
     data: bytes = b""
@@ -38,8 +38,8 @@ class Zone(msgspec.Struct, frozen=True):
         return _offset(self.data, moment) if self.data else 0
 
     def moment(self, local: int) -> int:
-        """When a clock on the wall first shows `local` (seconds since 1970 as that clock counts them), or first shows more, where
-        the clock jumps over it."""
+        """The moment at which a clock on the wall first shows `local` (seconds since 1970 as that clock counts them), or first shows more,
+        where the clock jumps over it."""
         if not self.data:
             return local
         early, late = local - self.offset(local - DAY), local - self.offset(local + DAY)

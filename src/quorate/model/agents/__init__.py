@@ -31,7 +31,7 @@ class AgentError(Exception):
 
 
 class Parameter(msgspec.Struct, frozen=True, kw_only=True):
-    """`kind` is the agent's word for the type (string, integer, boolean, select, time, second, ...)."""
+    """A parameter of an agent. `kind` is the agent's word for the type (string, integer, boolean, select, time, second, ...)."""
 
     name: str
     kind: str = "string"
@@ -63,7 +63,8 @@ class AgentAction(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Metadata(msgspec.Struct, frozen=True, kw_only=True):
-    """`version` is the agent's own, `ocf_version` that of the API it follows ("1.0" unless it says more)."""
+    """What an agent says about itself. `version` is the agent's own, `ocf_version` that of the API it follows ("1.0" unless it says
+    more)."""
 
     name: str
     version: str = ""
@@ -107,7 +108,7 @@ class Metadata(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def private_parameters(self) -> tuple[str, ...]:
-        """Kept out of digests and listings: those that the agent marks, and those with a name like a password's."""
+        """The parameters that are kept out of digests and listings: those that the agent marks, and those with a name like a password's."""
         return tuple(each.name for each in self.parameters if each.private or names_a_secret(each.name))
 
     @property
@@ -177,7 +178,7 @@ def _version(root: etree._Element) -> str:
 
 
 def _ocf_version(root: etree._Element) -> str:
-    """Of the API that the agent keeps to. One that does not say it is of 1.0, unless it has an action of 1.1."""
+    """The version of the API that the agent keeps to. One that does not say it is of 1.0, unless it has an action of 1.1."""
     text = _text(root.find("version"))
     if re.fullmatch(r"\d+(\.\d+)*", text):
         return text

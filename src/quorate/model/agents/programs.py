@@ -29,7 +29,7 @@ _unit_name = lazy_pattern(r"[A-Za-z0-9:_\\@-][A-Za-z0-9:_.\\@-]*")
 
 
 class NoSuchAgent(SaidError):
-    """There is no such agent here; the message says where it was looked for."""
+    """An agent that is not on this machine; the message says where it was looked for."""
 
 
 class Folders(msgspec.Struct, frozen=True, kw_only=True):

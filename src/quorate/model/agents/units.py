@@ -13,12 +13,12 @@ LISTED = (SERVICE, ".socket", ".mount", ".timer", ".path")  # those that people 
 
 
 def unit_name(agent: str) -> str:
-    """`nginx` is nginx.service."""
+    """The name of the systemd unit that an agent's name stands for. `nginx` is nginx.service."""
     return agent if agent.endswith(SUFFIXES) else f"{agent}{SERVICE}"
 
 
 def file_names(agent: str) -> tuple[str, ...]:
-    """Of the files that describe it: a template's counts for its instances."""
+    """The names of the files that describe a unit: a template's counts for its instances."""
     name = unit_name(agent)
     stem, at, rest = name.partition("@")
     return (name, f"{stem}@.{rest.rpartition('.')[2]}") if at else (name,)

@@ -22,7 +22,7 @@ class Place(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class Device(msgspec.Struct, frozen=True, omit_defaults=True):
-    """`completed`: requests that it ended during the look."""
+    """A block device that is waited for. `completed`: requests that it ended during the look."""
 
     name: str
     completed: int = 0
@@ -30,9 +30,9 @@ class Device(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class Socket(msgspec.Struct, frozen=True, omit_defaults=True):
-    """`kind`: tcp, udp, icmp, raw, unix, other. `state`: open, connecting, listening, closing; "" where there is none. `peer`: address and
-    port, or a file. `repeats`: how often the kernel sent the same again. `unsent`: bytes that the peer has not confirmed. `ends`: processes
-    of this machine at the other end."""
+    """A socket that a process has open. `kind`: tcp, udp, icmp, raw, unix, other. `state`: open, connecting, listening, closing; "" where
+    there is none. `peer`: address and port, or a file. `repeats`: how often the kernel sent the same again. `unsent`: bytes that the peer
+    has not confirmed. `ends`: processes of this machine at the other end."""
 
     kind: str
     state: str = ""
@@ -43,13 +43,13 @@ class Socket(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class Process(msgspec.Struct, frozen=True, omit_defaults=True):
-    """`states`: a letter for each moment of the look, as `ps` has them; "-" before it began, or after its end. `part`: of what it is;
-    "other" is who is at the other end of something. `call`: the system call in which it was all the time, "" if it was in several, or in
-    none. `functions`: of the kernel, in which it waited, the innermost first.
-    `file`, `place`: what that call is about; while a disk is waited for, only if it was the same `place` each time.
-    `ran_ms`, `waited_ms`: on a processor, and ready without one, during the look. `sleeps_s`: for how long it had itself put to sleep.
-    `ends`: processes on which it waits: at the other end of a pipe, or for whose end. `has_waiting_title`: it shows in its command line
-    that it waits for a lock, as PostgreSQL's do."""
+    """What one process did while it was looked at. `states`: a letter for each moment of the look, as `ps` has them; "-" before it began,
+    or after its end. `part`: of what it is; "other" is who is at the other end of something. `call`: the system call in which it was all
+    the time, "" if it was in several, or in none. `functions`: of the kernel, in which it waited, the innermost first. `file`, `place`:
+    what that call is about; while a disk is waited for, only if it was the same `place` each time. `ran_ms`, `waited_ms`: on a processor,
+    and ready without one, during the look. `sleeps_s`: for how long it had itself put to sleep. `ends`: processes on which it waits: at the
+    other end of a pipe, or for whose end. `has_waiting_title`: it shows in its command line that it waits for a lock, as PostgreSQL's
+    do."""
 
     pid: int
     parent: int
@@ -73,8 +73,9 @@ class Process(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class Look(msgspec.Struct, frozen=True, omit_defaults=True):
-    """`first`: the process that runs the operation. `window_ms`: how long was looked. `full`: file systems without room that the processes
-    use. `answered_ms`: how long ago the service sent something to a client of its own; -1: not known."""
+    """One look at the processes of a slow operation. `first`: the process that runs the operation. `window_ms`: how long was looked.
+    `full`: file systems without room that the processes use. `answered_ms`: how long ago the service sent something to a client of its own;
+    -1: not known."""
 
     first: int
     window_ms: int

@@ -28,7 +28,7 @@ _NOISE = ("Parse error: Ignoring unknown option ", "Please use '-h' for usage")
 
 
 def lines(errors: str) -> list[str]:
-    """Without empty ones; what a terminal would obey becomes a question mark."""
+    """The lines of an agent's error output, without empty ones; what a terminal would obey becomes a question mark."""
     found = (" ".join(line.split()) for line in errors.splitlines())
     return ["".join(c if c.isprintable() else "?" for c in line) for line in found if line]
 
@@ -55,7 +55,7 @@ def causes(errors: str) -> tuple[list[str], list[str]]:
 
 
 def _without_source(errors: str) -> Iterator[str]:
-    """Without Python's warnings, and the lines of source below them and below its errors."""
+    """The lines of an error output without Python's warnings, and the lines of source below them and below its errors."""
     is_below = False
     for line in errors.splitlines():
         if is_below and line[:1].isspace():
@@ -99,7 +99,7 @@ def _last(said: Sequence[str], room: int, *, may_cut: bool) -> str:
 
 
 def shortened(text: str, room: int) -> str:
-    """Without its middle: what failed stands at the beginning of a message, why at its end."""
+    """The text cut to `room` characters. Its middle goes: what failed stands at the beginning of a message, why at its end."""
     if len(text) <= room:
         return text
     kept = room - len(_CUT)

@@ -68,8 +68,8 @@ class Recipient(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Alert(msgspec.Struct, frozen=True, kw_only=True):
-    """`classes` None: no <select>, so nodes, fencing and resources. `attributes`: names, empty for all. `own_kinds` None:
-    those of the classes. `asks`: questions are put through this alert, to its recipients in turn."""
+    """An alert of the CIB. `classes` None: no <select>, so nodes, fencing and resources. `attributes`: names, empty for all. `own_kinds`
+    None: those of the classes. `asks`: questions are put through this alert, to its recipients in turn."""
 
     id: str
     path: str
@@ -248,7 +248,7 @@ class Queued(msgspec.Struct, frozen=True, kw_only=True, tag="queued"):
 
 
 class Done(msgspec.Struct, frozen=True, kw_only=True, tag="done"):
-    """It has been told there, or given up."""
+    """A record that an event has been told to one recipient, or was given up."""
 
     sequence: int
     alert: str
@@ -294,5 +294,5 @@ def encode(record: Record) -> bytes:
 
 
 def decode(data: bytes) -> Record:
-    """Raises msgspec.ValidationError or msgspec.DecodeError."""
+    """Decode a record. Raises msgspec.ValidationError or msgspec.DecodeError."""
     return decoded(_decoder, data)

@@ -33,7 +33,8 @@ _MAC_BYTES = 16
 
 
 class SignedAnswer(msgspec.Struct, frozen=True, array_like=True):
-    """`until`: wall seconds. `by`: the recipient's value, as an address. `loss`: of the node, which one is meant."""
+    """What the token of an answer says. `until`: wall seconds. `by`: the recipient's value, as an address. `loss`: of the node, which one
+    is meant."""
 
     cluster: str
     target: str
@@ -75,7 +76,8 @@ def sign(answer: SignedAnswer, key: bytes) -> str:
 
 
 def read(token: str, keys: Sequence[bytes], cluster: str, wall: int) -> SignedAnswer:
-    """Raises AnswerError. `keys`: any of them may have signed it (the cluster's key may be changing)."""
+    """Check a token and return the answer in it. Raises AnswerError. `keys`: any of them may have signed it (the cluster's key may be
+    changing)."""
     plain = token.strip()
     if not PATTERN.fullmatch(plain) or len(plain) > TOKEN_CHARACTERS_MAX:
         raise AnswerError("malformed", say("answers.no-token"))

@@ -48,7 +48,7 @@ def kinds_of(nature: Nature) -> tuple[str, ...]:
 
 
 def kinds(nature: Nature, quote: str = "") -> str:
-    """In words, for the reference: "lock, disk and witness"."""
+    """The kinds of arbiters of this nature in words, for the reference: "lock, disk and witness"."""
     *names, last = (f"{quote}{kind}{quote}" for kind in kinds_of(nature))
     return f"{', '.join(names)} and {last}" if names else last
 
@@ -319,10 +319,10 @@ class Operation(enum.Enum):
 
 
 class Question(msgspec.Struct, frozen=True, kw_only=True):
-    """`holder`: the node that asks for its side. `epoch` and `lineage` of the configuration (rules of the log): an arbiter
-    records (epoch, lineage, holder) and refuses who comes with an older lineage, or within one lineage with an older
-    epoch. `token`: the fencing token of the grant that is renewed or released. `members`: the side, for people. `party`: the arbiter
-    itself, where a change of the settings has given its name to another: the host may still know the former one."""
+    """A question to an arbiter. `holder`: the node that asks for its side. `epoch` and `lineage` of the configuration (rules of the log):
+    an arbiter records (epoch, lineage, holder) and refuses who comes with an older lineage, or within one lineage with an older epoch.
+    `token`: the fencing token of the grant that is renewed or released. `members`: the side, for people. `party`: the arbiter itself, where
+    a change of the settings has given its name to another: the host may still know the former one."""
 
     arbiter: str
     key: int
@@ -348,8 +348,8 @@ class Verdict(enum.Enum):
 
 
 class ArbiterAnswer(msgspec.Struct, frozen=True, kw_only=True):
-    """`token`: the fencing token of the grant (grows with each new holder, never repeated). `holder`, `epoch`, `lineage`:
-    what is recorded, where it is known. `detail`: one sentence for people, without secrets."""
+    """An arbiter's answer to a question. `token`: the fencing token of the grant (grows with each new holder, never repeated). `holder`,
+    `epoch`, `lineage`: what is recorded, where it is known. `detail`: one sentence for people, without secrets."""
 
     arbiter: str
     key: int

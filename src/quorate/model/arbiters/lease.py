@@ -18,10 +18,10 @@ PPM = 1_000_000
 
 
 class LeasePlan(msgspec.Struct, frozen=True, kw_only=True):
-    """`lease_ms`: what is asked for. `interval_ms`: between two renewals. `timeout_ms`: an answer that takes longer is
-    none. `stop_ms`: the slowest stop of all that depends on the lease, in sequence. `notice_ms`: from giving up until the
-    first stop begins (a monitor's interval and run, a scheduler's run). `drift_ppm`: how much slower the holder's clock
-    may run than the granter's."""
+    """The times by which a lease is held. `lease_ms`: what is asked for. `interval_ms`: between two renewals. `timeout_ms`: an answer that
+    takes longer is none. `stop_ms`: the slowest stop of all that depends on the lease, in sequence. `notice_ms`: from giving up until the
+    first stop begins (a monitor's interval and run, a scheduler's run). `drift_ppm`: how much slower the holder's clock may run than the
+    granter's."""
 
     lease_ms: int
     interval_ms: int
@@ -36,7 +36,7 @@ class LeasePlan(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def give_up_ms(self) -> int:
-        """After asking for the last renewal that succeeded: when stopping must begin. May be negative."""
+        """The time from asking for the last renewal that succeeded until stopping must begin. May be negative."""
         return self.usable_ms - self.stop_ms - self.notice_ms
 
     @property

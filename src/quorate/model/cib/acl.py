@@ -86,7 +86,7 @@ class Permissions:
 
 
 def is_restricted(cib: Cib, user: str | None, now: int = 0) -> bool:
-    """As of wall second `now`."""
+    """Whether access lists apply to the user, as of wall second `now`."""
     return bool(user) and user not in UNRESTRICTED and options_at(cib, now).enable_acl
 
 

@@ -65,7 +65,7 @@ class Judge:
         return [self._refusal("configuration.acl-create", each) for each in created if not _may_create(after, each)]
 
     def _moved(self, edit: Edit, after: Permissions) -> list[Flaw]:
-        """Among its siblings, whose order counts."""
+        """Refusals for elements that the user may not move among their siblings, whose order counts."""
         parents = ((each, each.getparent()) for each in edit.moved if edit.cib.contains(each))
         return [
             self._refusal("configuration.acl-move", each)
@@ -127,18 +127,18 @@ def _level(permissions: Permissions, element: Element, attribute: str | None) ->
 
 
 def _writes_all_of(permissions: Permissions, element: Element) -> bool:
-    """Itself and each of its attributes."""
+    """Whether the user may write the element and each of its attributes."""
     return permissions.may_write(element) and all(permissions.may_write(element, name) for name, _ in attributes_of(element))
 
 
 def may_remove(permissions: Permissions, element: Element) -> bool:
-    """With all that is in it."""
+    """Whether the user may remove the element with all that is in it."""
     return all(_writes_all_of(permissions, each) for each in element.iter(etree.Element))
 
 
 def _may_create(permissions: Permissions, element: Element) -> bool:
-    """A new element around others may have an id and nothing else, as with Pacemaker: who may set a target role can do so for a resource
-    without meta attributes. Not inside the lists themselves, and not where a word forbids it."""
+    """Whether the user may create the element. A new element around others may have an id and nothing else, as with Pacemaker: who may set
+    a target role can do so for a resource without meta attributes. Not inside the lists themselves, and not where a word forbids it."""
     inner = list(element.iterchildren(etree.Element))
     if permissions.may_write(element):
         return _writes_all_of(permissions, element) and all(_may_create(permissions, each) for each in inner)

@@ -38,7 +38,7 @@ def is_evaluated(xpath: str) -> bool:
 
 
 def _branches(xpath: str) -> list[str]:
-    """One that is no search, where they cannot be told apart."""
+    """The searches that an XPath joins with `|`. Where they cannot be told apart, the result is one text that is no search."""
     branches = _BRANCH.findall(xpath)
     return [each.strip() for each in branches] if "|".join(branches) == xpath and 0 < len(branches) <= BRANCHES_MAX else [""]
 

@@ -22,7 +22,7 @@ def check(cib: Cib, user: str | None, operation: Operation, groups: Collection[s
 
 
 def tried(cib: Cib, user: str | None, operation: Operation, groups: Collection[str] = ()) -> tuple[Cib, list[Flaw]]:
-    """As `check`, with the document that would come of it."""
+    """Run an operation on a copy: the document that would come of it, and the complaints of `check`."""
     after = cib.copy()
     tried_one = msgspec.structs.replace(operation, user=user, groups=tuple(groups))
     outcome = apply(after, tried_one, with_patch=False, attributes_max=ATTRIBUTES_MAX)

@@ -139,7 +139,7 @@ class _Aside:
         parent.remove(element)
 
     def strip(self, element: Element, names: list[str]) -> None:
-        """To the attributes of these names, and the id."""
+        """Reduce an element to the attributes of these names, and the id."""
         attributes = attributes_of(element)
         self._out.append((element, None, None, attributes))
         element.attrib.clear()

@@ -30,7 +30,7 @@ def filled(top: Element) -> Iterator[Element]:
 
 
 def runtime_of(bundle: Element) -> Element | None:
-    """Its element `docker`, `podman` or `rkt`."""
+    """The bundle's element `docker`, `podman` or `rkt`."""
     return next((child for child in bundle if child.tag in RUNTIMES), None)
 
 
@@ -48,7 +48,7 @@ def nodes_of(bundle: Element) -> list[str]:
 
 
 def promoted_max(bundle: Element) -> int:
-    """0: what is inside is not promotable."""
+    """How many replicas of the bundle may be promoted; 0 if what is inside is not promotable."""
     runtime = runtime_of(bundle)
     return 0 if runtime is None else _count(runtime.get("promoted-max") or runtime.get("masters"))
 
@@ -66,7 +66,7 @@ def containers_of(bundle: Element) -> dict[str, str]:
 
 
 def nodes_in(top: Element) -> list[str]:
-    """Of all bundles, in the order of the document."""
+    """The guest nodes of all bundles, in the order of the document."""
     return [name for bundle in filled(top) for name in nodes_of(bundle)]
 
 

@@ -74,7 +74,8 @@ def _is_under_way(record: Element) -> bool:
 
 
 def _clear_kept_failures(state: Element, cleared: HistoryCleared) -> bool:
-    """With a fail count goes the failure that was kept for it; what is known of the resource stays."""
+    """Remove the node's last-failure records that a cleanup is about, and return whether there were any. With a fail count goes the failure
+    that was kept for it; what is known of the resource stays."""
     changed = False
     for element in state.findall("lrm/lrm_resources/lrm_resource"):
         id = element.get("id", "")

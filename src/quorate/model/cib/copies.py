@@ -21,7 +21,7 @@ _MANIFOLD = frozenset({"clone", "master", "bundle"})
 
 
 class Copies(msgspec.Struct, frozen=True, kw_only=True):
-    """`at`: wall seconds. `holders`: the nodes that have the attribute."""
+    """A resource that was found running on several nodes. `at`: wall seconds. `holders`: the nodes that have the attribute."""
 
     resource: str
     nodes: tuple[str, ...]
@@ -43,7 +43,7 @@ def found_twice(cib: Cib, result: entries.ActionResult, online: Collection[str],
 
 
 def _runs(history: Element) -> bool:
-    """By the last answer of the agent. What is under way has none yet."""
+    """Whether the resource runs, by the last answer of the agent. What is under way has none yet."""
     answers = [record for record in history.iterchildren("lrm_rsc_op") if number_in(record, "op-status") != PENDING]
     last = max(answers, key=lambda record: number_in(record, "call-id"), default=None)
     is_well = last is not None and number_in(last, "op-status") == COMPLETE and number_in(last, "rc-code") in ACTIVE_CODES

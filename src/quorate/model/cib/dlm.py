@@ -25,7 +25,8 @@ def daemons(top: Element) -> Iterator[tuple[str, Sentence]]:
 
 
 def users(top: Element) -> Iterator[tuple[str, Sentence]]:
-    """Of those that need it as a rule. Each can be set up in a way that does not, and the configuration does not tell."""
+    """(id, what to say) of the resources that need the DLM as a rule. Each can be set up in a way that does not, and the configuration does
+    not tell."""
     for resource in top.iter("primitive", "template"):
         if resource.get("class") == "ocf" and (what := _need(resource)):
             yield resource.get("id", ""), say("configuration.needs-dlm", what=what)

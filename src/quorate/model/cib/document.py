@@ -275,7 +275,7 @@ class Cib:
         return self._ids
 
     def references(self) -> Index:
-        """For each id, the elements of the configuration that refer to it (`rsc`, `first`, `id-ref`, obj_ref, ...)."""
+        """An index that gives, for each id, the elements of the configuration that refer to it (`rsc`, `first`, `id-ref`, obj_ref, ...)."""
         if self._references is None:
             self._build_index()
         assert self._references is not None
@@ -306,7 +306,7 @@ class Cib:
             self.index_subtree(configuration)
 
     def index_subtree(self, top: Element) -> None:
-        """For `Edit`: the subtree has joined the configuration."""
+        """Add a subtree that has joined the configuration to the index. `Edit` calls this."""
         if self._ids is None or self._references is None:
             return
         for element in top.iter(etree.Element):
@@ -317,7 +317,7 @@ class Cib:
                 self._references.setdefault(target, {})[element] = None
 
     def unindex_subtree(self, top: Element) -> None:
-        """For `Edit`: the subtree leaves the configuration (or is about to be indexed anew)."""
+        """Take a subtree out of the index: it leaves the configuration, or is about to be indexed anew. `Edit` calls this."""
         if self._ids is None or self._references is None:
             return
         for element in top.iter(etree.Element):
@@ -364,7 +364,8 @@ def is_comment(node: Element) -> bool:
 
 
 def attributes_of(element: Element) -> list[tuple[str, str]]:
-    """In their order. lxml looks each value up by its name, which takes the square of the time where there are thousands."""
+    """The attributes of an element, in their order. lxml looks each value up by its name, which takes the square of the time where there
+    are thousands."""
     attributes = element.attrib
     if len(attributes) > _FEW:
         return list(zip(cast("list[str]", attributes.keys()), _values(element), strict=True))

@@ -61,7 +61,8 @@ class Edit:
                  "_attributes_max")  # fmt: skip
 
     def __init__(self, cib: Cib, *, attributes_max: int | None = None) -> None:
-        """`attributes_max`: with how many an element gets no more (CibError); None: any number, however long it takes."""
+        """Begin a change of `cib`. `attributes_max`: with how many an element gets no more (CibError); None: any number, however long it
+        takes."""
         self.cib = cib
         self._attributes_max = attributes_max
         self.modified: dict[Element, list[tuple[str, str]]] = {}  # element -> its attributes before
@@ -352,7 +353,7 @@ def new_patchset(source: CibVersion, target: CibVersion) -> Element:
 
 
 def _describe_attributes(diff: Element, element: Element, before: list[tuple[str, str]], told: Collection[str]) -> None:
-    """`told`: names to list though their value is the old one."""
+    """Add the changes of an element's attributes to a patch set. `told`: names to list though their value is the old one."""
     old = dict(before)
     new = dict(attributes_of(element))
     if old == new and not told:

@@ -25,7 +25,7 @@ def attribute(said: Sentence | msgspec.UnsetType) -> dict[str, str]:
 
 
 def exit_reason(record: Element) -> Said:
-    """Of an `lrm_rsc_op`. The text where the other cannot be read."""
+    """Why the operation of an `lrm_rsc_op` failed: as a sentence, or as its text where the sentence cannot be read."""
     text, said = record.get(REASON) or "", record.get(SAID)
     if not text or said is None:
         return text

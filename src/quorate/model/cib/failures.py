@@ -23,7 +23,7 @@ _OF_A_FAILURE = lazy_pattern(r"^(?:\S+ of )?(\S+) (?:could not be stopped|failed
 
 
 def failed_resource(cause: Said) -> str:
-    """For which resource a node is fenced; "" if it was lost, or somebody asked for it."""
+    """The resource for whose failure a node is fenced; "" if it was lost, or somebody asked for it."""
     if isinstance(cause, Sentence):
         return str(cause.fields["resource"]) if cause.code in _CODES else ""
     found = _OF_A_FAILURE.match(cause)

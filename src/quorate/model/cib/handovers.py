@@ -75,7 +75,7 @@ def _is_clear(resource: Element, ends: tuple[str, ...]) -> bool:
 
 
 def _condition(record: Element | None) -> str:
-    """In which state the operation has left the resource, or found it; "" if that is not clear."""
+    """The state in which the operation has left the resource, or found it; "" if that is not clear."""
     if record is None or number_in(record, "op-status") != status.COMPLETE:
         return ""
     rc, operation = number_in(record, "rc-code"), record.get("operation", "")

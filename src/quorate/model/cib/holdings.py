@@ -49,8 +49,8 @@ def host_of(cib: Cib, remote: str) -> str:
 
 
 def mark_holding(cib: Cib, node: str, boot: str | None) -> None:
-    """For readers of the status section, and for the disk: the node has left the cluster in this boot of it, and what its history has
-    may still run. None: that is over."""
+    """Mark that the node has left the cluster in this boot of it, and that what its history has may still run. None removes the mark. It is
+    for readers of the status section, and for the disk."""
     state = find_node_state(cib, node)
     if state is None:
         return
@@ -164,7 +164,7 @@ def forget(resource: Element) -> None:
 
 
 def _counts_as_stopped(resource: Element) -> bool:
-    """By the scheduler: the agent could not even look, or not stop what was never begun."""
+    """Whether the scheduler takes the resource for stopped: the agent could not even look, or not stop what was never begun."""
     newest = newest_record(resource)
     if newest is None:
         return False
@@ -185,7 +185,7 @@ def is_doubtful_stop(cib: Cib, node: str, resource: str, operation: str) -> bool
 
 
 def mark_doubtful(cib: Cib, node: str, resource: str) -> None:
-    """That is kept with the stop, which takes the place of what it was seen by."""
+    """Mark a stop as one of what was never begun. That is kept with the stop, which takes the place of what it was seen by."""
     found = _history(cib, node, resource)
     for record in found.iterchildren("lrm_rsc_op") if found is not None else ():
         if record.get("operation") == "stop":
@@ -213,7 +213,7 @@ def forget_first_probes(cib: Cib, node: str) -> None:
 
 
 def newest_record(resource: Element) -> Element | None:
-    """`resource`: its history, an `lrm_resource`."""
+    """The newest record of an operation on a resource. `resource`: its history, an `lrm_resource`."""
     records = resource.iterchildren("lrm_rsc_op")
     return max(records, key=lambda record: (number_in(record, "call-id"), record.get("id", "").endswith("_last_0")), default=None)
 

@@ -20,7 +20,8 @@ _WORDS = frozenset({"start", "stop", "monitor", "migrate_from"})  # by which a n
 
 
 def note_departure(cib: Cib, resource: str, operation: str, ends: Mapping[str, str | None]) -> None:
-    """It may be on its way: what the target's history has said of it is out of date. `ends`: migrate_source and migrate_target."""
+    """Note at the target of a `migrate_to` that the resource may be on its way: what the target's history has said of it is out of date.
+    `ends`: migrate_source and migrate_target."""
     source, target = ends.get("migrate_source"), ends.get("migrate_target")
     if operation == "migrate_to" and source and target:
         there = find_history(cib, target, resource)
@@ -29,7 +30,7 @@ def note_departure(cib: Cib, resource: str, operation: str, ends: Mapping[str, s
 
 
 def note_result(cib: Cib, result: ActionResult) -> None:
-    """After it was recorded."""
+    """Bring the marks of a migration up to date, after a result was recorded."""
     resource, operation = result.resource, result.operation
     if result.rc == RC_REFUSED:  # never begun
         there = find_history(cib, result.migrate_target or "", resource) if operation == "migrate_to" else None
@@ -50,7 +51,7 @@ def note_result(cib: Cib, result: ActionResult) -> None:
 
 
 def is_outdated(cib: Cib, result: ActionResult) -> bool:
-    """Of a probe that nobody waits for any more: whether it began before the resource was let go to this node."""
+    """Whether a probe that nobody waits for any more began before the resource was let go to this node."""
     here = find_history(cib, result.node, result.resource)
     return here is not None and ARRIVING in here.attrib and result.operation == "monitor" and not result.interval_ms
 
@@ -100,7 +101,8 @@ def take_for_arrived(cib: Cib, node: str) -> None:
 
 
 def doubt_arrivals(cib: Cib) -> None:
-    """After histories were forgotten: what is on its way by a forgotten one only is looked for where it was going."""
+    """Look for a resource where it was going, if only a forgotten history says that it is on its way. Call it after histories were
+    forgotten."""
     for state in cib.status.iterchildren("node_state"):
         for here in state.findall(f"lrm/lrm_resources/lrm_resource[@{ARRIVING}]"):
             resource = here.get("id", "")

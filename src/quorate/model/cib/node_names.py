@@ -32,7 +32,8 @@ _OWN = ("node", "node_state", "lrm_rsc_op")  # go with the node
 
 
 class Mention(msgspec.Struct, frozen=True, kw_only=True):
-    """`id`: of the constraint, level or resource. `is_meant`: it is known to mean the node; else only the word is there."""
+    """A place in the configuration that names a node. `id`: of the constraint, level or resource. `is_meant`: it is known to mean the node;
+    else only the word is there."""
 
     id: str
     what: Said
@@ -62,7 +63,7 @@ def _mentions(cib: Cib, name: str) -> Iterator[Mention]:
 
 
 def rename_node(cib: Cib, former: str, name: str) -> None:
-    """Everywhere at once. The same on every member, for the same document."""
+    """Give a node another name, everywhere at once. The same on every member, for the same document."""
     for element in list(cib.root.iter(etree.Element)):
         if _names_in_attribute(element, former):
             element.set(_attribute(element), name)

@@ -37,7 +37,7 @@ def cluster_options_place() -> PairPlace:
 
 
 def defaults_place(section: str) -> PairPlace:
-    """`section`: rsc_defaults or op_defaults."""
+    """Where the defaults of resources or operations stand. `section`: rsc_defaults or op_defaults."""
     return PairPlace(section=section, set_tag="meta_attributes", set_id=f"{section}-options")
 
 
@@ -61,7 +61,8 @@ def tickets_place() -> PairPlace:
 
 
 def resource_place(cib: Cib, resource: str, set_tag: str) -> PairPlace:
-    """`set_tag`: meta_attributes, instance_attributes or utilization. CibError when there is no such resource."""
+    """Where the pairs of a resource stand. `set_tag`: meta_attributes, instance_attributes or utilization. CibError when there is no such
+    resource."""
     element = cib.find_id(resource)
     if element is None or element.tag not in ("primitive", "template", "group", "clone", "master", "bundle"):
         raise CibError(

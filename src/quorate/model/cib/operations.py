@@ -490,7 +490,7 @@ class _Sought:
                 yield each
 
     def _fewest(self, tag: str, attributes: list[tuple[str, str]]) -> list[Element]:
-        """Those with one of the attributes, the rarest."""
+        """The elements of this tag that have the rarest of these attributes."""
         if tag not in self._sorted:
             found = self._sorted[tag] = {None: list(self._start.iter(tag))}
             for each in found[None]:

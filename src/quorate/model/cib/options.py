@@ -23,7 +23,7 @@ def reading_at(cib: Cib, now: int, zone: Zone = UTC) -> Reading:
 
 
 def option_name(cib: Cib | None, name: str) -> str:
-    """Of a cluster option's names the one that is set and counts, for a command that changes it; `name` where none is."""
+    """The name of a cluster option that is set and counts, for a command that changes it; `name` where none is."""
     section = None if cib is None else cib.section("crm_config")
     found = {pair.get("name") for pair in section.iterfind("cluster_property_set/nvpair")} if section is not None else set()
     return next((each for each in CLUSTER[name].names if each in found), name)

@@ -10,7 +10,8 @@ from quorate.model.words import in_words
 
 
 class Outcome(msgspec.Struct, frozen=True, kw_only=True):
-    """`rc` is the exit code of Pacemaker's tools (0 is OK); on any other value the document is unchanged.
+    """The result of an operation on the CIB. `rc` is the exit code of Pacemaker's tools (0 is OK); on any other value the document is
+    unchanged.
 
     `patch` is the version 2 patch set of what changed, None where nothing did. `config_changed` also covers the epochs
     and the schema: it tells what must be on disk before it is acknowledged.

@@ -117,7 +117,7 @@ def _complete(edit: Edit, left: _Left) -> None:
 
 
 def _matches(before: list[Element], wanted: list[Element]) -> dict[int, Element]:
-    """For a place among the wanted children the present one that stays."""
+    """The present children that stay, by their places among the wanted ones."""
     old_keys, new_keys = [(_key(child), child) for child in before], [(_key(child), child) for child in wanted]
     ambiguous = _ambiguous(old_keys) | _ambiguous(new_keys)
     if ambiguous:
@@ -191,7 +191,7 @@ def _equal_groups(
     wanted: list[tuple[tuple[str, str], Element]],
     keys: set[tuple[str, str]],
 ) -> set[tuple[str, str]]:
-    """Those groups of indistinguishable siblings that are the same on both sides, and so may stay."""
+    """The groups of indistinguishable siblings that are the same on both sides, and so may stay."""
     old, new = _texts(before, keys), _texts(wanted, keys)
     return {key for key in keys if old.get(key) == new.get(key)}
 

@@ -38,7 +38,8 @@ class _Step(msgspec.Struct):
 
 
 class Finder:
-    """For one document, while it is changed: `leaves` and `renamed` are told of it. Elements that join are not found by it."""
+    """Finds elements by their paths in one document, while it is changed: `leaves` and `renamed` are told of it. Elements that join are not
+    found by it."""
 
     __slots__ = ("_asked", "_children", "_root")
 
@@ -48,7 +49,7 @@ class Finder:
         self._children: dict[Element, dict[Key, dict[Element, None]]] = {}
 
     def find(self, path: str, position: int | None = None) -> Element | None:
-        """A comment is named by its `position` in the parent."""
+        """The element that a path names, or None. A comment is named by its `position` in the parent."""
         if path.endswith("/comment"):
             parent = self.find(path[: -len("/comment")])
             if parent is None or position is None or position >= len(parent):
@@ -81,14 +82,14 @@ class Finder:
         return known
 
     def leaves(self, element: Element) -> None:
-        """Before it is taken out."""
+        """Forget an element. Call it before the element is taken out."""
         parent = element.getparent()
         if parent is not None and (known := self._children.get(parent)) is not None and not is_comment(element):
             for key in keys_of(element):
                 known[key].pop(element, None)
 
     def renamed(self, element: Element, before: list[Key]) -> None:
-        """After its attributes have changed. `before`: its keys until then."""
+        """Note that an element's attributes have changed. `before`: its keys until then."""
         parent, keys = element.getparent(), keys_of(element)
         if keys == before or parent is None or (known := self._children.get(parent)) is None:
             return
@@ -102,7 +103,7 @@ class Finder:
 
 
 def keys_of(element: Element) -> list[Key]:
-    """That of all with its tag first."""
+    """The keys under which an element is found. The first is that of all elements with its tag."""
     tag = str(element.tag)
     return [(tag, "", ""), *((tag, name, value) for name in _SORTED_BY if (value := element.get(name)) is not None)]
 
@@ -117,7 +118,7 @@ def _has(element: Element, step: _Step) -> bool:
 
 
 def _steps(path: str) -> list[_Step] | None:
-    """None: not a path of names and ids."""
+    """The steps of a path; None if it is not a path of names and ids."""
     if len(path) > LENGTH_MAX:
         return None
     steps: list[_Step] = []

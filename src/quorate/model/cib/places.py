@@ -9,8 +9,8 @@ T = TypeVar("T", bound=Hashable)
 
 
 def displaced(asked: Iterable[T], before: Sequence[T], after: Sequence[T]) -> list[T]:
-    """Those `asked` for whose place differs, one after the other. Of one that moved to the front its old place no longer
-    counts for the others, of one that moved to the back its new one."""
+    """The siblings `asked` for whose place differs, one after the other. Of one that moved to the front its old place no longer counts for
+    the others, of one that moved to the back its new one."""
     if before == after:
         return []
     left_old, left_new = list(before), list(after)

@@ -24,7 +24,8 @@ def known_attribute(cib: Cib, node: str, name: str, set_type: str = "instance_at
 
 
 def is_private(cib: Cib, name: str) -> bool:
-    """Also one that was deleted: it stays private when it is set again. Asked for each attribute that is set: all nodes in one pass."""
+    """Whether an attribute is private. One that was deleted counts too: it stays private when it is set again. Asked for each attribute
+    that is set: all nodes in one pass."""
     return _is_in(cib, status.PRIVATE, name)
 
 
@@ -55,7 +56,7 @@ def set_private(cib: Cib, node: str, name: str, value: str | None) -> bool:
 
 
 def delete_private(cib: Cib, node: str, pattern: str) -> bool:
-    """Those whose names match a regular expression anywhere. A malformed one matches nothing."""
+    """Delete the node's private attributes whose names match a regular expression anywhere. A malformed one matches nothing."""
     try:
         expression = compiled(pattern)
     except PatternError:

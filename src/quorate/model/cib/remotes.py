@@ -33,7 +33,8 @@ def is_connection(what: _Of) -> bool:
 
 
 def is_connection_element(element: Element) -> bool:
-    """`element`: a `primitive` without a template, a `template` or an `lrm_resource`."""
+    """Whether the element names the agent of a remote connection. `element`: a `primitive` without a template, a `template` or an
+    `lrm_resource`."""
     return (element.get("class"), element.get("provider"), element.get("type")) == CONNECTION
 
 
@@ -60,19 +61,20 @@ def connected_in(resources: Element) -> list[str]:
 
 
 def names_in(resources: Element) -> list[str]:
-    """In the order of the document: remote nodes, guests, those of bundles. `resources`: the section, or anything above it."""
+    """The names of remote nodes, guests and the nodes of bundles, each in the order of the document. `resources`: the section, or anything
+    above it."""
     found = connected_in(resources)
     pairs = resources.iterfind(".//meta_attributes/nvpair")
     return found + [value for pair in pairs if pair.get("name") == GUEST and (value := pair.get("value"))] + nodes_in(resources)
 
 
 def mark_connected(cib: Cib, name: str) -> None:
-    """Its connection is up; whatever was fenced before is another matter."""
+    """Mark that the connection of a remote node is up; whatever was fenced before is another matter."""
     _mark(cib, name, in_ccm="true", fenced="0")
 
 
 def mark_away(cib: Cib, name: str, *, is_fenced: bool = False) -> None:
-    """`is_fenced`: just now; that holds until it is connected again."""
+    """Mark that a remote node is not connected. `is_fenced`: it was fenced just now; that holds until it is connected again."""
     _mark(cib, name, in_ccm="false", fenced="1" if is_fenced else None)
 
 

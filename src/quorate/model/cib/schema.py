@@ -162,7 +162,7 @@ def _check_children(element: Element, shape: Shape) -> list[Flaw]:
 
 
 def _check_id(ids: _Ids, element: Element, *, new: bool) -> Iterable[Flaw]:
-    """Of two with one id the later one is at fault, or the `new` one, wherever it stands."""
+    """Report an id that is used twice. Of two with one id the later one is at fault, or the `new` one, wherever it stands."""
     id = element.get("id")
     if id is None or element.tag in OUTSIDE_IDS:
         return

@@ -37,14 +37,15 @@ _TESTED = lazy_pattern(rf"@({_NAME})", re.ASCII)
 
 
 class _Part(msgspec.Struct):
-    """From one // to the next. `below`: how many steps lead down from its first element to what it finds."""
+    """The part of a search from one // to the next. `below`: how many steps lead down from its first element to what it finds."""
 
     path: str
     below: int = 0
 
 
 def is_quick(search: str, tests: re.Pattern[str] = TESTS) -> bool:
-    """`tests`: what may stand in brackets. A change can name what it has found by the values of TESTS only."""
+    """Whether a search is of the kind that `quick` can answer. `tests`: what may stand in brackets. A change can name what it has found by
+    the values of TESTS only."""
     return _parts(search, tests) is not None
 
 
@@ -68,7 +69,7 @@ def quick(root: Element, search: str, tests: re.Pattern[str] = TESTS) -> list[El
 
 
 def _parts(search: str, tests: re.Pattern[str] = TESTS) -> list[_Part] | None:
-    """None: the search is not quick."""
+    """The parts of a quick search; None if the search is not quick."""
     if len(search) > LENGTH_MAX or len(_TESTED.findall(search)) > TESTS_MAX:
         return None
     parts: list[_Part] = []
@@ -95,7 +96,8 @@ def _parts(search: str, tests: re.Pattern[str] = TESTS) -> list[_Part] | None:
 
 
 def _end_of_tests(search: str, at: int, tests: re.Pattern[str], *, is_child: bool) -> int | None:
-    """Behind the brackets at `at`. A number counts below one parent, so that it has no place behind //."""
+    """The position behind the brackets at `at`; None if they are not allowed. A number counts below one parent, so that it has no place
+    behind //."""
     while search.startswith("[", at):
         if is_child and (place := _PLACE.match(search, at)) is not None:
             at = place.end()
@@ -135,7 +137,7 @@ def chosen(kind: str, found: list[Element]) -> list[Element]:
 
 
 def path_to(elements: list[Element], search: str) -> str | None:
-    """For one element, the path that stands for the search; None where that takes a patch set (`deletions`)."""
+    """The path that stands for a search which has found one element; None where that takes a patch set (`deletions`)."""
     return _path(elements[0], search) if len(elements) == 1 and not is_comment(elements[0]) else None
 
 
@@ -151,7 +153,8 @@ def deletions(elements: list[Element], search: str) -> bytes:
 
 
 def _path(element: Element, search: str) -> str:
-    """By ids, with the values that the search has asked for: where another change was faster, nothing is there any more."""
+    """The path of an element by ids, with the values that the search has asked for: where another change was faster, nothing is there any
+    more."""
     if is_comment(element):
         return element_path(element)
     values = [(name, element.get(name)) for name in tested(search)[:_VALUES_MAX] if name != "id"]

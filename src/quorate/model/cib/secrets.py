@@ -55,15 +55,16 @@ _WORDS = ("pass", "secret", "token", "credential", "authorization", "key", "pwd"
 
 
 def permission_xpath() -> str:
-    """For access lists: the options and parameters of the configuration whose names look like a secret's. XPath has no patterns, so a few
-    more are among them. Fail counts are not: they have the names of resources."""
+    """An XPath for access lists that names the options and parameters of the configuration whose names look like a secret's. XPath has no
+    patterns, so a few more are among them. Fail counts are not: they have the names of resources."""
     kinds = (_WORDS, tuple(map(str.capitalize, _WORDS)), tuple(map(str.upper, _WORDS)))
     tests = (" or ".join(f"contains(@name,'{word}')" for word in words) for words in kinds)
     return " | ".join(f"/cib/configuration//nvpair[{test}]" for test in tests)
 
 
 class Secret(msgspec.Struct, frozen=True, kw_only=True):
-    """`value` None: it was deleted. `changed_at`: wall nanoseconds of the node on which it was changed."""
+    """A secret parameter of a resource. `value` None: it was deleted. `changed_at`: wall nanoseconds of the node on which it was
+    changed."""
 
     resource: str
     parameter: str

@@ -16,7 +16,8 @@ _WHAT_IT_IS = frozenset({"id", "class", "provider", "type", "container"})
 
 
 def seek(resource: Element) -> None:
-    """Forget everything else; what was never seen there is forgotten whole. `resource`: an `lrm_resource`."""
+    """Mark a resource as sought on a node, and forget everything else of it; what was never seen there is forgotten whole. `resource`: an
+    `lrm_resource`."""
     parent = resource.getparent()
     if never_seen(resource) and parent is not None:
         parent.remove(resource)
@@ -33,6 +34,6 @@ def is_sought(resource: Element) -> bool:
 
 
 def note_record(resource: Element) -> None:
-    """Something is recorded of it: that tells more."""
+    """End the search for a resource, because something is recorded of it: that tells more."""
     if SOUGHT in resource.attrib:
         del resource.attrib[SOUGHT]

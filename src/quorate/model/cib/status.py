@@ -287,7 +287,8 @@ def void_pending(cib: Cib, node: str, running: Collection[str] = ()) -> bool:
 
 
 def _forget_record(record: Element) -> None:
-    """With the last operation goes all that is known of the resource: an older monitor alone would tell a lie."""
+    """Remove the record of an operation. With the last operation goes all that is known of the resource: an older monitor alone would tell
+    a lie."""
     resource = record.getparent()
     if resource is not None and record.get("id", "").endswith("_last_0"):
         seek(resource)
@@ -624,7 +625,7 @@ def _attribute_set(state: Element, set_type: str, set_id: str | None) -> Element
 
 
 def _sanitized(id: str) -> str:
-    """As Pacemaker does it: characters that no XML id may have become a dot."""
+    """An id made fit for XML as Pacemaker does it: characters that no XML id may have become a dot."""
     return xml_text(id).replace(":", ".").replace("#", ".")
 
 

@@ -19,7 +19,7 @@ HERE, ELSEWHERE = "here", "served-elsewhere"  # its values; the second: while th
 
 
 def mark_of(record: Element) -> str | None:
-    """Whether the log goes by it or not."""
+    """The record's mark that the resource was never seen, whether the log goes by it or not."""
     return record.get(UNSEEN) or record.get(RESTING)
 
 

@@ -44,7 +44,7 @@ def proposed(xml: bytes | None) -> Updates | None:
 
 
 def updates_in(cib: Cib) -> Updates | None:
-    """None: a later release has written it. Read once for each state of the configuration."""
+    """The state of updates that the CIB holds; None if a later release has written it. Read once for each state of the configuration."""
     known = cib.derived.get(SET)
     if known is None or known[0] != cib.configuration_changes:
         known = cib.derived[SET] = (cib.configuration_changes, _read(_value(cib.section("crm_config"), SET)))
@@ -73,7 +73,7 @@ def emptied(root: Element) -> str:
 
 
 def preferred(root: Element) -> list[tuple[str, str]]:
-    """(service, node), from either kind of document."""
+    """(service, node) for each node that an update prefers for a service, from either kind of document."""
     own = [pair.partition("=")[::2] for pair in _value(root.find("configuration/crm_config"), _PREFERRED).split()]
     states = root.iterfind(f"status/node_state[@{_PREFERRED}]")
     return own or [(service, state.get("uname", "")) for state in states for service in state.get(_PREFERRED, "").split()]
@@ -81,7 +81,7 @@ def preferred(root: Element) -> list[tuple[str, str]]:
 
 @contextmanager
 def marks_shown(cib: Cib) -> Iterator[None]:
-    """On the `node_state` of their nodes, as long as it lasts."""
+    """Show the marks of an update on the `node_state` of their nodes, as long as the context lasts."""
     options = cib.section("crm_config")
     if not _value(options, _EMPTIED) and not _value(options, _PREFERRED):
         yield

@@ -25,7 +25,7 @@ def generation(schema: str | None) -> tuple[int, int] | None:
 
 
 def upgrade(edit: Edit) -> None:
-    """Nothing happens to a document that is as new, or whose schema is none."""
+    """Bring the document to the newest schema. Nothing happens to a document that is as new, or whose schema is none."""
     root = edit.cib.root
     have, newest = generation(root.get("validate-with")), generation(SCHEMA_DEFAULT)
     if have is None or newest is None or have >= newest:

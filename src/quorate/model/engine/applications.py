@@ -31,13 +31,13 @@ def is_reserved(name: str) -> bool:
 
 
 class GroupJoin(msgspec.Struct, frozen=True, kw_only=True, tag="group-join"):
-    """First of all. One connection is one member of one group; one member for each node and group."""
+    """A program's first request: join this group. One connection is one member of one group; one member for each node and group."""
 
     name: str
 
 
 class GroupSend(msgspec.Struct, frozen=True, kw_only=True, tag="group-send"):
-    """To all members, the sender included. `token` comes back with the message's fate; at most MESSAGE_BYTES_MAX."""
+    """A message to all members, the sender included. `token` comes back with the message's fate; at most MESSAGE_BYTES_MAX."""
 
     token: int
     payload: bytes
@@ -50,8 +50,8 @@ GroupRequest = Union[GroupJoin, GroupSend]
 
 
 class GroupView(msgspec.Struct, frozen=True, kw_only=True, tag="group-view"):
-    """Members are nodes, by name and sorted. `together`: those which came here with this node from its previous view
-    and received the same messages there (on joining: this node alone). `node` is this one."""
+    """The members of a group. Members are nodes, by name and sorted. `together`: those which came here with this node from its previous
+    view and received the same messages there (on joining: this node alone). `node` is this one."""
 
     id: GroupViewId
     node: str
@@ -60,7 +60,7 @@ class GroupView(msgspec.Struct, frozen=True, kw_only=True, tag="group-view"):
 
 
 class GroupMessage(msgspec.Struct, frozen=True, kw_only=True, tag="group-message"):
-    """`token` is that of the sender's own GroupSend on its own node, else None."""
+    """A message that is delivered to a member. `token` is that of the sender's own GroupSend on its own node, else None."""
 
     sender: str
     payload: bytes
@@ -68,14 +68,14 @@ class GroupMessage(msgspec.Struct, frozen=True, kw_only=True, tag="group-message
 
 
 class GroupLost(msgspec.Struct, frozen=True, kw_only=True, tag="group-lost"):
-    """Whether the others received the message is unknown."""
+    """The fate of a message that was lost. Whether the others received the message is unknown."""
 
     token: int
     cause: str
 
 
 class GroupEnded(msgspec.Struct, frozen=True, kw_only=True, tag="group-ended"):
-    """Last of all: why this program is no member any more (or was never). The connection closes."""
+    """The last event: why this program is no member any more (or was never). The connection closes."""
 
     cause: str
 
@@ -101,7 +101,7 @@ class Roster(_Enveloped, frozen=True, array_like=True, gc=False, tag=1):
 
 
 class Joined(_Enveloped, frozen=True, array_like=True, gc=False, tag=2):
-    """As all that follow: void in another settlement."""
+    """A member has joined a group. Like all messages below, it is void in another settlement."""
 
     settlement: Settlement
     group: str
@@ -140,12 +140,12 @@ def encode(value: GroupRequest | GroupEvent) -> bytes:
 
 
 def decode_request(data: bytes) -> GroupRequest:
-    """Raises msgspec.ValidationError or msgspec.DecodeError (both are ValueError)."""
+    """Decode a program's request. Raises msgspec.ValidationError or msgspec.DecodeError (both are ValueError)."""
     return decoded(_requests, data)
 
 
 def decode_event(data: bytes) -> GroupEvent:
-    """Raises msgspec.ValidationError or msgspec.DecodeError (both are ValueError)."""
+    """Decode an event for a program. Raises msgspec.ValidationError or msgspec.DecodeError (both are ValueError)."""
     return decoded(_events, data)
 
 
@@ -154,5 +154,5 @@ def seal(value: Enveloped) -> bytes:
 
 
 def unseal(payload: bytes) -> Enveloped:
-    """For a payload that begins with ENVELOPE. Raises ValueError."""
+    """Decode a payload that begins with ENVELOPE. Raises ValueError."""
     return decoded(_enveloped, memoryview(payload)[len(ENVELOPE) :])

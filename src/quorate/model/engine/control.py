@@ -22,8 +22,8 @@ ControlRequest = Union[KeysAsked, KeysReload]
 
 
 class PeerKeys(msgspec.Struct, frozen=True, kw_only=True):
-    """`sends`: the epoch it seals with (0: not heard since this engine started). `holds`: the newest epoch that it has
-    been seen to have. `is_heard`: it is up."""
+    """What an engine knows of a peer's keys. `sends`: the epoch it seals with (0: not heard since this engine started). `holds`: the newest
+    epoch that it has been seen to have. `is_heard`: it is up."""
 
     peer: str
     sends: int
@@ -32,8 +32,8 @@ class PeerKeys(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class KeyStatus(msgspec.Struct, frozen=True, kw_only=True, tag="key-status"):
-    """`accepts`: newest first; `leaving`: those of them that are not in the key file any more. `problem`: why a reload was
-    refused; empty if it was not."""
+    """The keys that an engine uses. `accepts`: newest first; `leaving`: those of them that are not in the key file any more. `problem`: why
+    a reload was refused; empty if it was not."""
 
     sends: int
     accepts: tuple[int, ...]
@@ -58,10 +58,10 @@ def encode(value: ControlRequest | ControlAnswer) -> bytes:
 
 
 def decode_request(data: bytes) -> ControlRequest:
-    """Raises msgspec.ValidationError or msgspec.DecodeError (both are ValueError)."""
+    """Decode an operator's request. Raises msgspec.ValidationError or msgspec.DecodeError (both are ValueError)."""
     return decoded(_requests, data)
 
 
 def decode_answer(data: bytes) -> ControlAnswer:
-    """Raises msgspec.ValidationError or msgspec.DecodeError (both are ValueError)."""
+    """Decode the engine's answer. Raises msgspec.ValidationError or msgspec.DecodeError (both are ValueError)."""
     return decoded(_answers, data)

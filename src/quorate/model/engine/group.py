@@ -126,9 +126,8 @@ class EngineStatus(msgspec.Struct, frozen=True, kw_only=True, tag="status"):
 
 
 class KeyState(msgspec.Struct, frozen=True, kw_only=True, tag="keys"):
-    """Of the engine's key: told when it changes, and after `StatusAsked`. `newest`: the newest epoch that is accepted;
-    `sends`: the one that is sent with; `behind`: nodes that are not known to use the newest (none while there is one
-    only)."""
+    """The state of the engine's key: told when it changes, and after `StatusAsked`. `newest`: the newest epoch that is accepted; `sends`:
+    the one that is sent with; `behind`: nodes that are not known to use the newest (none while there is one only)."""
 
     newest: int
     sends: int
@@ -214,10 +213,10 @@ def encode(message: EngineEvent | EngineRequest) -> bytes:
 
 
 def decode_event(data: bytes) -> EngineEvent:
-    """Raises msgspec.ValidationError or msgspec.DecodeError."""
+    """Decode an event of the engine. Raises msgspec.ValidationError or msgspec.DecodeError."""
     return decoded(_event_decoder, data)
 
 
 def decode_request(data: bytes) -> EngineRequest:
-    """Raises msgspec.ValidationError or msgspec.DecodeError."""
+    """Decode a request to the engine. Raises msgspec.ValidationError or msgspec.DecodeError."""
     return decoded(_request_decoder, data)

@@ -76,7 +76,7 @@ class Header(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def unpack_header(data: bytes) -> Header:
-    """Raises HeaderFault. Looks at nothing behind the first 32 bytes."""
+    """Read the clear header of a datagram. Raises HeaderFault. Looks at nothing behind the first 32 bytes."""
     if len(data) < HEADER_BYTES:
         raise HeaderFault("garbage", f"{len(data)} bytes are shorter than a header")
     magic, versions, cluster, source, link, key_epoch, incarnation, sequence = _HEADER.unpack_from(data)
@@ -160,7 +160,7 @@ class Beat(_Packet, frozen=True, array_like=True, gc=False, tag=1):
         return node in (self.hears if self.hears_here is None else self.hears_here)
 
     def all_alike(self) -> list[tuple[int, int]]:
-        """`alike` and their `since`."""
+        """(node, since) for each node of `alike`."""
         nodes = self.hears if self.alike is None else self.alike
         return [
             (node, self.since + more) for node, more in zip(nodes, self.alike_since or (0,) * len(nodes), strict=False)
@@ -177,7 +177,7 @@ METHODS: Final = ("udp", "multicast", "broadcast", "serial")
 
 
 class GoodBye(_Packet, frozen=True, array_like=True, gc=False, tag=2):
-    """This run ends in order. Packets of the same run that come later are void."""
+    """The sender's last packet: its run ends in order. Packets of the same run that come later are void."""
 
     cause: str
 
@@ -266,8 +266,7 @@ KIND_LEAVE: Final = 5
 
 
 class Submitted(_Packet, frozen=True, array_like=True, gc=False, tag=7):
-    """To the coordinator: blocks number `first` and following of this sender's stream in this view. Acknowledges
-    `received`."""
+    """Blocks for the coordinator: those number `first` and following of this sender's stream in this view. Acknowledges `received`."""
 
     view: ViewKey
     first: int
@@ -277,8 +276,7 @@ class Submitted(_Packet, frozen=True, array_like=True, gc=False, tag=7):
 
 
 class Ordered(_Packet, frozen=True, array_like=True, gc=False, tag=8):
-    """From the coordinator: blocks with their numbers, `first` and following; all members have what is up to
-    `stable`."""
+    """Blocks from the coordinator, with their numbers, `first` and following; all members have what is up to `stable`."""
 
     view: ViewKey
     first: int
@@ -288,7 +286,8 @@ class Ordered(_Packet, frozen=True, array_like=True, gc=False, tag=8):
 
 
 class Ack(_Packet, frozen=True, array_like=True, gc=False, tag=9):
-    """To the coordinator: received without a gap up to `received`; `missing` are inclusive ranges to send again."""
+    """An acknowledgement for the coordinator: all was received without a gap up to `received`; `missing` are inclusive ranges to send
+    again."""
 
     view: ViewKey
     received: int
@@ -296,7 +295,7 @@ class Ack(_Packet, frozen=True, array_like=True, gc=False, tag=9):
 
 
 class Top(_Packet, frozen=True, array_like=True, gc=False, tag=10):
-    """From the coordinator: this is where the order stands; answer with an Ack."""
+    """The coordinator says where the order stands; a member answers with an Ack."""
 
     view: ViewKey
     top: int
@@ -304,7 +303,7 @@ class Top(_Packet, frozen=True, array_like=True, gc=False, tag=10):
 
 
 class Fetch(_Packet, frozen=True, array_like=True, gc=False, tag=11):
-    """To a source named by an Install: send these inclusive ranges of the old view."""
+    """A request to a source named by an Install: send these inclusive ranges of the old view."""
 
     view: ViewKey
     ranges: tuple[tuple[int, int], ...]
@@ -319,7 +318,7 @@ class Filled(_Packet, frozen=True, array_like=True, gc=False, tag=12):
 
 
 class Challenge(_Packet, frozen=True, array_like=True, gc=False, tag=13):
-    """Below the engine: prove that your incarnation lives, by sealing this nonce under it."""
+    """A challenge, below the engine: prove that your incarnation lives, by sealing this nonce under it."""
 
     nonce: int
 
@@ -331,8 +330,8 @@ class ChallengeAnswer(_Packet, frozen=True, array_like=True, gc=False, tag=14):
 
 
 class Settings(_Packet, frozen=True, array_like=True, gc=False, tag=15):
-    """To a peer that works by older settings and is in no view with the sender: it may not know the nodes that were added since, and could
-    never join them. `agreed`: of the sender (`model.settings.agreed`, JSON, zlib)."""
+    """The agreed settings, sent to a peer that works by older settings and is in no view with the sender: it may not know the nodes that
+    were added since, and could never join them. `agreed`: of the sender (`model.settings.agreed`, JSON, zlib)."""
 
     agreed: bytes
 
@@ -364,7 +363,8 @@ def encode(packet: Packet) -> bytes:
 
 
 def decode(body: bytes) -> Packet:
-    """Raises msgspec.ValidationError or msgspec.DecodeError (both are ValueError). Only for authenticated bytes."""
+    """Decode the body of a packet. Raises msgspec.ValidationError or msgspec.DecodeError (both are ValueError). Only for authenticated
+    bytes."""
     return decoded(_decoder, body)
 
 

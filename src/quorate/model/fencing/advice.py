@@ -50,7 +50,8 @@ class Unfenceable(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def fencing_findings(cib: Cib, now: int) -> list[Sentence]:
-    """As of wall second `now`. Nothing is said while fencing is switched off or no device is configured (others say that)."""
+    """What is wrong with the fencing of a configuration, as of wall second `now`. Nothing is said while fencing is switched off or no
+    device is configured (others say that)."""
     unfenceable = unfenceable_nodes(cib, now, has_watchdogs=options_at(cib, now).watchdog_wait_ms > 0)
     return [
         *option_findings(cib, now),
@@ -59,7 +60,7 @@ def fencing_findings(cib: Cib, now: int) -> list[Sentence]:
 
 
 def option_findings(cib: Cib, now: int) -> list[Sentence]:
-    """All but the nodes that cannot be fenced."""
+    """The findings of `fencing_findings`, without those about nodes that cannot be fenced."""
     devices = read_devices(cib)
     if not options_at(cib, now).stonith_enabled:
         return []
@@ -75,7 +76,8 @@ def option_findings(cib: Cib, now: int) -> list[Sentence]:
 
 
 def unfenceable_nodes(cib: Cib, now: int, *, has_watchdogs: bool) -> list[Unfenceable]:
-    """Nothing where there is no device at all. `has_watchdogs`: a lost node's own watchdog is counted on."""
+    """The nodes that no device can fence; none where there is no device at all. `has_watchdogs`: a lost node's own watchdog is counted
+    on."""
     devices = read_devices(cib)
     if not devices or not options_at(cib, now).stonith_enabled:
         return []
@@ -109,7 +111,7 @@ def ending_nobody(cib: Cib, devices: Sequence[Device]) -> list[tuple[Device, Lac
 
 
 def _named_ways(cib: Cib, node: str, devices: Sequence[Device], *, has_watchdogs: bool = False) -> list[tuple[Device, ...]]:
-    """Also those that would end nobody. An empty one: the node's own watchdog."""
+    """The ways to fence a node that the configuration names, also those that would end nobody. An empty one is the node's own watchdog."""
     known = {device.id: device for device in devices}
     there = {*known, _WATCHDOG} if has_watchdogs else set(known)
     levels = topology(cib, node, node_attributes(cib, node))
@@ -122,7 +124,7 @@ def _named_ways(cib: Cib, node: str, devices: Sequence[Device], *, has_watchdogs
 
 
 def _members(cib: Cib) -> list[str]:
-    """Full members."""
+    """The names of the nodes that are full members."""
     section = cib.section("nodes")
     elements = section.iterchildren("node") if section is not None else ()
     return [e.get("uname", "") for e in elements if e.get("uname") and e.get("type", "member") in ("member", "normal")]
@@ -168,7 +170,8 @@ def _unfenceable(
 
 
 def _may_fence(device: Device, node: str) -> bool:
-    """Certain where the list is static; otherwise the device has to be asked, and may know the node."""
+    """Whether the device may be able to fence the node. That is certain where the list is static; otherwise the device has to be asked, and
+    may know the node."""
     given = device.options.get("pcmk_host_check", "")
     static = given == HostCheck.STATIC.value or (not given and bool(device.hosts))
     return not static or node in device.hosts

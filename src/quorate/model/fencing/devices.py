@@ -83,7 +83,8 @@ class Device(msgspec.Struct, frozen=True, kw_only=True):
         msgspec.structs.force_setattr(self, "hosts", ByNodeName(self.hosts))
 
     def host_check(self, facts: AgentFacts) -> HostCheck:
-        """As configured; else by the lists if there are any, else by what the agent can do."""
+        """How to find out whether the device can fence a node: as configured; else by the lists if there are any, else by what the agent
+        can do."""
         if self.wait_ms:
             return HostCheck.STATIC if self.hosts else HostCheck.NONE
         given = self.options.get("pcmk_host_check", "")
@@ -99,7 +100,7 @@ class Device(msgspec.Struct, frozen=True, kw_only=True):
         return HostCheck.STATUS if "status" in facts.actions else HostCheck.NONE
 
     def excludes(self, node: str, facts: AgentFacts) -> bool:
-        """Its own list says that it cannot fence the node."""
+        """Whether the device's own list says that it cannot fence the node."""
         return self.host_check(facts) is HostCheck.STATIC and node not in self.hosts
 
     def alias(self, node: str) -> str:
@@ -363,7 +364,7 @@ def running_on(cib: Cib, device: str) -> tuple[str, ...]:
 
 
 def is_starting(cib: Cib, device: str) -> bool:
-    """Its first start is under way: nothing speaks against the device yet."""
+    """Whether the device's first start is under way: nothing speaks against the device yet."""
     states = (status.find_node_state(cib, node) for node in status.node_names(cib))
     records = [record for state in states for record in _records(state, device)]
     has_failed = any((record.get("id") or "").endswith("_last_failure_0") for record in records)

@@ -19,7 +19,7 @@ def read_list(text: str) -> list[str]:
 
 
 def read_map(text: str) -> dict[str, str]:
-    """Entries that are none are passed over."""
+    """The port of each node in a host map. Entries that are none are passed over."""
     hosts = {}
     for found in MAP_WORD.finditer(text):
         node, *value = re.split("[:=]", found[0], maxsplit=1)
@@ -34,6 +34,6 @@ def names(text: str, *, is_map: bool) -> list[str]:
 
 
 def rename(text: str, former: str, name: str, *, is_map: bool) -> str:
-    """With a node's new name; all else stays as it was written."""
+    """A host list or map with a node's new name; all else stays as it was written."""
     own = re.compile(rf"\A{re.escape(former)}(?=[:=]|\Z)")
     return (MAP_WORD if is_map else LIST_WORD).sub(lambda found: own.sub(lambda _: name, found[0]), text)

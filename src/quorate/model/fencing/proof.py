@@ -60,7 +60,7 @@ def lack_of(device: Device, cib: Cib, node: str) -> Lack | None:
 
 
 def lack_of_agent(agent: str) -> Lack | None:
-    """By its name alone."""
+    """Why an agent does not end a node, judged by its name alone; None if it does."""
     if not agent.startswith("fence_"):
         return Lack.NOT_RUN if agent else None  # virtual devices have no agent
     return Lack.CHECK if agent.startswith(_HEURISTICS) else _LACKS.get(agent)

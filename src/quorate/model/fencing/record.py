@@ -1,4 +1,4 @@
-"""When each node was last fenced, and whether it worked: a small file beside the state that outlives the cluster's memory.
+"""The record of when each node was last fenced, and whether it worked: a small file beside the state that outlives the cluster's memory.
 
 The history of fencing ends with the cluster's last node. That a device has worked half a year ago is worth knowing all the
 same: a device that nobody has ever tried is the usual surprise. Every node keeps what it hears.
@@ -18,7 +18,8 @@ MANUAL = "manual"  # the device of a fencing that a person has confirmed
 
 
 class Tried(msgspec.Struct, frozen=True, kw_only=True):
-    """Wall seconds, 0: never. `device` and `took_s` of the last success; `reason` of the last failure."""
+    """When the fencing of a node last worked and last failed, in wall seconds; 0: never. `device` and `took_s` of the last success;
+    `reason` of the last failure."""
 
     worked_at: int = 0
     device: str = ""
@@ -31,13 +32,13 @@ _decoder = msgspec.json.Decoder(dict[str, Tried])
 
 
 def render(record: Mapping[str, Tried]) -> bytes:
-    """The nodes that were tried last, if there are too many."""
+    """The bytes of the file. If there are too many nodes, those that were tried last are kept."""
     newest = sorted(record.items(), key=lambda item: max(item[1].worked_at, item[1].failed_at))[-NODES_MAX:]
     return msgspec.json.format(msgspec.json.encode(dict(sorted(newest)))) + b"\n"
 
 
 def parse(data: bytes) -> dict[str, Tried] | None:
-    """None for what is no such file."""
+    """The record in a file's bytes; None for what is no such file."""
     try:
         return decoded(_decoder, data)
     except msgspec.MsgspecError:
@@ -45,7 +46,7 @@ def parse(data: bytes) -> dict[str, Tried] | None:
 
 
 def merged(record: Mapping[str, Tried], target: str, later: Tried) -> dict[str, Tried]:
-    """With what has happened since: the later success and the later failure count."""
+    """The record with what has happened since: the later success and the later failure count."""
     before = record.get(target, Tried())
     works, fails = max(before, later, key=lambda t: t.worked_at), max(before, later, key=lambda t: t.failed_at)
     joined = Tried(

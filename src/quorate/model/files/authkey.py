@@ -87,7 +87,7 @@ def next_epoch(epoch: int) -> int:
 
 
 def is_newer(one: int, other: int) -> bool:
-    """Of two epochs: less than half the circle ahead."""
+    """Whether the epoch `one` is newer than `other`: less than half the circle ahead."""
     return 0 < (one - other) % EPOCH_MAX <= EPOCH_MAX // 2
 
 

@@ -80,7 +80,7 @@ class Section(msgspec.Struct):
 
 
 class Problem(msgspec.Struct, frozen=True, kw_only=True):
-    """severity: "error" or "warning"."""
+    """Something that is wrong with a corosync.conf, or unwise. `severity` is "error" or "warning"."""
 
     severity: str
     place: Said
@@ -169,7 +169,7 @@ def _own_pings(is_alone: bool) -> dict[str, str]:
 
 
 def _pings(interface: Mapping[str, str], token: int) -> Pings:
-    """By Corosync's defaults where the file says nothing. Raises ValueError."""
+    """The pings of a link, by Corosync's defaults where the file says nothing. Raises ValueError."""
     pongs = int(interface.get("knet_pong_count", 0)) or 2
     interval = int(interface.get("knet_ping_interval", 0)) or token // (2 * pongs)
     timeout = int(interface.get("knet_ping_timeout", 0)) or token // pongs
@@ -187,7 +187,8 @@ def _is_by_quorate(interface: Mapping[str, str]) -> bool:
 
 
 def interface_lines(number: int, link: UdpLink, token_ms: int, known: Mapping[str, str], is_alone: bool) -> list[str]:
-    """`known`: what the file says of it already. Pings that a person has chosen stay if they serve."""
+    """The lines of a link's `interface` section. `known`: what the file says of it already. Pings that a person has chosen stay if they
+    serve."""
     chosen = {key: value for key, value in known.items() if key.startswith(("knet_ping_", "knet_pong_"))}
     if chosen and not _serve(chosen, token_ms, is_alone):
         known = {key: value for key, value in known.items() if key not in chosen}
@@ -228,7 +229,7 @@ def is_pair(settings: Settings, root: Section | None = None) -> bool:
 
 
 def write(settings: Settings, log_file: str = "", key_file: str = "") -> str:
-    """Raises SaidError for settings that Corosync cannot do."""
+    """The text of corosync.conf for these settings. Raises SaidError for settings that Corosync cannot do."""
     links = rings(settings)
     if any(node.votes == 0 for node in settings.nodes) and settings.quorum.two_node:
         raise SaidError(say("conf.votes-of-two"))
@@ -262,7 +263,7 @@ def write(settings: Settings, log_file: str = "", key_file: str = "") -> str:
 
 
 def parse(text: str, source: str) -> Section:
-    """Raises ConfError."""
+    """The sections of a corosync.conf. Raises ConfError."""
     text = _as_corosync_sees(text, source)
     root = Section("")
     path = [root]
@@ -294,8 +295,8 @@ def parse(text: str, source: str) -> Section:
 
 
 def _as_corosync_sees(text: str, source: str) -> str:
-    """A byte order mark belongs to the first word for it, so that a section behind it does not count; before a comment it does
-    no harm. Raises ConfError."""
+    """The text as Corosync reads it. A byte order mark belongs to the first word for it, so that a section behind it does not count; before
+    a comment it does no harm. Raises ConfError."""
     if "\0" in text:
         raise ConfError(source, 1, say("conf.no-utf8"), say("conf.save-as-utf8"))
     bare = text.removeprefix("\ufeff")
@@ -360,7 +361,7 @@ def effective_times(root: Section) -> tuple[int, int]:
 
 
 def retransmission(root: Section) -> tuple[int, int]:
-    """After how many milliseconds Corosync sends the token again, and how often. Raises ValueError."""
+    """The milliseconds after which Corosync sends the token again, and how often it does. Raises ValueError."""
     totem = root.merged("totem").values
     token, _ = effective_times(root)
     retransmits = int(totem.get("token_retransmits_before_loss_const", 0)) or _RETRANSMITS_DEFAULT
@@ -512,7 +513,8 @@ def answers(sockets: Iterable[str]) -> bool:
 
 
 def _is_map(fields: list[str]) -> bool:
-    """`fields`: address, references, protocol, flags, type, state, inode, name."""
+    """Whether a line of /proc/net/unix is the socket of Corosync's map. `fields`: address, references, protocol, flags, type, state, inode,
+    name."""
     if len(fields) < 8:
         return False
     name = fields[7]

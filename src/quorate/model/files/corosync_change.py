@@ -24,8 +24,8 @@ _BAD_TOKEN = ("conf.token-short", "conf.token-refused")
 
 
 class Plan(msgspec.Struct, frozen=True):
-    """`steps`: texts to write and reload; `final`: what has to be there at the next start; `problem`: why the last of `steps` is
-    not `final`; `is_asked`: whether the settings need it, and not only the links better times."""
+    """How a running Corosync gets to other settings. `steps`: texts to write and reload; `final`: what has to be there at the next start;
+    `problem`: why the last of `steps` is not `final`; `is_asked`: whether the settings need it, and not only the links better times."""
 
     steps: tuple[str, ...]
     final: str
@@ -34,7 +34,8 @@ class Plan(msgspec.Struct, frozen=True):
 
 
 def plan(text: str, present: Settings, following: Settings) -> Plan:
-    """Raises ConfError for a file that is none, SaidError for settings that Corosync cannot do."""
+    """Plan the way from a corosync.conf to one for the `following` settings. Raises ConfError for a file that is none, SaidError for
+    settings that Corosync cannot do."""
     corosync_conf.write(following)
     root = corosync_conf.parse(text, "corosync.conf")
     faults = [each for each in corosync_conf.check(text, following) if each.severity == "error"]
@@ -71,7 +72,7 @@ def corrected(text: str, chosen: Settings) -> str:
 
 
 def _addresses(root: corosync_conf.Section, number: int) -> dict[str, str]:
-    """Of a link in the file, by node."""
+    """The addresses of a link in the file, by node."""
     nodes = root.merged("nodelist").all("node")
     found = {node.values.get("name", ""): node.values.get(f"ring{number}_addr", "") for node in nodes}
     return {name: address for name, address in found.items() if address}

@@ -47,8 +47,8 @@ class Command(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
 
 
 class Node(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """`address`: by which it is asked whether it lives. `macs`: of its cards; else found by asking for `address`. `keepalived`:
-    a copy of its keepalived.conf here."""
+    """A node that the detector watches. `address`: by which it is asked whether it lives. `macs`: of its cards; else found by asking for
+    `address`. `keepalived`: a copy of its keepalived.conf here."""
 
     name: str
     address: str
@@ -68,8 +68,8 @@ class Address(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
 
 
 class DetectorFile(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """`confirm`: a finding is told when so many looks have seen it, its end when so many in a row have not. `alarm`: a program
-    run when the state changes."""
+    """The contents of detect.toml. `confirm`: a finding is told when so many looks have seen it, its end when so many in a row have not.
+    `alarm`: a program run when the state changes."""
 
     nodes: tuple[Node, ...]
     addresses: tuple[Address, ...] = ()
@@ -82,7 +82,7 @@ class DetectorFile(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
 
 
 def parse(data: bytes, source: str) -> DetectorFile:
-    """Raises SettingsError."""
+    """Read detect.toml. Raises SettingsError."""
     return toml_file.read(
         data, source, DetectorFile, _examine, remedy=say("detector.print-example")
     )

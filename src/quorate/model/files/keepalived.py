@@ -61,7 +61,8 @@ class Instance(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Problem(msgspec.Struct, frozen=True, kw_only=True):
-    """`file` "": of the text that was given without a name. `line` 0: of the whole file."""
+    """Something in a keepalived.conf that cannot be read. `file` "": of the text that was given without a name. `line` 0: of the whole
+    file."""
 
     file: str = ""
     line: int
@@ -98,8 +99,8 @@ class _Reading(msgspec.Struct):
 
 
 def parse(text: str, configuration_id: str = "", *, file: str = "", include: Include | None = None) -> KeepalivedConf:
-    """Raises only what `include` does: what cannot be read is among the problems. `configuration_id`: for lines with `@ID`;
-    keepalived's default is the host's name. `file`: the text's name."""
+    """Read a keepalived.conf. Raises only what `include` does: what cannot be read is among the problems. `configuration_id`: for lines
+    with `@ID`; keepalived's default is the host's name. `file`: the text's name."""
     reading = _Reading(configuration_id, include, {"_INSTANCE": configuration_id})
     statements = _statements(_lines(text, file, 0, reading), reading)
     version = 2  # that of all instances, wherever it stands
@@ -120,7 +121,7 @@ def parse(text: str, configuration_id: str = "", *, file: str = "", include: Inc
 
 
 def _lines(text: str, file: str, depth: int, reading: _Reading) -> Iterator[_Line]:
-    """Without comments, for this configuration id, definitions and included files put in."""
+    """The lines for this configuration id, without comments, and with definitions and included files put in."""
     reading.size += len(text)
     for line in _own_lines(text, file, reading):
         for repeated, defined in _copies(line, line.text, reading.defined, reading):
@@ -161,7 +162,7 @@ def _copies(
 
 
 def _counted(given: str, *, is_hexadecimal: bool) -> Iterator[dict[str, str]]:
-    """Of `VARIABLE, [START, [STEP,]] END`. Raises ValueError."""
+    """The variable's values for `VARIABLE, [START, [STEP,]] END`. Raises ValueError."""
     name, *numbers = (each.strip() for each in given.split(","))
     values = [int(each, 0) for each in numbers]
     if not name or not 1 <= len(values) <= 3:
@@ -173,7 +174,7 @@ def _counted(given: str, *, is_hexadecimal: bool) -> Iterator[dict[str, str]]:
 
 
 def _listed(given: str) -> Iterator[dict[str, str]]:
-    """Of `VARIABLE, VALUE, ...`, or of several variables and their values, each in braces. Raises ValueError."""
+    """The values for `VARIABLE, VALUE, ...`, or for several variables and their values, each in braces. Raises ValueError."""
     names, *rows = ([each.strip() for each in (several or one).split(",")] for several, one in _LISTED.findall(given))
     if any(len(row) != len(names) for row in rows):
         raise ValueError(given)
@@ -181,7 +182,7 @@ def _listed(given: str) -> Iterator[dict[str, str]]:
 
 
 def _own_lines(text: str, file: str, reading: _Reading) -> Iterator[_Line]:
-    """Those for this configuration id; definitions are taken out."""
+    """The lines of one file that are for this configuration id; definitions are taken out."""
     if "\0" in text:
         reading.problem(_Line(file, 1), say("vrrp.no-utf8"))
         return

@@ -32,7 +32,8 @@ class RemoteKey(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def derived(keys: Iterable[AuthKey], cluster: str, node: str) -> RemoteKey:
-    """The remote node's, of the cluster's. HKDF's second step (RFC 5869) with one block: the cluster's secret is random already."""
+    """The keys of a remote node, derived from the cluster's. HKDF's second step (RFC 5869) with one block: the cluster's secret is random
+    already."""
     info = _LABEL + len(cluster.encode()).to_bytes(2, "big") + cluster.encode() + node.encode() + b"\1"
     made = (AuthKey(epoch=key.epoch, secret=hmac.digest(key.secret, info, "sha256")) for key in keys)
     return RemoteKey(node=node, keys=tuple(made))
@@ -47,7 +48,7 @@ def render(key: RemoteKey) -> str:
 
 
 def parse(text: str, source: str) -> RemoteKey:
-    """Raises AuthKeyError: what, where, what to do."""
+    """Read the key file of a remote node. Raises AuthKeyError: what, where, what to do."""
     found: list[tuple[str, AuthKey]] = []
     for number, line in enumerate(text.splitlines(), start=1):
         words = line.split()

@@ -41,7 +41,7 @@ def text_of(data: bytes) -> str:
 
 
 def secret_in(data: bytes) -> str:
-    """Of a file that holds one secret: without what an editor leaves before and behind it. Raises NotText."""
+    """The secret in a file that holds only that, without what an editor leaves before and behind it. Raises NotText."""
     return decoded(data).strip(SECRET_EDGES)
 
 

@@ -74,7 +74,8 @@ def read(
     *,
     remedy: Said = CORRECT_IT,
 ) -> _T:
-    """Raises SettingsError with every mistake that was found. `remedy`: for a value of the wrong kind."""
+    """Read a TOML file into a value of type `kind`. Raises SettingsError with every mistake that was found. `remedy`: for a value of the
+    wrong kind."""
     text = text_of(data, source)
     lines = lines_of(text)
 

@@ -30,7 +30,7 @@ def lines_of(text: str) -> dict[Path, int]:
 
 
 def line_of(path: Path, lines: Mapping[Path, int]) -> int:
-    """Its own line, else its table's; 0 if neither is found."""
+    """The line of a key, else that of its table; 0 if neither is found."""
     near = (place for length in range(len(path), 0, -1) for place in (path[:length], (*path[:length], 0)))
     return next((lines[place] for place in near if place in lines), 0)
 

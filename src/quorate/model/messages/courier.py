@@ -34,20 +34,20 @@ WENT_AWAY: Final = say("errands.went-away")
 
 
 class KeepSecrets(msgspec.Struct, frozen=True, kw_only=True, tag="keep-secrets"):
-    """Answer: how many changed, as a number."""
+    """Keep these secrets. Answer: how many changed, as a number."""
 
     secrets: tuple[Secret, ...]
 
 
 class ReadSecret(msgspec.Struct, frozen=True, kw_only=True, tag="read-secret"):
-    """Answer: the value."""
+    """Read one secret. Answer: the value."""
 
     resource: str
     parameter: str
 
 
 class AllSecrets(msgspec.Struct, frozen=True, kw_only=True, tag="all-secrets"):
-    """Answer: list of Secret, deletions too."""
+    """List all secrets. Answer: list of Secret, deletions too."""
 
 
 class Collect(msgspec.Struct, frozen=True, kw_only=True, tag="collect"):
@@ -90,7 +90,7 @@ class Problem(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def whole(self) -> Said:
-        """With the commands, in one sentence."""
+        """The problem with its commands, in one sentence."""
         if not self.lines:
             return self.said or self.text
         if len(self.lines) == 1 and not halves(self.said)[1]:
@@ -101,14 +101,14 @@ class Problem(msgspec.Struct, frozen=True, kw_only=True):
         return f"{self.severity}: {in_words(self.place)}: {in_words(self.whole)}"
 
     def for_any_release(self) -> Problem:
-        """To be sent to another node."""
+        """The problem as it is sent to another node: with English texts, which any release can read."""
         return msgspec.structs.replace(self, place=in_words(self.place), text=in_words(self.whole))
 
 
 class Examined(msgspec.Struct, frozen=True, kw_only=True):
-    """`digest`: of the settings that must be equal. `wall_ms`: its clock at the end of the look,
-    which has taken `took_ms`. `tried`: fencings it has heard of. `zone`: its time zone, with the offsets from UTC of the coming year.
-    `took`: how long its agents have needed."""
+    """A node's answer to `Examine`. `digest`: of the settings that must be equal. `wall_ms`: its clock at the end of the look, which has
+    taken `took_ms`. `tried`: fencings it has heard of. `zone`: its time zone, with the offsets from UTC of the coming year. `took`: how
+    long its agents have needed."""
 
     version: str
     digest: str
@@ -128,7 +128,7 @@ Work = Union[KeepSecrets, ReadSecret, AllSecrets, Collect, Examine, Fit, Follow,
 
 
 class Errand(msgspec.Struct, frozen=True, kw_only=True):
-    """`nodes` None: all."""
+    """Work that some nodes are asked to do. `nodes` None: all."""
 
     work: Work
     nodes: tuple[str, ...] | None = None
@@ -136,8 +136,8 @@ class Errand(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class NodeAnswer(msgspec.Struct, frozen=True, kw_only=True):
-    """`data`: msgpack of what the work answers with; `problem`: why there is none; `said`: the same as code and fields, where it has
-    them."""
+    """One node's answer to an errand. `data`: msgpack of what the work answers with; `problem`: why there is none; `said`: the same as code
+    and fields, where it has them."""
 
     problem: str = ""
     data: bytes = b""
@@ -155,7 +155,7 @@ def refusal(said: Said) -> NodeAnswer:
 
 
 class Outcome(msgspec.Struct, frozen=True, kw_only=True):
-    """`answers` by node, those that did not come with their problem; `node` is the one that was asked."""
+    """The result of an errand. `answers` by node, those that did not come with their problem; `node` is the one that was asked."""
 
     node: str = ""
     problem: str = ""
@@ -172,7 +172,7 @@ class Ask(msgspec.Struct, frozen=True, kw_only=True, tag="ask"):
 
 
 class Piece(msgspec.Struct, frozen=True, kw_only=True, tag="piece"):
-    """Of the sender's answer; they come in order."""
+    """A piece of the sender's answer; the pieces come in order."""
 
     id: str
     is_last: bool
@@ -201,7 +201,7 @@ def encode(value: object) -> bytes:
 
 
 def decode_parcel(data: bytes) -> Parcel:
-    """Raises msgspec.MsgspecError, as the others do."""
+    """Decode a message between couriers. Raises msgspec.MsgspecError, as the others do."""
     return decoded(_parcels, data)
 
 

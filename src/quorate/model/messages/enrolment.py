@@ -36,12 +36,12 @@ _GROUP = 4
 
 
 class Proof(msgspec.Struct, frozen=True, kw_only=True, tag="proof"):
-    """Says nothing but that the sender knows the code."""
+    """A message that says nothing but that the sender knows the code."""
 
 
 class Configuration(msgspec.Struct, frozen=True, kw_only=True, tag="configuration"):
-    """`text`: quorate.toml as it is on the inviting node. `keys`: fingerprints, to compare with a key that is there. `wall_ms`: the
-    inviting node's clock; 0: a version that does not tell."""
+    """The settings that an invited node gets. `text`: quorate.toml as it is on the inviting node. `keys`: fingerprints, to compare with a
+    key that is there. `wall_ms`: the inviting node's clock; 0: a version that does not tell."""
 
     text: str
     invited: tuple[str, ...]
@@ -54,7 +54,7 @@ class Choice(msgspec.Struct, frozen=True, kw_only=True, tag="choice"):
 
 
 class Key(msgspec.Struct, frozen=True, kw_only=True, tag="key"):
-    """`text`: the key file."""
+    """The cluster's key for an invited node. `text`: the key file."""
 
     text: str
 
@@ -63,7 +63,7 @@ class Key(msgspec.Struct, frozen=True, kw_only=True, tag="key"):
 
 
 class Refusal(msgspec.Struct, frozen=True, kw_only=True, tag="refusal"):
-    """`addresses`: those from which the node may come; it did not."""
+    """The inviting node refuses, and says why. `addresses`: those from which the node may come; it did not."""
 
     why: str
     addresses: tuple[str, ...] = ()
@@ -82,7 +82,7 @@ def encode(message: Message) -> bytes:
 
 
 def decode(data: bytes) -> Message:
-    """Raises msgspec.MsgspecError."""
+    """Decode a message of an invitation. Raises msgspec.MsgspecError."""
     return decoded(_messages, data)
 
 
@@ -131,6 +131,6 @@ def text_for(text: str, changes: Mapping[str, str]) -> str:
 
 
 def nodes_here(settings: Settings, names: tuple[str, ...], is_local: Callable[[str], bool]) -> list[str]:
-    """Those of `names` that have an address of this machine."""
+    """The nodes among `names` that have an address of this machine."""
     links = [link for link in settings.links if not isinstance(link, SerialLink)]
     return [name for name in names if any(name in link.addresses and is_local(link.addresses[name]) for link in links)]

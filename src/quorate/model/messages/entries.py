@@ -126,7 +126,7 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, tag="snapshot"):
 
 
 class Synced(msgspec.Struct, frozen=True, kw_only=True, tag="synced"):
-    """This member holds the view's starting state on disk and has promised `epoch`."""
+    """A member says that it holds the view's starting state on disk and has promised `epoch`."""
 
     view: ViewId
     epoch: int
@@ -135,9 +135,8 @@ class Synced(msgspec.Struct, frozen=True, kw_only=True, tag="synced"):
 
 
 class Ack(msgspec.Struct, frozen=True, kw_only=True, tag="ack"):
-    """This member has received all entries up to `received`, and has those up to `durable` on disk (view-local
-    numbers). `checked`/`digest`: digest of the configuration after that many entries, now and then, to find a replica
-    that is odd."""
+    """A member says that it has received all entries up to `received`, and has those up to `durable` on disk (view-local numbers).
+    `checked`/`digest`: digest of the configuration after that many entries, now and then, to find a replica that is odd."""
 
     view: ViewId
     received: int
@@ -167,7 +166,7 @@ class Part(msgspec.Struct, frozen=True, kw_only=True, tag="part"):
 
 
 def coded(said: Said) -> Sentence | msgspec.UnsetType:
-    """For the field beside an English text."""
+    """The value for the field beside an English text: the sentence, or unset for a plain text."""
     return said if isinstance(said, Sentence) else msgspec.UNSET
 
 
@@ -384,15 +383,14 @@ class FenceResult(msgspec.Struct, frozen=True, kw_only=True, tag="fenced"):
 
 
 class ManagerLapsed(msgspec.Struct, frozen=True, kw_only=True, tag="lapsed"):
-    """By the DC: a node whose manager is absent has used up its grace; it now counts as lost and will be fenced."""
+    """The DC says that a node whose manager is absent has used up its grace; it now counts as lost and will be fenced."""
 
     node: str
     incarnation: int
 
 
 class PeerLapsed(msgspec.Struct, frozen=True, kw_only=True, tag="peer-lapsed"):
-    """By the DC: an absent node's right has lapsed by the rule named in `cause` (stonith-enabled=false, lease,
-    watchdog)."""
+    """The DC says that an absent node's right has lapsed by the rule named in `cause` (stonith-enabled=false, lease, watchdog)."""
 
     node: str
     boot_id: str
@@ -400,8 +398,8 @@ class PeerLapsed(msgspec.Struct, frozen=True, kw_only=True, tag="peer-lapsed"):
 
 
 class ArbiterGrant(msgspec.Struct, frozen=True, kw_only=True, tag="arbiter"):
-    """By the member that asks: what an arbiter has said to this side, so that every member of the view counts the same.
-    Volatile: a new view begins without.
+    """What an arbiter has said to this side. The member that asks writes it, so that every member of the view counts the same. Volatile: a
+    new view begins without.
 
     `verdict`: a value of `model.arbiters.Verdict`. `counts_ms`: how long it still counted when this was written (0: it does
     not); each member counts it by its own clock, from the moment in which it applies this. `key`: of the question, 0 when the
@@ -442,7 +440,7 @@ class ShutdownAsked(msgspec.Struct, frozen=True, kw_only=True, tag="shutdown"):
 
 
 class ShutdownDone(msgspec.Struct, frozen=True, kw_only=True, tag="left"):
-    """By the DC: the node is empty and may leave. Only this is a clean departure."""
+    """The DC says that the node is empty and may leave. Only this is a clean departure."""
 
     node: str
 
@@ -501,15 +499,15 @@ def encode(view: ViewId, message: Message) -> bytes:
 
 
 def decode(data: bytes) -> Envelope:
-    """Raises msgspec.ValidationError or msgspec.DecodeError."""
+    """Decode a message between managers. Raises msgspec.ValidationError or msgspec.DecodeError."""
     return decoded(_decoder, data)
 
 
 def encode_change(change: Change) -> bytes:
-    """For the journal."""
+    """Encode a change for the journal."""
     return _encoder.encode(change)
 
 
 def decode_change(data: bytes) -> Change:
-    """Raises msgspec.ValidationError or msgspec.DecodeError."""
+    """Decode a change from the journal. Raises msgspec.ValidationError or msgspec.DecodeError."""
     return decoded(_change_decoder, data)

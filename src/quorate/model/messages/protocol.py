@@ -215,7 +215,7 @@ class Agents(_Request, frozen=True, kw_only=True, tag="agents"):
 
 
 class Subscribe(_Request, frozen=True, kw_only=True, tag="subscribe"):
-    """From now on `Changed` values are sent on this connection (at most one per 50 ms, coalesced)."""
+    """Subscribe to changes: from now on `Changed` values are sent on this connection (at most one per 50 ms, coalesced)."""
 
 
 Request = Union[
@@ -250,8 +250,8 @@ Request = Union[
 
 
 class Reply(msgspec.Struct, frozen=True, kw_only=True, tag="reply"):
-    """`rc`: Pacemaker exit code. `message`: one sentence for people when rc is not 0; `said`: the same as code and fields, where it has
-    them. `data`: as the request says; for CibQuery the XML (bytes); for CibChange {"version": [a, e, n]}."""
+    """The manager's reply to a request. `rc`: Pacemaker exit code. `message`: one sentence for people when rc is not 0; `said`: the same as
+    code and fields, where it has them. `data`: as the request says; for CibQuery the XML (bytes); for CibChange {"version": [a, e, n]}."""
 
     serial: int
     rc: int = 0
@@ -311,10 +311,10 @@ class LinkState(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
-    """`presence`: by the log, the name of a `core.arbitration.conditions.Presence` in lower case. `lost_at`: wall seconds at which this
-    node missed it; 0: it is not lost. `knows_remotes`: False for a member whose release does not know remote nodes. `knows_handovers`:
-    False for one that does not know when an engine or manager is replaced by `quorate reload`. `knows_drills`: whether it can be asked what
-    it could start."""
+    """What the manager knows of one node. `presence`: by the log, the name of a `core.arbitration.conditions.Presence` in lower case.
+    `lost_at`: wall seconds at which this node missed it; 0: it is not lost. `knows_remotes`: False for a member whose release does not know
+    remote nodes. `knows_handovers`: False for one that does not know when an engine or manager is replaced by `quorate reload`.
+    `knows_drills`: whether it can be asked what it could start."""
 
     id: int
     name: str
@@ -332,8 +332,8 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ArbiterState(msgspec.Struct, frozen=True, kw_only=True):
-    """`granted`: its word counts for this side at present. `last`: its last answer to this node (`model.arbiters.Verdict`); "" where it
-    was not asked, or only postpones. `said`: the detail with its code, where it has one."""
+    """What the manager knows of one arbiter. `granted`: its word counts for this side at present. `last`: its last answer to this node
+    (`model.arbiters.Verdict`); "" where it was not asked, or only postpones. `said`: the detail with its code, where it has one."""
 
     name: str
     kind: str
@@ -427,7 +427,8 @@ class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply")
 
 
 class Trouble(msgspec.Struct, frozen=True, kw_only=True):
-    """`code` and `text` as in the log; `at`: wall seconds of the last time. `peer`, `link`: "" where it is not about one."""
+    """Something that this node has noticed on the network. `code` and `text` as in the log; `at`: wall seconds of the last time. `peer`,
+    `link`: "" where it is not about one."""
 
     code: str
     text: str
@@ -442,7 +443,8 @@ class TroublesReply(msgspec.Struct, frozen=True, kw_only=True, tag="troubles-rep
 
 
 class Changed(msgspec.Struct, frozen=True, kw_only=True, tag="changed"):
-    """`beside`: grows with each change of what the version does not count: rights, links, arbiters, fencing, open questions."""
+    """The notice to a subscriber that something has changed. `beside`: grows with each change of what the version does not count: rights,
+    links, arbiters, fencing, open questions."""
 
     version: tuple[int, int, int]
     view: tuple[int, int, int]
@@ -462,10 +464,10 @@ def encode(value: Request | Answer) -> bytes:
 
 
 def decode_request(data: bytes) -> Request:
-    """Raises msgspec.ValidationError or msgspec.DecodeError."""
+    """Decode a client's request. Raises msgspec.ValidationError or msgspec.DecodeError."""
     return decoded(_request_decoder, data)
 
 
 def decode_answer(data: bytes) -> Answer:
-    """Raises msgspec.ValidationError or msgspec.DecodeError."""
+    """Decode the manager's answer. Raises msgspec.ValidationError or msgspec.DecodeError."""
     return decoded(_answer_decoder, data)

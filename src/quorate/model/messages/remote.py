@@ -25,8 +25,8 @@ Given = Union[ActionRequest, ActionCancel, HistoryCleared]
 
 
 class Here(msgspec.Struct, frozen=True, kw_only=True, tag="here"):
-    """`run`: of this run of `quorate remote`; another one knows nothing of what the former was doing. `is_new`: no cluster node has
-    served it yet."""
+    """The remote node's first message. `run`: of this run of `quorate remote`; another one knows nothing of what the former was doing.
+    `is_new`: no cluster node has served it yet."""
 
     version: int
     node: str
@@ -45,7 +45,7 @@ class How(enum.Enum):
 
 
 class Begin(msgspec.Struct, frozen=True, kw_only=True, tag="begin"):
-    """`host`: the cluster node. `token`: the epoch of its log; a session with an older one is not taken."""
+    """The manager begins a session. `host`: the cluster node. `token`: the epoch of its log; a session with an older one is not taken."""
 
     version: int
     host: str
@@ -58,7 +58,7 @@ class Ready(msgspec.Struct, frozen=True, kw_only=True, tag="ready"):
 
 
 class Refused(msgspec.Struct, frozen=True, kw_only=True, tag="refused"):
-    """To a caller, or to the former host when another one has come. `why`: a sentence. The connection ends."""
+    """The remote node refuses a caller, or the former host when another one has come. `why`: a sentence. The connection ends."""
 
     why: str
 
@@ -148,10 +148,10 @@ def encode(message: ToRemote | FromRemote) -> bytes:
 
 
 def decode_to_remote(data: bytes) -> ToRemote:
-    """Raises msgspec.MsgspecError."""
+    """Decode a message to a remote node. Raises msgspec.MsgspecError."""
     return decoded(_to_remote, data)
 
 
 def decode_from_remote(data: bytes) -> FromRemote:
-    """Raises msgspec.MsgspecError."""
+    """Decode a message from a remote node. Raises msgspec.MsgspecError."""
     return decoded(_from_remote, data)

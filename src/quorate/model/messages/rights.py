@@ -62,7 +62,7 @@ OPEN_TO_RESTRICTED = tuple(row.request for row in ROWS if row.share is not Share
 
 
 def granted(row: Row) -> tuple[str, str, str, str, str]:
-    """In words, for root and hacluster, a member of haclient without lists, a reader, a limited operator, and any other user. A reader has
-    read permissions only."""
+    """What a row grants, in words, for root and hacluster, a member of haclient without lists, a reader, a limited operator, and any other
+    user. A reader has read permissions only."""
     reader = Share.NOTHING if row.share is Share.WRITABLE else row.share
     return "yes", "yes", reader.value, row.share.value, "no"

@@ -35,8 +35,8 @@ class SettingsChange(Asked, frozen=True, kw_only=True, tag="settings-change"):
 
 
 class NodeSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """Of one node. `is_here`: its manager is a member; else nothing more is known of it. `epoch`: of the settings that it uses. `file`:
-    what its quorate.toml says of them, where that is something else (`model.agreed.differences` tells what)."""
+    """The settings that one node has. `is_here`: its manager is a member; else nothing more is known of it. `epoch`: of the settings that
+    it uses. `file`: what its quorate.toml says of them, where that is something else (`model.agreed.differences` tells what)."""
 
     node: str
     is_here: bool

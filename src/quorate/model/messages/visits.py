@@ -85,8 +85,8 @@ Request = Union[protocol.Request, Judge, Look, Enter, OnDuty, Guest, Leave, For]
 
 
 class Judged(msgspec.Struct, frozen=True, kw_only=True):
-    """`client`: whose requests are counted together. `incident`: the only one that this visitor may see, who then is no user.
-    `is_restricted`: access lists narrow what the user may do."""
+    """Who a visitor is, and what they may do. `client`: whose requests are counted together. `incident`: the only one that this visitor may
+    see, who then is no user. `is_restricted`: access lists narrow what the user may do."""
 
     user: str
     groups: tuple[str, ...] = ()
@@ -97,7 +97,7 @@ class Judged(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Entered(msgspec.Struct, frozen=True, kw_only=True):
-    """`cookie`: what the browser keeps so long."""
+    """A session that was opened by a link. `cookie`: what the browser keeps so long."""
 
     cookie: str
     seconds: int
@@ -107,15 +107,15 @@ class Entered(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Open(msgspec.Struct, frozen=True, kw_only=True):
-    """A link that works once. `user` "": who asks."""
+    """Make a link that works once. `user` "": who asks."""
 
     user: str = ""
     scope: Scope = "configure"
 
 
 class Opened(msgspec.Struct, frozen=True, kw_only=True):
-    """`problem`: why there is no link. `fingerprint`: of the certificate that the browser will see; "" for plain HTTP. `authority`: of the
-    one that signed it; "" where it is not the cluster's."""
+    """The answer to `Open`: a link to the console. `problem`: why there is no link. `fingerprint`: of the certificate that the browser will
+    see; "" for plain HTTP. `authority`: of the one that signed it; "" where it is not the cluster's."""
 
     rc: int = 0
     problem: str = ""
@@ -134,5 +134,5 @@ def encode(request: Request) -> bytes:
 
 
 def decode(data: bytes) -> Request:
-    """Raises msgspec.ValidationError or msgspec.DecodeError."""
+    """Decode a request about a visit. Raises msgspec.ValidationError or msgspec.DecodeError."""
     return decoded(_requests, data)

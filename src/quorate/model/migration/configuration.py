@@ -39,7 +39,7 @@ _GONE = (("in_ccm", "false"), ("crmd", "offline"), ("join", "down"), ("expected"
 
 
 def first_cib(former: Cib, members: Sequence[Member], *, cluster: str, version: str, engine: str) -> Cib:
-    """`former` is not changed."""
+    """The first CIB of the cluster, made from Pacemaker's. `former` is not changed."""
     cib = former.copy()
     for step in moved(cib):
         apply(cib, step)
@@ -63,7 +63,7 @@ def first_cib(former: Cib, members: Sequence[Member], *, cluster: str, version: 
 
 
 def _set_options(cib: Cib, values: dict[str, str]) -> None:
-    """One value for each, whatever other sets and rules had."""
+    """Set cluster options: one value for each, whatever other sets and rules had."""
     names = {name for known in values for name in CLUSTER[known].names}
     for pair in list(cib.configuration.iterfind("crm_config/cluster_property_set/nvpair")):
         holder = pair.getparent()
@@ -93,7 +93,7 @@ def _fit_nodes(cib: Cib, members: Sequence[Member]) -> None:
 
 
 def _fit_status(cib: Cib, members: Sequence[Member]) -> None:
-    """Of each node what may run there; all else will be found out anew."""
+    """Keep of each node's status only what may run there; all else will be found out anew."""
     holding = {member.name: member for member in members if held(cib, member.name)}
     for child in list(cib.status):
         member = holding.get(child.get("uname", "")) if child.tag == "node_state" else None
@@ -145,7 +145,7 @@ def differences(former: Cib, members: Sequence[Member], now: int) -> Iterator[Di
 
 
 def unsure_dates(element: Element) -> Iterator[tuple[str, Sentence]]:
-    """Of rules that begin or end with a month: the expression, and what to say of it."""
+    """(id, what to say) of each date expression that begins or ends with a month."""
     for expression in element.iter("date_expression"):
         for name in ("start", "end"):
             if (said := other_day(expression.get(name) or "")) is not None:

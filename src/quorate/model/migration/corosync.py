@@ -35,7 +35,7 @@ _DEVICE = """
 
 
 class Imported(msgspec.Struct, frozen=True, kw_only=True):
-    """`text`: of quorate.toml for the node that was named."""
+    """The settings that were made from a corosync.conf. `text`: of quorate.toml for the node that was named."""
 
     text: str
     settings: Settings
@@ -52,8 +52,8 @@ class _Quorum(msgspec.Struct, kw_only=True):
 def imported(
     root: Section, known: Known, *, node: str, cluster: str, target: str, given: Mapping[str, str] | None = None
 ) -> Imported:
-    """`node`: whose file it is. `cluster`: its name where corosync.conf has none. `given`: other keys at the top of the file. Raises
-    CannotImport."""
+    """Make quorate.toml from a corosync.conf. `node`: whose file it is. `cluster`: its name where corosync.conf has none. `given`: other
+    keys at the top of the file. Raises CannotImport."""
     members, differences = members_of(root, known)
     names = [each.name for each in members]
     if node not in names:
@@ -115,7 +115,7 @@ def _links(root: Section, members: Sequence[Member], differences: list[Differenc
 
 
 def _token_ms(root: Section, count: int, source: str, differences: list[Difference]) -> int:
-    """A time that somebody has chosen is kept; Corosync's default is not."""
+    """The token time-out for quorate.toml. A time that somebody has chosen is kept; Corosync's default is not."""
     totem = root.merged("totem").values
     given, more = totem.get("token"), totem.get("token_coefficient", str(_COEFFICIENT_DEFAULT))
     if given is None:

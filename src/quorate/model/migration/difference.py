@@ -10,7 +10,8 @@ from quorate.model.words.errors import SaidError
 
 
 class Difference(msgspec.Struct, frozen=True, kw_only=True):
-    """`what`: what follows, and what to do if there is something to do."""
+    """Something that is not here as it was under Corosync and Pacemaker. `what`: what follows, and what to do if there is something to
+    do."""
 
     place: Said
     what: Said
@@ -24,5 +25,5 @@ class CannotImport(SaidError):
 
 
 def cannot(file: str, problem: Sentence) -> CannotImport:
-    """`file`: where it is to be corrected."""
+    """The error for a problem that stops the import. `file`: where it is to be corrected."""
     return CannotImport(say("flaws.at", place=file, problem=problem))

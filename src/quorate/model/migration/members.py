@@ -23,7 +23,7 @@ AUTOMATIC_ID_MIN = 1 << 24  # below it no address has its number
 
 
 class Member(msgspec.Struct, frozen=True, kw_only=True):
-    """`former_id`: in the peer's CIB. `addresses` by ring; numeric."""
+    """A node of the cluster that is imported. `former_id`: in the peer's CIB. `addresses` by ring; numeric."""
 
     name: str
     id: int
@@ -41,7 +41,7 @@ class Known(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class _Found(msgspec.Struct, kw_only=True):
-    """Before anything is completed."""
+    """A node as corosync.conf has it, before anything is completed."""
 
     name: str = ""
     id: str = ""
@@ -50,7 +50,7 @@ class _Found(msgspec.Struct, kw_only=True):
 
 
 def members_of(root: Section, known: Known) -> tuple[list[Member], list[Difference]]:
-    """Sorted by id. Raises CannotImport."""
+    """The nodes that a corosync.conf means, sorted by id, and what is different for them. Raises CannotImport."""
     found = list(_listed(root)) or list(_of_interfaces(root, known))
     if not found:
         raise CannotImport(say("migration.no-nodes", file=known.source))
@@ -81,7 +81,8 @@ def _listed(root: Section) -> Iterator[_Found]:
 
 
 def _of_interfaces(root: Section, known: Known) -> Iterator[_Found]:
-    """Corosync 1 lists addresses in each interface; with multicast nobody is listed, and the CIB says who there is."""
+    """The nodes of a file without a node list. Corosync 1 lists addresses in each interface; with multicast nobody is listed, and the CIB
+    says who there is."""
     interfaces = root.merged("totem").all("interface")
     listed: dict[int, list[str]] = {}
     for place, interface in enumerate(interfaces):

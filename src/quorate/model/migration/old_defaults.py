@@ -25,7 +25,8 @@ _FIRST_WITHOUT = (3, 0)
 
 
 def old_defaults(root: etree._Element) -> dict[str, dict[str, str]]:
-    """Of a `cib` element: {"rsc_defaults": {"resource-stickiness": "100"}}. Empty where its schema does not allow them."""
+    """The defaults that a `cib` element has among its cluster options, by their new places: {"rsc_defaults": {"resource-stickiness":
+    "100"}}. Empty where its schema does not allow them."""
     if not _has_any(root):
         return {}
     found: dict[str, dict[str, str]] = {}

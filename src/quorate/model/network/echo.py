@@ -25,7 +25,7 @@ class Reply(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def request(version: int, identifier: int, sequence: int, payload: bytes) -> bytes:
-    """`version` of IP: 4 or 6. The numbers are taken modulo 65,536."""
+    """The bytes of an echo request. `version` of IP: 4 or 6. The numbers are taken modulo 65,536."""
     head = bytes((_REQUEST[version], 0))
     rest = (identifier & 0xFFFF).to_bytes(2, "big") + (sequence & 0xFFFF).to_bytes(2, "big") + payload
     check = checksum(head + b"\0\0" + rest) if version == 4 else 0
@@ -33,7 +33,7 @@ def request(version: int, identifier: int, sequence: int, payload: bytes) -> byt
 
 
 def parse_reply(version: int, packet: bytes, *, has_ip_header: bool = False) -> Reply | None:
-    """None for anything else than an echo reply. `has_ip_header`: as a raw IPv4 socket gives it."""
+    """The echo reply in a packet; None for anything else. `has_ip_header`: as a raw IPv4 socket gives it."""
     if has_ip_header:
         stripped = _without_ip_header(packet)
         if stripped is None:

@@ -25,7 +25,7 @@ _OPTIONS_MAX = 16
 
 
 class Holder(msgspec.Struct, frozen=True, kw_only=True):
-    """`mac` says that it has `address`. `is_reply`: it answered; else it announced or asked."""
+    """A machine (`mac`) that says it has `address`. `is_reply`: it answered; else it announced or asked."""
 
     address: str
     mac: str

@@ -21,7 +21,8 @@ _TIMES = ("interval", "timeout", "start-delay")
 
 
 def half_read(element: etree._Element) -> Iterator[Sentence]:
-    """Of an element and all below it: cluster options, meta attributes, scores, times of operations."""
+    """What to say of the half-read numbers in an element and all below it: cluster options, meta attributes, scores, times of
+    operations."""
     for each in element.iter("*"):
         parent = each.getparent()
         if each.tag == "nvpair" and parent is not None and parent.tag in _PAIRS:
@@ -35,7 +36,7 @@ def half_read(element: etree._Element) -> Iterator[Sentence]:
 
 
 def half_read_value(options: Mapping[str, Option], name: str, text: str) -> Sentence | None:
-    """Of one pair. `options`: those that it may be."""
+    """What to say of one pair whose value is only half read, or None. `options`: those that it may be."""
     option = options.get(name)
     counts = _counts_as(option, text) if option is not None else None
     return None if counts is None else say("values.half-read", name=name, value=text, counts=counts)

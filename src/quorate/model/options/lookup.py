@@ -86,7 +86,7 @@ def check_cluster_option(name: str, value: str, place: Place = NOWHERE) -> Flaw 
 
 
 def check_cluster_options(root: etree._Element) -> list[Flaw]:
-    """Of all pairs that count, or may count once their rule holds."""
+    """What is wrong with the cluster options, in all pairs that count, or may count once their rule holds."""
     reports = []
     for pair in _counting(root):
         name, value = pair.get("name"), pair.get("value")
@@ -155,7 +155,7 @@ def check_resource_option(name: str, value: str, owner: str) -> Flaw | None:
 
 
 def misspelt(name: str, known: Iterable[str]) -> Sentence | None:
-    """Of a name that nobody knows and that is much like a known one. Any other may be somebody's own."""
+    """What to say of a name that nobody knows and that is much like a known one. Any other may be somebody's own."""
     near = difflib.get_close_matches(name, known := list(known), n=1, cutoff=0.75)
     return None if name in known or not near else say("values.misspelt", name=name, near=near[0])
 

@@ -35,8 +35,8 @@ class ValueKind(enum.Enum):
 
 
 class Option(msgspec.Struct, frozen=True, kw_only=True):
-    """`default` is written as a user would write it; None means that nothing is set. `newer` names win over `name`
-    where both are set, `older` ones count only where neither is. `synonyms`: further values, for listed ones. `is_exact`: they count
+    """The declaration of an option. `default` is written as a user would write it; None means that nothing is set. `newer` names win over
+    `name` where both are set, `older` ones count only where neither is. `synonyms`: further values, for listed ones. `is_exact`: they count
     in this case of letters only. `otherwise`: what counts for a text that is no value; the default where nothing is given."""
 
     name: str

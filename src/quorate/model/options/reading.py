@@ -23,7 +23,7 @@ BOOTSTRAP = "cib-bootstrap-options"
 
 
 class ClusterOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """Times in milliseconds. What is None has no default."""
+    """The values of the cluster's options. Times in milliseconds. What is None has no default."""
 
     dc_version: str | None
     cluster_infrastructure: str | None
@@ -87,7 +87,8 @@ class ClusterOptions(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Doubt(msgspec.Struct, frozen=True, kw_only=True):
-    """`text`: a sentence that names the option and its value, and what a value must be. `default`: what holds instead."""
+    """An option whose value is not valid. `text`: a sentence that names the option and its value, and what a value must be. `default`: what
+    holds instead."""
 
     name: str
     value: str
@@ -96,8 +97,9 @@ class Doubt(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Reading(msgspec.Struct, frozen=True, kw_only=True):
-    """`given`: the text of each option that the configuration sets, by the table's name, valid ones only. `next_change`: wall
-    second from which a rule's date may give another reading. `problems`: rules that could not be understood."""
+    """The cluster's options as they were read at one moment. `given`: the text of each option that the configuration sets, by the table's
+    name, valid ones only. `next_change`: wall second from which a rule's date may give another reading. `problems`: rules that could not be
+    understood."""
 
     options: ClusterOptions
     given: dict[str, str]
@@ -118,7 +120,7 @@ _ROWS = {name: (option, field_name(option)) for option in CLUSTER_OPTIONS for na
 
 
 def read_options(root: etree._Element, now: int, zone: Zone = UTC) -> Reading:
-    """Of a `cib` element, as of wall second `now`; dates are read in `zone`."""
+    """Read the cluster options of a `cib` element, as of wall second `now`; dates are read in `zone`."""
     crm_config = root.find("configuration/crm_config")
     if crm_config is None:
         return Reading(options=DEFAULTS, given={})

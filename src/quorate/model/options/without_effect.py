@@ -64,7 +64,7 @@ def without_effect(name: str) -> str | None:
 
 
 def idle_options() -> tuple[Option, ...]:
-    """Those that Pacemaker still has. Any text is a value, because none is read."""
+    """The options without effect that Pacemaker still has. Any text is a value, because none is read."""
     return tuple(
         Option(name=name, kind=ValueKind.STRING, default=default, short="No effect in quorate", deprecated=True,
                long=f"{WITHOUT_EFFECT[name][0].upper()}{WITHOUT_EFFECT[name][1:]}.")

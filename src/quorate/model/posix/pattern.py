@@ -33,7 +33,7 @@ class _Set:
 
 
 class Pattern:
-    """Thread-safe: what is kept is the same whoever finds it."""
+    """A compiled pattern. Thread-safe: what is kept is the same whoever finds it."""
 
     def __init__(self, text: str, program: Program, any_case: bool) -> None:
         self.text = text
@@ -45,7 +45,7 @@ class Pattern:
         self._kept = 0
 
     def search(self, name: str) -> Match | None:
-        """Found anywhere, unless the pattern has anchors."""
+        """The match in a name, or None. It may be anywhere, unless the pattern has anchors."""
         at = self._begin
         for char in name:
             after = at.next[char] if char in at.next else self._step(at, char)
@@ -116,13 +116,13 @@ class Match:
         return self._name[begin:end]
 
     def expanded(self, text: str) -> str:
-        """With %0 to %9 replaced, as in a rule's attribute names."""
+        """The text with %0 to %9 replaced, as in a rule's attribute names."""
         return _REFERENCE.sub(lambda found: self[int(found[1])], text)
 
 
 @lru_cache(_PATTERNS_MAX)
 def compiled(text: str, *, any_case: bool = False, at_start: bool = False) -> Pattern:
-    """`at_start`: found only where the name begins. Raises PatternError."""
+    """Compile a pattern. `at_start`: found only where the name begins. Raises PatternError."""
     parser = Parser(text)
     tree = parser.tree()
     if at_start:

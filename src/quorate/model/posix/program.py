@@ -33,7 +33,8 @@ class Check(msgspec.Struct, frozen=True):
 
 
 class Mark(msgspec.Struct, frozen=True):
-    """`part`: the end of a sequence's part, else a group's border (two for each group, from 0)."""
+    """A state that marks a position in the name. `part`: the end of a sequence's part, else a group's border (two for each group, from
+    0)."""
 
     number: int
     part: bool
@@ -41,7 +42,7 @@ class Mark(msgspec.Struct, frozen=True):
 
 
 class Fork(msgspec.Struct):
-    """The first way is preferred."""
+    """A state with several ways on. The first way is preferred."""
 
     to: tuple[int, ...]
 
@@ -54,7 +55,7 @@ State = Union[Take, Check, Mark, Fork, End]
 
 
 class Program:
-    """`begin`: the first state. `parts`: number of marks of that kind."""
+    """The states of a pattern. `begin`: the first state. `parts`: number of marks of that kind."""
 
     def __init__(self, tree: Node, groups: int) -> None:
         self.states: list[State] = []
@@ -127,7 +128,7 @@ EDGE, WORD, OTHER = 0, 1, 2  # what is on one side: nothing, a character of a wo
 
 
 def side(char: str) -> int:
-    """`char` "": there is none."""
+    """The kind of a character beside a position: of a word, other, or the edge. `char` "": there is none."""
     if not char:
         return EDGE
     return WORD if char == "_" or (char.isascii() and char.isalnum()) else OTHER

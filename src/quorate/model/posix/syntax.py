@@ -40,7 +40,7 @@ _WORD: Ranges = (("0", "9"), ("A", "Z"), ("_", "_"), ("a", "z"))
 
 
 class PatternError(SaidError):
-    """Its sentence names the place."""
+    """A text that is no pattern. Its sentence names the place."""
 
 
 class Chars(msgspec.Struct, frozen=True):
@@ -55,13 +55,13 @@ class Chars(msgspec.Struct, frozen=True):
 
 
 class Anchor(msgspec.Struct, frozen=True):
-    """`kind`: ^ $ b B < >, the last four between a word's characters and others."""
+    """A test of the position between two characters. `kind`: ^ $ b B < >, the last four between a word's characters and others."""
 
     kind: str
 
 
 class Group(msgspec.Struct, frozen=True):
-    """`number` 0: what it holds is not asked for."""
+    """A part of a pattern in parentheses. `number` 0: what it holds is not asked for."""
 
     body: Node
     number: int
@@ -76,7 +76,7 @@ class Choice(msgspec.Struct, frozen=True):
 
 
 class Repeat(msgspec.Struct, frozen=True):
-    """`most` None: without end."""
+    """A part that is repeated. `most` None: without end."""
 
     body: Node
     least: int
@@ -105,7 +105,7 @@ _TIMES: dict[str, tuple[int, int | None]] = {"*": (0, None), "+": (1, None), "?"
 
 
 class Parser:
-    """Of one text; `tree` once."""
+    """The parser of one text. Call `tree` once."""
 
     def __init__(self, text: str) -> None:
         self._text = text

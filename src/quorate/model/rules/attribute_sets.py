@@ -47,7 +47,7 @@ class PairSets:
     __slots__ = ("sets", "has_rules")
 
     def __init__(self, blocks: Iterable[etree._Element], resolve: Resolve, first_id: str | None = None) -> None:
-        """`first_id`: the set that wins over all others."""
+        """Read the sets, and put them in order. `first_id`: the set that wins over all others."""
         self.sets: list[tuple[int, int, str, list[etree._Element], list[tuple[str, str]]]] = []
         self.has_rules = False
         for block in blocks:

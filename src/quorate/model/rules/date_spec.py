@@ -46,7 +46,7 @@ def parse_range(text: str) -> Range:
 
 
 def phase_of_the_moon(year: int, yearday: int) -> int:
-    """0 is new, 4 is full, as date_spec counts them: the old rule by golden number and epact."""
+    """The phase of the moon on a day. 0 is new, 4 is full, as date_spec counts them: the old rule by golden number and epact."""
     golden = year % 19 + 1
     epact = (11 * golden + 18) % 30
     if epact == 24 or (epact == 25 and golden > 11):
@@ -55,7 +55,7 @@ def phase_of_the_moon(year: int, yearday: int) -> int:
 
 
 def read_fields(attributes: Iterable[tuple[str, str]]) -> dict[str, Range]:
-    """By field. Raises ValueError."""
+    """The range of each field of a date_spec. Raises ValueError."""
     fields = {}
     for name, text in attributes:
         if name == "id":
@@ -130,6 +130,6 @@ class _Spec:
         return years is not None and years.high is not None and calendar_moment(now, self._zone).years > years.high
 
     def _next(self, moment: int, unit: int) -> int:
-        """When the clock on the wall comes to the next whole `unit`, or is changed before."""
+        """The moment at which the clock on the wall comes to the next whole `unit`, or is changed before."""
         local = moment + self._zone.offset(moment)
         return self._zone.first_other(moment, moment + unit - local % unit)

@@ -20,7 +20,7 @@ class _EveryAttribute(dict[str, str]):
 
 
 def unreadable(element: etree._Element, now: int) -> list[Said]:
-    """Of all rules in the element, each once."""
+    """What cannot be read in the rules of an element, each problem once."""
     found: list[Said] = []
     for rule in element.iter("rule"):
         holder = rule.getparent()

@@ -52,7 +52,7 @@ FILE_BYTES_MAX = saved_text.CONFIGURATION_BYTES_MAX
 
 
 def text_of_file(data: bytes, source: str) -> str:
-    """Of quorate.toml as it was read (up to FILE_BYTES_MAX + 1 bytes of it). Raises SettingsError."""
+    """The text of quorate.toml as it was read (up to FILE_BYTES_MAX + 1 bytes of it). Raises SettingsError."""
     from quorate.model.files import toml  # as in `Settings.parse`
 
     return toml.text_of(data, source, say("mistakes.no-configuration"))
@@ -87,14 +87,14 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
 
     @staticmethod
     def parse(text: str, source: str) -> Settings:
-        """Raises SettingsError with every mistake in `text`. `source` is the file's name for messages."""
+        """Read the text of quorate.toml. Raises SettingsError with every mistake in `text`. `source` is the file's name for messages."""
         from .reader import Reader  # most who know the settings never read the file: 20 ms of a start
 
         return Reader(text, source).settings(Settings)
 
     @staticmethod
     def parse_bytes(data: bytes, source: str) -> Settings:
-        """As `parse`, for a file as it was read (up to FILE_BYTES_MAX + 1 bytes of it)."""
+        """Read quorate.toml like `parse`, from the file as it was read (up to FILE_BYTES_MAX + 1 bytes of it)."""
         return Settings.parse(text_of_file(data, source), source)
 
     @property

@@ -22,7 +22,7 @@ from .store import StoreTable
 
 
 class Settings(Protocol):
-    """Of them, what is looked at here."""
+    """The part of the settings that is looked at here."""
 
     @property
     def nodes(self) -> tuple[Node, ...]: ...
@@ -43,7 +43,8 @@ class Settings(Protocol):
 
 
 class Advice(msgspec.Struct, frozen=True, kw_only=True):
-    """`what` and `remedy`: parts of one sentence. `lines`: to be written into the file, if that is all there is to do."""
+    """A piece of advice on the settings. `what` and `remedy`: parts of one sentence. `lines`: to be written into the file, if that is all
+    there is to do."""
 
     code: str
     what: Sentence
@@ -55,7 +56,7 @@ class Advice(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def advice(settings: Settings) -> Iterator[Advice]:
-    """In the order in which it matters."""
+    """All advice on the settings, in the order in which it matters."""
     yield from _on_nodes(settings)
     yield from _on_addresses(settings)
     yield from _on_quorum(settings)

@@ -30,9 +30,9 @@ class AgreedError(ValueError):
 
 
 class Agreed(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """`epoch` grows with each change; 0: of a file, never agreed. `identity`: of the cluster, random, for life. `former`: of a
-    change that is not over; both must give a majority, and of each time the longer counts. `awaited`: nodes that were added and have
-    not been here yet: nothing has ever run on them.
+    """The settings that all nodes hold alike. `epoch` grows with each change; 0: of a file, never agreed. `identity`: of the cluster,
+    random, for life. `former`: of a change that is not over; both must give a majority, and of each time the longer counts. `awaited`:
+    nodes that were added and have not been here yet: nothing has ever run on them.
 
     The order of the fields is that of the stored text and of messages: a new field comes last, and has a default."""
 
@@ -58,7 +58,7 @@ class Agreed(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     @classmethod
     def parse(cls, text: str) -> Agreed:
-        """Raises AgreedError."""
+        """Read the settings from their stored text. Raises AgreedError."""
         try:
             return msgspec.json.decode(text, type=cls)
         except msgspec.MsgspecError as error:
@@ -70,7 +70,7 @@ class Agreed(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         return msgspec.json.encode(self, order="deterministic").decode()
 
     def says_the_same(self, other: Agreed) -> bool:
-        """Whatever the epochs, the identity, a change that is under way, and who has been here."""
+        """Whether both are the same settings, whatever the epochs, the identity, a change that is under way, and who has been here."""
         return self.bare == other.bare
 
     @property
@@ -78,8 +78,8 @@ class Agreed(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         return msgspec.structs.replace(self, epoch=0, identity="", former=None, awaited=())
 
     def with_links_of(self, file: Agreed) -> Agreed:
-        """With the links of a node's file, if they reach every node: links give no right, and a cluster that was carried to another
-        network must find itself."""
+        """These settings with the links of a node's file, if they reach every node: links give no right, and a cluster that was carried to
+        another network must find itself."""
         names = {node.name for node in self.nodes}
         networks = [link for link in file.links if not isinstance(link, SerialLink)]
         reaches = bool(networks) and all(names <= set(link.addresses) for link in networks)
@@ -151,7 +151,8 @@ def _plain(value: object) -> str:
 
 
 def agreed_in(cib: Cib) -> Agreed | None:
-    """As it stands in its own set. None: nothing was agreed yet. Raises AgreedError. Read once for each state of the configuration."""
+    """The agreed settings, as they stand in their own set of the CIB; None if nothing was agreed yet. Raises AgreedError. Read once for
+    each state of the configuration."""
     known = cib.derived.get(SET)
     if known is None or known[0] != cib.configuration_changes:
         text = text_in(cib)
@@ -168,7 +169,8 @@ class _Read(msgspec.Struct, frozen=True):
 
 
 def has_place(cib: Cib, name: str) -> bool:
-    """False for a member that was removed, or was given another name and does not know it yet."""
+    """Whether the agreed settings have a node of this name. False for a member that was removed, or was given another name and does not
+    know it yet."""
     agreed = agreed_in(cib)
     return agreed is None or any(name in each.names for each in (agreed, agreed.former) if each is not None)
 

@@ -20,7 +20,7 @@ _URL = lazy_pattern(r"https?://[^\s?#]+")
 
 
 class AlertsTable(msgspec.Struct, frozen=True, kw_only=True):
-    """`listen`: (address, port) of the receiver of answers, None for none. `url`: under which people reach it."""
+    """The values of [alerts]. `listen`: (address, port) of the receiver of answers, None for none. `url`: under which people reach it."""
 
     user: str = ""
     listen: tuple[str, int] | None = None
@@ -39,7 +39,7 @@ class AlertsTable(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def built(table: Mapping[str, Any], mistake: Callable[[tuple[str | int, ...], Said, Said], None]) -> AlertsTable:
-    """From the table's values; each mistake is told with its key, what is wrong and the remedy."""
+    """Build [alerts] from the table's values; each mistake is told with its key, what is wrong and the remedy."""
     listen = None
     if table["answer_listen"]:
         listen = host_and_port(str(table["answer_listen"]))

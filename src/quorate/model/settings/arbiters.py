@@ -45,7 +45,7 @@ class ArbiterRules(ABC):
         return found
 
     def _options(self, path: Path, given: dict[str, Any]) -> dict[str, str]:
-        """Text by name: numbers and switches as they are written, a list of texts with spaces between."""
+        """An arbiter's options as text by name: numbers and switches as they are written, a list of texts with spaces between."""
         found: dict[str, str] = {}
         for name, value in given.items():
             if isinstance(value, bool):

@@ -1,4 +1,4 @@
-"""Each change of a cluster's settings by a command: the next `Agreed` from the present one.
+"""The changes that commands make to a cluster's settings: the next `Agreed` from the present one.
 
 Decided here: what a change brings with it (a third node ends `two_node`, an arbiter that votes takes its place), which ids and numbers
 are given, and the sentences for what cannot be. Whatever else is wrong says `settings_raw.examined`, by the rules of the file.
@@ -36,7 +36,7 @@ def _there(near: Sequence[str], known: Sequence[str]) -> Sentence:
 
 
 def _row(raw: Raw, table: str, name: str) -> Raw:
-    """Raises ChangeError where there is none of that name."""
+    """The row of a table that has this name. Raises ChangeError where there is none of that name."""
     rows: list[Raw] = raw[table]
     found = next((row for row in rows if row["name"] == name), None)
     if found is None:
@@ -56,7 +56,7 @@ def _check_new(raw: Raw, table: str, name: str) -> None:
 
 
 def node_added(agreed: Agreed, name: str, addresses: Sequence[str], votes: int = 1) -> Agreed:
-    """`addresses`: one for each link over a network, in their order."""
+    """The settings with one more node. `addresses`: one for each link over a network, in their order."""
     raw = raw_of(agreed)
     _check_new(raw, "nodes", name)
     could = _may_go_alone(raw)
@@ -67,7 +67,7 @@ def node_added(agreed: Agreed, name: str, addresses: Sequence[str], votes: int =
 
 
 def node_moved(agreed: Agreed, name: str, addresses: Sequence[str]) -> Agreed:
-    """To other addresses: as many as `node_added` takes."""
+    """The settings with other addresses for a node: as many as `node_added` takes."""
     raw = raw_of(agreed)
     _row(raw, "nodes", name)
     _set_addresses(raw, name, addresses)
@@ -89,13 +89,13 @@ def _set_addresses(raw: Raw, name: str, addresses: Sequence[str]) -> None:
 
 
 def _next_id(raw: Raw) -> int:
-    """Never one that was given to a node that is still remembered somewhere, as long as there are others."""
+    """The id for a new node. It is never one that was given to a node that is still remembered somewhere, as long as there are others."""
     known = {node["id"] for node in raw["nodes"]}
     return max(known) + 1 if max(known) < NODE_ID_MAX else next(each for each in itertools.count(1) if each not in known)
 
 
 def node_removed(agreed: Agreed, name: str) -> Agreed:
-    """Cables that end at it are gone with it."""
+    """The settings without a node. Cables that end at it are gone with it."""
     raw = raw_of(agreed)
     _row(raw, "nodes", name)
     could = _may_go_alone(raw)
@@ -112,7 +112,7 @@ def node_removed(agreed: Agreed, name: str) -> Agreed:
 
 
 def node_renamed(agreed: Agreed, former: str, name: str) -> Agreed:
-    """Its id stays: by that it finds its new name."""
+    """The settings with another name for a node. Its id stays: by that it finds its new name."""
     raw = raw_of(agreed)
     row = _row(raw, "nodes", former)
     _check_new(raw, "nodes", name)
@@ -133,8 +133,9 @@ def _may_go_alone(raw: Raw) -> bool:
 
 
 def _fit_quorum(raw: Raw, could: bool) -> None:
-    """Two nodes without an arbiter go on alone once the other is fenced; more have a majority, and so have two with an arbiter.
-    `could`: as it was before the change; what somebody has set otherwise stays while nothing changes in that."""
+    """Fit [quorum] to the nodes and arbiters after a change. Two nodes without an arbiter go on alone once the other is fenced; more have a
+    majority, and so have two with an arbiter. `could`: as it was before the change; what somebody has set otherwise stays while nothing
+    changes in that."""
     can, quorum = _may_go_alone(raw), raw["quorum"]
     if len(raw["nodes"]) < 3:
         quorum["last_man_standing"] = False
@@ -146,7 +147,7 @@ def _fit_quorum(raw: Raw, could: bool) -> None:
 
 
 def link_added(agreed: Agreed, name: str, ends: Mapping[str, str], values: Mapping[str, str]) -> Agreed:
-    """`ends`: address or device of each node. `values`: other keys of the file, as text."""
+    """The settings with one more link. `ends`: address or device of each node. `values`: other keys of the file, as text."""
     raw = raw_of(agreed)
     _check_new(raw, "links", name)
     link: Raw = {"name": name, "number": _next_number(raw), "kind": _kind_of(ends)}
@@ -160,7 +161,8 @@ def _kind_of(ends: Mapping[str, str]) -> str:
 
 
 def _next_number(raw: Raw) -> int:
-    """Packets carry it: one of a link that was removed just now is not given again as long as there are others."""
+    """The number for a new link. Packets carry it: one of a link that was removed just now is not given again as long as there are
+    others."""
     known = {link["number"] for link in raw["links"]}
     above = max(known, default=-1) + 1
     return above if above <= 255 else next(each for each in itertools.count() if each not in known)
@@ -238,7 +240,7 @@ def _no_option(name: str, raw: Raw) -> Sentence:
 
 
 def arbiter_added(agreed: Agreed, name: str, kind: str, values: Mapping[str, str]) -> Agreed:
-    """One that votes takes the place of `two_node`."""
+    """The settings with one more arbiter. One that votes takes the place of `two_node`."""
     raw = raw_of(agreed)
     _check_new(raw, "arbiters", name)
     could = _may_go_alone(raw)
@@ -259,7 +261,7 @@ def arbiter_changed(agreed: Agreed, name: str, values: Mapping[str, str]) -> Agr
 
 
 def arbiter_removed(agreed: Agreed, name: str) -> Agreed:
-    """Two nodes without any that votes have `two_node` again."""
+    """The settings without an arbiter. Two nodes without any that votes have `two_node` again."""
     raw = raw_of(agreed)
     _row(raw, "arbiters", name)
     could = _may_go_alone(raw)

@@ -20,7 +20,8 @@ Tell = Callable[[tuple[str | int, ...], Said, Said], None]
 
 
 class ConsoleTable(msgspec.Struct, frozen=True, kw_only=True):
-    """`listen`: (address, port), None for no console. `metrics`: the same for Prometheus. `names`: under which people reach the node."""
+    """The values of [console]. `listen`: (address, port), None for no console. `metrics`: the same for Prometheus. `names`: under which
+    people reach the node."""
 
     listen: tuple[str, int] | None = None
     names: tuple[str, ...] = ()
@@ -34,12 +35,12 @@ class ConsoleTable(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_plain(self) -> bool:
-        """Without TLS: who listens to a loopback address is the machine itself."""
+        """Whether the console speaks without TLS: who listens to a loopback address is the machine itself."""
         return self.listen is None or (not self.certificate and ipaddress.ip_address(self.listen[0]).is_loopback)
 
 
 def built(table: Mapping[str, Any], mistake: Tell) -> ConsoleTable:
-    """From the table's values; each mistake is told with its key, what is wrong and the remedy."""
+    """Build [console] from the table's values; each mistake is told with its key, what is wrong and the remedy."""
     for name in ("certificate", "certificate_key"):
         if table[name] and not str(table[name]).startswith("/"):
             mistake(("console", name), say("mistakes.no-path", value=repr(table[name])), say("mistakes.begin-with-slash"))

@@ -16,7 +16,8 @@ _WITH_LEASES = frozenset({"lock", "witness"})
 
 
 class Votes(msgspec.Struct, frozen=True, kw_only=True):
-    """`may_fail`: how many nodes at once, whichever they are, while the arbiters answer."""
+    """The votes of a cluster, and how many give quorum. `may_fail`: how many nodes at once, whichever they are, while the arbiters
+    answer."""
 
     total: int
     needed: int
@@ -43,7 +44,8 @@ def quorum_lost(agreed: Agreed, here: Collection[str]) -> Said:
 
 
 def lines(former: Agreed, agreed: Agreed) -> tuple[Sentence, ...]:
-    """For people: what is added, gone and changed, then the votes if they are others, and from when on a new arbiter's vote is there."""
+    """A change of the settings in sentences: what is added, gone and changed, then the votes if they are others, and from when on a new
+    arbiter's vote is there."""
     return (*_changes(former, agreed), *_on_votes(former, agreed), *_not_yet(former, agreed))
 
 
@@ -86,7 +88,7 @@ def _changes(former: Agreed, agreed: Agreed) -> Iterator[Sentence]:
 
 
 def _links(former: Agreed, agreed: Agreed, renamed: Mapping[str, str]) -> Iterator[Sentence]:
-    """A link is known by its number."""
+    """What has changed in the links. A link is known by its number."""
     before, after = ({link.number: link for link in each.links} for each in (former, agreed))
     for number, link in after.items():
         if number not in before:

@@ -10,17 +10,16 @@ from .agreed import Agreed
 
 
 class Fit(msgspec.Struct, frozen=True, kw_only=True, tag="fit"):
-    """Answer: `Fitness`."""
+    """Ask whether a node could live by these settings. Answer: `Fitness`."""
 
     agreed: Agreed
 
 
 class Fitness(msgspec.Struct, frozen=True, kw_only=True):
-    """Sentences without the node's name. `objections`: the change would cost this node its place. `keys`: fingerprints of the
-    cluster's keys that it has. `file`: what its quorate.toml says, None when that cannot be used.
-    `is_behind`: nobody has edited that file, it is written anew in a moment.
-    `arbiters`: what is wrong with those that would be of no use to it; it stands in `warnings`, too, for a node of an earlier release.
-    `wall_ms`: its clock at the end of the look, which has taken `took_ms`."""
+    """A node's answer to `Fit`, in sentences without the node's name. `objections`: the change would cost this node its place. `keys`:
+    fingerprints of the cluster's keys that it has. `file`: what its quorate.toml says, None when that cannot be used. `is_behind`: nobody
+    has edited that file, it is written anew in a moment. `arbiters`: what is wrong with those that would be of no use to it; it stands in
+    `warnings`, too, for a node of an earlier release. `wall_ms`: its clock at the end of the look, which has taken `took_ms`."""
 
     objections: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()

@@ -31,8 +31,8 @@ class Kind(enum.Enum):
 
 
 class SettingsKey(msgspec.Struct, frozen=True, kw_only=True):
-    """`table` is "" for the top, else one of `TABLES`. `required`: it must be written. `shared`: a key of the top that all nodes
-    have alike; `Settings` and `Agreed` each have a field of its name."""
+    """The declaration of a key of quorate.toml. `table` is "" for the top, else one of `TABLES`. `required`: it must be written. `shared`:
+    a key of the top that all nodes have alike; `Settings` and `Agreed` each have a field of its name."""
 
     table: str
     name: str

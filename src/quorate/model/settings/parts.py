@@ -18,7 +18,7 @@ NAME_PATTERN = lazy_pattern(r"[A-Za-z0-9](?:[A-Za-z0-9_.-]{0,62}[A-Za-z0-9])?")
 
 
 def host_and_port(text: str) -> tuple[str, int] | None:
-    """Of `192.168.1.11:5480` or `[::1]:5480`; None for what is neither."""
+    """The address and port of `192.168.1.11:5480` or `[::1]:5480`; None for what is neither."""
     address, _, port = text.rpartition(":")
     try:
         found = str(ipaddress.ip_address(address.removeprefix("[").removesuffix("]"))), int(port)
@@ -50,7 +50,7 @@ class Mistake(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def advice(self) -> Said:
-        """Without the place."""
+        """What is wrong and what to do, without the place."""
         return with_remedy(self.what, self.remedy)
 
 
@@ -75,7 +75,8 @@ class Node(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class UdpLink(msgspec.Struct, frozen=True, kw_only=True, tag_field="kind", tag="udp"):
-    """`addresses` has one for every node of the cluster. `number`, of every kind of link: its own for life; packets carry it."""
+    """A link by UDP unicast. `addresses` has one for every node of the cluster. `number`, of every kind of link: its own for life; packets
+    carry it."""
 
     name: str
     port: int
@@ -108,7 +109,7 @@ class BroadcastLink(msgspec.Struct, frozen=True, kw_only=True, tag_field="kind",
 
 
 class SerialLink(msgspec.Struct, frozen=True, kw_only=True, tag_field="kind", tag="serial"):
-    """`devices` has exactly two nodes."""
+    """A link by a serial cable. `devices` has exactly two nodes."""
 
     name: str
     baud: int
@@ -122,7 +123,7 @@ Link = NetworkLink | SerialLink
 
 
 class Quorum(msgspec.Struct, frozen=True, kw_only=True):
-    """`auto_tie_breaker_node`: "lowest", "highest", or names of nodes separated by spaces."""
+    """The values of [quorum]. `auto_tie_breaker_node`: "lowest", "highest", or names of nodes separated by spaces."""
 
     two_node: bool = False
     wait_for_all: bool = False
@@ -142,7 +143,7 @@ class Quorum(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Watchdog(msgspec.Struct, frozen=True, kw_only=True):
-    """`device` "": there is none."""
+    """The values of [watchdog]. `device` "": there is none."""
 
     device: str = ""
     timeout_ms: int = 15_000

@@ -32,7 +32,7 @@ class ChangeError(SaidError):
 
 
 def raw_of(agreed: Agreed) -> Raw:
-    """Each key with its value, whether it is the default or not. Yours to change."""
+    """The settings as plain values: each key with its value, whether it is the default or not. Yours to change."""
     return {
         **{name: getattr(agreed, name) for name in SHARED},
         "quorum": msgspec.structs.asdict(agreed.quorum),
@@ -80,7 +80,7 @@ def examined(agreed: Agreed, raw: Raw) -> Agreed:
 
 
 def _kept(agreed: Agreed, chosen: Settings) -> Agreed:
-    """What is no business of a file stays."""
+    """The chosen settings, with what is no business of a file kept from `agreed`."""
     return msgspec.structs.replace(
         Agreed.of(chosen), epoch=agreed.epoch, identity=agreed.identity, former=agreed.former
     )

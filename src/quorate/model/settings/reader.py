@@ -77,7 +77,7 @@ class Reader(ArbiterRules):
         self.lines = lines_of(text)
 
     def settings(self, make: Callable[..., Whole]) -> Whole:
-        """`make`: takes all that the file says, by name."""
+        """Read and check the whole file. `make`: takes all that the file says, by name."""
         raw = self._load()
         self._unknown_keys(raw)
         top = self._table("", (), raw)
@@ -290,7 +290,7 @@ class Reader(ArbiterRules):
         return UdpLink(name=name, port=port, addresses=addresses)
 
     def _numbers(self, links: list[dict[str, Any]]) -> list[int]:
-        """Of each link in the file: as written, else the next that is free."""
+        """The number of each link in the file: as written, else the next that is free."""
         written = [link["number"] for link in links if link["number"] is not None]
         for number in sorted({each for each in written if written.count(each) > 1}):
             self._mistake(("links",), say("mistakes.number-twice", number=number), say("mistakes.own-number"))

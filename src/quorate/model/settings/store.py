@@ -19,8 +19,8 @@ Tell = Callable[[tuple[str | int, ...], Said, Said], None]
 
 
 class StoreTable(msgspec.Struct, frozen=True, kw_only=True):
-    """`nodes`: two, or none for no store. `listen`: (address, port) for clients of etcd, such as Patroni; None for none. `allow`: for each
-    user of the machine, how the keys begin that are his."""
+    """The values of [store]. `nodes`: two, or none for no store. `listen`: (address, port) for clients of etcd, such as Patroni; None for
+    none. `allow`: for each user of the machine, how the keys begin that are his."""
 
     nodes: tuple[str, ...] = ()
     listen: tuple[str, int] | None = None
@@ -28,7 +28,8 @@ class StoreTable(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def built(table: Mapping[str, Any], mistake: Tell) -> StoreTable:
-    """A name that no node has is advice, not a mistake: a node that was renamed must start all the same."""
+    """Build [store] from the table's values. A name that no node has is advice, not a mistake: a node that was renamed must start all the
+    same."""
     nodes = tuple(table["nodes"] or ())
     if nodes and (len(nodes) != 2 or len({*nodes}) != 2):
         mistake(("store", "nodes"), say("store.two-nodes"), say("store.write-two-nodes"))
@@ -42,7 +43,7 @@ def built(table: Mapping[str, Any], mistake: Tell) -> StoreTable:
 
 
 def _place(text: str, mistake: Tell) -> tuple[str, int] | None:
-    """Only on this machine: there the kernel knows who asks."""
+    """The address and port at which the store listens. It must be on loopback: there the kernel knows who asks."""
     if not text:
         return None
     found = host_and_port(text)

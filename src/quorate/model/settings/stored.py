@@ -26,7 +26,7 @@ def packed(agreed: Agreed) -> bytes:
 
 
 def unpacked(data: bytes) -> Agreed | None:
-    """None for a file that is damaged. Raises NewerFormat."""
+    """The settings in a file's bytes; None for a file that is damaged. Raises NewerFormat."""
     head = _HEAD.match(data)
     if head is None:
         return None

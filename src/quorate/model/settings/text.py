@@ -29,7 +29,7 @@ _KEYS = {"nodes": "id", "links": "number", "arbiters": "name"}  # by which a row
 
 
 def written(text: str, agreed: Agreed) -> str:
-    """Raises SettingsError for a `text` that is no configuration."""
+    """The text of quorate.toml, changed so that it says what was agreed. Raises SettingsError for a `text` that is no configuration."""
     present = Settings.parse(text, "")
     if Agreed.of(present).says_the_same(agreed) and present.node == _own_name(present, agreed):
         return text
@@ -53,7 +53,7 @@ def text_of(agreed: Agreed) -> str:
 
 
 def _own_name(present: Settings, agreed: Agreed) -> str:
-    """A node is known by its id; one that was removed keeps its name."""
+    """This node's name in the agreed settings. A node is known by its id; one that was removed keeps its name."""
     return agreed.name_of(present.node_id) or present.node
 
 
@@ -70,7 +70,7 @@ def _says(text: str, present: Settings, agreed: Agreed) -> bool:
 
 
 class _Block(msgspec.Struct):
-    """`name` "": the top of the file. `is_row`: [[name]]. `place`: which row of its kind, from 0."""
+    """The text of one table of the file. `name` "": the top of the file. `is_row`: [[name]]. `place`: which row of its kind, from 0."""
 
     name: str
     is_row: bool
@@ -115,7 +115,8 @@ def _left_over(text: str) -> str:
 
 
 def _edited(text: str, present: Settings, agreed: Agreed, is_explicit: bool) -> str:
-    """`is_explicit`: ids of nodes and numbers of links are written out, also where the file leaves them to be found."""
+    """The text with the agreed values put in. `is_explicit`: ids of nodes and numbers of links are written out, also where the file leaves
+    them to be found."""
     wanted, former = raw_of(agreed), raw_of(Agreed.of(present))
     blocks = _blocks(text)
     tables = {
@@ -133,7 +134,7 @@ def _edited(text: str, present: Settings, agreed: Agreed, is_explicit: bool) -> 
 
 
 def _in_order_of_file(name: str, raw: Raw, former: Raw) -> Sequence[Raw]:
-    """Nodes are sorted once they are read; links and arbiters stand as in the file."""
+    """The rows of a table in the order of the file. Nodes are sorted once they are read; links and arbiters stand as in the file."""
     if name != "nodes":
         return list(former[name])
     by_name = {row["name"]: row for row in former[name]}
@@ -152,7 +153,7 @@ def _set_table(blocks: list[_Block], name: str, values: Raw) -> None:
 
 
 def _set_rows(blocks: list[_Block], name: str, order: Sequence[Any], rows: dict[Any, Raw], key: str, is_explicit: bool) -> None:
-    """`order`: the keys of the rows as they stand in the file."""
+    """Change, remove and add the rows of a table. `order`: the keys of the rows as they stand in the file."""
     for block in [each for each in blocks if each.name == name]:
         row = rows.pop(order[block.place], None)
         if row is None:
@@ -173,7 +174,7 @@ def _gap(text: str) -> str:
 def _change(
     block: _Block, pick: Callable[[TOMLDocument], Any], name: str, values: Raw, optional: Sequence[str] = ()
 ) -> None:
-    """Only what says something else is touched. `optional`: keys that are not added."""
+    """Set values in a block. Only what says something else is touched. `optional`: keys that are not added."""
     import tomlkit
 
     document = tomlkit.parse(block.text)
@@ -196,7 +197,8 @@ def _change(
 
 
 def _as_texts(options: Any) -> Any:  # noqa: ANN401 - whatever stood in the file
-    """Options of an arbiter may be written as numbers, switches or lists, and are read as text."""
+    """The options of an arbiter with each value as text. Options of an arbiter may be written as numbers, switches or lists, and are read
+    as text."""
     if not isinstance(options, dict):
         return options
 
@@ -220,7 +222,7 @@ def _default(table: str, key: str, values: Raw) -> Any:  # noqa: ANN401 - of any
 
 
 def _new_row(name: str, row: Raw, is_explicit: bool) -> str:
-    """As `quorate init` writes them: a node always with its id."""
+    """The text of a new row, as `quorate init` writes it: a node always with its id."""
     kept = {
         key: value
         for key, value in row.items()

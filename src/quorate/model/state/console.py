@@ -31,7 +31,7 @@ Kind = TypeVar("Kind", bound=msgspec.Struct)
 
 
 class Token(msgspec.Struct, frozen=True, kw_only=True):
-    """Times are wall seconds."""
+    """A token for the console's API, without its secret. Times are wall seconds."""
 
     name: str
     user: str
@@ -66,7 +66,8 @@ class Duty(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Book(msgspec.Struct, frozen=True, kw_only=True):
-    """`url`: of this node's console, as others reach it; "" where they do not."""
+    """What decides who may use the console: the key of sessions, the tokens, and the ended sessions. `url`: of this node's console, as
+    others reach it; "" where they do not."""
 
     key: str = ""
     url: str = ""
@@ -80,7 +81,7 @@ def tokens_of(secrets: Iterable[Secret]) -> tuple[Token, ...]:
 
 
 def book_of(secrets: Iterable[Secret]) -> Book:
-    """What another version has written and this one does not understand gives nobody a right."""
+    """The book that these secrets make. What another version has written and this one does not understand gives nobody a right."""
     known = list(secrets)
     closed = (_read(secret, Closed) for secret in known if secret.resource == CLOSED)
     keys = (secret.value or "" for secret in known if (secret.resource, secret.parameter) == (KEYS, SESSIONS))

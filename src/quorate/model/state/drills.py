@@ -29,7 +29,7 @@ class Lack(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Check(msgspec.Struct, frozen=True, kw_only=True):
-    """`service`: a primitive, looked at on `nodes` at `at` (wall seconds)."""
+    """The last check of a service. `service`: a primitive, looked at on `nodes` at `at` (wall seconds)."""
 
     service: str
     at: int
@@ -38,8 +38,8 @@ class Check(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Step(msgspec.Struct, frozen=True, kw_only=True):
-    """`what`: "take-over" or "return". Milliseconds without an answer, as predicted and as a client has measured
-    them; -1: unknown."""
+    """One move of a drill. `what`: "take-over" or "return". Milliseconds without an answer, as predicted and as a client has measured them;
+    -1: unknown."""
 
     what: Literal["take-over", "return"]
     origin: str
@@ -50,7 +50,7 @@ class Step(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Drill(msgspec.Struct, frozen=True, kw_only=True):
-    """`outcome`: "done", or why it ended early. `version`: of the configuration, "admin_epoch.epoch.num_updates"."""
+    """A drill that was run. `outcome`: "done", or why it ended early. `version`: of the configuration, "admin_epoch.epoch.num_updates"."""
 
     id: str
     service: str
@@ -82,7 +82,7 @@ class Record(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class KeepDrills(msgspec.Struct, frozen=True, kw_only=True, tag="keep-drills"):
-    """For the courier: each node adds it to its file. Answer: True."""
+    """A request to the couriers: each node adds the news to its file. Answer: True."""
 
     news: Record
 
@@ -95,14 +95,14 @@ def _newest(found: Iterable[Check | Drill], most: int) -> tuple[Check | Drill, .
 
 
 def render(record: Record) -> bytes:
-    """Without the oldest checks where the file would be too long to be read."""
+    """The bytes of the file, without the oldest checks where the file would be too long to be read."""
     while len(data := msgspec.json.format(msgspec.json.encode(record)) + b"\n") > BYTES_MAX and record.checks:
         record = msgspec.structs.replace(record, checks=record.checks[len(record.checks) // 10 + 1 :])
     return data
 
 
 def parse(data: bytes) -> Record | None:
-    """None for what is no such file."""
+    """The record in a file's bytes; None for what is no such file."""
     try:
         return decoded(_decoder, data)
     except msgspec.MsgspecError:

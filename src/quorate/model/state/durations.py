@@ -18,8 +18,8 @@ FORGOTTEN_S = 90 * 24 * 3600  # then a longest run counts no more
 
 
 class Took(msgspec.Struct, frozen=True, kw_only=True):
-    """`runs` that have ended well, the longest of them, and when that was (wall seconds). `cut_off`: how many were ended by their
-    time-out, `cut_off_ms` the longest of these time-outs."""
+    """How long one action of a resource has taken. `runs` that have ended well, the longest of them, and when that was (wall seconds).
+    `cut_off`: how many were ended by their time-out, `cut_off_ms` the longest of these time-outs."""
 
     runs: int = 0
     longest_ms: int = 0
@@ -35,18 +35,19 @@ _decoder = msgspec.json.Decoder(dict[str, Took])
 
 
 def key(resource: str, operation: str, interval_ms: int = 0) -> str:
-    """All instances of a clone are one resource. Monitors differ in their interval, which stands for how deep they look."""
+    """The name under which an action's durations are kept. All instances of a clone are one resource. Monitors differ in their interval,
+    which stands for how deep they look."""
     return f"{resource.partition(':')[0]} {operation} {interval_ms}"
 
 
 def render(found: Durations) -> bytes:
-    """The latest ones, if there are too many."""
+    """The bytes of the file. If there are too many entries, the latest are kept."""
     kept = sorted(found.items(), key=lambda item: item[1].at)[-ENTRIES_MAX:]
     return msgspec.json.encode(dict(sorted(kept))) + b"\n"
 
 
 def parse(data: bytes) -> dict[str, Took]:
-    """Nothing of what is no such file."""
+    """The durations in a file's bytes; none for what is no such file."""
     try:
         return decoded(_decoder, data)
     except msgspec.MsgspecError:
@@ -64,7 +65,7 @@ def with_cut_off(before: Took, timeout_ms: int) -> Took:
 
 
 def merged(one: Durations, other: Durations) -> dict[str, Took]:
-    """Of several nodes."""
+    """The durations of two nodes together."""
     found = dict(one)
     for name, took in other.items():
         before = found.get(name, Took())

@@ -54,7 +54,7 @@ class Step(msgspec.Struct, frozen=True, kw_only=True, tag="step"):
 
 
 class Unreadable(msgspec.Struct, frozen=True):
-    """In place of a record. `why`: the end of a sentence."""
+    """What stands in place of a record that cannot be read. `why`: the end of a sentence."""
 
     why: Sentence
 
@@ -71,7 +71,7 @@ def frame(record: Record) -> bytes:
 
 
 def records(data: bytes) -> Iterator[Record | Unreadable]:
-    """Of one file, in order. What a power cut left unfinished at the end is no record."""
+    """The records of one file, in order. What a power cut left unfinished at the end is no record."""
     return (record for record, _ in placed(data))
 
 
@@ -99,7 +99,7 @@ def _payload(data: bytes, at: int) -> bytes | None:
 
 
 def _next_frame(data: bytes, start: int) -> int:
-    """-1: there is none."""
+    """Where the next whole frame begins; -1 if there is none."""
     at = data.find(_MARK, start)
     while at >= 0 and _payload(data, at) is None:
         at = data.find(_MARK, at + 1)
@@ -125,7 +125,8 @@ def _digest(data: bytes) -> bytes:
 
 
 class LossNote(msgspec.Struct, frozen=True, kw_only=True):
-    """Of a fork with changes that the cluster does not have. `base`: the last position that both had. `seen_by`: who has looked."""
+    """The note about a fork with changes that the cluster does not have. `base`: the last position that both had. `seen_by`: who has
+    looked."""
 
     at: int  # wall seconds at which it gave way
     base: Position | None = None
@@ -140,7 +141,8 @@ class TakeFork(msgspec.Struct, frozen=True, kw_only=True, tag="take-fork"):
 
 
 class Fork(msgspec.Struct, frozen=True, kw_only=True):
-    """`document`: what the node had. `base`: the configuration from which both sides went on, if it is known."""
+    """The configuration of a side that gave way. `document`: what the node had. `base`: the configuration from which both sides went on, if
+    it is known."""
 
     document: bytes
     base: bytes = b""
@@ -150,7 +152,7 @@ _forks: msgspec.msgpack.Decoder[Fork | None] = msgspec.msgpack.Decoder(Fork | No
 
 
 def decode_fork(data: bytes) -> Fork | None:
-    """Raises msgspec.MsgspecError."""
+    """Decode a node's answer to `TakeFork`. Raises msgspec.MsgspecError."""
     return decoded(_forks, data)
 
 
@@ -159,7 +161,7 @@ def note_text(note: LossNote) -> bytes:
 
 
 def parse_note(data: bytes) -> LossNote:
-    """What cannot be read counts as not looked at."""
+    """Read a note. What cannot be read counts as not looked at."""
     try:
         return msgspec.json.decode(data, type=LossNote)
     except msgspec.MsgspecError:

@@ -20,7 +20,7 @@ _COMMENT = lazy_pattern(rb"<!-- quorate-lineages((?: \d+:[0-9a-f]{16}:\d+)+) -->
 
 
 class Reach(msgspec.Struct, frozen=True, array_like=True):
-    """In `lineage`, whose first change bears the mark `first`, it came as far as `index`."""
+    """How far a configuration came in one lineage. In `lineage`, whose first change bears the mark `first`, it came as far as `index`."""
 
     lineage: int
     first: str
@@ -31,7 +31,7 @@ Reaches = tuple[Reach, ...]
 
 
 def noted(known: Reaches, position: Position, request: str) -> Reaches:
-    """After the change `request`, which led to `position`."""
+    """The reaches after the change `request`, which led to `position`."""
     if known and known[-1].lineage == position.lineage:
         return (*known[:-1], Reach(position.lineage, known[-1].first, position.index))
     mark = hashlib.blake2b(request.encode(), digest_size=8).hexdigest()
@@ -76,7 +76,7 @@ def comment(reaches: Reaches) -> bytes:
 
 
 def in_comment(document: bytes) -> Reaches:
-    """Of a stored configuration; nothing where an earlier version has written it."""
+    """The reaches in the comment of a stored configuration; nothing where an earlier version has written it."""
     start = document.rfind(b"<!-- quorate-lineages")
     match = _COMMENT.fullmatch(document, start) if start >= 0 else None
     if match is None:

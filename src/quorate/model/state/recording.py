@@ -40,7 +40,7 @@ class Opening(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class RecordingError(SaidError):
-    """It cannot be read from here on. The text is the end of a sentence."""
+    """A recording that cannot be read from here on. The text is the end of a sentence."""
 
 
 _encoder = msgspec.msgpack.Encoder()
@@ -48,7 +48,7 @@ _decoder = msgspec.msgpack.Decoder(Opening)
 
 
 class Frames:
-    """Of one file, in the order in which they are written. `begin` comes first."""
+    """Makes the frames of one file, in the order in which they are written. `begin` comes first."""
 
     def __init__(self) -> None:
         self._packer = zlib.compressobj(_LEVEL)

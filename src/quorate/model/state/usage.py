@@ -15,7 +15,8 @@ SERVICES_MAX = 300  # that are told of, the largest first: an attribute is no pl
 
 
 class ServiceUsage(msgspec.Struct, frozen=True, kw_only=True):
-    """`memory_mib` at present, `peak_mib` the most within the last day. `cpu_percent`: of one processor, in the last minute."""
+    """What one service needs. `memory_mib` at present, `peak_mib` the most within the last day. `cpu_percent`: of one processor, in the
+    last minute."""
 
     name: str
     memory_mib: int
@@ -24,7 +25,8 @@ class ServiceUsage(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class NodeUsage(msgspec.Struct, frozen=True, kw_only=True):
-    """`others_mib`: what all else on the node needs. What the kernel could free at once is not counted anywhere."""
+    """The memory and processors of a node, and what its services need. `others_mib`: what all else on the node needs. What the kernel could
+    free at once is not counted anywhere."""
 
     node: str
     total_mib: int
@@ -34,14 +36,14 @@ class NodeUsage(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def written(usage: NodeUsage) -> str:
-    """As an attribute's value."""
+    """The usage as an attribute's value."""
     largest = sorted(usage.services, key=lambda each: (-each.peak_mib, -each.cpu_percent, each.name))[:SERVICES_MAX]
     told = (f"{each.name}={each.memory_mib}/{each.peak_mib}/{each.cpu_percent}" for each in largest)
     return " ".join((f"{usage.total_mib}/{usage.others_mib}/{usage.cpus}", *told))
 
 
 def read(node: str, text: str) -> NodeUsage | None:
-    """None: it says nothing that this release understands."""
+    """The usage in an attribute's value; None if it says nothing that this release understands."""
     first, *rest = text.split() or [""]
     if (whole := _numbers(first)) is None:
         return None
@@ -56,7 +58,7 @@ def _services(words: Iterable[str]) -> Iterable[ServiceUsage]:
 
 
 def _numbers(text: str) -> tuple[int, int, int] | None:
-    """What a newer release may add behind them is passed over."""
+    """The three numbers of `1/2/3`, or None. What a newer release may add behind them is passed over."""
     parts = text.split("/")
     if len(parts) < 3 or not all(part.isascii() and part.isdecimal() and len(part) < 16 for part in parts[:3]):
         return None

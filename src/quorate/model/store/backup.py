@@ -21,7 +21,7 @@ FILE_BYTES_MAX = 16 * BYTES_MAX
 
 
 class BackupError(ValueError):
-    """It is no backup. `said`: what is wrong with it."""
+    """A file that is no backup. `said`: what is wrong with it."""
 
     def __init__(self, said: Said) -> None:
         super().__init__(str(said))
@@ -43,7 +43,7 @@ def values_of(rows: Mapping[bytes, Row]) -> dict[bytes, bytes]:
 
 
 def encode(values: Mapping[bytes, bytes], *, node: str, taken: str, revision: int) -> bytes:
-    """`taken`: the time, for people."""
+    """The bytes of a backup of these values. `taken`: the time, for people."""
     file = _File(format=FORMAT, node=node, taken=taken, revision=revision, values={}, binary={})
     for key, value in values.items():
         try:
@@ -54,7 +54,7 @@ def encode(values: Mapping[bytes, bytes], *, node: str, taken: str, revision: in
 
 
 def decode(data: bytes) -> dict[bytes, bytes]:
-    """Raises BackupError."""
+    """The values in a backup. Raises BackupError."""
     try:
         file = msgspec.json.decode(data, type=_File)
         binary = {base64.b64decode(key, validate=True): base64.b64decode(value, validate=True) for key, value in file.binary.items()}

@@ -35,7 +35,7 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
 
 
 class Piece(msgspec.Struct, frozen=True, kw_only=True, tag="piece"):
-    """Of the source's image, for the node that joins it."""
+    """A piece of the source's image, for the node that joins it."""
 
     view: View
     data: bytes
@@ -65,14 +65,14 @@ class Proposed(msgspec.Struct, frozen=True, kw_only=True, tag="entry"):
 
 
 class HaveUpTo(msgspec.Struct, frozen=True, kw_only=True, tag="up-to"):
-    """This node has so many entries on disk."""
+    """The sender says that it has so many entries on disk."""
 
     view: View
     length: int
 
 
 class Aside(msgspec.Struct, frozen=True, kw_only=True, tag="aside"):
-    """This node is broken from now on: the other may go on alone, until the two meet again."""
+    """The sender says that it is broken from now on: the other may go on alone, until the two meet again."""
 
     view: View
 
@@ -88,5 +88,5 @@ def encode(message: Message) -> bytes:
 
 
 def decode(data: bytes) -> Message:
-    """Raises msgspec.MsgspecError."""
+    """Decode a message of the other node. Raises msgspec.MsgspecError."""
     return _decoder.decode(data)

@@ -18,7 +18,7 @@ BYTES_MAX = 4 * 1024 * 1024
 
 
 class Lease(msgspec.Struct, frozen=True, array_like=True):
-    """It belongs to one boot of one node, which renews it alone. `ttl_ms` 0: no clock ends it."""
+    """A lease on keys. It belongs to one boot of one node, which renews it alone. `ttl_ms` 0: no clock ends it."""
 
     number: int
     ttl_ms: int
@@ -61,7 +61,7 @@ class Put(msgspec.Struct, frozen=True, array_like=True, tag="put"):
 
 
 class Delete(msgspec.Struct, frozen=True, array_like=True, tag="delete"):
-    """`end`: the first key behind the range; empty: this key alone; a zero byte: all from `key` on."""
+    """Delete a key or a range of keys. `end`: the first key behind the range; empty: this key alone; a zero byte: all from `key` on."""
 
     key: bytes
     end: bytes = b""
@@ -77,14 +77,14 @@ Step = Union[Put, Delete, Transaction]
 
 
 class Change(msgspec.Struct, frozen=True, array_like=True, tag="change"):
-    """`leases`: those that it uses. The other node knows a lease only from here."""
+    """An entry that runs a transaction. `leases`: those that it uses. The other node knows a lease only from here."""
 
     do: Transaction
     leases: tuple[Lease, ...] = ()
 
 
 class LeasesEnded(msgspec.Struct, frozen=True, array_like=True, tag="ended"):
-    """These leases end, and their keys go. `node`, `boot`: all of this boot, which is off."""
+    """An entry by which these leases end, and their keys go. `node`, `boot`: all of this boot, which is off."""
 
     numbers: tuple[int, ...] = ()
     node: str = ""
@@ -112,7 +112,7 @@ def encode(entry: Entry) -> bytes:
 
 
 def decode(data: bytes) -> Entry:
-    """Raises msgspec.MsgspecError."""
+    """Decode an entry of the log. Raises msgspec.MsgspecError."""
     return _decoder.decode(data)
 
 

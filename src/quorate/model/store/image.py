@@ -15,16 +15,18 @@ from .entries import Lease, Row
 
 
 class Crew(msgspec.Struct, frozen=True, array_like=True):
-    """`generation` grows with each new crew. `disks`: sorted; none on a disk that has never had the store's values."""
+    """The disks that hold the store's values. `generation` grows with each new crew. `disks`: sorted; none on a disk that has never had the
+    store's values."""
 
     generation: int = 0
     disks: tuple[str, ...] = ()
 
 
 class Image(msgspec.Struct, frozen=True, kw_only=True):
-    """All of it. `cluster`: a random number that both disks have. `count` entries are in `rows` and `leases`; `tail` are those behind
-    them, which may not count yet. `digest`: over all entries up to the end of `tail`. `accepted`: the generation in which a person accepted
-    a loss last. `restore`, `parts`, `coming`: the number of a restore that is under way, how many parts have come, and their values."""
+    """The whole store as one disk has it. `cluster`: a random number that both disks have. `count` entries are in `rows` and `leases`;
+    `tail` are those behind them, which may not count yet. `digest`: over all entries up to the end of `tail`. `accepted`: the generation in
+    which a person accepted a loss last. `restore`, `parts`, `coming`: the number of a restore that is under way, how many parts have come,
+    and their values."""
 
     cluster: int = 0
     crew: Crew = Crew()
@@ -41,8 +43,8 @@ class Image(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Mark(msgspec.Struct, frozen=True, kw_only=True):
-    """In the run directory, so that it is gone with the boot: this node is unbroken. It counts only for this boot and generation.
-    `met`: the boot of the other node which it met last; `is_gone`: that one has stepped aside since, or `is_off`."""
+    """The mark that this node is unbroken. It is in the run directory, so that it is gone with the boot. It counts only for this boot and
+    generation. `met`: the boot of the other node which it met last; `is_gone`: that one has stepped aside since, or `is_off`."""
 
     boot: str
     generation: int
@@ -76,17 +78,17 @@ def encode(value: Image | Record) -> bytes:
 
 
 def decode_image(data: bytes) -> Image:
-    """Raises msgspec.MsgspecError."""
+    """Decode an image. Raises msgspec.MsgspecError."""
     return _image_decoder.decode(data)
 
 
 def decode_record(data: bytes) -> Record:
-    """Raises msgspec.MsgspecError."""
+    """Decode a record of the journal. Raises msgspec.MsgspecError."""
     return _record_decoder.decode(data)
 
 
 def replayed(image: Image, records: Iterable[Record]) -> Image:
-    """With what the journal has behind it. Raises ValueError where an entry is missing."""
+    """The image with what the journal has behind it. Raises ValueError where an entry is missing."""
     tail, crew, digest = list(image.tail), image.crew, image.digest
     for record in records:
         if isinstance(record, Manned):
@@ -100,5 +102,5 @@ def replayed(image: Image, records: Iterable[Record]) -> Image:
 
 
 def chained(digest: int, entry: bytes) -> int:
-    """Over all entries in their order: two logs of equal length and digest are equal."""
+    """The digest of a log with one more entry. It is over all entries in their order: two logs of equal length and digest are equal."""
     return zlib.crc32(entry, digest)

@@ -29,7 +29,7 @@ class Do(msgspec.Struct, frozen=True, tag="do"):
 
 
 class Read(msgspec.Struct, frozen=True, tag="read"):
-    """`is_fresh`: with everything that had been acknowledged to anybody when it was asked."""
+    """Read a key or a range of keys. `is_fresh`: with everything that had been acknowledged to anybody when it was asked."""
 
     key: bytes
     end: bytes = b""
@@ -49,7 +49,8 @@ class Revoke(msgspec.Struct, frozen=True, tag="revoke"):
 
 
 class Claim(msgspec.Struct, frozen=True, tag="claim"):
-    """`ttl_ms` 0: until it is released, or this boot is over. `holder`: one of several on this node that exclude each other."""
+    """Claim a name for this node. `ttl_ms` 0: until it is released, or this boot is over. `holder`: one of several on this node that
+    exclude each other."""
 
     name: str
     ttl_ms: int = 0
@@ -57,7 +58,7 @@ class Claim(msgspec.Struct, frozen=True, tag="claim"):
 
 
 class Release(msgspec.Struct, frozen=True, tag="release"):
-    """`holder` None: whoever has it on this node."""
+    """Release a claim. `holder` None: whoever has it on this node."""
 
     name: str
     holder: str | None = None
@@ -101,7 +102,7 @@ class Unwatch(msgspec.Struct, frozen=True, tag="unwatch"):
 
 
 class Part(msgspec.Struct, frozen=True, tag="part"):
-    """This node leaves the store, and stays in the cluster: the other one goes on without it."""
+    """A request that this node leave the store, and stay in the cluster: the other one goes on without it."""
 
 
 Request = Union[Do, Read, Grant, Renew, Revoke, Claim, Release, Claims, Restore]
@@ -123,15 +124,15 @@ class Found(msgspec.Struct, frozen=True, kw_only=True, tag="found"):
 
 
 class Refused(msgspec.Struct, frozen=True, kw_only=True, tag="refused"):
-    """Nothing was changed. `code`: "no-lease", "full", "too-large", "other-restore", or what `store` in `model.words` has for it, with
-    `about` as its node or name."""
+    """The answer that a request is refused. Nothing was changed. `code`: "no-lease", "full", "too-large", "other-restore", or what `store`
+    in `model.words` has for it, with `about` as its node or name."""
 
     code: str
     about: str = ""
 
 
 class Granted(msgspec.Struct, frozen=True, tag="granted"):
-    """`ttl_ms` -1: there is no such lease (any more)."""
+    """The answer about a lease: its number and its time. `ttl_ms` -1: there is no such lease (any more)."""
 
     lease: int
     ttl_ms: int
@@ -150,8 +151,8 @@ class Held(msgspec.Struct, frozen=True, tag="held"):
 
 
 class Unavailable(msgspec.Struct, frozen=True, tag="unavailable"):
-    """Not possible now. `code`: why, a sentence in `model.words` (`store`). `may_count`: the change may be done all the same.
-    `about`: the other node, and `because`: what the manager waits for, where the store's process fills them in."""
+    """The answer that a request is not possible now. `code`: why, a sentence in `model.words` (`store`). `may_count`: the change may be
+    done all the same. `about`: the other node, and `because`: what the manager waits for, where the store's process fills them in."""
 
     code: str
     may_count: bool = False
@@ -160,9 +161,9 @@ class Unavailable(msgspec.Struct, frozen=True, tag="unavailable"):
 
 
 class Looks(msgspec.Struct, frozen=True, kw_only=True, tag="looks"):
-    """`mode`: "waits", "going", "alone", "meeting", "both" or "closed". `why`: why nothing can be changed; "": it can. `is_released`: this
-    node has left the store, and the other goes on without it. `kept`: files with values that do not count any more. `because`: what the
-    manager waits for."""
+    """The state of the store on this node. `mode`: "waits", "going", "alone", "meeting", "both" or "closed". `why`: why nothing can be
+    changed; "": it can. `is_released`: this node has left the store, and the other goes on without it. `kept`: files with values that do
+    not count any more. `because`: what the manager waits for."""
 
     node: str
     other: str
@@ -202,7 +203,7 @@ class Question(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Answered(msgspec.Struct, frozen=True, array_like=True):
-    """`cluster`, `generation`, `revision`: of the store, when it answered."""
+    """An answer, with the number of its question. `cluster`, `generation`, `revision`: of the store, when it answered."""
 
     number: int
     answer: Union[Reply, Looks, Watching, Seen, Ended]
@@ -221,10 +222,10 @@ def encode(value: Question | Answered) -> bytes:
 
 
 def decode_question(data: bytes) -> Question:
-    """Raises msgspec.MsgspecError."""
+    """Decode a program's question. Raises msgspec.MsgspecError."""
     return _question_decoder.decode(data)
 
 
 def decode_answer(data: bytes) -> Answered:
-    """Raises msgspec.MsgspecError."""
+    """Decode the store's answer. Raises msgspec.MsgspecError."""
     return _answer_decoder.decode(data)

@@ -17,8 +17,8 @@ LASTING = (  # until somebody does something
 
 
 class Won(msgspec.Struct, frozen=True):
-    """`keys`: of programs. `claims`: 1 if there are any; how many there are says nothing of how much they matter. `why`: nothing can be
-    changed there, one of `LASTING`; `other`: the other node of the store."""
+    """What a node's store tells the managers. `keys`: of programs. `claims`: 1 if there are any; how many there are says nothing of how
+    much they matter. `why`: nothing can be changed there, one of `LASTING`; `other`: the other node of the store."""
 
     keys: int = 0
     claims: int = 0
@@ -31,7 +31,7 @@ def text_of(won: Won) -> str:
 
 
 def read(text: str | None) -> Won:
-    """Nothing for anything else: a person may have set it."""
+    """The value of the attribute. Any other text gives an empty one: a person may have set it."""
     parts = (text or "").split(",", 3)
     if len(parts) != 4 or not all(part.isascii() and part.isdecimal() and len(part) < 6 for part in parts[:2]):
         return Won()

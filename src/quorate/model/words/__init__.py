@@ -23,7 +23,7 @@ _PROBLEM, _REMEDY = "/problem", "/remedy"  # behind the code of a sentence: this
 
 
 def in_words(said: Said, language: str = LANGUAGES[0]) -> str:
-    """A text is given back as it is."""
+    """A sentence in the words of a language. A text is given back as it is."""
     if isinstance(said, str):
         return said
     return _Writer(language).vformat(_template(said.code, language), (), said.fields)

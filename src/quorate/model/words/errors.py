@@ -8,7 +8,7 @@ from . import in_words
 
 
 class SaidError(ValueError):
-    """Its text is the English sentence, made when somebody reads it."""
+    """An error with a sentence. Its text is the English sentence, made when somebody reads it."""
 
     def __init__(self, said: Said) -> None:
         super().__init__(said)

@@ -9,12 +9,12 @@ NAMED_MAX = 6
 
 
 def listed(names: Sequence[str]) -> str:
-    """`a`, `a 和 b`, `a、b 和 c`."""
+    """Names as a list: `a`, `a 和 b`, `a、b 和 c`."""
     return names[0] if len(names) == 1 else f"{'、'.join(names[:-1])} 和 {names[-1]}" if names else "无"
 
 
 def several(names: Sequence[str]) -> str:
-    """As `listed`, of so many that not all are named."""
+    """Names as `listed` writes them; of too many only the first are named."""
     return listed(names) if len(names) <= NAMED_MAX else f"{'、'.join(names[:NAMED_MAX])} 等 {len(names)} 个"
 
 

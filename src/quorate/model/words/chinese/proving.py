@@ -1,4 +1,4 @@
-"""As `english.proving`."""
+"""What `quorate prove` plays, and how it ends for the services. Written as `english.proving` is."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""As `english.why`."""
+"""Why a resource runs where it does, and what would change that. Written as `english.why` is."""
 
 from __future__ import annotations
 

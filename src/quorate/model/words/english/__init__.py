@@ -9,17 +9,17 @@ NAMED_MAX = 6
 
 
 def listed(names: Sequence[str]) -> str:
-    """`a`, `a and b`, `a, b and c`."""
+    """Names as a list: `a`, `a and b`, `a, b and c`."""
     return names[0] if len(names) == 1 else f"{', '.join(names[:-1])} and {names[-1]}" if names else "nobody"
 
 
 def several(names: Sequence[str]) -> str:
-    """As `listed`, of so many that not all are named."""
+    """Names as `listed` writes them; of too many only the first are named."""
     return listed([*names[:NAMED_MAX], *([f"{len(names) - NAMED_MAX} more"] if len(names) > NAMED_MAX else [])])
 
 
 def any_of(names: Sequence[str]) -> str:
-    """`a`, `a or b`; of many: `one of them`."""
+    """Names as a choice: `a`, `a or b`; of many: `one of them`."""
     return " or ".join(names) if len(names) <= NAMED_MAX else "one of them"
 
 
@@ -33,7 +33,7 @@ def with_article(word: str) -> str:
 
 
 def begun(text: str) -> str:
-    """As a sentence begins, unless it begins with a name."""
+    """The text with a capital letter, as a sentence begins, unless it begins with a name."""
     return text[:1].upper() + text[1:] if text.split(" ", 1)[0].isalpha() else text
 
 
