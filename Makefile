@@ -90,6 +90,7 @@ demo: .venv/.ready packages
 # The machines are those of ../shared/storage-lab (SHARED=DIR, or QUORATE_STORAGE_LAB=DIR for its folder); KEEP=1 leaves them up.
 demo-machines soak-update demo-storage soak-storage: export QUORATE_SHARED := $(if $(SHARED),$(abspath $(SHARED)),$(QUORATE_SHARED))
 demo-storage soak-storage: export KEEP := $(KEEP)
+demo-storage soak-storage: export RATE := $(RATE)
 demo-machines: deb
 	@$(PYTHON) -m laboratory.installation
 

@@ -69,27 +69,29 @@ def _mishaps(takeovers: Takeovers) -> Iterator[tuple[str, Event]]:
 
 
 def aged(rounds: Rounds, count: int, words: Sequence[str] = ()) -> None:
-    """The three takeovers of a set by iSCSI and one by NFS, `count` times at each stage of their disks. The two sets are at different
-    stages, and both count. With the word `iSCSI` or `NFS`, only this set."""
-    exports = [each for each in (volume(rounds), Files(rounds.stack)) if not words or each.kind in words]
+    """The three takeovers, `count` times at each stage of the disks. Two sets by iSCSI and one by NFS move together. Each is at another
+    stage, and all go on to the next one after two takeovers of each kind."""
+    exports = [volume(rounds), Files(rounds.stack), Volume(rounds.stack, "md41", SHELF[6:9], "mail")]
     takeovers = begin(rounds, *exports)
     disks = {export: Disks(rounds.stack, export) for export in exports}
     stages: dict[Export, str] = {}
 
     def go_on() -> None:
+        stages.clear()
         for export in exports:
-            stages[export] = disks[export].go_on()
-        while len(set(stages.values())) < len(exports):
-            stages[exports[-1]] = disks[exports[-1]].go_on()
+            while (stage := disks[export].go_on()) in stages.values():
+                pass
+            stages[export] = stage
 
     def checked(event: Event) -> None:
         event()
         for export in exports:
             disks[export].check(stages[export])
 
-    for _ in range(-(-3 * count // len(exports))):
+    second = [("port", takeovers.port), ("power", partial(takeovers.power, "c2")), ("return", takeovers.back)]
+    for _ in range(-(-count // 2)):
         rounds.watch("disks change", go_on)
-        for name, event in three(takeovers):
+        for name, event in [*three(takeovers), *second]:
             rounds.watch(name, partial(checked, event), stages)
 
 

@@ -9,7 +9,7 @@ from .machines import CONTROLLERS, Trouble
 from .stack import Stack, until
 
 MISSING, REBUILT, REPLACED = STAGES = ("a disk is missing", "a disk is being rebuilt", "a disk was replaced")
-_MEMBERS = """for disk in /dev/shelf/d?; do
+_MEMBERS = """for disk in /dev/shelf/d*; do
     for each in /sys/block/{name}/md/dev-*; do [ $disk -ef /dev/${{each##*dev-}} ] && read -r state < $each/state && echo $disk $state; done
 done; true"""
 

@@ -6,11 +6,11 @@ import abc
 from collections.abc import Sequence
 
 from .machines import waiting
-from .stack import Stack, Told, until
+from .stack import MORE_DISKS, OWN_DISKS, Stack, Told, until
 from .writes import Verdict, Writes
 
 SET = "md11"
-SHELF = [f"/dev/shelf/d{number}" for number in range(8)]
+SHELF = [f"/dev/shelf/d{number}" for number in range(OWN_DISKS + MORE_DISKS)]
 SMALL = "--size=40M"  # of each disk: to rebuild a whole one would take these machines minutes
 
 # `create` prints what makes the RAID; the commands between that line and the next empty one are typed here. New disks are all zeros, which
@@ -39,8 +39,9 @@ _RECORDS = "iscsiadm -m node | grep -- '-{volume}\\.{node}$' | while read -r por
 
 
 def place_of(disk: str) -> str:
-    """What the shelf itself calls it."""
-    return f"/dev/ubd{'bcdefghi'[SHELF.index(disk)]}"
+    """The shelf's own name for a disk."""
+    number = SHELF.index(disk)
+    return f"/dev/ubd{'bcdefghi'[number]}" if number < OWN_DISKS else f"/dev/loop{number - OWN_DISKS}"
 
 
 class Export(abc.ABC):

@@ -12,6 +12,12 @@ from .writes import Verdict
 
 ADDRESS = "10.77.4.100"
 _LOCKS = "grep -qs 'type: lock' /proc/fs/nfsd/clients/*/states"
+# One run of a stock agent takes these machines two seconds. At the usual intervals, the monitors would take half of a controller.
+_SELDOM = """set -e
+crm configure show fs-{name}-{volume} export-{name}-{volume} 'VIP-*' > /run/seldom
+sed -E 's/interval=[12]0s/interval=120s/' /run/seldom | crm configure load update -
+crm_resource --wait
+"""
 
 
 class Files(Export):
@@ -36,6 +42,7 @@ class Files(Export):
     def create(self) -> None:
         on_both(lambda each: self._machines.run(each, "systemctl enable --now -q nfs-server; sync"))
         super().create()
+        self._machines.run("c1", _SELDOM.format(name=self.name, volume=self.volume))
 
     def connect(self, volume: str) -> str:
         directory = self._stack.sets()[self.name]["files"][volume]["directory"]

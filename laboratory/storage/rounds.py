@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 
 from .exports import Export
@@ -52,9 +53,12 @@ class Rounds:
             trouble = str(told)
             self.say(f"{name}: {trouble}")
         rivals = self._rights.count()
-        for export in [each for each in self.stack.exports if each.is_written]:
+        written = [each for each in self.stack.exports if each.is_written]
+        with ThreadPoolExecutor() as pool:
+            verdicts = list(pool.map(lambda each: each.verdict(), written))
+        for export, verdict in zip(written, verdicts, strict=True):
             about = ", ".join(filter(None, (export.kind, (stages or {}).get(export))))
-            found = Round(name=name, about=about, verdict=replace(export.verdict(), rivals=rivals), trouble=trouble)
+            found = Round(name=name, about=about, verdict=replace(verdict, rivals=rivals), trouble=trouble)
             self.found.append(found)
             self.say(f"{found.title}: {found.verdict}")
         if not all(each.is_good for each in self.found):

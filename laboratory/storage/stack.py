@@ -18,7 +18,19 @@ if TYPE_CHECKING:
 PATIENCE_SECONDS = 900.0  # a machine here takes a hundred times as long to start a program as a controller does
 SERVICE = "/etc/systemd/system/quorate.service.d/laboratory.conf"
 MADE = "/etc/laboratory-made"
+OWN_DISKS, MORE_DISKS = 8, 4  # the shelf has the first ones; three sets and their new disks need more
 
+_SHELF = f"""set -e
+modprobe loop
+for number in $(seq {OWN_DISKS} {OWN_DISKS + MORE_DISKS - 1}); do
+    core=/sys/kernel/config/target/core/iblock_0/d$number loop=/dev/loop$((number - {OWN_DISKS}))
+    lun=/sys/kernel/config/target/iscsi/iqn.2000-01.lab:shelf/tpgt_1/lun/lun_$number
+    [ ! -e $core ] || continue
+    truncate -s 1G /var/disk$number; losetup $loop /var/disk$number
+    mkdir $core $lun; echo udev_path=$loop > $core/control; echo $loop > $core/udev_path; echo 1 > $core/enable
+    printf 5e1f000%x $number > $core/wwn/vpd_unit_serial; echo 1 > $core/attrib/emulate_model_alias; ln -s $core $lun/d$number
+done
+"""
 # md copies slowly, so that a rebuild lasts through some takeovers. `Disks.hurry` ends that for one array.
 _CONTROLLER = f"""set -e
 mkdir -p $(dirname {SERVICE})
@@ -31,6 +43,7 @@ ExecStartPre=+/bin/sh -c 'modprobe md_mod; echo 20 | tee /proc/sys/dev/raid/spee
 U
 # Else it logs in under each name that the controller has as an initiator, and each disk appears twice after a boot.
 sed -i 's/-m discovery -t/-m discovery -I default -t/' /usr/local/sbin/laboratory-start
+iscsiadm -m session --rescan > /dev/null
 systemctl daemon-reload
 systemctl enable -q quorate
 """
@@ -140,6 +153,7 @@ class Stack:
         if self.machines.ask("client", f"[ -e {MADE} ]")[0] == 0:
             return
         data = archive_of(release) if release else archive()
+        self.machines.run("shelf", _SHELF)
         on_both(lambda each: install(self.machines, each, data))
         on_both(lambda each: self.machines.run(each, _CONTROLLER))
         self._make_cluster()

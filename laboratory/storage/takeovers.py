@@ -53,17 +53,17 @@ class Takeovers:
         """D4. The command refuses a set that lacks something: this is moved as the page says."""
         with self.unfenced():
             for export in self._stack.exports:
-                if export.node != "c1":
+                if export.node != "c1" and not export.is_whole:
+                    self.move(export, "c1")
+                elif export.node != "c1":
                     until(f"c1 can have {export.name} back", partial(self._is_given_back, export))
             until("c1 serves again", lambda: self._stack.is_back("c1"))
 
     def _is_given_back(self, export: Export) -> bool:
         code, said = self._machines.ask("c2", f"quorate storage give-back {export.name}")
-        if code and f"{export.name} runs, but" in said and not export.is_whole and "has no link" not in said:
-            self.move(export, "c1")
-        elif code and "has failed on c1 before" in said:
+        if code and "has failed on c1 before" in said:
             raise Trouble(said.strip())
-        return not code or export.node == "c1"
+        return not code
 
     def move(self, export: Export, to: str) -> None:
         self._machines.run(to, f"crm resource move {export.name} {to}")
