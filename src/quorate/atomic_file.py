@@ -22,9 +22,9 @@ _LEFT_SECONDS = 3600  # a new content that is older was left by a process that w
 def write(
     path: Path, data: bytes, mode: int, *, durable: bool = True, is_masked: bool = False, prepare: Callable[[int], None] | None = None
 ) -> None:
-    """`durable`: it also outlives a power cut from now on; not needed in /run, nor for what nobody decides by. `is_masked`: the umask takes
-    from `mode`. `prepare` gets the descriptor of the new content before it takes the name: for an owner or a time. Raises OSError; then all
-    is as it was."""
+    """Write a file as a whole, in place of the one that is there. `durable`: it also outlives a power cut from now on; not needed in /run,
+    nor for what nobody decides by. `is_masked`: the umask takes from `mode`. `prepare` gets the descriptor of the new content before it
+    takes the name: for an owner or a time. Raises OSError; then all is as it was."""
     with _beside(path, data, mode, durable=durable, is_masked=is_masked, prepare=prepare) as new:
         os.replace(new, path)
     if durable:
@@ -46,7 +46,7 @@ def create(path: Path, data: bytes, mode: int) -> None:
 
 
 def like(former: os.stat_result) -> Callable[[int], None]:
-    """For `prepare`: the owner and the rights of a file that belongs to people."""
+    """A function for `prepare` that gives the new file the owner and the rights of `former`, a file that belongs to people."""
 
     def give(descriptor: int) -> None:
         new = os.fstat(descriptor)
@@ -63,7 +63,7 @@ def is_unfinished(name: str) -> bool:
 
 
 def sync_directory(path: Path) -> None:
-    """Names that were given, changed or taken away there outlive a power cut. Raises OSError."""
+    """Flush a directory, so that names that were given, changed or taken away there outlive a power cut. Raises OSError."""
     descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         os.fsync(descriptor)

@@ -22,8 +22,8 @@ from quorate.tools.store.client import Connection
 
 
 class ClaimError(Exception):
-    """It cannot be decided now, or no store runs on this node; the text says why and what to do. After the block: for two minutes the name
-    could not be given back."""
+    """A claim cannot be decided now, or no store runs on this node; the text says why and what to do. After the block: for two minutes the
+    name could not be given back."""
 
 
 @contextmanager

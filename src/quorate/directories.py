@@ -16,8 +16,8 @@ _NO_RIGHTS = (errno.EPERM, errno.EROFS, errno.ENOTSUP)  # of a file system that 
 
 
 def make(path: Path, mode: int) -> None:
-    """If it is missing, with those above it that are, which all may pass; whatever the umask. One that is there stays as it is. Raises
-    OSError."""
+    """Make a directory if it is missing, whatever the umask. Missing ones above it are made too, and all may pass those. One that is there
+    stays as it is. Raises OSError."""
     if path.is_dir():
         return
     try:
@@ -33,7 +33,8 @@ def make(path: Path, mode: int) -> None:
 
 
 def own(path: Path, mode: int) -> None:
-    """For one that is ours alone. Afterwards it lets nobody do more than `mode` says, and if root calls, it is root's. Raises OSError."""
+    """Make a directory that is ours alone, or correct its rights. Afterwards it lets nobody do more than `mode` says, and if root calls, it
+    is root's. Raises OSError."""
     make(path, mode)
     _mend(path, mode)
 

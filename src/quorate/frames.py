@@ -30,17 +30,17 @@ def frame(data: bytes) -> bytes:
 
 
 async def read(reader: StreamReader, longest: int) -> bytes:
-    """Raises FrameTooLong, before anything of it is read; IncompleteReadError; OSError."""
+    """Read one frame. Raises FrameTooLong, before anything of it is read; IncompleteReadError; OSError."""
     return await reader.readexactly(await read_length(reader, longest))
 
 
 async def read_length(reader: StreamReader, longest: int) -> int:
-    """Of the next frame, for who decides by it whether to read on. Raises as `read` does."""
+    """Read the length of the next frame, for a caller that decides by it whether to read on. Raises as `read` does."""
     return _length(await reader.readexactly(HEADER_BYTES), longest)
 
 
 def receive(connection: socket.socket, longest: int) -> bytes:
-    """From a blocking socket. Raises FrameTooLong, EOFError when the other side ends the connection, and OSError."""
+    """Read one frame from a blocking socket. Raises FrameTooLong, EOFError when the other side ends the connection, and OSError."""
     return _exactly(connection, _length(_exactly(connection, HEADER_BYTES), longest))
 
 
@@ -62,7 +62,7 @@ def _exactly(connection: socket.socket, count: int) -> bytes:
 
 
 class FrameReader:
-    """`complete`: how many frames have been so far."""
+    """Cuts a stream of bytes into frames. `complete`: how many frames have been so far."""
 
     def __init__(self, frame_bytes_max: int) -> None:
         self._limit = frame_bytes_max
@@ -105,7 +105,7 @@ class FrameWriter:
         self.pending = 0
 
     def put(self, data: bytes) -> None:
-        """Raises FrameTooLong when the other side does not drain."""
+        """Queue a frame for sending. Raises FrameTooLong when the other side does not drain."""
         size = len(data) + HEADER_BYTES
         if self.pending + size > self._limit:
             raise FrameTooLong(f"{self.pending + size} bytes wait for a reader; at most {self._limit} are allowed")

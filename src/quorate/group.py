@@ -74,7 +74,7 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Message(msgspec.Struct, frozen=True, kw_only=True):
-    """`is_own`: sent by this program."""
+    """A message that a member has sent to the group. `is_own`: sent by this program."""
 
     sender: str
     payload: bytes
@@ -127,7 +127,7 @@ class Group:
         return self._view
 
     async def send(self, payload: bytes) -> None:
-        """To all members, this one included; returns when it has arrived here in its place of the order. Several may be
+        """Send a message to all members, this one included; returns when it has arrived here in its place of the order. Several may be
         under way at once; they keep the order in which `send` was called. Raises MessageLost, Ended."""
         if len(payload) > MESSAGE_BYTES_MAX:
             raise MessageLost(f"{len(payload)} bytes are more than the {MESSAGE_BYTES_MAX} of one message: cut it")

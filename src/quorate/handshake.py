@@ -24,7 +24,7 @@ TAG_BYTES = 16
 
 
 class Forged(Exception):
-    """Not made with the secret, or changed on the way; one sentence. The connection is over."""
+    """A message was not made with the secret, or was changed on the way. The text is one sentence. The connection is over."""
 
 
 class Language(msgspec.Struct, frozen=True):
@@ -35,7 +35,7 @@ class Language(msgspec.Struct, frozen=True):
 
 
 class Secret(msgspec.Struct, frozen=True):
-    """`number`: which one it is, where there are several; it is said in clear."""
+    """A secret that both sides have. `number`: which one it is, where there are several; it is said in clear."""
 
     value: bytes
     number: int = 0
@@ -56,7 +56,7 @@ class Seal:
         return self._out.encrypt(self._sent.to_bytes(12, "big"), data, None)
 
     def open(self, sealed: bytes) -> bytes:
-        """Raises Forged."""
+        """Decrypt the next message. Raises Forged."""
         self._received += 1
         try:
             return self._in.decrypt(self._received.to_bytes(12, "big"), sealed, None)
@@ -73,7 +73,7 @@ class Caller:
         self.hello = _said(language, secret, b"caller", self._own, b"")
 
     def finish(self, answer: bytes) -> Seal:
-        """`answer`: `HELLO_BYTES` of the other side. Raises Forged."""
+        """Check the listener's answer, and make the keys of the conversation. `answer`: `HELLO_BYTES` of the other side. Raises Forged."""
         _check(self._language, self._secret, b"listener", answer, self.hello)
         out, into = _keys(self._language, self._secret, self._own, answer, self.hello + answer)
         return Seal(out, into)
@@ -99,7 +99,7 @@ def _said(language: Language, secret: Secret, who: bytes, own: X25519PrivateKey,
 
 
 def _check(language: Language, secret: Secret, who: bytes, hello: bytes, before: bytes) -> None:
-    """Raises Forged."""
+    """Check that a hello was made with the secret. Raises Forged."""
     said, code = hello[:-32], hello[-32:]
     is_known = said.startswith(language.magic + bytes((secret.number,)))
     if not is_known or not hmac.compare_digest(code, _code(language, secret, who, before + said)):
@@ -111,7 +111,7 @@ def _code(language: Language, secret: Secret, who: bytes, said: bytes) -> bytes:
 
 
 def _keys(language: Language, secret: Secret, own: X25519PrivateKey, theirs: bytes, said: bytes) -> tuple[bytes, bytes]:
-    """For what the caller sends, and for what it gets. `theirs`: the other side's hello."""
+    """Derive the two keys: for what the caller sends, and for what it gets. `theirs`: the other side's hello."""
     try:
         common = own.exchange(X25519PublicKey.from_public_bytes(theirs[-64:-32]))
     except ValueError:

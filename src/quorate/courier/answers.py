@@ -26,14 +26,15 @@ QUESTION_SECONDS = 5.0
 
 
 class Hatch:
-    """`manager`: its socket."""
+    """The socket on which the courier takes answers to alerts from their receiver, and passes them to the manager. `manager`: the manager's
+    socket."""
 
     def __init__(self, manager: Path) -> None:
         self._manager = manager
         self._open = 0
 
     async def open(self, run: Path) -> asyncio.Server:
-        """In the run directory, for the receiver's user alone, and root."""
+        """Listen in the run directory, for the receiver's user alone, and root."""
         path = run / SOCKET
         listener = listen(path, 0o600, backlog=CONNECTIONS_MAX)
         if os.geteuid() == 0:

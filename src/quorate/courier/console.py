@@ -42,7 +42,7 @@ _SEPARATOR = "-----BEGIN PRIVATE KEY-----"
 
 
 class ConsoleFiles:
-    """Called in threads, one at a time."""
+    """Keeps the files that the console's process reads up to date. Called in threads, one at a time."""
 
     def __init__(self, chosen: Settings, where: Places, store: SecretStore) -> None:
         self._chosen = chosen

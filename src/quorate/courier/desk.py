@@ -21,7 +21,8 @@ class _Open(msgspec.Struct):
 
 
 class Desk:
-    """`nodes`: all of the cluster, as the settings name them."""
+    """The requests that are open on this node, and the answers that have come for them. `nodes`: all of the cluster, as the settings name
+    them."""
 
     def __init__(self, nodes: tuple[str, ...]) -> None:
         self._nodes = nodes

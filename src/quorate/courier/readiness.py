@@ -37,7 +37,7 @@ _DISKS = ("Filesystem",)
 
 
 def could_start(asked: CouldStart, settings: Settings, store: SecretStore) -> Readiness:
-    """Raises CommandFailed."""
+    """Check whether this node could start the services that a drill asks about. Raises CommandFailed."""
     with Connection(settings.run_dir, client="quorate drill") as connection:
         status = connection.ask(protocol.StatusQuery(serial=connection.next_serial()), protocol.StatusReply)
     text = status.cib or b""
@@ -107,7 +107,7 @@ def _candidate(
 
 
 def _meta(rsc: Resource) -> dict[str, str]:
-    """Those of its clone, without which some agents refuse."""
+    """The meta attributes that a primitive gets from its clone, without which some agents refuse."""
     clone = rsc.enclosing_clone
     if clone is None or clone.clone is None:
         return {}

@@ -62,7 +62,7 @@ class Service:
         self._doors: list[asyncio.Server] = []
 
     async def run(self) -> None:
-        """Until cancelled."""
+        """Serve requests until cancelled."""
         asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, self._log.reopen)
         path = self._where.courier_socket
         path.unlink(missing_ok=True)
@@ -124,7 +124,7 @@ class Service:
         task.add_done_callback(self._tasks.discard)
 
     async def _send(self, parcel: courier.Parcel) -> None:
-        """GroupError where it cannot be said whether it arrived."""
+        """Send a parcel to the group. Raises GroupError where it cannot be said whether it arrived."""
         if self._group is None:
             raise group.Ended("this node is not in the cluster")
         await self._group.send(courier.encode(parcel))
@@ -154,7 +154,7 @@ class Service:
     # ---- the console ------------------------------------------------------------------------------------------------
 
     async def _receive_visitors(self) -> None:
-        """Of the console: it judges nobody itself."""
+        """Open the sockets on which the console's visitors are checked. The console judges nobody itself."""
         from .visitors.desk import Desk
         from .visitors.judge import Judge
         from .visitors.porter import Porter
@@ -172,7 +172,7 @@ class Service:
         ]  # fmt: skip
 
     async def _keep_console(self) -> None:
-        """Its files follow the secrets and the time."""
+        """Keep the console's files up to date with the secrets and the time."""
         from quorate.host.arbiters.tls import TlsError
 
         from .console import ConsoleFiles  # certificates need a large library
@@ -247,13 +247,13 @@ class Service:
 
 
 async def _told(reader: asyncio.StreamReader) -> Errand:
-    """Raises TimeoutError for one that is half sent."""
+    """Read one request from a local program. Raises TimeoutError for one that is half sent."""
     async with asyncio.timeout(_ERRAND_SECONDS):
         return courier.decode_errand(await frames.read(reader, _ERRAND_BYTES_MAX))
 
 
 def _fitting(secrets_: list[Secret]) -> list[courier.Offer]:
-    """Together when they fit into one message, else each for itself."""
+    """Pack secrets into offers: together when they fit into one message, else each for itself."""
     together = courier.Offer(secrets=tuple(secrets_))
     if len(courier.encode(together)) <= courier.PIECE_BYTES:
         return [together]

@@ -31,7 +31,7 @@ from quorate.tools.setup.files import read_settings
 
 
 class Worker:
-    """Called in threads; `store` is this node's."""
+    """Does the work that other nodes ask of this one. Called in threads; `store` is this node's."""
 
     def __init__(self, config: Path, store: SecretStore) -> None:
         self._config = config

@@ -19,7 +19,7 @@ from quorate.tools.shell import main as shell
 
 
 def _explain(call: Invocation) -> int:
-    """`quorate explain RESOURCE --json`."""
+    """Run `quorate explain RESOURCE --json`."""
     (resource,) = call.args
     call.print(explain.answer(explain.read_cib(call, None), call.now(), resource, None, True, explain.standstill(call, None)))
     return 0
@@ -65,7 +65,7 @@ class StageWire:
 
 
 def crm(stage: Stage, node: str, text: str, program: str = "crm") -> tuple[int, str]:
-    """`crm TEXT`, or another of PROGRAMS, typed on `node`: its exit code, and all that it said."""
+    """Run `crm TEXT`, or another of PROGRAMS, as if typed on `node`. Return its exit code, and all that it said."""
     said = io.StringIO()
     wall = float(stage.nodes[node].wall)
     call = Invocation(

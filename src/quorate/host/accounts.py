@@ -17,7 +17,7 @@ class Gone(Exception):
 
 
 class Silent(Exception):
-    """Nobody can say whether there is."""
+    """The directory service cannot say whether there is such a user."""
 
 
 class _Passwd(ctypes.Structure):
@@ -30,7 +30,7 @@ class _Passwd(ctypes.Structure):
 
 
 def groups_of(user: str) -> tuple[str, ...]:
-    """By name. Raises Gone, Silent."""
+    """The names of a user's groups. Raises Gone, Silent."""
     if "\0" in user:
         raise Gone
     _, group = _found("getpwnam_r", ctypes.c_char_p(os.fsencode(user)))
@@ -38,7 +38,7 @@ def groups_of(user: str) -> tuple[str, ...]:
 
 
 def name_of(uid: int) -> str:
-    """Raises Gone, Silent."""
+    """The name of the user with this number. Raises Gone, Silent."""
     return _found("getpwuid_r", ctypes.c_uint32(uid))[0]
 
 
@@ -50,7 +50,7 @@ def group_name(id: int) -> str | None:
 
 
 def _found(function: str, key: ctypes.c_char_p | ctypes.c_uint32) -> tuple[str, int]:
-    """Name and group of the entry. POSIX: no error and no entry, if there is none."""
+    """Look a user up, and return the name and group of the entry. POSIX: no error and no entry, if there is none."""
     entry, result, room = _Passwd(), ctypes.POINTER(_Passwd)(), ctypes.create_string_buffer(_ROOM)
     ask = getattr(ctypes.CDLL(None), function)
     problem = ask(key, ctypes.byref(entry), room, ctypes.c_size_t(_ROOM), ctypes.byref(result))

@@ -14,7 +14,7 @@ _LOOK_S = 1.0  # asyncio's clock stands still while the machine sleeps
 
 
 class Alarm:
-    """`fire` gets the name of each timer that is due, never from inside a call."""
+    """Named timers on the event loop. `fire` gets the name of each timer that is due, never from inside a call."""
 
     def __init__(self, fire: Callable[[str], None]) -> None:
         self._fire = fire

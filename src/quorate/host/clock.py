@@ -64,12 +64,12 @@ def boot_id() -> str:
 
 
 def in_own_pid_namespace() -> bool:
-    """This node is a container or a namespace of a larger machine."""
+    """Whether this node is a container or a namespace of a larger machine."""
     return _pid_namespace() != _INITIAL_PID_NAMESPACE
 
 
 def _has_id_of_its_own() -> bool:
-    """Whoever made the namespace has mounted a boot id over the kernel's."""
+    """Whether whoever made the namespace has mounted a boot id over the kernel's."""
     with open("/proc/self/mountinfo") as file:
         return any(line.split()[4] == _BOOT_ID for line in file)
 

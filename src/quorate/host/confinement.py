@@ -41,7 +41,8 @@ def is_wanted() -> bool:
 
 
 def enter(role: str, needs: Iterable[Need]) -> str:
-    """Call it while this process has one thread. Returns a sentence for the log if a policy is loaded and cannot be used, else ""."""
+    """Enter the SELinux domain or the AppArmor profile of a role. Call it while this process has one thread. Returns a sentence for the log
+    if a policy is loaded and cannot be used, else ""."""
     module = confinement.active(_text)
     if not module:
         return ""
@@ -56,7 +57,7 @@ def enter(role: str, needs: Iterable[Need]) -> str:
 
 
 def enter_and_tell(role: str, needs: Iterable[Need], log: Log) -> None:
-    """For the processes of a node, which also need their log."""
+    """Enter the confinement, and log it if that is not possible. For the processes of a node, which also need their log."""
     own = () if log.file is None else (Need("log", _path_of(log.file), log.file),)
     if told := enter(role, (*needs, *own)):
         log.write("warning", "unconfined", {"what": told})
@@ -75,7 +76,8 @@ def _objection() -> Unconfined | None:
 
 
 def _wait_for_threads() -> Unconfined | None:
-    """SELinux refuses a process with several threads, and AppArmor would confine only one of them."""
+    """Wait until this process has only one thread. SELinux refuses a process with several threads, and AppArmor would confine only one of
+    them."""
     until = clock.now() + _THREADS_NS
     while len(os.listdir("/proc/self/task")) > 1:
         if clock.now() > until:
@@ -85,7 +87,7 @@ def _wait_for_threads() -> Unconfined | None:
 
 
 def _change(module: str, role: str) -> Unconfined | None:
-    """Sources: aa_change_profile(2), setcon(3), proc_pid_attr(5)."""
+    """Ask the kernel to give this process the label of a role. Sources: aa_change_profile(2), setcon(3), proc_pid_attr(5)."""
     name = confinement.name_of(module, role)
     try:
         file = next(filter(os.path.exists, confinement.label_files(module, "self")), "/proc/self/attr/current")
@@ -106,7 +108,8 @@ def _change(module: str, role: str) -> Unconfined | None:
 
 
 def _keep(outside: Unconfined) -> None:
-    """For the doctor, as long as this process lives. It needs no directory in which the process may write."""
+    """Keep the reason why this process is unconfined for the doctor, as long as this process lives. It needs no directory in which the
+    process may write."""
     with contextlib.suppress(OSError):  # the doctor then tells it without the reason
         os.write(os.memfd_create(confinement.NOTE_NAME), msgspec.json.encode(outside))
 
@@ -139,7 +142,7 @@ def _trial(module: str, role: str, needs: tuple[Need, ...]) -> Unconfined | None
 
 
 def _tried(module: str, role: str, needs: tuple[Need, ...]) -> Unconfined | None:
-    """In the fork. What fails outside as well is not the policy's fault."""
+    """Try the confinement in a forked process, and return what speaks against it. What fails outside as well is not the policy's fault."""
     realtime.name_process(confinement.TRIAL_NAME)
     possible = [Need(need.use, _real(need.path), need.descriptor) for need in needs]
     pairs = [(need, real) for need, real in zip(needs, possible, strict=True) if not _is_denied(need, "")]
@@ -155,7 +158,7 @@ def _tried(module: str, role: str, needs: tuple[Need, ...]) -> Unconfined | None
 
 
 def _is_denied(need: Need, module: str) -> bool:
-    """`module`: that confines this process; "": none does."""
+    """Whether this process is denied something that it needs. `module`: the one that confines this process; "": none does."""
     try:
         if need.descriptor is not None:
             os.write(need.descriptor, b"")
@@ -179,7 +182,7 @@ def _is_denied(need: Need, module: str) -> bool:
 
 
 def _write_in(directory: Path, has_all: bool) -> None:
-    """`has_all`: every file there is this process's."""
+    """Try to write in a directory. `has_all`: every file there is this process's."""
     atomic_file.write(directory / _TRIED, b"", 0o600, durable=False)
     (directory / _TRIED).unlink()
     for each in directory.iterdir() if has_all else ():

@@ -26,7 +26,7 @@ SYSRQ = "/proc/sysrq-trigger"
 
 
 def end_node(how: str, command: tuple[str, ...], log: Log) -> None:
-    """`how`: "reboot" or "off". Returns only if the node is still there."""
+    """Fence this node itself. `how`: "reboot" or "off". Returns only if the node is still there."""
     if command:
         try:
             error = _run([*command, how])
@@ -48,7 +48,7 @@ def end_node(how: str, command: tuple[str, ...], log: Log) -> None:
 
 
 def at_once(act: Callable[[], None]) -> None:
-    """Done, or left to itself after a moment: the end of the node does not wait for a disk."""
+    """Call `act` in a thread, and wait for it only a moment: the end of the node does not wait for a disk."""
     thread = threading.Thread(target=act, name="last words", daemon=True)
     thread.start()
     thread.join(WORDS_SECONDS)

@@ -8,12 +8,12 @@ from quorate import atomic_file
 
 
 def save(path: Path, data: bytes) -> None:
-    """Whole or not at all. Raises OSError."""
+    """Write the file of facts, whole or not at all. Raises OSError."""
     atomic_file.write(path, data, 0o600, durable=False)  # agents' parameters are in it
 
 
 def load(path: Path) -> bytes:
-    """b"" when there is none."""
+    """Read the file of facts. It gives b"" when there is none."""
     try:
         return path.read_bytes()
     except FileNotFoundError:

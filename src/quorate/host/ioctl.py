@@ -9,8 +9,8 @@ _OTHERS = ("ppc", "mips", "sparc", "alpha")
 
 
 def request(kind: int | str, number: int, size: int = 0, *, reads: bool = False, writes: bool = False) -> int:
-    """`kind`, `number` and `size` as in the macros _IO, _IOR, _IOW and _IOWR of the header that defines it. `reads`: the kernel tells
-    something; `writes`: it is told something."""
+    """The number of an ioctl request. `kind`, `number` and `size` are as in the macros _IO, _IOR, _IOW and _IOWR of the header that defines
+    it. `reads`: the kernel tells something; `writes`: it is told something."""
     if os.uname().machine.startswith(_OTHERS):
         direction = (2 * reads + 4 * writes or 1) << 29
     else:

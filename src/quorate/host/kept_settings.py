@@ -25,7 +25,8 @@ BETWEEN = "engines"  # the former and the next one, while a change of the engine
 
 
 def kept(state: Path, name: str = NAME) -> Agreed | None:
-    """None: nothing was agreed yet, or the copy is damaged (the manager writes it anew). Raises PlaceError."""
+    """The agreed settings that this node has stored. None: nothing was agreed yet, or the copy is damaged (the manager writes it anew).
+    Raises PlaceError."""
     path = state / name
     try:
         return unpacked(path.read_bytes())
@@ -38,12 +39,12 @@ def kept(state: Path, name: str = NAME) -> Agreed | None:
 
 
 def keep(state: Path, agreed: Agreed | None, name: str = NAME) -> None:
-    """Whole or not at all, and durable; None: no such file. Raises OSError."""
+    """Store the agreed settings, whole or not at all, and durable; None: no such file. Raises OSError."""
     _write(state, name, None if agreed is None else packed(agreed))
 
 
 def kept_engines(state: Path) -> tuple[str, ...]:
-    """Empty: there are none, or the file is damaged. Raises PlaceError."""
+    """The two engines between which this node is switching. Empty: there are none, or the file is damaged. Raises PlaceError."""
     path = state / BETWEEN
     try:
         found = tuple(path.read_text(errors="replace").split())
@@ -55,7 +56,7 @@ def kept_engines(state: Path) -> tuple[str, ...]:
 
 
 def keep_engines(state: Path, between: tuple[str, ...]) -> None:
-    """Whole or not at all, and durable; empty: no such file. Raises OSError."""
+    """Store the two engines of a switch, whole or not at all, and durable; empty: no such file. Raises OSError."""
     _write(state, BETWEEN, " ".join(between).encode() + b"\n" if between else None)
 
 
@@ -68,12 +69,14 @@ def _write(state: Path, name: str, data: bytes | None) -> None:
 
 
 def node_settings(config: Path) -> Settings:
-    """By what this node's processes work: its own file, with what was agreed in place of the file's. Raises PlaceError, SettingsError."""
+    """The settings by which this node's processes work: its own file, with what was agreed in place of the file's. Raises PlaceError,
+    SettingsError."""
     return with_agreed(load_settings(config))
 
 
 def with_agreed(file: Settings) -> Settings:
-    """Raises PlaceError where the stored state belongs to another cluster, or the node to none."""
+    """The file's settings, with the agreed ones in their place. Raises PlaceError where the stored state belongs to another cluster, or the
+    node to none."""
     state = places(file).state
     agreed = kept(state)
     if agreed is None:
@@ -94,7 +97,7 @@ def with_agreed(file: Settings) -> Settings:
 
 
 def _addresses(file: Settings) -> str:
-    """Of this node, as `quorate node add` takes them."""
+    """The addresses of this node, as `quorate node add` takes them."""
     return ",".join(link.addresses[file.node] for link in file.links if not isinstance(link, SerialLink)) or "ADDRESS"
 
 

@@ -24,7 +24,7 @@ _UNCONNECTED = "07"  # TCP_CLOSE, net/tcp_states.h
 
 
 def bound(address: str, port: int) -> socket.socket:
-    """Non-blocking. Raises OSError."""
+    """A non-blocking TCP socket that listens on an address. Raises OSError."""
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
     # The protocol is named because asyncio sets TCP_NODELAY only where it is: else each answer waits 40 ms for an ACK.
     listening = socket.socket(family, socket.SOCK_STREAM, socket.IPPROTO_TCP)
@@ -75,12 +75,12 @@ def name_place(run: Path) -> None:
 
 
 def forget_place(run: Path) -> None:
-    """It is bound no more."""
+    """Remove the note about the listening socket, which is no longer bound."""
     (run / NAME).unlink(missing_ok=True)
 
 
 def place_of(run: Path) -> str:
-    """"": none is bound."""
+    """The name that was noted for the listening socket; "" if none is bound."""
     try:
         return (run / NAME).read_text("ascii", "replace")
     except OSError:

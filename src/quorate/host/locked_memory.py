@@ -17,7 +17,7 @@ _LARGE = ("_rust.abi3.so", "libcrypto.so", "libssl.so")
 
 
 def lock(rehearse: Callable[[], None] | None = None) -> list[str]:
-    """Returns what was refused, in sentences."""
+    """Lock this process's memory. Returns what was refused, in sentences."""
     libc = ctypes.CDLL(None, use_errno=True)
     if rehearse is not None and _lock_what_is_used(libc, rehearse):
         return []
@@ -28,7 +28,7 @@ def lock(rehearse: Callable[[], None] | None = None) -> list[str]:
 
 
 def _lock_what_is_used(libc: ctypes.CDLL, rehearse: Callable[[], None]) -> bool:
-    """From now on, each page is locked when it is touched. All files but the large libraries are touched at once."""
+    """Lock each page from now on when it is touched. All files but the large libraries are touched at once."""
     libc.madvise.argtypes = (ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int)
     libc.mlock.argtypes = (ctypes.c_void_p, ctypes.c_size_t)
     for begin, size, rights, path in _files():
@@ -46,7 +46,7 @@ def _is_large(path: str) -> bool:
 
 
 def _files() -> Iterator[tuple[int, int, str, str]]:
-    """Of this process: where each is in memory, its size there, what is allowed, its path."""
+    """The files that this process has mapped: where each is in memory, its size there, what is allowed, its path."""
     with open("/proc/self/maps") as maps:
         lines = maps.readlines()
     for line in lines:

@@ -26,7 +26,7 @@ STANDARD_ERROR = 2
 
 
 class Log:
-    """`process` is the speaker; `path` empty: standard error. Messages below `threshold` are left out."""
+    """The log of one process. `process` is the speaker; `path` empty: standard error. Messages below `threshold` are left out."""
 
     def __init__(self, node: str, process: str, path: str = "", threshold: str = "info") -> None:
         self._speaker = f"{node} {process}"
@@ -38,7 +38,7 @@ class Log:
         self.reopen()
 
     def reopen(self) -> None:
-        """After the file has been moved away (SIGHUP)."""
+        """Open the file again after it has been moved away (SIGHUP)."""
         if not self._path:
             return
         try:
@@ -49,7 +49,7 @@ class Log:
 
     @property
     def file(self) -> int | None:
-        """Its descriptor."""
+        """The descriptor of the log file; None for standard error."""
         return None if self._descriptor == STANDARD_ERROR else self._descriptor
 
     def use(self, descriptor: int) -> None:

@@ -17,7 +17,7 @@ class LogForOthers:
         self._ends: tuple[socket.socket, socket.socket] | None = None
 
     def prepare(self) -> None:
-        """Before the fork."""
+        """Make the pair of sockets. Called before the fork."""
         if self._ends is None:
             self._ends = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
             for end in self._ends:
@@ -29,7 +29,7 @@ class LogForOthers:
         self._ends = None
 
     def give(self, log: Log) -> None:
-        """Nobody waits for a child that takes nothing."""
+        """Send the log file's descriptor to the child. Nobody waits for a child that takes nothing."""
         if self._ends is not None and log.file is not None:
             with contextlib.suppress(OSError):
                 socket.send_fds(self._ends[0], [b"log"], [log.file])
@@ -37,7 +37,7 @@ class LogForOthers:
     # ---- in the child -------------------------------------------------------------------------------------------------
 
     def fileno(self) -> int:
-        """To be watched; -1 without a supervisor."""
+        """The descriptor to watch; -1 without a supervisor."""
         return -1 if self._ends is None else self._ends[1].fileno()
 
     def take(self, log: Log) -> None:

@@ -19,19 +19,20 @@ _M_MMAP_THRESHOLD = -3
 
 
 def keep_no_large_blocks() -> None:
-    """Each block of `LARGE` bytes or more goes back when it is freed: in this process and its forks."""
+    """Have each block of `LARGE` bytes or more go back to the kernel when it is freed: in this process and its forks."""
     if change := _function("mallopt"):
         change(_M_MMAP_THRESHOLD, LARGE)
 
 
 def give_back() -> None:
-    """All free pages: some milliseconds for a hundred megabytes. Other threads go on, unless they need memory."""
+    """Give all free pages back to the kernel. That takes some milliseconds for a hundred megabytes. Other threads go on, unless they need
+    memory."""
     if trim := _function("malloc_trim"):
         trim(0)
 
 
 def keep_small() -> None:
-    """From now on: a thread gives free pages back whenever this process has grown, or has freed much."""
+    """Start a thread that gives free pages back whenever this process has grown, or has freed much."""
     threading.Thread(target=_look, name="memory", daemon=True).start()
 
 
@@ -46,7 +47,7 @@ def _look() -> None:
 
 
 def _own_bytes() -> int:
-    """Without what is in files."""
+    """The resident memory of this process, without what is in files."""
     with open("/proc/self/statm") as file:
         _, resident, of_files, *_ = map(int, file.read().split())
     return (resident - of_files) * os.sysconf("SC_PAGE_SIZE")

@@ -78,7 +78,7 @@ def config_path(given: str | None) -> Path:
 
 
 def load_settings(path: Path) -> Settings:
-    """Raises model.settings.SettingsError for what stands in the file, PlaceError when there is none to read."""
+    """Read quorate.toml. Raises model.settings.SettingsError for what stands in the file, PlaceError when there is none to read."""
     try:
         with open(path, "rb") as file:
             data = file.read(FILE_BYTES_MAX + 1)

@@ -41,7 +41,7 @@ def become_realtime(priority: int = PRIORITY, rehearse: Callable[[], None] | Non
 
 
 def go_first() -> list[str]:
-    """Ahead of ordinary programs, for this thread alone: what it starts is ordinary again. Returns what was refused."""
+    """Go ahead of ordinary programs, for this thread alone: what it starts is ordinary again. Returns what was refused."""
     try:
         os.sched_setscheduler(0, os.SCHED_OTHER | _SCHED_RESET_ON_FORK, os.sched_param(0))
         os.setpriority(os.PRIO_PROCESS, 0, _NICE_FIRST)
@@ -51,14 +51,14 @@ def go_first() -> list[str]:
 
 
 def freeze_collector() -> None:
-    """For processes whose code leaves no cycles: nothing is ever scanned."""
+    """Switch the garbage collector off. For processes whose code leaves no cycles: nothing is ever scanned."""
     gc.collect()
     gc.freeze()
     gc.disable()
 
 
 def end_with_parent(expected_parent: int, how: signal.Signals = signal.SIGKILL) -> None:
-    """When the supervisor dies, so does this process: nothing of a node is left without its guardian."""
+    """Have this process die when the supervisor does: nothing of a node is left without its guardian."""
     libc = ctypes.CDLL(None, use_errno=True)
     libc.prctl(_PR_SET_PDEATHSIG, int(how), 0, 0, 0)
     if os.getppid() != expected_parent:
@@ -66,8 +66,8 @@ def end_with_parent(expected_parent: int, how: signal.Signals = signal.SIGKILL) 
 
 
 def end_pid_namespace(off: bool) -> str:
-    """reboot(2) inside a PID namespace of its own kills that namespace's process 1 and so all of it; the machine
-    around it goes on (man 2 reboot). Returns the cause if it was refused. Never call it outside such a namespace."""
+    """End the PID namespace in which this node runs. reboot(2) inside a PID namespace of its own kills that namespace's process 1 and so
+    all of it; the machine around it goes on (man 2 reboot). Returns the cause if it was refused. Never call it outside such a namespace."""
     libc = ctypes.CDLL(None, use_errno=True)
     libc.reboot(_REBOOT_POWER_OFF if off else _REBOOT_RESTART)
     return os.strerror(ctypes.get_errno())

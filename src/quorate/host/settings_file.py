@@ -1,4 +1,4 @@
-"""quorate.toml brought in line with what was agreed: whole or not at all, with the rights it had, the former text beside it.
+"""Brings quorate.toml in line with what was agreed: whole or not at all, with the rights it had, the former text beside it.
 
 What the text becomes is decided in `model/settings/text`. Without a change nothing is written.
 """

@@ -36,7 +36,8 @@ class StampWriter:
             self._memory = mmap.mmap(file.fileno(), _BYTES)
 
     def stamp(self, now: int, word: int = 0) -> None:
-        """Each number is copied as a whole: `pack_into` first writes zeros, and a reader may come just then."""
+        """Write the time and the word. Each number is copied as a whole: `pack_into` first writes zeros, and a reader may come just
+        then."""
         self._memory[_WORD_AT : _WORD_AT + _WORD.size] = _WORD.pack(word)
         self._memory[_TIME_AT : _TIME_AT + _TIME.size] = _TIME.pack(now)
 
@@ -50,12 +51,12 @@ class StampReader:
         self._inode = 0
 
     def read(self) -> tuple[int, int] | None:
-        """(process id, time of the stamp), None when there is none."""
+        """The writer's process id and the time of the stamp; None when there is none."""
         found = self.read_all()
         return None if found is None else found[:2]
 
     def read_all(self) -> tuple[int, int, int] | None:
-        """As `read`, and the writer's word."""
+        """What `read` gives, and the writer's word."""
         try:
             with open(self._path, "rb") as file:
                 inode = os.fstat(file.fileno()).st_ino

@@ -13,7 +13,7 @@ _BYTES_MAX = 32
 
 
 def check(state: Path) -> None:
-    """Raises PlaceError where a newer release has written it."""
+    """Check the format of the state directory. Raises PlaceError where a newer release has written it."""
     if _written(state) > FORMAT:
         raise PlaceError(
             f"{state}: was written by a newer release of quorate; install that one again. Or start this node without it: the node gets all "
@@ -22,7 +22,7 @@ def check(state: Path) -> None:
 
 
 def mark(state: Path) -> None:
-    """From now on it is written in this format. Raises PlaceError."""
+    """Note that the state directory is written in this format from now on. Raises PlaceError."""
     if _written(state) == FORMAT:
         return
     try:
@@ -32,7 +32,7 @@ def mark(state: Path) -> None:
 
 
 def _written(state: Path) -> int:
-    """0: before it had a number."""
+    """The format of the state directory. 0: from before it had a number."""
     try:
         with open(state / _NAME, "rb") as file:
             return int(file.read(_BYTES_MAX))

@@ -53,8 +53,8 @@ def _has_name(number: int) -> bool:
 
 
 def let_go(*kept: int) -> None:
-    """Of the files that the supervisor had open when it forked this process, `kept` excepted. Their numbers stay taken: objects that it has
-    left here may still close them."""
+    """Let go of the files that the supervisor had open when it forked this process, `kept` excepted. Their numbers stay taken: objects that
+    it has left here may still close them."""
     nothing = os.open(os.devnull, os.O_RDWR | os.O_CLOEXEC)
     for name in os.listdir("/proc/self/fd"):
         if int(name) > _STANDARD_ERROR and int(name) not in (nothing, *kept):
@@ -84,7 +84,8 @@ def give_up(name: str, directory: Path | None = None) -> None:
 
 
 def confine(role: str, needs: Iterable[Need], log: Log) -> None:
-    """After `give_up`, so that the policy has to allow nothing of root. This process may have threads only from here on."""
+    """Enter the confinement. Called after `give_up`, so that the policy has to allow nothing of root. This process may have threads only
+    from here on."""
     confinement.enter_and_tell(role, needs, log)
     memory.keep_small()
 

@@ -43,7 +43,7 @@ def demo(keep: bool, console: bool, engine: str) -> int:
 
 
 class _AsRoot(click.Command):
-    """Its help is for everybody."""
+    """A command that runs as root of the laboratory. Its help is for everybody."""
 
     def invoke(self, ctx: click.Context) -> object:
         _check(own_root.enter(controls()))

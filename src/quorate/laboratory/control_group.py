@@ -13,7 +13,7 @@ STALE_S = 60.0  # an empty group of this age belongs to a laboratory that was ki
 
 
 class ControlGroup:
-    """Made below the group of this process; `is_there` says whether it could be."""
+    """The control group of a node. It is made below the group of this process; `is_there` says whether it could be."""
 
     def __init__(self, name: str) -> None:
         self.name = PREFIX + name
@@ -32,7 +32,7 @@ class ControlGroup:
         os.close(descriptor)
 
     def remove(self) -> None:
-        """When nothing of the node is left."""
+        """Remove the control group. Called when nothing of the node is left."""
         if self.is_there:
             self._remove(self.name)
 

@@ -128,7 +128,7 @@ def explain_failure(stack: QuorateStack, lab: Laboratory) -> None:
 
 
 def console_link(stack: QuorateStack, lab: Laboratory, node: str) -> str:
-    """Through a process that ends with the laboratory."""
+    """A login link to a node's console, through a relay process that ends with the laboratory."""
     ports = [f"{name}={CONSOLE_PORT + number}" for number, name in enumerate(lab.plan.nodes, 1)]
     relay = subprocess.Popen(
         python.module("quorate.laboratory.relay", lab.directory, *ports),
@@ -157,7 +157,7 @@ def missing() -> str | None:
 
 
 def show(engine: str, keep: bool, console: bool = False) -> int:
-    """`console`: of a cluster that is kept."""
+    """Run the demonstration, and return the exit code. `console`: also start the console of a cluster that is kept."""
     if engine not in STACKS:
         say(f"The engine {engine} is not known; use one of {', '.join(sorted(STACKS))}.")
         return 1

@@ -88,13 +88,13 @@ def make_named(name: str) -> str:
 
 
 def _is_own(directory: str) -> bool:
-    """Every user may make files beside it."""
+    """Whether a directory is this user's alone. Every user may make files beside it."""
     found = os.lstat(directory)
     return stat.S_ISDIR(found.st_mode) and found.st_uid == os.geteuid() and not found.st_mode & 0o022
 
 
 class Laboratory:
-    """`name`: of one that is left up; two cannot have the same."""
+    """A running laboratory, as commands and tests use it. `name`: of one that is left up; two cannot have the same."""
 
     def __init__(
         self, plan: Plan, *, detached: bool = False, directory: str | None = None, name: str | None = None
@@ -304,7 +304,7 @@ class Laboratory:
     def run(
         self, node: str, argv: Sequence[str], *, check: bool = True, timeout: float = 60, input: str | None = None
     ) -> subprocess.CompletedProcess[str]:
-        """`timeout`: at least `PATIENCE_SECONDS` are given."""
+        """Run a command on a node. `timeout`: at least `PATIENCE_SECONDS` are given."""
         done = subprocess.run(
             self.enter_command(node) + list(argv),
             env=self.environment(), capture_output=True, text=True, timeout=max(timeout, PATIENCE_SECONDS), check=False,
@@ -358,7 +358,8 @@ class Laboratory:
     # ---- outside and records --------------------------------------------------------------------------------------
 
     def client_start(self, address: str, port: int = 80, path: str = "/", every_ms: float = 50) -> None:
-        """`every_ms`: an outage is measured to within so much; each request costs the machine about a third of a millisecond."""
+        """Start a client that keeps asking an address by HTTP. `every_ms`: an outage is measured to within so much; each request costs the
+        machine about a third of a millisecond."""
         self.order("client_start", address=address, port=port, path=path, every_ms=every_ms)
 
     def client_stop(self) -> None:

@@ -47,7 +47,8 @@ class Process:
 
     @property
     def network(self) -> str:
-        """For `ip`: a process id would be looked up in /proc, which counts as the host does, by some versions and by others not."""
+        """The path of the network namespace, for `ip`: a process id would be looked up in /proc, which counts as the host does, by some
+        versions and by others not."""
         return f"/proc/{self.host_pid}/ns/net"
 
     @classmethod
@@ -76,7 +77,7 @@ class Process:
         await self.expect("ready", log)
 
     async def end(self) -> None:
-        """When this returns every process of the namespace is gone: the first process has waited for its init."""
+        """End the process. When this returns every process of the namespace is gone: the first process has waited for its init."""
         if self.process.returncode is None:
             self.process.send_signal(signal.SIGTERM)
         try:
@@ -88,7 +89,8 @@ class Process:
 
 
 class Machine:
-    """`ended` is told when the node has ended itself: its power is on and nothing runs on it."""
+    """One node of the laboratory, with its power and its cables. `ended` is told when the node has ended itself: its power is on and
+    nothing runs on it."""
 
     def __init__(
         self, plan: Plan, name: str, directory: str, devices: dict[str, str], ended: Callable[[str], None]
@@ -114,12 +116,12 @@ class Machine:
 
     @property
     def is_off(self) -> bool:
-        """Nothing of it is left, so a power switch may say so."""
+        """Whether nothing of the machine is left, so that a power switch may call it off."""
         return self.process is None and not self._is_dying
 
     @property
     def runs(self) -> bool:
-        """It is on, and has not ended itself."""
+        """Whether the machine is on, and has not ended itself."""
         return self.process is not None and self.process.process.returncode is None
 
     def hardware_address(self, number: int) -> str:
@@ -184,7 +186,7 @@ class Machine:
         }
 
     async def power_on(self) -> None:
-        """Also boots a node that has ended itself."""
+        """Switch the machine on. Also boots a node that has ended itself."""
         if self.is_on and not self.runs:
             await self.power_off()
         async with self._changing:
@@ -221,14 +223,14 @@ class Machine:
         await ip(*self._carriers(False), *links, may_be_gone=True)
 
     def _carriers(self, up: bool) -> list[str]:
-        """Of the machine at the other end of the direct cables."""
+        """The `ip` commands that give or take the carrier of the machine at the other end of the direct cables."""
         if self.faces is None or not self.faces.is_on:
             return []
         numbers = [self.plan.networks.index(name) for name in self.plan.direct]
         return [f"link set v{self.faces.number}-{n} {'up' if up else 'down'}" for n in numbers if n not in self.cut | self.faces.cut]
 
     async def power_off(self) -> None:
-        """Returns when no process of the node and no interface of it is left."""
+        """Switch the machine off. Returns when no process of the node and no interface of it is left."""
         async with self._changing:
             if self.process is None:
                 return
@@ -246,7 +248,8 @@ class Machine:
 
 
 def copy_settings(source: str, target: str) -> None:
-    """Without files that end meanwhile, as when a package is being installed, and those that the user may not read. Raises shutil.Error."""
+    """Copy a folder of settings, without files that end meanwhile, as when a package is being installed, and those that the user may not
+    read. Raises shutil.Error."""
     try:
         shutil.copytree(source, target, symlinks=True, ignore_dangling_symlinks=True)
     except shutil.Error as error:

@@ -32,7 +32,7 @@ def now() -> int:
 
 
 def messages(data: bytes) -> Iterator[tuple[int, str]]:
-    """(type, IPv4 address) of each address message."""
+    """The type and the IPv4 address of each address message."""
     while len(data) >= 16:
         length, kind = struct.unpack_from("=IH", data)
         if kind in (RTM_NEWADDR, RTM_DELADDR):
@@ -48,7 +48,7 @@ def messages(data: bytes) -> Iterator[tuple[int, str]]:
 
 
 class Looks:
-    """All IPv4 addresses of this network namespace by one call: a look costs every node a hundred times a second."""
+    """Reads all IPv4 addresses of this network namespace by one call: a look costs every node a hundred times a second."""
 
     def __init__(self) -> None:
         self._socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
@@ -56,7 +56,7 @@ class Looks:
         self._question = struct.pack("iL", len(self._room), self._room.buffer_info()[0])
 
     def look(self) -> bytes:
-        """As the kernel answers; equal answers are equal addresses."""
+        """The addresses as the kernel gives them; equal answers are equal addresses."""
         length, _ = struct.unpack("iL", fcntl.ioctl(self._socket, SIOCGIFCONF, self._question))
         return self._room[:length].tobytes()
 
@@ -68,7 +68,7 @@ def addresses(answer: bytes) -> set[str]:
 
 
 def be_punctual() -> None:
-    """It must not wait for its turn behind what it watches; where that is refused it runs like the rest."""
+    """Take real-time priority. It must not wait for its turn behind what it watches; where that is refused it runs like the rest."""
     try:
         os.sched_setscheduler(0, os.SCHED_RR, os.sched_param(PRIORITY))
     except PermissionError:

@@ -100,7 +100,7 @@ def _rows(file: str) -> list[list[str]]:
 
 
 def _keeper(control: str) -> int:
-    """Its process; 0 if it has ended."""
+    """The process id of the keeper; 0 if it has ended."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
         try:
             probe.connect(control)

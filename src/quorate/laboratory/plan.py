@@ -18,7 +18,8 @@ class Cable:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Plan:
-    """Networks are numbered from 0: node i (from 1) has on network k the interface eth<k> with 10.<77+k>.0.<i>/24.
+    """What a laboratory consists of: its nodes, networks and files. Networks are numbered from 0: node i (from 1) has on network k the
+    interface eth<k> with 10.<77+k>.0.<i>/24.
 
     The outside client is at .200 of network 0. `observe`: addresses whose holders are watched. `boot`: argument lists
     started by a node's init at power on (in a process group of their own, output to /var/log/boot-<n>.log).

@@ -92,7 +92,7 @@ class PowerSwitch:
         return "ok"
 
     def ordered(self, plug: str) -> None:
-        """Somebody switches the machine on or off, here or by hand: a boot that is still to come is not wanted any more."""
+        """Note that somebody switches the machine on or off, here or by hand: a boot that is still to come is not wanted any more."""
         self._orders[plug] += 1
 
     async def _start_again(self, machine: Machine, asker: str, order: int) -> None:

@@ -74,7 +74,7 @@ def bind(port: int) -> socket.socket:
 
 
 async def serve(directory: str, wanted: dict[str, int]) -> None:
-    """Until the laboratory has ended."""
+    """Relay connections until the laboratory has ended."""
     lab = Laboratory.existing(directory)
     ended = asyncio.Event()
     keeper = os.pidfd_open(lab.order("state")["keeper"])

@@ -49,7 +49,7 @@ def log_steps(text: str, since: int, wall_minus_boottime_ns: int, codes: Iterabl
 
 
 def first_of_each(steps: Iterable[Step]) -> list[Step]:
-    """Of lines that several nodes wrote about the same thing the first one; the same node's repetitions are dropped."""
+    """The first of the lines that several nodes wrote about the same thing; the same node's repetitions are dropped."""
     seen: set[str] = set()
     kept = []
     for step in sorted(steps):

@@ -26,7 +26,8 @@ class Outage:
 
 @dataclass(frozen=True, slots=True, kw_only=True, order=True)
 class Holding:
-    """From the first to the last instant at which the node may have held the address; `end` None: it still does."""
+    """A time in which a node held an address: from the first to the last instant at which the node may have held the address; `end` None:
+    it still does."""
 
     begin: int
     end: int | None
@@ -66,7 +67,7 @@ def longest_outage(requests: Sequence[Request], since: int, until: int | None = 
 
 
 def holdings(node: str, observations: str, address: str, power_offs: Iterable[int]) -> list[Holding]:
-    """When `node` held `address`. Power off (the confirmed instant) ends a holding that no event ended."""
+    """The times in which `node` held `address`. Power off (the confirmed instant) ends a holding that no event ended."""
     marks: list[tuple[int, bool]] = [(at, False) for at in power_offs]
     for line in observations.splitlines():
         parts = line.split()

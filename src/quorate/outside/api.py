@@ -37,7 +37,7 @@ RATE_OF_READERS = 10.0  # of pages that need no token
 
 
 class Refusal(Exception):
-    """Not decided: HTTP status, code and one sentence for the client."""
+    """A request was not decided: HTTP status, code and one sentence for the client."""
 
     def __init__(self, status: int, error: str, message: str, retry_after: int = 0) -> None:
         super().__init__(message)
@@ -80,7 +80,7 @@ class Interface:
         return [Route("/metrics", self._open(self._page_of_metrics)), Route("/healthz", self._open(self._health))]
 
     def _open(self, handler: Callable[[Request], Awaitable[Response]]) -> Callable[[Request], Awaitable[Response]]:
-        """For everybody, but not so often that the locks wait for it."""
+        """An endpoint for everybody, but not so often that the locks wait for it."""
 
         async def endpoint(request: Request) -> Response:
             address = network_of(request.client.host) if request.client else ""

@@ -26,7 +26,7 @@ CERTIFICATE_DAYS = 30
 
 
 def load(path: Path) -> Configuration:
-    """Raises `SettingsError`."""
+    """Read the lock service's file. Raises `SettingsError`."""
     try:
         with open(path, "rb") as file:
             data = file.read(config.FILE_BYTES_MAX + 1)

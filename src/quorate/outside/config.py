@@ -35,7 +35,8 @@ Rate = Annotated[float, msgspec.Meta(gt=0, le=1_000_000)]
 
 
 class Listen(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """`certificate` and `key`: PEM files. `insecure`: HTTP without TLS on other addresses than the loopback ones too."""
+    """Where the service listens. `certificate` and `key`: PEM files. `insecure`: HTTP without TLS on other addresses than the loopback ones
+    too."""
 
     address: str = "0.0.0.0"
     port: Port = PORT_DEFAULT
@@ -45,9 +46,9 @@ class Listen(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
 
 
 class Client(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """`token_sha256`: of its token, in hexadecimal digits, as `quorate-arbiter token` prints it. `owners`: in whose name it
-    may ask; empty: its own only. `locks`: patterns (`*`, `?`) of the locks that it may ask for. `rate_per_s`: requests, ten seconds' worth
-    of them may come at once."""
+    """A client that has a token. `token_sha256`: of its token, in hexadecimal digits, as `quorate-arbiter token` prints it. `owners`: in
+    whose name it may ask; empty: its own only. `locks`: patterns (`*`, `?`) of the locks that it may ask for. `rate_per_s`: requests, ten
+    seconds' worth of them may come at once."""
 
     name: str
     token_sha256: str
@@ -63,7 +64,8 @@ class Client(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
 
 
 class PlainClient(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """`address`: one, or a network. Where several share one, each says its name: `/lock?client=NAME`."""
+    """A client of the plain interface, known by its address. `address`: one, or a network. Where several share one, each says its name:
+    `/lock?client=NAME`."""
 
     name: str
     address: str
@@ -84,8 +86,9 @@ class Plain(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
 
 
 class Etcd(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """`endpoints`: http or https URLs. `authority`: PEM file of who signed their certificates. `certificate`, `key`: our own.
-    `password_file`: the user's password, as one line. `compact`: have etcd forget values that are older than some minutes."""
+    """How the service reaches etcd. `endpoints`: http or https URLs. `authority`: PEM file of who signed their certificates. `certificate`,
+    `key`: our own. `password_file`: the user's password, as one line. `compact`: have etcd forget values that are older than some
+    minutes."""
 
     endpoints: tuple[str, ...] = ("http://127.0.0.1:2379",)
     prefix: str = "/quorate/arbiter/"
@@ -113,7 +116,7 @@ class Configuration(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
 
 
 def parse(data: bytes, source: str) -> Configuration:
-    """Raises `SettingsError` with every mistake that was found."""
+    """Read the text of arbiter.toml. Raises `SettingsError` with every mistake that was found."""
     remedy = "correct it; `quorate-arbiter init` prints an example"
     return replace(toml_file.read(data, source, Configuration, _examine, remedy=remedy), source=source)
 

@@ -11,7 +11,7 @@ from .config import Configuration
 
 
 def needs(configuration: Configuration, run: Path | None) -> Iterator[Need]:
-    """Certificates and passwords are read again when they are renewed."""
+    """The files and directories that the confined service needs. Certificates and passwords are read again when they are renewed."""
     files = [configuration.listen.certificate, configuration.listen.key]
     if configuration.store == "etcd":
         etcd = configuration.etcd

@@ -49,7 +49,7 @@ def _message(data: bytes) -> str:
 
 
 def _password(path: str) -> str:
-    """Read for each log-in, so that a new one counts without a restart. Raises `StoreError`."""
+    """The password for etcd. It is read for each log-in, so that a new one counts without a restart. Raises `StoreError`."""
     try:
         with open(path, "rb") as file:
             data = file.read(PASSWORD_BYTES_MAX + 1)
@@ -64,7 +64,7 @@ def _password(path: str) -> str:
 
 class Gateway:
     def __init__(self, etcd: Etcd) -> None:
-        """Raises `tls.TlsError` and `StoreError`."""
+        """Prepare the connection to etcd. Raises `tls.TlsError` and `StoreError`."""
         self._etcd = etcd
         self._context = None
         if any(endpoint.startswith("https:") for endpoint in etcd.endpoints):
@@ -85,7 +85,7 @@ class Gateway:
         return self._etcd.endpoints[self._turn % len(self._etcd.endpoints)]
 
     def call(self, path: str, body: dict[str, Any]) -> dict[str, Any]:
-        """From the endpoint in use, or from the next that answers. Raises `StoreError`."""
+        """Call etcd at the endpoint in use, or at the next that answers. Raises `StoreError`."""
         refused = []
         for _ in range(len(self._etcd.endpoints) + (self._connection is not None)):
             try:
@@ -99,7 +99,7 @@ class Gateway:
         raise StoreError(f"etcd: {'; '.join(dict.fromkeys(refused))}", is_final=True)
 
     def call_once(self, path: str, body: dict[str, Any]) -> dict[str, Any]:
-        """From the endpoint in use only. Raises `Refusal`, and `OSError` when it does not answer as it should."""
+        """Call etcd at the endpoint in use only. Raises `Refusal`, and `OSError` when it does not answer as it should."""
         try:
             return self._authorized(path, body)
         except (http.client.HTTPException, msgspec.DecodeError) as error:

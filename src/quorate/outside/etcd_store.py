@@ -48,7 +48,7 @@ def _b64(text: str | bytes) -> str:
 
 
 def _row(lock: Lock) -> bytes:
-    """Empty: it is forgotten."""
+    """A lock as etcd stores it; empty for one that is forgotten."""
     if not lock.owner:
         return b""
     return msgspec.json.encode(
@@ -65,7 +65,7 @@ def _row(lock: Lock) -> bytes:
 
 class EtcdStore:
     def __init__(self, etcd: Etcd, *, run_directory: Path | None = None) -> None:
-        """`run_directory`: for `Mark`. Raises `StoreError` and `tls.TlsError`."""
+        """Prepare a store in etcd. `run_directory`: for `Mark`. Raises `StoreError` and `tls.TlsError`."""
         self._etcd = etcd
         self._prefix = etcd.prefix.rstrip("/") + "/"
         self._mark = Mark(run_directory)
@@ -113,7 +113,7 @@ class EtcdStore:
         self._mark.write(self._revision)
 
     def _write(self, puts: dict[str, bytes], last_token: int) -> None:
-        """Raises `StoreError`."""
+        """Write values in one transaction, if nobody else has written. Raises `StoreError`."""
         run = self._mark.run.encode()
         compare = [
             {"key": self._key("instance"), "target": "VALUE", "value": _b64(run)},
@@ -170,7 +170,8 @@ class EtcdStore:
     # ---- its size ---------------------------------------------------------------------------------------------------
 
     def tend(self) -> tuple[str, ...]:
-        """Never fails: what it could not do is in what it tells, and the locks do not depend on it."""
+        """Compact etcd, and look how full it is. Never fails: what it could not do is in what it tells, and the locks do not depend on
+        it."""
         found = []
         if self._etcd.compact and self._tended and self._revision > self._tended:
             found.append(self._compact(self._tended))

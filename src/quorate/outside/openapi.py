@@ -81,7 +81,7 @@ def _responses() -> dict[str, Any]:
 
 
 def _refusals(*codes: str, no_room: str = "") -> dict[str, Any]:
-    """Those with these codes, and what every request can meet."""
+    """The refusals with these codes, and those that every request can meet."""
     unserved = "unavailable: ask again after a second" + (f"; full: {no_room}" if no_room else "")
     return {code: _response(REFUSALS[code], "Mistaken") for code in dict.fromkeys((*codes, "400", "429"))} | {
         "503": _response(unserved, "Unserved"), "default": _response("Another refusal", "Mistaken"),

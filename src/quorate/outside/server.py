@@ -40,7 +40,7 @@ def say(severity: str, text: str) -> None:
 
 
 def open_store(configuration: Configuration) -> Store:
-    """Raises `StoreError`."""
+    """Open the store that is configured. Raises `StoreError`."""
     if configuration.store == "etcd":
         from quorate.outside.etcd_store import EtcdStore
 
@@ -51,7 +51,7 @@ def open_store(configuration: Configuration) -> Store:
 
 
 def server_context(listen: Listen) -> ssl.SSLContext | None:
-    """Raises `tls.TlsError`, one sentence with the file and the remedy."""
+    """The TLS context of the server; None without a certificate. Raises `tls.TlsError`, one sentence with the file and the remedy."""
     return tls.server_context(listen.certificate, listen.key) if listen.certificate else None
 
 
@@ -61,7 +61,7 @@ def http_server(application: Starlette, configuration: Configuration, context: s
 
 
 def confine(role: str, configuration: Configuration) -> None:
-    """When the sockets and the store are open, and before the first thread."""
+    """Enter the confinement. Called when the sockets and the store are open, and before the first thread."""
     if told := confinement.enter(role, needs(configuration, run_directory())):
         say("warning", told)
 
@@ -69,7 +69,7 @@ def confine(role: str, configuration: Configuration) -> None:
 async def serve(
     configuration: Configuration, started: Callable[[dict[str, tuple[str, int]]], None] | None = None, *, is_confined: bool = False
 ) -> int:
-    """Until SIGTERM or SIGINT (0), or until it must end (1, or `EXIT_TAKEN`). `started`: told the addresses, by interface, once it
+    """Serve until SIGTERM or SIGINT (0), or until it must end (1, or `EXIT_TAKEN`). `started`: told the addresses, by interface, once it
     listens. Raises `StoreError`, `OSError` and `tls.TlsError` when it cannot start."""
     context = server_context(configuration.listen)
     most = configuration.connections_max

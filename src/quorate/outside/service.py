@@ -26,11 +26,11 @@ T = TypeVar("T")
 
 
 class Unavailable(Exception):
-    """Not decided, or decided and not written: nothing was granted. The text is for the client."""
+    """A request was not decided, or decided and not written: nothing was granted. The text is for the client."""
 
 
 class LockService:
-    """`failed`: set with the reason when the service must end."""
+    """Decides requests for locks, and stores the results before it answers. `failed`: set with the reason when the service must end."""
 
     def __init__(
         self, store: Store, configuration: Configuration, metrics: Metrics, *, now: Callable[[], int] = clock.now
@@ -61,11 +61,11 @@ class LockService:
     # ---- asking -----------------------------------------------------------------------------------------------------
 
     async def ask(self, request: Request) -> Reply:
-        """Decided and durable. Raises `Unavailable`."""
+        """Decide a request, and return when the result is durable. Raises `Unavailable`."""
         return await self._enqueue(lambda: self.table.handle(request, self._now()))
 
     async def ask_plain(self, name: str, wish: Wish, client: str) -> Word:
-        """Decided and durable. Raises `Unavailable`."""
+        """Decide a request of the plain interface, and return when the result is durable. Raises `Unavailable`."""
         return await self._enqueue(
             lambda: plain.handle(self.plain_table, name, wish, client, self._plain_ms, self._now())
         )
@@ -110,7 +110,7 @@ class LockService:
     # ---- deciding and writing ---------------------------------------------------------------------------------------------
 
     async def run(self) -> None:
-        """Until cancelled, or until the store has failed for good."""
+        """Work off the requests until cancelled, or until the store has failed for good."""
         while not self.failed.done():
             await self._wake.wait()
             self._wake.clear()
@@ -154,7 +154,7 @@ class LockService:
         return None
 
     async def tend(self, say: Callable[[str], None]) -> None:
-        """Until cancelled. What threatens the store is said when it begins, and again when it has been fine in between."""
+        """Tend the store until cancelled. What threatens the store is said when it begins, and again when it has been fine in between."""
         told: tuple[str, ...] = ()
         while True:
             found = await asyncio.get_running_loop().run_in_executor(self._thread, self._store.tend)

@@ -32,8 +32,8 @@ _LOCKS, _PLAIN = "locks", "plain"
 
 class SqliteStore:
     def __init__(self, directory: Path, *, is_first: bool = False, run_directory: Path | None = None) -> None:
-        """`is_first`: the file is made for a service that has never run, so that nothing can be out if it runs in this boot.
-        `run_directory`: for `Mark`. Raises `StoreError` with the remedy when the file cannot be used."""
+        """Open the store's file. `is_first`: the file is made for a service that has never run, so that nothing can be out if it runs in
+        this boot. `run_directory`: for `Mark`. Raises `StoreError` with the remedy when the file cannot be used."""
         self._path = directory / FILE
         try:
             directories.make(directory, 0o750)

@@ -26,8 +26,8 @@ class StoreError(Exception):
 
 
 class Contents(msgspec.Struct, frozen=True, kw_only=True):
-    """`locks` and `plain_locks` without instants. `is_new`: made in the place of one that is gone, or
-    perhaps an old one that was put back, and no service has settled on it yet: it may lack leases that are out."""
+    """What a store holds. `locks` and `plain_locks` without instants. `is_new`: made in the place of one that is gone, or perhaps an old
+    one that was put back, and no service has settled on it yet: it may lack leases that are out."""
 
     locks: tuple[Lock, ...]
     plain_locks: tuple[Lock, ...]
@@ -45,15 +45,15 @@ class Batch(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Store(Protocol):
-    """Called from one thread at a time, never the event loop's."""
+    """Where locks are kept. Called from one thread at a time, never the event loop's."""
 
     def load(self) -> Contents: ...
 
     def write(self, batch: Batch) -> None:
-        """Returns when all of it is durable. Raises `StoreError`."""
+        """Write a batch. Returns when all of it is durable. Raises `StoreError`."""
 
     def tend(self) -> tuple[str, ...]:
-        """Called every few minutes. What threatens the store, one sentence each."""
+        """Look after the store, and return what threatens it, one sentence each. Called every few minutes."""
 
     def close(self) -> None: ...
 
@@ -64,7 +64,7 @@ class Mark:
     before anybody hears of what is in the store."""
 
     def __init__(self, directory: Path | None) -> None:
-        """None: there is no such directory; every store counts as an old one."""
+        """Prepare the mark of a new run. `directory` None: there is no such directory; every store counts as an old one."""
         self.run = str(uuid.uuid4())
         self._path = directory / "store-mark" if directory else None
 
@@ -81,7 +81,7 @@ class Mark:
             return False
 
     def write(self, count: int) -> None:
-        """Raises `StoreError`."""
+        """Write the mark. Raises `StoreError`."""
         if self._path is None:
             return
         try:

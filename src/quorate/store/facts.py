@@ -37,7 +37,7 @@ WON_DELAY_MS = 500  # so often at most does the manager's log get what this node
 
 
 def known(status: protocol.StatusReply, other: str, *, is_power: Callable[[protocol.FenceRecord], bool]) -> Known:
-    """`is_power`: whether a fencing has cut the power or reset the machine."""
+    """What the manager's status says of the other node. `is_power`: whether a fencing has cut the power or reset the machine."""
     node = next((node for node in status.nodes if node.name == other), None)
     if node is None or not status.configuration_synced:
         return Known(boot=node.boot_id if node is not None else "")
@@ -46,7 +46,7 @@ def known(status: protocol.StatusReply, other: str, *, is_power: Callable[[proto
 
 
 def fencings(status: protocol.StatusReply, other: str) -> list[protocol.FenceRecord]:
-    """Those that may have ended the newest boot of the other node."""
+    """The fencings that may have ended the newest boot of the other node."""
     down = {node.boot_id for node in status.nodes if node.name == other and node.presence == "down"}
     done = (fence for fence in status.fences if fence.target == other and fence.boot_id in down and fence.state == "success")
     return [fence for fence in done if fence.action != "on" and fence.device]
@@ -61,8 +61,8 @@ def agents_of(cib: Cib, fence: protocol.FenceRecord) -> list[set[str]]:
 
 
 class Follower:
-    """`tell` gets each new state of what is known, and once that this node leaves. Runs until cancelled; without a manager, what was known
-    stays. `because`: what holds the store up, if it waits."""
+    """Follows the manager's status for the store. `tell` gets each new state of what is known, and once that this node leaves. Runs until
+    cancelled; without a manager, what was known stays. `because`: what holds the store up, if it waits."""
 
     def __init__(self, socket: Path, other: str, tell: Callable[[Known | Leave], None]) -> None:
         self._socket, self._other, self._tell = socket, other, tell
@@ -144,7 +144,8 @@ class Follower:
                 pass
 
     async def _is_maintenance(self, writer: asyncio.StreamWriter, status: protocol.StatusReply) -> bool:
-        """Asked for only when the other node has been lost for a while and nobody fences it: the manager has better things to do then."""
+        """Whether the cluster is in maintenance mode. Asked for only when the other node has been lost for a while and nobody fences it:
+        the manager has better things to do then."""
         is_lost = any(node.name == self._other and node.presence == "lost" for node in status.nodes)
         if not is_lost or any(fence.state == "pending" for fence in status.fences):
             self._maintenance = None
@@ -157,7 +158,7 @@ class Follower:
         return is_on
 
     async def _cib(self, writer: asyncio.StreamWriter) -> Cib | None:
-        """None: it cannot be read now."""
+        """Ask the manager for the CIB. None: it cannot be read now."""
         reply = await self._ask(writer, protocol.CibQuery(serial=self._next(), user="", client=CLIENT))
         if not isinstance(reply, protocol.Reply) or not isinstance(reply.data, bytes):
             return None
@@ -171,7 +172,7 @@ class Follower:
         return await self._value(writer, "shutdown") not in ("", "0")
 
     async def _value(self, writer: asyncio.StreamWriter, name: str) -> str:
-        """Of an attribute of this node; "": it has none."""
+        """The value of an attribute of this node; "": it has none."""
         reply = await self._ask(writer, protocol.AttributeQuery(serial=self._next(), user="", client=CLIENT, name=name))
         values = reply.values if isinstance(reply, protocol.AttributeReply) else ()
         return next((each.value for each in values if each.value), "")
@@ -214,7 +215,7 @@ class Follower:
         return None if any(asked[agent] is None for agent in agents) else False
 
     async def _cuts_power(self, writer: asyncio.StreamWriter, agent: str) -> bool | None:
-        """None: its metadata cannot be read now."""
+        """Whether a fence agent cuts the power. None: its metadata cannot be read now."""
         try:
             told = await self._ask(writer, protocol.Metadata(serial=self._next(), user="", client=CLIENT, agent=f"stonith:{agent}"))
         except TimeoutError:  # the agent hangs, not the manager

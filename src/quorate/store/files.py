@@ -35,7 +35,7 @@ class Damaged(ValueError):
 
 
 class Files:
-    """Of one process. `kept`: where damaged files were put, "" if there were none."""
+    """The store's files, as one process reads them at its start. `kept`: where damaged files were put, "" if there were none."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
@@ -104,7 +104,7 @@ class Files:
 
 
 def _body(data: bytes, at: int) -> bytes:
-    """Of the record that begins there; empty if it is not whole."""
+    """The body of the record that begins there; empty if it is not whole."""
     if at + _HEADER.size > len(data):
         return b""
     length, checksum = _HEADER.unpack_from(data, at)
@@ -147,7 +147,7 @@ class Writer:
         os.fdatasync(self._journal)
 
     def replace(self, image: Image, number: int) -> None:
-        """`number`: higher than any before, also of a writer that hangs."""
+        """Write a new image in place of the former one and its journal. `number`: higher than any before, also of a writer that hangs."""
         body = encode(image)
         (self._directory / f"journal-{number}").unlink(missing_ok=True)
         atomic_file.write(self._directory / f"image-{number}", _MAGIC + zlib.crc32(body).to_bytes(4) + body, 0o600)

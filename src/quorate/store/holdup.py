@@ -7,7 +7,8 @@ from quorate.model.sentences import Sentence, say
 
 
 def holdup(status: protocol.StatusReply, other: str, *, is_off: bool, is_maintenance: bool) -> Sentence | None:
-    """`is_off`: as the store counts it. `is_maintenance`: the whole cluster is in this mode. None: the manager has no reason."""
+    """The manager's reason why the store has to wait. `is_off`: as the store counts it. `is_maintenance`: the whole cluster is in this
+    mode. None: the manager has no reason."""
     presence = next((node.presence for node in status.nodes if node.name == other), "")
     if presence == "lost" and is_maintenance:
         return say("store.unfenced-in-maintenance", node=other)

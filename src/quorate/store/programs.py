@@ -33,8 +33,8 @@ Own = Callable[[Asked, asyncio.StreamWriter], requests.Reply | requests.Looks | 
 
 
 class Programs:
-    """`happens`: tells the machine, which answers by `answer`. `own`: what the process itself says to a question. `because`: what
-    the manager waits for."""
+    """Serves the programs that use the store on this node. `happens`: tells the machine, which answers by `answer`. `own`: what the process
+    itself says to a question. `because`: what the manager waits for."""
 
     def __init__(self, store: Store, other: str, happens: Callable[[ev.Event], None], own: Own) -> None:
         self._store, self._other, self._happens, self._own = store, other, happens, own
@@ -67,7 +67,7 @@ class Programs:
             writer.close()
 
     async def _turn_away(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """With a reason: a connection that just ends means that no store runs here."""
+        """Refuse a connection with a reason: a connection that just ends means that no store runs here."""
         async with asyncio.timeout(TURN_AWAY_SECONDS):
             question = requests.decode_question(await frames.read(reader, _QUESTION_BYTES_MAX))
             self._write(writer, question.number, requests.Unavailable("many-programs"))
@@ -108,7 +108,7 @@ class Programs:
         self._changes.break_off(self._store.log.table)
 
     def end_watches(self) -> None:
-        """This node may not tell its values any more."""
+        """End the watches, because this node may not tell its values any more."""
         if self._changes.are_followed:
             self.break_off()
 

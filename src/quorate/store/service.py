@@ -54,8 +54,8 @@ KNOWN_NS = 3 * SECOND  # by then the commands under claims have asked a new proc
 
 
 def group_of(*nodes: str) -> str:
-    """Of these two alone. While somebody changes the nodes of the store, one file after the other, a third node may still name one of them:
-    its messages would count as those of the right one."""
+    """The name of the group of these two nodes alone. While somebody changes the nodes of the store, one file after the other, a third node
+    may still name one of them: its messages would count as those of the right one."""
     return f"{GROUP}.{hashlib.sha256(' '.join(sorted(nodes)).encode()).hexdigest()[:16]}"
 
 
@@ -75,7 +75,7 @@ class Service:
         self._told_at: tuple[object, ...] = ()  # what decides what this node has won
 
     async def run(self) -> None:
-        """Until cancelled."""
+        """Run the store until cancelled."""
         loop = asyncio.get_running_loop()
         loop.add_signal_handler(signal.SIGHUP, self._log.reopen)
         directory = self._where.state / "store"
@@ -122,7 +122,7 @@ class Service:
                 self._follower.set_won(*found)
 
     async def _begin_anew(self, directory: Path) -> None:
-        """With the next process, as soon as the files can be used."""
+        """End this process as soon as the files can be used, so that the next one begins anew."""
         while True:
             await asyncio.sleep(AGAIN_SECONDS)
             with contextlib.suppress(OSError):
@@ -209,7 +209,7 @@ class Service:
         self._log.write(note.severity, "store", {"what": say(f"store.{note.code}", **fields)})
 
     def _keep_values(self, image: Image) -> None:
-        """In a file for people, and `quorate store status` names it until it is gone."""
+        """Keep the values of an image in a file for people. `quorate store status` names it until it is gone."""
         values, taken = values_of(image.rows), time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
         path = self._where.state / f"{FORK}{image.revision}.json"  # the same if the two meet again before it has joined
         try:
@@ -281,7 +281,7 @@ class Service:
         return requests.Unavailable("starting") if clock.now() - self._began_at < KNOWN_NS else None
 
     def _part(self) -> requests.Refused | requests.Unavailable | requests.Looks:
-        """This node leaves the store."""
+        """Have this node leave the store, if it may."""
         store = self._store
         if store.is_aside and store.reason != "left-store":
             return requests.Unavailable(store.reason)

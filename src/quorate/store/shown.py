@@ -35,8 +35,8 @@ def won_here(store: Store) -> tuple[won.Won, list[bytes]] | None:
 
 
 def names(keys: Iterable[bytes]) -> frozenset[str]:
-    """Of those with two parts at least: an attribute such as `standby` is an order to the cluster. If there are many, the leaders' come
-    first."""
+    """The names of the attributes for keys. Only for keys with two parts at least: an attribute such as `standby` is an order to the
+    cluster. If there are many, the leaders' come first."""
     parts = ([part for part in key.split(b"/") if part] for key in sorted(keys, key=lambda key: (not key.endswith(b"/leader"), key)))
     texts = (b"/".join(each).decode(errors="replace") for each in parts if len(each) > 1)
     found = (re.sub(r"[^A-Za-z0-9_.-]+", "-", text).strip("-.") for text in texts)
@@ -44,14 +44,14 @@ def names(keys: Iterable[bytes]) -> frozenset[str]:
 
 
 class Shown:
-    """`wanted`: names of the attributes that should be there; None: not known yet."""
+    """Shows keys of the store as attributes of this node. `wanted`: names of the attributes that should be there; None: not known yet."""
 
     def __init__(self) -> None:
         self.wanted: frozenset[str] | None = None
         self._there: frozenset[str] | None = None
 
     def forget(self) -> None:
-        """Another manager answers, who may know more or less."""
+        """Forget which attributes are there: another manager answers, who may know more or less."""
         self._there = None
 
     async def tell(self, get: Get, set_: Set) -> None:

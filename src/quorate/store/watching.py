@@ -29,7 +29,7 @@ class _Follower(msgspec.Struct, frozen=True):
 
 
 class Changes:
-    """`table`: what is committed."""
+    """The recent changes of the store, and the watches that follow them. `table`: what is committed."""
 
     def __init__(self, table: Table) -> None:
         self._followers: dict[Hashable, _Follower] = {}
@@ -44,7 +44,7 @@ class Changes:
         self._bytes = sum(map(_size, self._events))
 
     def watch(self, name: Hashable, wanted: Watch, tell: Tell) -> None:
-        """`name`: by which it ends."""
+        """Begin a watch. `name`: by which it ends."""
         if len(self._followers) >= WATCHES_MAX:
             tell(Refused(code="many-watches"))
             return
@@ -64,7 +64,7 @@ class Changes:
         self._followers.pop(name, None)
 
     def happened(self, events: Iterable[Event]) -> None:
-        """All of one revision, or more."""
+        """Pass events to the watches. They are all of one revision, or more."""
         events = tuple(event for event in events if event.revision > self._known)
         self._events.extend(events)
         self._bytes += sum(map(_size, events))

@@ -81,7 +81,7 @@ class Hand:
 
 
 class Disk:
-    """`write` returns at once; the answer is posted from a thread."""
+    """Writes the store's files for the state machine. `write` returns at once; the answer is posted from a thread."""
 
     def __init__(self, directory: Path, number: int, post: Post) -> None:
         self._directory, self._post, self._number = directory, post, number

@@ -28,7 +28,8 @@ _DIRECTORY = ThreadPoolExecutor(max_workers=4, thread_name_prefix="directory")  
 
 
 async def looked_up(find: Callable[..., T], *given: object) -> T:
-    """`find(*given)` asks the directory service: so many people can wait for it, and hold up no work of the courier."""
+    """Call `find(*given)`, which asks the directory service, in a pool of threads of its own. So many people can wait for it, and hold up
+    no work of the courier."""
     return await asyncio.get_running_loop().run_in_executor(_DIRECTORY, find, *given)
 
 
@@ -38,7 +39,7 @@ class _Known(msgspec.Struct):
 
 
 class Accounts:
-    """`find`: as `host/accounts.groups_of`. It is called in a thread."""
+    """A cache of the users' groups. `find`: as `host/accounts.groups_of`. It is called in a thread."""
 
     def __init__(self, find: Callable[[str], tuple[str, ...]] = groups_of, now: Callable[[], int] = clock.now) -> None:
         self._find, self._now = find, now
@@ -46,7 +47,7 @@ class Accounts:
         self._asking: dict[str, asyncio.Future[tuple[str, ...]]] = {}
 
     async def groups_of(self, user: str) -> tuple[str, ...]:
-        """Raises Gone, Silent. Root is always there. A number is that of a user who had no name when he came in."""
+        """The groups of a user. Raises Gone, Silent. Root is always there. A number is that of a user who had no name when he came in."""
         if user == "root" or user.isdecimal():
             return ()
         known = self._known.get(user)

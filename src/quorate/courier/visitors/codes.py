@@ -17,7 +17,7 @@ CODES_MAX = 64  # of one who asks
 
 
 class Invited(msgspec.Struct, frozen=True, kw_only=True):
-    """`user` may enter; `by`: who has asked for the link."""
+    """What a login link grants. `user` may enter; `by`: who has asked for the link."""
 
     user: str
     scope: Scope
@@ -26,14 +26,14 @@ class Invited(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Codes:
-    """By their hash. Used ones are remembered until their time is over, to say so."""
+    """The codes of login links, by their hash. Used ones are remembered until their time is over, to say so."""
 
     def __init__(self) -> None:
         self._open: dict[str, Invited] = {}
         self._used: dict[str, Invited] = {}
 
     def make(self, user: str, scope: Scope, now: int, by: str) -> str:
-        """Beyond `CODES_MAX` the oldest of who asks is void."""
+        """Make a code for a link. Beyond `CODES_MAX` the oldest code of whoever asks becomes void."""
         self._forget(now)
         _make_room(self._open, by)
         code = secrets.token_urlsafe(24)

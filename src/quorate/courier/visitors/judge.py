@@ -42,7 +42,8 @@ class Refused(Exception):
 
 
 class Judge:
-    """`is_plain`: without TLS. `complain` is told which file cannot be used."""
+    """Decides who may use the console, by login links, sessions and tokens. `is_plain`: without TLS. `complain` is told which file cannot
+    be used."""
 
     def __init__(
         self, where: Places, *, is_plain: bool, now: Callable[[], int] = clock.wall, accounts: Accounts | None = None,
@@ -59,7 +60,7 @@ class Judge:
     # ---- who asks ---------------------------------------------------------------------------------------------------
 
     async def visitor(self, proof: str) -> Judged:
-        """Raises Refused."""
+        """Find out who a visitor is, from a token or a session. Raises Refused."""
         if not self.book().key:
             raise Refused("no-keys", say("entry.no-keys"), RC_UNAVAILABLE)
         kind, _, given = proof.partition(" ")
@@ -86,7 +87,7 @@ class Judge:
         return Judged(user=session.user, groups=groups, scope=session.scope, incident=session.incident, client=client)
 
     def node_of(self, proof: str) -> str:
-        """About which the link of an alert may give the answer; "" for who came in another way."""
+        """The node about which a visitor with the link of an alert may answer; "" for one who came in another way."""
         session = self._session(proof)
         return session.node if session is not None and session.incident else ""
 
@@ -127,13 +128,13 @@ class Judge:
         return self._codes.make(user, scope, self.now(), by)
 
     def look(self, code: str) -> None:
-        """Raises Refused for one that opens nothing."""
+        """Check the code of a login link without using it up. Raises Refused for one that opens nothing."""
         self.book()
         if len(code) > CODE_CHARACTERS_MAX or self._codes.look(code, self.now()) is None:
             raise self._void(code)
 
     def enter(self, code: str) -> Entered:
-        """Raises Refused."""
+        """Use up the code of a login link, and begin a session. Raises Refused."""
         self.look(code)
         invited = self._codes.spend(code, self.now())
         assert invited is not None
@@ -158,7 +159,7 @@ class Judge:
         return found
 
     def begin_duty(self, link: str, incident: str) -> Entered:
-        """For who may see one incident. Raises Refused."""
+        """Begin a session for somebody who may see one incident. Raises Refused."""
         duty = self.duty(link)
         return self._begin(
             Session(
@@ -178,12 +179,12 @@ class Judge:
         return Entered(cookie=sessions.signed(session, self.key, place), seconds=session.ends_at - self.now())
 
     def _place(self) -> str | None:
-        """To which sessions belong; None: there is none at present."""
+        """The listening socket to which sessions belong, or "" for any; None: there is none at present."""
         return (place_of(self._where.run) or None) if self._is_plain else ""
 
     @property
     def key(self) -> str:
-        """Raises OSError."""
+        """The key with which this node signs sessions. Raises OSError."""
         if not self._key:
             self._key = sessions.key_in(self._where.state)
         return self._key
@@ -191,7 +192,7 @@ class Judge:
     # ---- what the cluster says --------------------------------------------------------------------------------------
 
     def book(self) -> Book:
-        """As it is at this moment; one that cannot be read lets nobody in."""
+        """The console's book of keys and access, as it is at this moment; one that cannot be read lets nobody in."""
         path = self._where.console / BOOK
         try:
             facts = os.stat(path)

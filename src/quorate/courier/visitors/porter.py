@@ -45,7 +45,8 @@ BUSY = say("entry.busy")
 
 
 class Porter:
-    """`manager`: its socket. `complain` is told what must not happen."""
+    """Takes the console's requests, checks who makes them, and passes them to the manager. `manager`: the manager's socket. `complain` is
+    told what must not happen."""
 
     def __init__(self, judge: Judge, manager: Path, complain: Callable[[str], None]) -> None:
         self._judge, self._manager, self._complain = judge, manager, complain
@@ -76,7 +77,8 @@ class Porter:
             writer.close()
 
     async def _received(self, reader: asyncio.StreamReader) -> tuple[visits.Request, int]:
-        """With its size, which counts until it is answered. Raises OSError for more than a console of ours sends."""
+        """Read a request. Return it with its size, which counts until it is answered. Raises OSError for more than a console of ours
+        sends."""
         length = await frames.read_length(reader, QUESTION_BYTES_MAX)
         if length > SMALL_BYTES and self._held + length > HELD_BYTES_MAX:
             raise OSError("too much at once")
@@ -108,7 +110,8 @@ class Porter:
 
     @contextlib.contextmanager
     def _place_of(self, user: str, request: protocol.Request) -> Iterator[None]:
-        """Raises Refused when this user has no place left."""
+        """Count a request among those that a user has under way, for the time of the block. Raises Refused when this user has no place
+        left."""
         place = user, type(request)
         if self._under_way[place] >= REQUESTS_MAX:
             raise Refused("busy", BUSY, RC_BUSY)
@@ -181,7 +184,7 @@ class Porter:
         await self._pass_on(named, writer)
 
     async def _check(self, patch: bytes) -> None:
-        """Of who may operate. Raises Refused."""
+        """Check that a patch stays within the scope of a user who may only operate. Raises Refused."""
         answer = protocol.decode_answer(await self._asked(protocol.CibQuery(serial=1, user=OWN, client=CLIENT)))
         if not isinstance(answer, protocol.Reply) or answer.rc or not isinstance(answer.data, bytes):
             raise Refused("disconnect", "The manager does not tell the configuration", RC_SILENT)
@@ -221,7 +224,7 @@ class Porter:
             return await manager_client.pass_on(self._manager, request)
 
     async def _follow(self, request: protocol.Request, writer: asyncio.StreamWriter) -> None:
-        """Until the manager ends."""
+        """Pass the manager's answers on, until the manager ends."""
         async with manager_client.answers_to(self._manager, request) as reader:
             while True:
                 writer.write(frames.frame(await frames.read(reader, protocol.FRAME_BYTES_MAX)))

@@ -23,8 +23,8 @@ _KEY_CHARACTERS = 64
 
 
 class Session(msgspec.Struct, frozen=True, kw_only=True):
-    """Times are wall seconds. `id` is random. Who came by the link of an alert is no `user`, sees one `incident`, and may say what becomes
-    of the services of its `node`."""
+    """The session of a browser. Times are wall seconds. `id` is random. Who came by the link of an alert is no `user`, sees one `incident`,
+    and may say what becomes of the services of its `node`."""
 
     id: str
     user: str
@@ -36,17 +36,17 @@ class Session(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def signed(session: Session, key: str, place: str) -> str:
-    """`place`: the listening socket to which it belongs; "": any of this node."""
+    """A session as signed text. `place`: the listening socket to which it belongs; "": any of this node."""
     return sign(session, key, f"session {place}")
 
 
 def read(text: str, key: str, place: str) -> Session | None:
-    """None: not signed by this key for this place."""
+    """The session in a signed text. None: not signed by this key for this place."""
     return read_signed(text, Session, key, f"session {place}")
 
 
 def key_in(state: Path) -> str:
-    """This node's; made when there is none, or none that is whole. Raises OSError."""
+    """This node's key for sessions. It is made when there is none, or none that is whole. Raises OSError."""
     path = state / KEY
     try:
         found = path.read_text("ascii", "replace").strip()

@@ -32,7 +32,7 @@ def _now() -> float:
 
 
 class Checked(msgspec.Struct, frozen=True, kw_only=True):
-    """`unseen`: what could not be looked at, with the node."""
+    """The result of a check: what each node lacks to start the services. `unseen`: what could not be looked at, with the node."""
 
     services: tuple[Service, ...]
     nodes: tuple[str, ...]
@@ -49,7 +49,7 @@ class Checked(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def check(environ: Mapping[str, str], status: StatusReply, cib: Cib, wanted: tuple[str, ...] = ()) -> Checked:
-    """Raises CommandFailed."""
+    """Ask the nodes whether they could start the services. Raises CommandFailed."""
     began, now = _now(), int(time.time())
     found = services(cib, now, wanted)
     up = [node for node in status.nodes if node.manager and node.synced]
@@ -88,7 +88,7 @@ def _ports(answers: Mapping[str, Readiness]) -> Iterator[int]:
 
 
 def _only(answer: Readiness, found: tuple[Service, ...]) -> Readiness:
-    """Without services that may not run on the node."""
+    """A node's answer without the services that may not run on the node."""
     allowed = {part for service in found if answer.node in service.nodes for part in service.parts}
     return msgspec.structs.replace(
         answer, services={name: told for name, told in answer.services.items() if name in allowed}
@@ -121,7 +121,7 @@ def _asked(
 
 
 def remember(environ: Mapping[str, str], checked: Checked) -> tuple[str, ...]:
-    """On all nodes, for the doctor. Answers with those that could not keep it."""
+    """Store the result of a check on all nodes, for the doctor. Return the nodes that could not keep it."""
     checks = tuple(
         Check(
             service=part,
@@ -143,7 +143,7 @@ def remember(environ: Mapping[str, str], checked: Checked) -> tuple[str, ...]:
 
 
 def pieces(checks: tuple[Check, ...]) -> Iterator[tuple[Check, ...]]:
-    """Each fits into one message of the group."""
+    """Divide the checks into pieces that each fit into one message of the group."""
     piece: list[Check] = []
     size = 0
     for check in checks:

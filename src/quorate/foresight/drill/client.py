@@ -25,7 +25,8 @@ def _now() -> float:
 
 
 class Client:
-    """`addresses` with `ports`; or `program` alone, which ends with 0 when the service answers."""
+    """A client that keeps asking a service, to measure how long it is away. It takes `addresses` with `ports`, or `program` alone, which
+    ends with 0 when the service answers."""
 
     def __init__(self, addresses: Sequence[str], ports: Sequence[int], program: str = "") -> None:
         self._program = shlex.split(program)
@@ -50,7 +51,7 @@ class Client:
         return " ".join(f"{address}:{port}" if self._needs_port else address for address, port in self._targets)
 
     def begin(self) -> bool:
-        """False: there is nothing to ask, or it does not answer even now."""
+        """Begin to ask the service. False: there is nothing to ask, or it does not answer even now."""
         self._targets = [(address, port) for address in self._addresses for port in self._ports if self._connects(address, port)]
         if not self._targets:
             self._needs_port = False
@@ -69,13 +70,13 @@ class Client:
             self._longest = 0.0
 
     def longest_ms(self) -> int:
-        """Without an answer, since the mark; also if that is not over."""
+        """The longest time without an answer, since the mark; also if that is not over."""
         with self._lock:
             longest = max(self._longest, self._silence(_now()))
         return 0 if longest <= 2 * INTERVAL_SECONDS else int(longest * 1000)
 
     def is_served(self, since: float = 0.0) -> bool:
-        """`since`: only by an answer that has come later."""
+        """Whether the service answers. `since`: only by an answer that has come later."""
         with self._lock:
             is_late = self._asked_at is not None and _now() - self._asked_at > self._usual + ANSWER_SECONDS
             return self._is_served and self._answered >= since and not is_late

@@ -208,7 +208,8 @@ def _is_agreed() -> bool:
 
 
 def _target(nodes: tuple[str, ...], service: Service, wanted: str | None, checked: Checked) -> str | None:
-    """Of `nodes` the wanted one, or the first; without those that could not start the service."""
+    """The node to which the service is to move: of `nodes` the wanted one, or the first. Those that could not start the service are left
+    out."""
     fit = [node for node in nodes if not any(each.severity == "error" for each in checked.of(service, node))]
     return next((node for node in fit if wanted in (None, node) and node in checked.nodes), None)
 
@@ -223,7 +224,7 @@ def _fencings(cluster: Cluster) -> dict[str, fencing_record.Tried]:
 
 
 def _planned(cluster: Cluster, plan: Plan) -> Plan:
-    """With what the simulator says."""
+    """The plan with the times that the simulator predicts."""
     from quorate.foresight.proof.inputs import NothingToProve, read
 
     from .predicted import by_move, by_power, predicted_ms
@@ -251,7 +252,7 @@ def _announcement(plan: Plan) -> Iterator[str]:
 
 @contextmanager
 def _stoppable() -> Iterator[None]:
-    """Whoever ends this program is heard as Ctrl-C: the service goes home first."""
+    """Treat the signals that end this program as Ctrl-C, so that the service goes home first."""
 
     def stop(number: int, frame: object) -> None:
         raise KeyboardInterrupt

@@ -15,7 +15,7 @@ _DAY = 86_400
 
 
 def objections(service: Service, status: StatusReply, cib: Cib, now: int) -> Iterator[str]:
-    """Each with what to do."""
+    """The reasons not to begin a drill, each with what to do."""
     if not status.quorate:
         yield "this side of the cluster has no quorum, so it could not bring the service back; `crm status` says who is missing"
     options = options_at(cib, now)
@@ -39,7 +39,7 @@ def objections(service: Service, status: StatusReply, cib: Cib, now: int) -> Ite
 
 
 def against_power_cut(home: str, own: str, tried: Mapping[str, Tried], now: int) -> Iterator[str]:
-    """`own`: the node on which the command runs."""
+    """The reasons not to cut the power of `home`. `own`: the node on which the command runs."""
     if home == own:
         yield f"--hard would cut the power of this node, and nobody would be left to measure: run it on another node than {home}"
     known = tried.get(home, Tried())

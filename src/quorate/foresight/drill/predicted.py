@@ -37,7 +37,7 @@ def predicted_ms(inputs: Inputs, service: Service, begin: Callable[[Scene], None
 
 
 def by_move(service: Service, home: str, target: str) -> Callable[[Scene], None]:
-    """Somebody on `home` prefers `target`."""
+    """The step that moves a service in the simulator: somebody on `home` prefers `target`."""
     constraint = etree.Element("rsc_location", id="drill", rsc=service.id, node=target, score="INFINITY")
     if service.is_promotable:
         constraint.set("role", "Promoted")

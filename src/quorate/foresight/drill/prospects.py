@@ -44,7 +44,8 @@ def _goes_to(service: Service, home: str, node: str, cib: Cib, now: int) -> bool
 
 
 def hindrances(service: Service, home: str, status: StatusReply, cib: Cib, now: int, settings: Settings | None) -> Iterator[str]:
-    """`settings`: for a power cut, which takes all that runs on `home`; None: the service only moves."""
+    """The reasons why a drill could not move the service, or would harm the cluster. `settings`: for a power cut, which takes all that runs
+    on `home`; None: the service only moves."""
     top = next((each for each in unpack(cib.root, now).resources if each.id == service.id), None)
     if top is not None and not all(part.managed for part in primitives(top)):
         yield f"{service.id} is not managed, so the cluster does not move it: crm resource manage {service.id}"

@@ -20,7 +20,8 @@ BY_HAND = "cli-"
 
 
 class Service(msgspec.Struct, frozen=True, kw_only=True):
-    """`id`: of the group, the clone or the primitive. `nodes`: those that the configuration allows. `active`: where it runs."""
+    """A service that a drill can check or move. `id`: of the group, the clone or the primitive. `nodes`: those that the configuration
+    allows. `active`: where it runs."""
 
     id: str
     parts: tuple[str, ...]
@@ -31,7 +32,8 @@ class Service(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def services(cib: Cib, now: int, wanted: tuple[str, ...] = ()) -> tuple[Service, ...]:
-    """`wanted`: groups, clones or parts of them; nothing: all. Raises CommandFailed for a name that does not exist."""
+    """The services of the configuration. `wanted`: groups, clones or parts of them; nothing: all. Raises CommandFailed for a name that does
+    not exist."""
     ws = constrained(cib, now)
     tops = [
         top for top in ws.resources if not top.removed and not top.is_fencing_device and not top.is_remote_connection
@@ -63,7 +65,7 @@ def services(cib: Cib, now: int, wanted: tuple[str, ...] = ()) -> tuple[Service,
 
 
 def _active(top: Resource) -> tuple[str, ...]:
-    """Of a promotable clone: where it is promoted."""
+    """The nodes on which a resource runs; for a promotable clone, those on which it is promoted."""
     parts = [part for part in primitives(top) if not top.promotable or part.role is Role.PROMOTED]
     return tuple(dict.fromkeys(node.name for part in parts for node in part.running_on))
 
@@ -105,7 +107,8 @@ def _entries(cib: Cib, node: str, part: str) -> set[tuple[str, str, str]]:
 
 
 def _allowed(ws: WorkingSet, top: Resource) -> Iterator[str]:
-    """Whatever has failed there, and whoever has banned it for the moment."""
+    """The online nodes on which the configuration lets a resource run, whatever has failed there, and whoever has banned it for the
+    moment."""
     for node in ws.ordered_nodes:
         if (
             node.online

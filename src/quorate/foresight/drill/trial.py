@@ -31,11 +31,11 @@ DOWN = -2  # predicted milliseconds of a service that stays down
 
 
 class StoppedError(Exception):
-    """By a person, or by the time limit. `args`: why."""
+    """The drill was stopped by a person, or by the time limit. `args`: why."""
 
 
 class Plan(msgspec.Struct, frozen=True, kw_only=True):
-    """`limit_s`: after it the service goes home by itself. Predictions in milliseconds, -1: unknown."""
+    """What a drill is going to do. `limit_s`: after it the service goes home by itself. Predictions in milliseconds, -1: unknown."""
 
     service: Service
     home: str
@@ -47,7 +47,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Trial:
-    """`say`: a line for people about each step."""
+    """One drill, which moves a service to another node and back. `say`: a line for people about each step."""
 
     def __init__(self, plan: Plan, backend: Backend, client: Client | None, say: Callable[[str], None]) -> None:
         self._plan = plan
@@ -58,7 +58,8 @@ class Trial:
         self._mark = ""  # an attribute of the home until its power is cut
 
     def run(self, drill: Drill) -> Drill:
-        """Whatever happens, the service is on its way home at the end. Raises CommandFailed if nothing was begun."""
+        """Carry the drill out, and return its record. Whatever happens, the service is on its way home at the end. Raises CommandFailed if
+        nothing was begun."""
         plan = self._plan
         steps: list[Step] = []
         self._mark = f"{RULES}{drill.id}" if plan.is_hard else ""
@@ -88,7 +89,7 @@ class Trial:
         return f"The way back was deleted, so {name} stays where the cluster wants it; `crm resource move {name} {home}` moves it"
 
     def _carried_out(self, go: Callable[[], Step], steps: list[Step]) -> str:
-        """Answers with "done", or why not. A way back from home is no step."""
+        """Make one move, and add it to `steps`. Returns "done", or why not. A way back from home is no step."""
         try:
             step = go()
             if step.origin != step.target:
@@ -113,7 +114,8 @@ class Trial:
             raise
 
     def _unmark(self) -> None:
-        """Where the power was not cut. A mark that is left means nothing without its rule, and ends with the next boot."""
+        """Remove the mark from the home node where the power was not cut. A mark that is left means nothing without its rule, and ends with
+        the next boot."""
         if self._mark and not self._at:
             with suppress(CommandFailed):
                 self._backend.set_attribute(self._mark, None, node=self._plan.home)
@@ -139,7 +141,8 @@ class Trial:
         return self._measured("take-over", plan.home, place, plan.there_ms, began)
 
     def _settled(self) -> str:
-        """Answers with "done" when the client has answers again; else the drill has found out why a takeover is not enough."""
+        """Check that the service is served after the move. Returns "done" when the client has answers again; else the drill has found out
+        why a takeover is not enough."""
         if self._client is not None:
             if not self._client.is_served():
                 return f"{self._plan.service.id} runs on {self._at}, and a client gets no answer there"
@@ -178,7 +181,8 @@ class Trial:
         return place_of(cib, int(time.time()), self._plan.service)
 
     def _wait(self, is_right: Callable[[str | None], bool], late: str, before: Cib | None = None) -> str:
-        """Raises StoppedError after the limit, or when it is home again without having been anywhere since `before`."""
+        """Wait until the service runs in the right place, and return that node. Raises StoppedError after the limit, or when it is home
+        again without having been anywhere since `before`."""
         plan = self._plan
         until, has_left = _now() + plan.limit_s, False
         while True:

@@ -20,7 +20,8 @@ LAST = "last"
 
 
 def found_in(films: Sequence[Film], at_ns: int | None, resource: str | None) -> Incident | None:
-    """In the last files first, or in those around the time. In earlier ones only when something began there, or there is nothing."""
+    """Find an incident in the recordings: in the last files first, or in those around the time. In earlier ones only when something began
+    there, or there is nothing."""
     from quorate.model.ids import SECOND
     from quorate.tools.history.incidents.account import QUIET_NS, chosen, incidents
 

@@ -39,7 +39,7 @@ SOON_NS = 5 * SECOND  # a link that falls silent so shortly before its node is l
 
 
 class Reader:
-    """Of the files of one node, in order."""
+    """Reads the facts of incidents from the recordings of one node, in their order."""
 
     def __init__(self) -> None:
         self._names: dict[int, str] = {}
@@ -59,7 +59,7 @@ class Reader:
         self.begins_whole = True  # what was to run ran when the first file begins
 
     def of_all(self, films: Iterable[Film]) -> list[Fact]:
-        """With what is known in the end: a fencing after which the node ran on has the reason `RAN_ON`."""
+        """The facts of all files, with what is known in the end: a fencing after which the node ran on has the reason `RAN_ON`."""
         found = [fact for film in films for fact in self.facts(film)]
         return [replace(fact, why=RAN_ON) if fact.kind is Kind.FENCED and fact.key in self._refuted else fact for fact in found]
 
@@ -185,7 +185,8 @@ class Reader:
         yield self._configured(state.cib, at, with_places=True)
 
     def _changed(self, at: int, message: entries.Change) -> Iterator[Fact]:
-        """Before the change itself is told, so that a stop that it asks for interrupts nothing that is to run."""
+        """Apply a change to the CIB, and give the new configuration as a fact. This comes before the change itself is told, so that a stop
+        that it asks for interrupts nothing that is to run."""
         if self._cib is None:
             return
         if message.kind == "patch" and (source := _source(message.xml)) is not None:
@@ -195,7 +196,7 @@ class Reader:
 
 
 def _source(patch: bytes | None) -> CibVersion | None:
-    """For which version a patch set is made."""
+    """The version of the CIB for which a patch set is made."""
     try:
         source = parse_fragment(patch or b"").find("version/source")
         return None if source is None else CibVersion(*(int(source.get(part, "0")) for part in ("admin_epoch", "epoch", "num_updates")))

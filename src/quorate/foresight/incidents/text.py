@@ -28,7 +28,7 @@ _COMES = frozenset({"start", "promote", "migrate_from"})
 
 
 def lines(incident: Incident, teller: str) -> Iterator[str]:
-    """`teller`: the node that has recorded it, whose clock counts."""
+    """The account of an incident, line by line. `teller`: the node that has recorded it, whose clock counts."""
     begins = incident.begins
     yield f"Incident of {day(begins)}, {_state(incident)}, as {teller} has recorded it"
     yield ""
@@ -95,7 +95,7 @@ def _reasons(incident: Incident) -> Iterator[str]:
 
 
 def _without_repeats(facts: Sequence[Fact]) -> Iterator[tuple[Fact, int]]:
-    """Of many attempts of the same the first and the last one, which has their number."""
+    """The facts without repeats: of many attempts of the same only the first and the last one, which has their number."""
     total = Counter(map(_attempt, facts))
     seen: Counter[tuple[Kind, str, str, str]] = Counter()
     for fact in facts:
@@ -120,7 +120,7 @@ def _attempt(fact: Fact) -> tuple[Kind, str, str, str]:
 
 
 def _step(fact: Fact, *, is_aimed: bool, is_cause: bool) -> str:
-    """Empty: it goes without saying. `is_aimed`: the node is to be fenced, so that it falls silent."""
+    """One fact in words. Empty: it goes without saying. `is_aimed`: the node is to be fenced, so that it falls silent."""
     match fact.kind:
         case Kind.UNHEARD:
             return "" if is_aimed else f"{fact.node} is not heard on {fact.why}"
@@ -195,7 +195,7 @@ def _is_vague(gone: Interruption) -> bool:
 
 
 def _away(interruptions: Sequence[Interruption]) -> Iterator[str]:
-    """Each service once, with the sum of its interruptions."""
+    """How long the services were away: each service once, with the sum of its interruptions."""
     for service in dict.fromkeys(map(_service, interruptions)):
         of_it = [each for each in interruptions if _service(each) == service]
         ended = [(each.until - each.noticed, each.until - each.since) for each in of_it if each.until is not None]
@@ -212,7 +212,7 @@ def _away(interruptions: Sequence[Interruption]) -> Iterator[str]:
 
 
 def _short(incident: Incident) -> Iterator[str]:
-    """Each link of the chain once."""
+    """The chain of causes in short, each link of the chain once."""
     told: dict[str, None] = {}
     aimed: set[str] = set()  # whose loss follows from this
     for fact in incident.facts:

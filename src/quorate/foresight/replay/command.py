@@ -27,7 +27,7 @@ _STEPS_KEPT = 2_000
 
 
 def own_recording(environ: Mapping[str, str]) -> Path:
-    """Of this node."""
+    """The directory of this node's recordings."""
     try:
         settings = raw_settings(environ.get("QUORATE_CONFIG") or CONFIG_DEFAULT)
     except (OSError, ValueError):  # a broken node is what one wants to look at
@@ -55,7 +55,8 @@ def lines(path: Path, at: str | None, only: str | None, command: str | None) -> 
 
 
 def _moment(found: Found, at: str | None, only: str | None) -> tuple[str, int]:
-    """By whose clock, and when: of the first node that has recorded that time, for clocks may differ."""
+    """The moment to show, and the node by whose clock it counts. That is the first node that has recorded that time, for clocks may
+    differ."""
     last = {node: together.ends_ns(films[-1]) for node, films in sorted(found.films.items())}
     latest = only or max(last, key=lambda node: last[node])
     if at is None:
@@ -66,7 +67,7 @@ def _moment(found: Found, at: str | None, only: str | None) -> tuple[str, int]:
 
 
 def _films(found: Found, reference: str, at_ns: int, only: str | None) -> Iterator[tuple[str, Film | None, int]]:
-    """For each node its file, and the moment by its own clock."""
+    """The file of each node that covers a moment, and that moment by the node's own clock."""
     first = together.covering(found.films[reference], at_ns)
     known = together.messages(first) if first is not None else {}
     for node, films in sorted(found.films.items()):

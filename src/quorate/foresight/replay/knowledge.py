@@ -90,7 +90,7 @@ def _acts(word: str) -> bool:
 
 
 def told(player: Player, steps: Sequence[Step]) -> Iterator[str]:
-    """`steps`: the last ones."""
+    """What the manager knew at this moment, in lines for people. `steps`: the last ones."""
     wire = PlayedWire(player)
     reply = wire.ask(protocol.StatusQuery(serial=wire.next_serial(), cib=False), protocol.StatusReply)
     yield from overview.describe(reply).splitlines()

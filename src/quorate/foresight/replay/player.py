@@ -29,11 +29,11 @@ class Step(msgspec.Struct, frozen=True):
 
 
 class Player:
-    """`manager` is as it was after the last step. `events`: how many were played; `differing`: of how many other effects came than those
-    that were recorded. `problem`: why it does not go on, one sentence; "" at the end of the file."""
+    """Plays a recording through a manager. `manager` is as it was after the last step. `events`: how many were played; `differing`: of how
+    many other effects came than those that were recorded. `problem`: why it does not go on, one sentence; "" at the end of the file."""
 
     def __init__(self, film: Film) -> None:
-        """Raises CheckpointError."""
+        """Restore the manager from the file's checkpoint. Raises CheckpointError."""
         self.film = film
         self.manager: Manager = restore(film.opening.checkpoint)
         self.now = film.opening.at
@@ -48,7 +48,7 @@ class Player:
         return self.film.opening.wall_ns + at - self.film.opening.at
 
     def steps(self, until_ns: int | None = None) -> Iterator[Step]:
-        """All up to that moment by the node's clock."""
+        """Play all events up to that moment by the node's clock."""
         try:
             for moment in self._moments():
                 if until_ns is not None and self._wall_ns(moment.at) > until_ns:
@@ -71,7 +71,7 @@ class Player:
             yield from moments.decode(frame)
 
     def ask(self, request: protocol.Request) -> protocol.Answer | None:
-        """As a program on the node would have been answered at this moment."""
+        """The answer that a program on the node would have got at this moment."""
         asked = ev.Asked(client=ASKING, uid=0, user="root", request=request)
         for effect in self.manager.handle(asked, self.now):
             if isinstance(effect, fx.Answer) and effect.client == ASKING:

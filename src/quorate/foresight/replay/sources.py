@@ -30,7 +30,7 @@ class Film(msgspec.Struct, frozen=True):
 
 
 class Found(msgspec.Struct):
-    """`films` by node, in the order of time. `problems`: files that cannot be used, and why."""
+    """The recordings that were found. `films`: by node, in the order of time. `problems`: files that cannot be used, and why."""
 
     films: dict[str, list[Film]] = msgspec.field(default_factory=dict)
     problems: list[str] = msgspec.field(default_factory=list)
@@ -45,7 +45,7 @@ class Found(msgspec.Struct):
 
 
 def find(path: Path) -> Found:
-    """Raises CommandFailed when there is none, with the first reason."""
+    """Find the recordings in a report or a directory. Raises CommandFailed when there is none, with the first reason."""
     found = Found()
     try:
         if path.is_dir():

@@ -13,7 +13,7 @@ from quorate.tools.failure import CommandFailed
 
 
 def say(lines: Iterable[str]) -> None:
-    """Line by line. A failure ends the process with its code, and one sentence."""
+    """Print lines, one by one. A failure ends the process with its code, and one sentence."""
     try:
         for line in lines:
             click.echo(one_line(line))

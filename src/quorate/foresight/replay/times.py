@@ -11,7 +11,7 @@ from quorate.tools.when import parse_time
 
 
 def clock(wall_ns: int) -> str:
-    """To the millisecond."""
+    """The time of day, to the millisecond."""
     return f"{time.strftime('%H:%M:%S', time.localtime(in_calendar(wall_ns // SECOND)))}.{wall_ns % SECOND // 1_000_000:03}"
 
 

@@ -28,7 +28,7 @@ def covering(films: Sequence[Film], at_ns: int) -> Film | None:
 
 
 def moments_of(film: Film) -> Iterator[tuple[int, moments.Moment]]:
-    """Each with its time by the node's clock. What stands behind a damage does not count."""
+    """The events of a file, each with its time by the node's clock. What stands behind a damage does not count."""
     start = film.opening
     try:
         for frame in opened(film.data)[1]:
@@ -39,7 +39,7 @@ def moments_of(film: Film) -> Iterator[tuple[int, moments.Moment]]:
 
 
 def ends_ns(film: Film) -> int:
-    """When its last event was, by the node's clock."""
+    """The time of a file's last event, by the node's clock."""
     return max((at for at, _ in moments_of(film)), default=film.opening.wall_ns)
 
 

@@ -21,7 +21,7 @@ _AGAIN_SECONDS = 0.3
 
 
 class Cluster:
-    """Every method raises CommandFailed."""
+    """The running cluster, as `quorate update` asks and changes it. Every method raises CommandFailed."""
 
     def __init__(self) -> None:
         self.environ = dict(from_process("quorate", sys.argv[1:]).environ)

@@ -193,7 +193,7 @@ def _drop(cluster: Cluster, run: str) -> None:
 
 
 def _shown_plan(cluster: Cluster, id: str, is_verbose: bool) -> Plan | None:
-    """None: it is refused, and that was said."""
+    """Wait for the nodes' surveys, then make the plan and show it. None: it is refused, and that was said."""
     from . import text
     from .plan import lacks, planned
 
@@ -254,7 +254,7 @@ def _left_running() -> int:
 
 
 def _followed(cluster: Cluster, id: str) -> int:
-    """Each step in a line, until it is over or waits for a person. This node is out of the cluster for a time."""
+    """Print each step of a run in a line, until the run is over or waits for a person. This node is out of the cluster for a time."""
     from . import text
 
     last = ""

@@ -26,14 +26,14 @@ TRIES, AGAIN_SECONDS = 3, 5.0
 
 
 class Risk(msgspec.Struct, frozen=True, kw_only=True):
-    """While a node is out. `needed`: the loss of one of these costs the quorum. `alone`: services with one place left."""
+    """What is at risk while a node is out. `needed`: the loss of one of these costs the quorum. `alone`: services with one place left."""
 
     needed: tuple[str, ...] = ()
     alone: tuple[str, ...] = ()
 
 
 class Plan(msgspec.Struct, frozen=True, kw_only=True):
-    """`turns`: in their order. `objections`: each with its remedy. `guests`: guest nodes, which are left out."""
+    """The plan of an update. `turns`: in their order. `objections`: each with its remedy. `guests`: guest nodes, which are left out."""
 
     run: Run
     turns: tuple[Turn, ...]
@@ -64,7 +64,8 @@ def planned(run: Run, surveys: Mapping[str, Survey], status: StatusReply, cib: C
 
 
 def _ordered(turns: tuple[Turn, ...], found: tuple[Service, ...], dc: str) -> tuple[Turn, ...]:
-    """Those that serve least come first: a bad package is then met where it harms least. Of equals the DC is the last."""
+    """Put the nodes' turns in order. Those that serve least come first: a bad package is then met where it harms least. Of equals the DC is
+    the last."""
     single = [service for service in found if service.is_promotable or not service.is_clone]
     return tuple(sorted(turns, key=lambda turn: (sum(turn.node in service.active for service in single), turn.node == dc)))
 

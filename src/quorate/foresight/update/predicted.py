@@ -29,8 +29,8 @@ _MOVING = (Step.EMPTYING, Step.INSTALLING, Step.RETURNING, Step.FINISHING)
 
 
 class Move(msgspec.Struct, frozen=True, kw_only=True):
-    """In `step` of the turn of `node`; "" at the end of the run. `origin` and `target`: where it serves before and after.
-    `allowed_ms`: what the time-outs of its agents allow for the move."""
+    """A predicted move of a service, in `step` of the turn of `node`; "" at the end of the run. `origin` and `target`: where it serves
+    before and after. `allowed_ms`: what the time-outs of its agents allow for the move."""
 
     node: str
     step: Step
@@ -42,7 +42,7 @@ class Move(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Prediction(msgspec.Struct, frozen=True, kw_only=True):
-    """`problem`: why it is not complete."""
+    """The moves that the simulator predicts for an update. `problem`: why it is not complete."""
 
     moves: tuple[Move, ...] = ()
     problem: str = ""
@@ -140,7 +140,7 @@ def _places(scene: Scene) -> _Places:
 
 
 def _allowed_ms(scene: Scene, cib: Cib) -> Counter[str]:
-    """By group or clone: all its parts stop and start, one after the other."""
+    """What the time-outs allow for a move of each group or clone: all its parts stop and start, one after the other."""
     found: Counter[str] = Counter()
     for name, service in scene.services.items():
         operations = ("stop", "start", *(("demote", "promote") if service.manner is Manner.PROMOTED else ()))

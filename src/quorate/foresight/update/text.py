@@ -18,7 +18,7 @@ _INDENT = "   "
 
 
 def of_plan(plan: Plan, prediction: Prediction | None, *, is_verbose: bool) -> Iterator[str]:
-    """`prediction` None: nothing was simulated."""
+    """The plan of an update, in lines for people. `prediction` None: nothing was simulated."""
     options, is_known = plan.run.options, prediction is not None and not prediction.problem
     prediction = prediction or Prediction()
     for number, turn in enumerate(plan.working, 1):

@@ -25,13 +25,14 @@ _LEVELS = {"CRIT": "ERROR", "CRITICAL": "ERROR", "ERROR": "ERROR", "WARN": "WARN
 
 
 class AgentsLog:
-    """Nothing here fails: without the file, a failure names its cause only if the agent wrote it to standard error."""
+    """The file to which resource agents write their log. Nothing here fails: without the file, a failure names its cause only if the agent
+    wrote it to standard error."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
 
     def prepare(self) -> None:
-        """Empty, and readable for its owner alone."""
+        """Make the file anew: empty, and readable for its owner alone."""
         with contextlib.suppress(OSError):
             self.path.unlink(missing_ok=True)
             os.close(os.open(self.path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600))
@@ -65,7 +66,7 @@ class AgentsLog:
 
 
 def _entries(text: str) -> Iterator[tuple[str, str, str]]:
-    """Resource, level and text of each. An entry may have several lines, of which only the first is marked."""
+    """The resource, level and text of each entry of the log. An entry may have several lines, of which only the first is marked."""
     entry: list[str] = []
     for line in text.splitlines():
         begin = _BEGIN.match(line)

@@ -26,7 +26,7 @@ class NoBundleKey(SaidError):
 
 
 def prepare(effect: RunAgent, key_of: KeyOf | None, directory: Path = Path(bundles.KEYS)) -> None:
-    """Before any action of an agent. Raises NoBundleKey."""
+    """Write the key of a bundle's node at a start, and remove it at a stop. Called before any action of an agent. Raises NoBundleKey."""
     node = effect.meta.get(bundles.NODE, "")
     if not node or "/" in node or key_of is None:
         return

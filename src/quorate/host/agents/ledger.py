@@ -40,7 +40,7 @@ class Ledger:
         self._prefix = f"{os.getpid()}-{time.clock_gettime_ns(time.CLOCK_BOOTTIME)}"
 
     def begin(self, key: str, what: str) -> tuple[Path, str]:
-        """Before the agent is executed: the entry's path, and the mark for its environment. May raise OSError."""
+        """Enter an action before its agent is executed. Return the entry's path, and the mark for its environment. May raise OSError."""
         self._number += 1
         name = f"{self._prefix}-{self._number}"
         path = self.directory / name
@@ -86,7 +86,7 @@ class Ledger:
         return orphans
 
     def _running(self, path: Path) -> tuple[str, str, int, int] | None:
-        """(key, what, pid, start time) of an entry; None for one of an earlier boot or without meaning."""
+        """Read an entry as (key, what, pid, start time); None for one of an earlier boot or without meaning."""
         try:
             lines = path.read_text(encoding="utf-8").splitlines()
         except (OSError, UnicodeDecodeError):

@@ -1,4 +1,4 @@
-"""When the processes of an action are looked at, before its time is over: at 70 % of it, and once more shortly before the end.
+"""Looks at the processes of a slow action, before its time is over: at 70 % of it, and once more shortly before the end.
 
 The look is a program of its own (`host/slowness/look.py`), which may take until the action's time is over. One that hangs on a dead disk
 goes on hanging, and is left alone; then there are fewer looks.
@@ -41,7 +41,8 @@ class Timer(Protocol):
 
 
 class Subject(msgspec.Struct, frozen=True):
-    """`first`: the process of the action, or the keeper that runs it. `group`, `processes`: of the service, as far as they are known."""
+    """The processes to look at. `first`: the process of the action, or the keeper that runs it. `group`, `processes`: of the service, as
+    far as they are known."""
 
     first: int
     is_kept: bool = False
@@ -58,7 +59,7 @@ def command(subject: Subject, window_s: float) -> list[str]:
 
 
 def read(output: bytes) -> Look | None:
-    """None: it came to no end, or another release has written it."""
+    """Decode what the program has seen. None: it came to no end, or another release has written it."""
     try:
         return _LOOK.decode(output)
     except msgspec.MsgspecError:
@@ -66,7 +67,7 @@ def read(output: bytes) -> Look | None:
 
 
 class Looks:
-    """`tell` hears what was seen, with the key of the action."""
+    """Starts the looks at slow actions when they are due. `tell` hears what was seen, with the key of the action."""
 
     def __init__(self, loop: Loop, environment: Mapping[str, str], tell: Callable[[str, Look], None]) -> None:
         self._loop, self._environment, self._tell = loop, python.without_variables(environment), tell
@@ -109,7 +110,7 @@ class Looks:
                 self._over(pipe, pid, said)
 
     def _over(self, pipe: int, pid: int, said: bytearray) -> None:
-        """With the answer, or without: a thread of the program may still wait for what it has looked at."""
+        """End a look, with its answer or without: a thread of the program may still wait for what it has looked at."""
         self._loop.remove_reader(pipe)
         os.close(pipe)
         key = self._under_way.pop(pipe)

@@ -31,7 +31,8 @@ class UnknownAction(SaidError):
 
 
 class Plan(msgspec.Struct, frozen=True, kw_only=True):
-    """`lsb_status`: the exit code is one of an LSB status call. `may_stay`: the program may stay loaded, if it can."""
+    """How an action is executed: the program, its environment and its input. `lsb_status`: the exit code is one of an LSB status call.
+    `may_stay`: the program may stay loaded, if it can."""
 
     argv: tuple[str, ...]
     environment: dict[str, str]
@@ -52,7 +53,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def find(settings: AgentSettings, agent_class: str, provider: str | None, agent: str) -> str:
-    """Its path. Raises NoSuchAgent."""
+    """The path of an agent. Raises NoSuchAgent."""
     return program(settings.folders(), agent_class, provider, agent, os.path.isfile)
 
 

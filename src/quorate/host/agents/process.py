@@ -50,7 +50,8 @@ class Loop(Protocol):
 
 
 class Exit(msgspec.Struct, frozen=True, kw_only=True):
-    """`code`: exit code, or minus the signal. `survives`: it could not be ended; nothing is known of what it does."""
+    """How a process has ended. `code`: exit code, or minus the signal. `survives`: it could not be ended; nothing is known of what it
+    does."""
 
     code: int
     timed_out: bool = False
@@ -107,8 +108,8 @@ def _last_reason(text: bytes) -> bytes:
 
 
 class RunningProcess:
-    """Spawned by the constructor, which may raise SpawnError. `on_exit` is called once, never from inside it; `on_gone` after
-    an exit with `survives`, when it has ended after all."""
+    """A process that runs with a time-out. It is spawned by the constructor, which may raise SpawnError. `on_exit` is called once, never
+    from inside it; `on_gone` after an exit with `survives`, when it has ended after all."""
 
     def __init__(
         self,
@@ -179,7 +180,8 @@ class RunningProcess:
         self._group_ended(os.waitstatus_to_exitcode(status))
 
     def _group_ended(self, code: int) -> None:
-        """At a timeout the children count as well: a mount that hangs in the kernel does its work all the same."""
+        """Report the end of the process once its group has ended. At a timeout the children count as well: a mount that hangs in the kernel
+        does its work all the same."""
         if self._timed_out and _groups.acts(self.pid):
             self._loop.call_later(KILL_GRACE_S if self._told else _LOOK_S, self._group_ended, code)
             return
@@ -286,7 +288,8 @@ def acts(group: int) -> bool:
 def spawn(
     argv: Sequence[str], environment: Mapping[str, str], directory: Path, stdin: bytes | int | None
 ) -> tuple[int, tuple[int, int]]:
-    """Its number, and where its output and errors can be read. `stdin`: what it reads, or a descriptor to read from. Raises SpawnError."""
+    """Start a program. Return its process number, and where its output and errors can be read. `stdin`: what it reads, or a descriptor to
+    read from. Raises SpawnError."""
     if isinstance(stdin, bytes) and len(stdin) > STDIN_BYTES_MAX:
         raise SpawnError(say("reasons.long-parameters", program=argv[0], most=STDIN_BYTES_MAX))
     opened: list[int] = []
@@ -327,7 +330,8 @@ def _pipe(opened: list[int]) -> tuple[int, int]:
 def _spawn_in(
     directory: Path, argv: Sequence[str], environment: Mapping[str, str], actions: list[tuple[int, int, int]]
 ) -> int:
-    """posix_spawn knows no directory, umask or OOM score: they are this process's own for the moment of the call."""
+    """Spawn a program in a directory. posix_spawn knows no directory, umask or OOM score: they are this process's own for the moment of the
+    call."""
     here = os.open(".", os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     umask = os.umask(UMASK)
     try:

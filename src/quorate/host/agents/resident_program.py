@@ -46,7 +46,7 @@ def act(agent: dict[str, Any], action: str, environment: dict[str, str]) -> dict
 
 
 def move(group: str) -> None:
-    """This process, and with it what it starts, into a control group. Without the right to, it stays where it is."""
+    """Move this process, and with it what it starts, into a control group. Without the right to, it stays where it is."""
     try:
         with open(f"{group}/cgroup.procs", "w") as file:
             file.write("0")
@@ -55,7 +55,7 @@ def move(group: str) -> None:
 
 
 def exit_code(given: object) -> int:
-    """As Python and the kernel make it of what `sys.exit` is given."""
+    """The exit code that Python and the kernel make of what `sys.exit` is given."""
     if given is None or isinstance(given, int):
         return int(given or 0) & 0xFF
     print(given, file=sys.stderr)

@@ -38,7 +38,7 @@ _ENCODER = msgspec.json.Encoder()
 
 
 class Resident:
-    """`state`: of the agent's files when it was loaded. Raises SpawnError."""
+    """An agent's process that stays loaded between actions. `state`: of the agent's files when it was loaded. Raises SpawnError."""
 
     def __init__(self, program: Path, state: _State, environment: Mapping[str, str], directory: Path) -> None:
         self.program, self.state = program, state
@@ -59,12 +59,12 @@ class Resident:
         os.write(self._requests, request)
 
     def pipes(self) -> tuple[int, int]:
-        """For one action, which closes them."""
+        """Copies of the pipes for output and errors, for one action, which closes them."""
         output, errors = self._pipes
         return os.dup(output), os.dup(errors)
 
     def has_ended(self) -> bool:
-        """Asked until it has: else the kernel would keep what is left of it."""
+        """Whether the process has ended. Ask until it has: else the kernel would keep what is left of it."""
         if not self._has_ended and not self.is_at_work:
             try:
                 self._has_ended = os.waitpid(self.pid, os.WNOHANG) != (0, 0)
@@ -75,12 +75,13 @@ class Resident:
         return self._has_ended
 
     def ended(self) -> None:
-        """In an action, whose `ResidentRun` has seen it. Its number may be another child's soon, whose end is not for `has_ended`."""
+        """Note that the process has ended in an action, whose `ResidentRun` has seen it. Its number may be another child's soon, whose end
+        is not for `has_ended`."""
         self._has_ended = True
         self.close()
 
     def close(self) -> None:
-        """It ends when it has nothing to do."""
+        """Close the pipes. The process ends when it has nothing to do."""
         for descriptor in self._open:
             os.close(descriptor)
         self._open = ()
@@ -131,14 +132,14 @@ class ResidentRun(RunningProcess):
         super()._ended()
 
     def _group_ended(self, code: int) -> None:
-        """Without an answer nothing has succeeded."""
+        """Report that the resident has ended in the action. Without an answer nothing has succeeded."""
         self._resident.ended()
         self._output.data.clear()
         super()._group_ended(code or 1)
 
 
 class Residents:
-    """`environment`, `directory`: of all agents."""
+    """The pool of agents that stay loaded. `environment`, `directory`: of all agents."""
 
     def __init__(self, loop: Loop, environment: Mapping[str, str], directory: Path) -> None:
         self._loop, self._environment, self._directory = loop, environment, directory
@@ -148,8 +149,8 @@ class Residents:
         self._able: dict[Path, tuple[int, bool]] = {}
 
     def run(self, program: Path, action: str, environment: Mapping[str, str], group: str = "", **more: Any) -> ResidentRun | None:
-        """None: no resident is free for it. `group`: the service's control group, for an action that may bring it to life. `more`: as for
-        RunningProcess."""
+        """Run an action in a resident. None: no resident is free for it. `group`: the service's control group, for an action that may bring
+        it to life. `more`: as for RunningProcess."""
         state = self._state(program)
         if state is None:
             return None
@@ -164,7 +165,8 @@ class Residents:
         return None
 
     def _state(self, program: Path) -> _State | None:
-        """Of the agent and the modules beside it, which are not where a link to the agent is; None: it cannot stay loaded."""
+        """The times of the last change of the agent and the modules beside it, which are not where a link to the agent is; None: it cannot
+        stay loaded."""
         try:
             changed = program.stat().st_mtime_ns
             if program not in self._able or self._able[program][0] != changed:

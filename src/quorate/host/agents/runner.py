@@ -70,7 +70,7 @@ Told = Callable[[ev.MetadataLoaded], None]
 
 
 class AgentRunner:
-    """`deliver` is called on the loop with each answer."""
+    """Runs the actions of resource and fence agents for the manager. `deliver` is called on the loop with each answer."""
 
     def __init__(self, loop: Loop, deliver: Deliver, settings: AgentSettings) -> None:
         self.settings = settings
@@ -94,7 +94,7 @@ class AgentRunner:
         self._number = 0
 
     def prepare(self) -> list[Orphan]:
-        """Before the first action: the directories agents expect, and an end to what a previous manager left."""
+        """Prepare for the first action: make the directories that agents expect, and end what a previous manager left."""
         keep_descriptors_private()
         directories.own(self.ledger.directory, 0o700)
         self.services.prepare()
@@ -121,7 +121,7 @@ class AgentRunner:
     # ---- resource agents -------------------------------------------------------------------------------------------
 
     def _run_agent(self, effect: fx.RunAgent, is_resolved: bool = False) -> None:
-        """`is_resolved`: the operation has the name under which the agent knows it."""
+        """Run an action of a resource agent. `is_resolved`: the operation has the name under which the agent knows it."""
         try:
             agent_class = self._resolved(effect.agent_class, effect.agent)
             if agent_class == "ocf" and effect.operation in RELOADS and not is_resolved:
@@ -156,14 +156,14 @@ class AgentRunner:
         self._start(effect.key, plan, effect.operation, effect.timeout_ms, hidden, logged, effect.resource)
 
     def _logged(self, effect: fx.RunAgent, begun: int, exit: Exit) -> str:
-        """Of a failure: what the agent has told to its log, often nowhere else."""
+        """What an agent that failed has written to its log, and often nowhere else."""
         is_probe = effect.operation == "monitor" and not effect.interval_ms
         if exit.killed or exit.code in _EXPECTED or is_probe and exit.code == OCF_NOT_RUNNING:
             return ""
         return self._log.complaints(begun, effect.resource, late=exit.timed_out)
 
     def _reload(self, effect: fx.RunAgent) -> None:
-        """Changed parameters for what runs, by the action that the agent has for it."""
+        """Give changed parameters to what runs, by the action that the agent has for it."""
 
         def told(loaded: ev.MetadataLoaded) -> None:
             if effect.key not in self._reloading:
@@ -183,8 +183,8 @@ class AgentRunner:
         self._load_metadata(f"ocf:{effect.provider}:{effect.agent}", told)
 
     def _revealed(self, effect: fx.RunAgent) -> fx.RunAgent:
-        """With its secrets. What is to be stopped is stopped without them when they are not there: nothing stays running
-        for want of a password. Raises SecretError."""
+        """The action with its secrets filled in. What is to be stopped is stopped without them when they are not there: nothing stays
+        running for want of a password. Raises SecretError."""
         try:
             found = with_secrets(self._secrets, effect.resource, effect.parameters)
         except SecretError:
@@ -194,8 +194,8 @@ class AgentRunner:
         return effect if found == effect.parameters else msgspec.structs.replace(effect, parameters=found)
 
     def _resolved(self, agent_class: str, agent: str) -> str:
-        """`service` is an init script if there is one, else a systemd unit. systemd knows more units than there are files for: made
-        by its generators, or running while their file is gone. Raises NoSuchAgent."""
+        """The class by which an agent is run. `service` is an init script if there is one, else a systemd unit. systemd knows more units
+        than there are files for: made by its generators, or running while their file is gone. Raises NoSuchAgent."""
         if agent_class not in ("service", "systemd"):
             return agent_class
         if not is_name(agent_class, agent):
@@ -237,7 +237,7 @@ class AgentRunner:
             return ev.AgentExited(key=effect.key, rc=rc, missing=missing, reason=reason, errors=said)
 
         def ended(task: asyncio.Task[ev.AgentExited]) -> None:
-            """Also of a task that was cancelled before its first step, in which nothing of `run` was run."""
+            """Report the end of the task, also of one that was cancelled before its first step, in which nothing of `run` was run."""
             self._tasks.pop(effect.key, None)
             exited = ev.AgentExited(key=effect.key, rc=OCF_ERROR, killed=True) if task.cancelled() else task.result()
             elapsed = int((time.clock_gettime(time.CLOCK_BOOTTIME) - begun) * 1000)
@@ -276,8 +276,9 @@ class AgentRunner:
         logged: Callable[[Exit], str] | None = None,
         service: str = "",
     ) -> None:
-        """`hidden`: secrets that the agent is given. What it says is for logs, the status and alerts, so they are taken out of that.
-        `logged`: finds what it has said elsewhere than on standard error. `service`: the resource; "" for fence agents."""
+        """Start an agent's process. `hidden`: secrets that the agent is given. What it says is for logs, the status and alerts, so they are
+        taken out of that. `logged`: finds what it has said elsewhere than on standard error. `service`: the resource; "" for fence
+        agents."""
         wall = int(time.time())
         try:
             entry, mark = self.ledger.begin(key, f"{plan.argv[0]} {operation}")
@@ -340,8 +341,8 @@ class AgentRunner:
         self._deliver(news)
 
     def _judged(self, service: str, exited: ev.AgentExited, values: Sequence[str] | None) -> None:
-        """By its monitor. Of a bad answer soon after an event the core must know whether the whole machine stops. `values`: of its
-        parameters; None: systemd tells of its end."""
+        """Deliver the result of a service's monitor. Of a bad answer soon after an event the core must know whether the whole machine
+        stops. `values`: of its parameters; None: systemd tells of its end."""
         if exited.rc in _EXPECTED:
             self.services.answered(service)
             is_polled = values is not None and not self.services.hears(service, values)
@@ -365,7 +366,7 @@ class AgentRunner:
     # ---- metadata --------------------------------------------------------------------------------------------------
 
     def _load_metadata(self, agent: str, tell: Told) -> None:
-        """`tell` is called with what was found, never from inside this call."""
+        """Load an agent's metadata. `tell` is called with what was found, never from inside this call."""
         if agent in self._loading:
             self._loading[agent].append(tell)
             return
@@ -470,7 +471,7 @@ def _exited(key: str, plan: Plan, exit: Exit, wall: int, hidden: Sequence[str], 
 
 
 def _own(error: SaidError) -> dict[str, Any]:
-    """Of an `AgentExited`: a reason that no agent has written."""
+    """The fields of an `AgentExited` for a reason that no agent has written."""
     return {"reason": str(error), "said": error.said if isinstance(error.said, Sentence) else None}
 
 

@@ -39,7 +39,8 @@ def _prefixes() -> tuple[Path, ...]:
 
 
 class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """`run_directory`: of this node (the ledger lies there). `variables`: added to every agent's environment."""
+    """Where agents are found, and what they are run with. `run_directory`: of this node (the ledger lies there). `variables`: added to
+    every agent's environment."""
 
     run_directory: Path
     ocf_root: Path = Path(OCF_ROOT)
@@ -59,7 +60,7 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
         return self.run_directory / "agents.log"
 
     def folders(self) -> Folders:
-        """Of ocf, the distribution's come first."""
+        """The folders in which agents are searched for. Of ocf, the distribution's come first."""
         return Folders(
             ocf=(str(self.ocf_root / "resource.d"), *map(str, self.resource_directories)),
             fence=tuple(map(str, self.fence_directories)),

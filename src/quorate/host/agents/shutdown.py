@@ -19,7 +19,8 @@ STOPPING = b"stopping"
 
 
 class Shutdown:
-    """`ask` when something has ended; `told` calls its argument when there is an answer: at once if nobody has asked lately."""
+    """Finds out whether the whole machine is shutting down. Call `ask` when something has ended; `told` calls its argument when there is an
+    answer: at once if nobody has asked lately."""
 
     def __init__(self, loop: Loop) -> None:
         self._loop = loop

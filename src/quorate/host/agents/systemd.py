@@ -62,7 +62,7 @@ def unit_exists(agent: str) -> bool:
 
 
 class UnitState(msgspec.Struct, frozen=True, kw_only=True):
-    """All from one answer. `seen`: how many ended jobs were known when it was asked for."""
+    """The state of a systemd unit, all from one answer. `seen`: how many ended jobs were known when it was asked for."""
 
     load: str
     active: str
@@ -78,7 +78,7 @@ class UnitState(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_absent(self) -> bool:
-        """No unit file, and nothing that runs: a unit goes on when its file is removed or renamed."""
+        """Whether there is no unit file, and nothing runs: a unit goes on when its file is removed or renamed."""
         return self.load == "not-found" and self.is_stopped
 
     @property
@@ -99,7 +99,7 @@ class Systemd:
         return UnitOperation(self, agent, operation)
 
     async def metadata(self, agent: str) -> bytes:
-        """Raises SystemdError."""
+        """The metadata of a unit as an agent. Raises SystemdError."""
         operation = self.operation(agent, "meta-data")
         try:
             async with asyncio.timeout(METADATA_S):
@@ -112,7 +112,7 @@ class Systemd:
         return service_metadata(agent, f"systemd unit file for {agent}", state.description, actions)
 
     async def read_units(self, asker: UnitOperation) -> None:
-        """systemd reads the unit files that were written before this call: once for all who ask at the same time. Where it does not (it
+        """Have systemd read the unit files that were written before this call: once for all who ask at the same time. Where it does not (it
         refuses when /run is nearly full), units start and stop as they were read before: no reason to fail."""
         self._written += 1
         mine = self._written
@@ -129,13 +129,13 @@ class Systemd:
                 self._read = covered
 
     def read_units_later(self, asker: UnitOperation) -> None:
-        """For a change that takes effect on what runs as well."""
+        """Have systemd read its units without waiting for it, for a change that takes effect on what runs as well."""
         task = asyncio.ensure_future(self.read_units(asker))
         self._later.add(task)  # the loop alone would not keep it
         task.add_done_callback(self._later.discard)
 
     async def has_read_units(self) -> None:
-        """Until systemd has done what this manager asked of it: it answers nothing before, and no monitor fails for that."""
+        """Wait until systemd has done what this manager asked of it: it answers nothing before, and no monitor fails for that."""
         async with self._reading:
             pass
 
@@ -162,7 +162,7 @@ class Systemd:
 
 
 def _removed(override: Path) -> bool:
-    """False: there was none."""
+    """Remove an override file. False: there was none."""
     try:
         override.unlink()
         override.parent.rmdir()
@@ -185,7 +185,7 @@ class UnitOperation:
         self._override = systemd.settings.systemd_directory / f"{self.unit}.d" / OVERRIDE_NAME
 
     async def run(self) -> Done:
-        """Raises SystemdError where systemd refuses."""
+        """Carry the operation out. Raises SystemdError where systemd refuses."""
         try:
             match self._operation:
                 case "monitor" | "status":
@@ -234,7 +234,7 @@ class UnitOperation:
         return OCF_ERROR, self._why_not_started(state, self._systemd.bus.job_result(job)), False
 
     def _write_override(self) -> bool:
-        """False: it is there already."""
+        """Write the unit's override file. False: it is there already."""
         text = OVERRIDE + (OVERRIDE_OF_SERVICE if self.unit.endswith(SERVICE) else "")  # of a timer systemd would complain
         data = text.format(agent=self.agent).encode()
         with contextlib.suppress(OSError):
@@ -253,7 +253,8 @@ class UnitOperation:
         return OCF_OK, "", False
 
     async def _until_stopped(self) -> bool:
-        """Something else may start it again, or replace the job: then once more. False: it had ended before."""
+        """Stop the unit, and wait until it has stopped. Something else may start it again, or replace the job: then once more. False: it
+        had ended before."""
         pause, has_run = POLL_S_FIRST, False
         while True:
             try:
@@ -277,7 +278,8 @@ class UnitOperation:
             pause = min(pause * 2, POLL_S_MOST)
 
     async def _is_cluster_stopping(self) -> bool:
-        """By `OVERRIDE` systemd stops the unit after the cluster then, which ends only when the unit has stopped."""
+        """Whether systemd is stopping the cluster's own unit. By `OVERRIDE` systemd stops the unit after the cluster then, which ends only
+        when the unit has stopped."""
         for unit in CLUSTER_UNITS:
             try:
                 path = await self.manager("LoadUnit", unit)
@@ -307,7 +309,7 @@ class UnitOperation:
     # ---- the unit's state ------------------------------------------------------------------------------------------
 
     async def look(self) -> UnitState:
-        """Raises SystemdError, for one with the name NoSuchUnit too."""
+        """Ask for the unit's state. Raises SystemdError, for one with the name NoSuchUnit too."""
         while True:
             seen = self._systemd.bus.ended_jobs
             self.path = path = str(await self.manager("LoadUnit", self.unit))
@@ -362,7 +364,7 @@ class UnitOperation:
         return await self._ask(MANAGER_PATH, MANAGER, member, arguments, patience)
 
     async def _ask(self, path: str, interface: str, member: str, arguments: tuple[str, ...], patience: float) -> Any:
-        """Until there is an answer. Every question here may be put twice."""
+        """Ask systemd until there is an answer. Every question here may be put twice."""
         pause = POLL_S_FIRST
         while True:
             try:

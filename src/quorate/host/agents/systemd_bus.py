@@ -39,11 +39,12 @@ class SystemdError(Exception):
 
 
 class Unanswered(SystemdError):
-    """Nobody has answered: ask again."""
+    """Nobody has answered on the bus: ask again."""
 
 
 class SystemdBus:
-    """`address` None: the system's bus. `ended_jobs` grows with each job of which systemd says that it has ended."""
+    """The connection to systemd over D-Bus. `address` None: the system's bus. `ended_jobs` grows with each job of which systemd says that
+    it has ended."""
 
     def __init__(self, address: str | None) -> None:
         self.ended_jobs = 0
@@ -56,7 +57,7 @@ class SystemdBus:
         self._watched: dict[str, Callable[[], None]] = {}  # by path of a unit
 
     async def call(self, path: str, interface: str, member: str, signature: str, arguments: list[str]) -> Any:
-        """Raises SystemdError and Unanswered."""
+        """Call a method of systemd. Raises SystemdError and Unanswered."""
         from dbus_fast import Message, MessageType
 
         bus = await self._connected()
@@ -81,7 +82,7 @@ class SystemdBus:
         return self._results.get(job, "")
 
     def watch(self, unit: str, ends: Callable[[], None]) -> None:
-        """`ends` is called whenever the unit of this path ends, until it is forgotten."""
+        """Have `ends` called whenever the unit of this path ends, until it is forgotten."""
         is_new = unit not in self._watched
         self._watched[unit] = ends
         if is_new:
@@ -92,7 +93,7 @@ class SystemdBus:
             self._want(self._bus, "RemoveMatch", unit)
 
     async def news(self, since: int, seconds: float) -> None:
-        """Until another job has ended than the `since` that are known, but no longer than so many seconds."""
+        """Wait until another job has ended than the `since` that are known, but no longer than so many seconds."""
         if self.ended_jobs != since:
             return
         waiter = asyncio.get_running_loop().create_future()
@@ -110,7 +111,7 @@ class SystemdBus:
     # ---- the connection --------------------------------------------------------------------------------------------
 
     async def _connected(self) -> Any:
-        """Made at the first need: the library costs time and memory that most nodes never need."""
+        """The connection to the bus. It is made at the first need: the library costs time and memory that most nodes never need."""
         async with self._connecting:
             if self._bus is None or not self._bus.connected:
                 self._bus = None
@@ -136,7 +137,8 @@ class SystemdBus:
         return bus
 
     def _introduce(self, bus: Any) -> None:
-        """No answer is waited for: without signals the ends of jobs are seen a little later, and the name is for the bus alone."""
+        """Take a name on the bus, and subscribe to systemd's signals. No answer is waited for: without signals the ends of jobs are seen a
+        little later, and the name is for the bus alone."""
         from dbus_fast import Message, MessageFlag
 
         rule = f"type='signal',sender='{SERVICE}',interface='{MANAGER}',member='JobRemoved'"

@@ -23,7 +23,7 @@ class NoUser(Exception):
 
 
 class Silent(Exception):
-    """Nobody has told in time whether there is such a user."""
+    """The directory service has not said in time whether there is such a user."""
 
 
 Then = Callable[[Account | Exception], None]
@@ -40,7 +40,7 @@ class Loop(Protocol):
 
 
 def account_of(name: str) -> Account:
-    """`name` "": the usual user. Raises NoUser."""
+    """The account under which alert agents run; None: no change of user is needed or possible. `name` "": the usual user. Raises NoUser."""
     if os.geteuid() != 0:
         return None
     for candidate in (name,) if name else USERS:
@@ -66,7 +66,8 @@ class Accounts:
         self._is_asked = False
 
     def find(self, then: Then, patience_s: float) -> None:
-        """`then` gets the account or what is wrong with it, once: inside this call if it is known, else after `patience_s` at most."""
+        """Look the account up. `then` gets the account or what is wrong with it, once: inside this call if it is known, else after
+        `patience_s` at most."""
         if self._known:
             then(self._known[0])
             return

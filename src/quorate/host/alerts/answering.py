@@ -72,7 +72,7 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def token(self) -> str:
-        """In the body (form or JSON) or in the address. Raises Refused."""
+        """The answer's token, from the body (form or JSON) or from the address. Raises Refused."""
         kind = self.headers.get("content-type", "").partition(";")[0].strip().lower()
         if self.body and kind == "application/json":
             try:
@@ -93,7 +93,7 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def fields(text: str) -> dict[str, list[str]]:
-    """Of a form or an address. Raises Refused."""
+    """The fields of a form or an address. Raises Refused."""
     try:
         return parse_qs(text, max_num_fields=QUERY_FIELDS_MAX)
     except ValueError:
@@ -134,7 +134,7 @@ class _Asking:
 
 
 async def _asked(manager: Path, question: protocol.Request) -> protocol.Reply:
-    """Raises Unheard."""
+    """Ask the manager, and return its reply. Raises Unheard."""
     if _Asking.count >= ASKING_MAX:
         raise Unheard(say("entry.many-answers"))
     _Asking.count += 1

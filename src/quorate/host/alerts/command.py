@@ -48,7 +48,7 @@ def answer(token: str | None, mail: bool, config: str | None) -> int:
 
 
 def _word_and_node(context: click.Context, parameter: click.Parameter, given: tuple[str, str]) -> tuple[str, str]:
-    """In either order: people say both."""
+    """Take the word and the node in either order: people say both."""
     word, node = given if given[0] in answers.WORDS else given[::-1]
     if word not in answers.WORDS:
         raise click.BadParameter(f"say {' or '.join(answers.WORDS)}, and the node: quorate takeover now {given[0]}")

@@ -28,7 +28,7 @@ def book_at(path: Path) -> Book:
 
 
 def link(book: Book, event: AlertEvent, wall: int) -> str:
-    """"" for what is no incident."""
+    """The link to an incident in the console; "" for an event that is no incident."""
     values = event.values
     is_fine = event.kind == "resource" and values.get("rc") == values.get("target_rc")
     if not (book.url and book.key and values.get("node")) or event.kind not in KINDS or is_fine:

@@ -34,7 +34,8 @@ _NUMBER = struct.Struct(">Q")
 
 
 class Journal:
-    """`tell` (severity, code, fields) is called from the thread too."""
+    """The records of alerts, kept in a file of the run directory and one of the state directory. `tell` (severity, code, fields) is called
+    from the thread too."""
 
     def __init__(self, run: Path, state: Path, tell: Tell) -> None:
         self._near = _File(run / NAME, tell, durable=False)
@@ -45,12 +46,12 @@ class Journal:
         self._ends = False
 
     def load(self) -> tuple[alerts.Record, ...]:
-        """All records, in order. What cannot be read is told and left out."""
+        """Read all records, in order. What cannot be read is told and left out."""
         self._number, records = max(self._near.read(), self._far.read(), key=lambda found: found[0])
         return tuple(records)
 
     def keep(self, record: alerts.Record, replaces: bool) -> None:
-        """In the run directory when this returns; in the state directory soon."""
+        """Store a record. It is in the run directory when this returns, and in the state directory soon."""
         if isinstance(record, alerts.Queued) and not record.event.wall_us:
             record = msgspec.structs.replace(record, event=stamped(record.event))
         self._number += 1
@@ -65,7 +66,7 @@ class Journal:
         self._wake.set()
 
     def close(self) -> None:
-        """Returns when all is written."""
+        """End the thread that writes. Returns when all is written."""
         if self._thread is not None:
             self._ends = True
             self._wake.set()
@@ -154,7 +155,7 @@ class _File:
 
 
 def stamped(event: alerts.AlertEvent) -> alerts.AlertEvent:
-    """With the exact wall time of the moment at which it happened."""
+    """The event with the exact wall time of the moment at which it happened."""
     if event.wall_us:
         return event
     age_ns = max(0, clock.now() - event.at)
@@ -162,7 +163,7 @@ def stamped(event: alerts.AlertEvent) -> alerts.AlertEvent:
 
 
 def _append(path: Path, data: bytes, *, durable: bool) -> None:
-    """All of it, or nothing that would part what is there from what comes later."""
+    """Append data to a file: all of it, or nothing that would part what is there from what comes later."""
     handle = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC | os.O_APPEND, 0o600)
     try:
         size = os.fstat(handle).st_size

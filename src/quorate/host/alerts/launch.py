@@ -14,7 +14,7 @@ CANNOT_EXECUTE = 126  # as a shell says it
 
 
 def main(user: str, uid: str, gid: str, program: str) -> int:
-    """Returns only when the program could not be executed."""
+    """Become the user, and execute the program. Returns only when the program could not be executed."""
     with open("/proc/self/environ", "rb") as file:  # what was given: the interpreter has added its locale to os.environ
         entries = sys.stdin.buffer.read().split(b"\0") + file.read().split(b"\0")
     variables = {name: value for name, equals, value in (entry.partition(b"=") for entry in entries) if equals}

@@ -49,7 +49,7 @@ _HEADERS = {
 
 
 class Receiver:
-    """`socket`: where tokens are taken."""
+    """The web server that receives answers to alerts. `socket`: where tokens are taken."""
 
     def __init__(self, cluster: str, socket: Path, log: Log) -> None:
         self._cluster = cluster
@@ -84,7 +84,7 @@ class Receiver:
         await writer.drain()
 
     async def _answer(self, request: Request) -> Response:
-        """Raises Refused."""
+        """Answer one HTTP request. Raises Refused."""
         if request.path != PATH:
             raise Refused(404, "Answers to alerts are received here, and nothing else.")
         if request.method not in ("GET", "HEAD", "POST"):
@@ -101,7 +101,7 @@ async def _read(exchange: Exchange, reader: asyncio.StreamReader, writer: asynci
 
 
 def _shown(exchange: Exchange, cluster: str, response: Response, message: str) -> bytes:
-    """`message`: what the response says, in words."""
+    """A response as HTTP, in JSON or as a page. `message`: what the response says, in words."""
     if exchange.wants_json:
         kind = "application/json"
         body = json.dumps(response.for_programs(message)).encode() + b"\n"
@@ -140,7 +140,7 @@ def _warm_up() -> None:
 async def serve(
     chosen: settings.Settings, where: places.Places, log: Log, logs: LogForOthers, sockets: Mapping[str, socket.socket]
 ) -> int:
-    """Until it is told to end. `sockets`: what listens for `ANSWERS`, if it is bound."""
+    """Receive answers until the process is told to end. `sockets`: what listens for `ANSWERS`, if it is bound."""
     table = chosen.alerts
     assert table.listen is not None
     context = None

@@ -18,7 +18,8 @@ BODY_BYTES_MAX = 4 * 1024
 
 
 class Exchange:
-    """Give it what comes until there is a request; then ask it for the bytes of the answer."""
+    """One HTTP request and its answer, without I/O. Give it what comes until there is a request; then ask it for the bytes of the
+    answer."""
 
     def __init__(self) -> None:
         self._state = h11.Connection(our_role=h11.SERVER, max_incomplete_event_size=HEAD_BYTES_MAX)
@@ -53,7 +54,7 @@ class Exchange:
             raise Refused(400, f"This is not a request that is understood here: {error}") from None
 
     def go_on(self) -> bytes:
-        """For a client that asks first whether it may send the body; b"" for others."""
+        """The response "100 Continue" for a client that asks first whether it may send the body; b"" for others."""
         if not self._state.they_are_waiting_for_100_continue:
             return b""
         return self._state.send(h11.InformationalResponse(status_code=HTTPStatus.CONTINUE, headers=[])) or b""

@@ -49,7 +49,7 @@ Tell = Callable[[str, str, dict[str, str]], None]
 
 
 class AlertSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """`user` "": the usual one. `variables`: for every agent."""
+    """What alert agents are run with. `user` "": the usual one. `variables`: for every agent."""
 
     run_directory: Path
     node: str
@@ -73,7 +73,7 @@ class AlertRunner:
         self._accounts = Accounts(loop, settings.user)
 
     def perform(self, effect: fx.RunAlert) -> None:
-        """Exactly one AlertExited follows, never from inside this call."""
+        """Run an alert agent. Exactly one AlertExited follows, never from inside this call."""
         self._accounts.find(partial(self._run, effect), effect.recipient.timeout_ms / 1000)
 
     def _run(self, effect: fx.RunAlert, account: Account | Exception) -> None:
@@ -131,7 +131,7 @@ class AlertRunner:
             raise
 
     def _attributes(self, effect: fx.RunAlert, environment: dict[str, str]) -> dict[str, str]:
-        """Those of the alert that become variables. They may replace the locale in `environment`, and nothing else of it."""
+        """The attributes of the alert that become variables. They may replace the locale in `environment`, and nothing else of it."""
         found: dict[str, str] = {}
         for name, value in effect.recipient.parameters.items():
             if chooses_code(name):
@@ -144,7 +144,7 @@ class AlertRunner:
         return found
 
     def _environment(self, effect: fx.RunAlert) -> dict[str, str]:
-        """All but the attributes: names of the cluster's own."""
+        """An alert agent's environment without the attributes: names of the cluster's own."""
         event = stamped(effect.event)
         settings, recipient = self._settings, effect.recipient
         found = {name: os.environ[name] for name in _INHERITED if name in os.environ}

@@ -25,7 +25,8 @@ _RC = {"malformed": 64, "forged": 4, "foreign": 4, "late": 124}  # Pacemaker's e
 
 
 class AlertService:
-    """`post` takes the events for the manager; `tell` may be called from a thread."""
+    """The part of the manager's process that sends alerts and takes their answers. `post` takes the events for the manager; `tell` may be
+    called from a thread."""
 
     def __init__(
         self,
@@ -59,7 +60,7 @@ class AlertService:
             self._runner.perform(effect)
 
     def close(self) -> None:
-        """Agents that run are left to their end; what is not known to be told is told again by the next manager."""
+        """Close the journal. Agents that run are left to their end; what is not known to be told is told again by the next manager."""
         self._journal.close()
 
     def checked(self, event: events.Event) -> events.Event | effects.Answer:

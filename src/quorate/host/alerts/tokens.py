@@ -28,13 +28,13 @@ PATH = "/answer"
 
 
 def mark(token: str, key: str) -> str:
-    """By which the console knows a link of the cluster's from a stranger's, before the manager has looked at the token."""
+    """The mark by which the console knows a link of the cluster's from a stranger's, before the manager has looked at the token."""
     return signature(token, key, "answer")[:_MARK_CHARACTERS]
 
 
 class Links:
-    """`base`: the address under which the receiver is reached. Else the console takes answers, and `book` knows its address. Without both
-    there are no links, and tokens are for `quorate answer` only."""
+    """Makes and reads the tokens and links with which people answer alerts. `base`: the address under which the receiver is reached. Else
+    the console takes answers, and `book` knows its address. Without both there are no links, and tokens are for `quorate answer` only."""
 
     def __init__(self, cluster: str, key_file: Path, base: str = "", book: Path | None = None) -> None:
         self._cluster = cluster
@@ -43,7 +43,7 @@ class Links:
         self._book = book
 
     def token(self, question: alerts.TakeoverQuestion, word: str, addressee: str, until: int) -> str:
-        """Empty where there is no key that can be used."""
+        """A signed token for one answer to a question. Empty where there is no key that can be used."""
         found = self._keys()
         if not found:
             return ""
@@ -58,11 +58,11 @@ class Links:
         return f"{book.url}{PATH}?t={quote(token)}&s={mark(token, book.key)}" if book.url else ""
 
     def incident(self, event: alerts.AlertEvent) -> str:
-        """In the console; "" where there is none."""
+        """The link to an event's incident in the console; "" where there is none."""
         return link(book_at(self._book), event, int(time.time())) if self._book else ""
 
     def read(self, token: str) -> answers.SignedAnswer:
-        """Raises answers.AnswerError."""
+        """Check a token, and return the answer in it. Raises answers.AnswerError."""
         found = self._keys()
         if not found:
             raise answers.AnswerError("forged", say("answers.no-key"))

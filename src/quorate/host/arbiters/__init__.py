@@ -41,6 +41,6 @@ class Driver(Protocol):
 
 
 def open_driver(arbiter: Arbiter, surroundings: Surroundings) -> Driver:
-    """Raises `ValueError` with one sentence for options that cannot be used."""
+    """Load the driver for an arbiter's kind, and make one. Raises `ValueError` with one sentence for options that cannot be used."""
     module = importlib.import_module(f"{__name__}.{arbiter.kind}")
     return cast(Driver, module.Driver(arbiter, surroundings))

@@ -36,7 +36,7 @@ class Check(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def read_options(name: str, options: Mapping[str, str]) -> Check:
-    """Raises ValueError, one sentence with the remedy."""
+    """Read the options of an arbiter of the kind `command`. Raises ValueError, one sentence with the remedy."""
     for option in options:
         if option not in _OPTIONS:
             raise ValueError(f"arbiter {name}: unknown option {option}; a command knows {', '.join(_OPTIONS)}")

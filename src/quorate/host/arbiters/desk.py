@@ -31,7 +31,7 @@ Open = Callable[[Arbiter, Surroundings], Driver]
 
 
 class Desk:
-    """`ask` returns at once; the answer comes as an event. Lives in the manager's loop."""
+    """Puts the manager's questions to the arbiters. `ask` returns at once; the answer comes as an event. Lives in the manager's loop."""
 
     def __init__(
         self,
@@ -66,7 +66,7 @@ class Desk:
                 await asyncio.sleep(OPEN_AGAIN_SECONDS)
 
     def _driver(self, arbiter: Arbiter) -> Driver:
-        """Raises ValueError, OSError, ImportError."""
+        """The driver of an arbiter, made anew when its settings have changed. Raises ValueError, OSError, ImportError."""
         known = self._drivers.get(arbiter.name)
         if known is not None and known[0] == arbiter:
             return known[1]

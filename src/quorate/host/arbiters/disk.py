@@ -97,7 +97,7 @@ class Driver:
             future.set_result(answer)
 
     def _let_go(self, cause: str) -> None:
-        """Whoever waits is told; the next question connects anew."""
+        """Close the connection to the disk's process. Whoever waits is told; the next question connects anew."""
         if self._writer is not None:
             self._writer.close()
             self._writer = None

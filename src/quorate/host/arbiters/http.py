@@ -29,7 +29,7 @@ class HttpAnswer(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def split(url: str) -> SplitResult:
-    """Raises `ValueError` with one sentence."""
+    """Check an HTTP address, and split it into its parts. Raises `ValueError` with one sentence."""
     try:
         parts = urlsplit(url)
         port = parts.port
@@ -66,7 +66,7 @@ class _Connection:
 
 class HttpClient:
     def __init__(self, url: str, context: ssl.SSLContext | None = None) -> None:
-        """`context`: for https. Raises `ValueError` with one sentence."""
+        """Prepare a client for an address. `context`: for https. Raises `ValueError` with one sentence."""
         parts = split(url)
         self._host = parts.hostname or ""
         self._port = parts.port or (443 if parts.scheme == "https" else 80)
@@ -77,7 +77,7 @@ class HttpClient:
         self._idle: list[_Connection] = []
 
     async def ask(self, method: str, path: str, headers: dict[str, str] | None = None, body: bytes = b"") -> HttpAnswer:
-        """Raises `OSError` (TLS included) and `HttpError`."""
+        """Send a request, and return the answer. Raises `OSError` (TLS included) and `HttpError`."""
         while self._idle:
             connection = self._idle.pop()
             try:

@@ -49,12 +49,12 @@ _TOLD, _MISTAKEN = msgspec.json.Decoder(Told), msgspec.json.Decoder(_Mistaken)
 
 
 def told_in(body: bytes) -> Told:
-    """Raises msgspec.DecodeError."""
+    """Decode an answer of the lock service. Raises msgspec.DecodeError."""
     return decoded(_TOLD, body)
 
 
 def message_in(body: bytes) -> str:
-    """Of an answer that is none."""
+    """The message in an answer that reports an error."""
     try:
         return decoded(_MISTAKEN, body).message[:200] or "no reason was given"
     except msgspec.DecodeError:
@@ -62,7 +62,7 @@ def message_in(body: bytes) -> str:
 
 
 def read_token(path: str) -> str:
-    """Raises `ValueError` with one sentence."""
+    """Read the client's token from its file. Raises `ValueError` with one sentence."""
     try:
         with open(path, "rb") as file:
             mode = os.fstat(file.fileno()).st_mode
@@ -142,7 +142,7 @@ class Driver:
         )  # fmt: skip
 
     def _read_token_again(self) -> None:
-        """It may have been changed since the start."""
+        """Read the token file again. It may have been changed since the start."""
         try:
             self._token = read_token(self._arbiter.options["token_file"])
         except ValueError:
@@ -153,7 +153,7 @@ class Driver:
 
 
 def verdict_of(told: Told, question: Question) -> Verdict | None:
-    """None: the answer does not fit the question."""
+    """The verdict in the lock service's answer. None: the answer does not fit the question."""
     is_mine = told.owner == question.holder
     if told.outcome == "granted":
         asked = question.operation in (Operation.ACQUIRE, Operation.RENEW)

@@ -35,7 +35,7 @@ class References(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def read_options(name: str, options: Mapping[str, str]) -> References:
-    """Raises ValueError, one sentence with the remedy."""
+    """Read the options of an arbiter of the kind `reference`. Raises ValueError, one sentence with the remedy."""
     for option in options:
         if option not in _OPTIONS:
             raise ValueError(f"arbiter {name}: unknown option {option}; a reference knows {', '.join(_OPTIONS)}")
@@ -80,10 +80,11 @@ class Driver:
         )
 
     async def close(self) -> None:
-        """Nothing stays open between two questions."""
+        """Do nothing: nothing stays open between two questions."""
 
     async def _answered(self, addresses: list[str]) -> list[str]:
-        """Those that answered, in the order of the options. Raises ProbeError when none of the methods could be used."""
+        """Ask the addresses, and return those that answered, in the order of the options. Raises ProbeError when none of the methods could
+        be used."""
         need = self._references.need
         if not addresses:
             return []

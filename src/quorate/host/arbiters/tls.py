@@ -24,7 +24,8 @@ def _readable(path: str, what: str) -> None:
 
 
 def server_context(certificate: str, key: str, *, checks_time: bool = True) -> ssl.SSLContext:
-    """`checks_time`: whether it is valid now, which needs a large library. Raises `TlsError`."""
+    """The TLS context of a server. `checks_time`: check that the certificate is valid now, which needs a large library. Raises
+    `TlsError`."""
     _readable(certificate, "certificate")
     _readable(key, "key")
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -68,7 +69,8 @@ def client_context(authority: str = "") -> ssl.SSLContext:
 
 
 def trust_again(context: ssl.SSLContext, authority: str, error: BaseException) -> None:
-    """After a connection that has failed: the authority's file may have been changed since it was read, for a renewed certificate."""
+    """Read the authority's file again after a connection has failed: it may have been changed since it was read, for a renewed
+    certificate."""
     if authority and isinstance(error, ssl.SSLCertVerificationError):
         with contextlib.suppress(OSError):
             context.load_verify_locations(authority)

@@ -17,7 +17,7 @@ NOT_ASKED = ("disk",)  # its process answers only while the node runs; `quorate 
 
 
 def problems(arbiters: tuple[Arbiter, ...], surroundings: Callable[[], Surroundings]) -> dict[str, str]:
-    """Name -> one sentence, of each that cannot be used or gives no answer."""
+    """Try the arbiters. Returns one sentence, by name, for each that cannot be used or gives no answer."""
     found: dict[str, str] = {}
     drivers: list[tuple[Arbiter, Driver]] = []
     for arbiter in arbiters:

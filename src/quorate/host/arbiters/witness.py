@@ -160,7 +160,7 @@ class ManagersFacts:
         self._count = 0
 
     async def look(self) -> NodeFacts | None:
-        """Raises OSError, ValueError."""
+        """Ask the manager for the facts about this node. Raises OSError, ValueError."""
         status = await ask_async(self._socket, protocol.StatusQuery(serial=1, cib=False))
         if not isinstance(status, protocol.StatusReply):
             return None

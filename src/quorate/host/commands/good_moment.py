@@ -35,7 +35,7 @@ def _ending(node: str) -> str:
 
 
 class GoodMoment:
-    """`say` is told what is waited for, once."""
+    """Waits for a moment at which this node can be reloaded without harm. `say` is told what is waited for, once."""
 
     def __init__(self, where: places.Places, chosen: settings.Settings, say: Callable[[str], None]) -> None:
         self._where, self._chosen, self._say = where, chosen, say
@@ -43,7 +43,8 @@ class GoodMoment:
         self._said = ""
 
     def take(self, timeout_s: int) -> None:
-        """Returns when it has come; the other nodes wait from then on, until `release`. Raises TimeoutError with what was waited for."""
+        """Wait for a good moment, and claim it. The other nodes wait from then on, until `release`. Raises TimeoutError with what was
+        waited for."""
         until = clock.now() + timeout_s * SECOND
         while objection := self._objection() or self._claim():
             if clock.now() > until:
@@ -54,11 +55,11 @@ class GoodMoment:
             time.sleep(_AGAIN_SECONDS + 0.1 * self._chosen.node_id)  # two that have met do not meet again
 
     def claim(self) -> None:
-        """Whatever the others do."""
+        """Claim the moment, whatever the other nodes do."""
         self._set(str(clock.wall()))
 
     def settle(self) -> None:
-        """Until the cluster has found what runs on this node, as after each start of its manager."""
+        """Wait until the cluster has found what runs on this node, as after each start of its manager."""
         until = clock.now() + _BACK_NS
         while self._under_way() and clock.now() < until:
             time.sleep(_AGAIN_SECONDS)

@@ -52,7 +52,7 @@ def key(what: str, config: str | None) -> int:
 
 
 def report(status: engine_control.KeyStatus) -> list[str]:
-    """In words, with what to do next."""
+    """The state of the keys in words, with what to do next."""
     newest = status.accepts[0]
     lines = [f"this node sends with epoch {status.sends} and accepts {' and '.join(map(str, status.accepts))}"]
     for peer in status.peers:
@@ -83,7 +83,7 @@ def report(status: engine_control.KeyStatus) -> list[str]:
 
 
 def _ask(path: Path, request: engine_control.ControlRequest) -> engine_control.ControlAnswer:
-    """Raises _NoAnswer."""
+    """Ask the engine over its socket. Raises _NoAnswer."""
     try:
         answer = exchange(path, engine_control.encode(request), longest=_FRAME_MAX, seconds=_ANSWER_SECONDS)
         if answer is not None:

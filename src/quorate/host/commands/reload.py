@@ -81,7 +81,7 @@ def reload(config: str | None, timeout_s: int, force: bool) -> int:
 
 
 def _outcome(node: str, before: str) -> str:
-    """Between two builds of one version the number says nothing."""
+    """The sentence that says which version runs after a reload. Between two builds of one version the number says nothing."""
     return f"{node} runs version {__version__}" + (
         ", as before, from the build that is installed now" if before == __version__ else f" (before: {before})"
     )

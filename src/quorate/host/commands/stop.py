@@ -85,7 +85,7 @@ def is_worth_it(path: Path, chosen: settings.Settings, leaving: str, forced: boo
 
 
 def wait_until_gone(path: Path, node: str, timeout_s: int) -> bool:
-    """Until another node is not up any more, as this one sees it; a manager that is started again is waited for."""
+    """Wait until another node is not up any more, as this one sees it; a manager that is started again is waited for."""
     until = clock.now() + timeout_s * SECOND
     while clock.now() < until:
         try:
@@ -99,7 +99,7 @@ def wait_until_gone(path: Path, node: str, timeout_s: int) -> bool:
 
 
 def wait_until_left(run: Path, timeout_s: int) -> bool:
-    """Until no supervisor holds the run directory."""
+    """Wait until no supervisor holds the run directory."""
     until = clock.now() + timeout_s * SECOND
     while clock.now() < until:
         try:

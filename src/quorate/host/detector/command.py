@@ -74,7 +74,7 @@ def detect(config: str, watch: bool, output: str, metrics: str | None, check: bo
 
 
 def load(path: Path) -> detector_file.DetectorFile:
-    """Raises SettingsError, OSError."""
+    """Read the detector's file. Raises SettingsError, OSError."""
     with open(path, "rb") as file:
         return detector_file.parse(file.read((1 << 20) + 1), str(path))
 
@@ -141,7 +141,7 @@ async def _alarm(argv: Sequence[str], outcome: _Outcome) -> None:
 
 
 def _write_metrics(path: str | None, outcome: _Outcome) -> None:
-    """Whole or not at all: who reads it sees the former or the new one."""
+    """Write the file of metrics, whole or not at all: who reads it sees the former or the new one."""
     if path is None:
         return
     try:

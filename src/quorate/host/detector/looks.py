@@ -29,7 +29,7 @@ _T = TypeVar("_T")
 
 
 class Look(msgspec.Struct, frozen=True, kw_only=True):
-    """`mismatches`: of keepalived.conf files, which need no confirmation."""
+    """What one round of probes has found. `mismatches`: of keepalived.conf files, which need no confirmation."""
 
     seen: Observation
     mismatches: tuple[Judgement, ...]
@@ -52,7 +52,7 @@ class Looker:
         return Look(seen=observation, mismatches=mismatches.compare(configurations))
 
     def _addresses(self, configurations: dict[str, KeepalivedConf]) -> list[detector_file.Address]:
-        """Those of the file, and those that keepalived's files name besides."""
+        """The floating addresses: those of the file, and those that keepalived's files name besides."""
         found = {str(ip_address(each.address)): each for each in self._file.addresses}
         for address, primary in mismatches.primaries(configurations).items():
             found.setdefault(address, detector_file.Address(address=address, primary=primary))
@@ -176,7 +176,7 @@ class Looker:
         return AddressSeen(address=address, macs=macs, primary=floating.primary)
 
     def _interface_of_nodes(self) -> str:
-        """By which the other nodes are reached, for an address that this machine holds itself. Raises ProbeError."""
+        """The interface by which the other nodes are reached, for an address that this machine holds itself. Raises ProbeError."""
         for node in self._file.nodes:
             try:
                 way = interface.route_to(node.address)
@@ -256,7 +256,7 @@ def dc_in(text: str) -> str:
 
 
 def read_keepalived(path: Path, node: str) -> KeepalivedConf:
-    """With what it includes. Raises ProbeError."""
+    """Read a keepalived.conf with what it includes. Raises ProbeError."""
     return keepalived_conf.parse(_text_of(path), node, file=str(path), include=_included)
 
 

@@ -15,13 +15,13 @@ AT_ONCE_MAX = 16
 
 
 class Programs:
-    """At most AT_ONCE_MAX at a time; the others wait for their turn."""
+    """Runs programs, at most AT_ONCE_MAX at a time; the others wait for their turn."""
 
     def __init__(self) -> None:
         self._turns = asyncio.Semaphore(AT_ONCE_MAX)
 
     async def run(self, argv: Sequence[str], timeout_s: float, more: Mapping[str, str] | None = None) -> Exit:
-        """Raises ProbeError when it could not be executed, or did not end in time."""
+        """Run a program, and return how it has ended. Raises ProbeError when it could not be executed, or did not end in time."""
         path = shutil.which(argv[0])
         if path is None:
             raise ProbeError(f"{argv[0]}: there is no such program; install it or name its path")

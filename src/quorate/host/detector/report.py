@@ -91,7 +91,7 @@ def plugin(findings: Sequence[Judgement], seen: Observation) -> str:
 
 
 def metrics(findings: Sequence[Judgement], seen: Observation, wall_s: int) -> str:
-    """In Prometheus' text format."""
+    """The findings as metrics in Prometheus' text format."""
     lines: list[str] = []
 
     def metric(name: str, what: str, values: Sequence[tuple[dict[str, str], str]]) -> None:

@@ -58,7 +58,7 @@ class DiskFile:
         return stat.S_ISBLK(os.fstat(self._descriptor).st_mode)
 
     def sector_bytes(self) -> tuple[int, int]:
-        """(logical, physical) of a device; of a file what its file system reads and writes whole."""
+        """The logical and the physical sector size of a device; for a file, what its file system reads and writes whole."""
         if not self.is_device:
             return 512, 4096
         found = [
@@ -68,7 +68,7 @@ class DiskFile:
         return found[0], found[1]
 
     def read(self, offset: int, count: int) -> bytes:
-        """As many bytes as there are, up to `count`. Both are multiples of a block."""
+        """Read as many bytes as there are, up to `count`. `offset` and `count` are multiples of a block."""
         done = os.preadv(self._descriptor, [self._view[:count]], offset)
         return bytes(self._view[:done])
 
@@ -117,7 +117,7 @@ class QuorumDisk:
             file.write(form.record_at(self.header.block_bytes, slot, copy), form.encode_record(record, slot, self.header))
 
     def read_records(self) -> tuple[Record | Fault, ...]:
-        """Every slot in use, in one operation. The header is read with them: whoever has had a slot added may hold the lease."""
+        """Read every slot in use, in one operation. The header is read with them: whoever has had a slot added may hold the lease."""
         block, nodes = self.header.block_bytes, self.header.nodes
         with self._device() as file:
             data = file.read(0, form.record_at(block, len(nodes), 0))
@@ -143,7 +143,8 @@ class QuorumDisk:
         self._failures = 0
 
     def _open_again(self) -> None:
-        """By its path: to the kernel a device that was removed and has come back is another one, and the former fails for ever."""
+        """Open the disk again by its path: to the kernel a device that was removed and has come back is another one, and the former fails
+        for ever."""
         fresh = DiskFile(self.file.path)
         try:
             header = form.read_again(fresh.read(0, 8192), self.header)
@@ -169,7 +170,7 @@ class QuorumDisk:
 
 
 def open_disk(path: Path, cluster: str, keys: tuple[bytes, ...], *, writable: bool = True) -> QuorumDisk:
-    """Raises DiskError, one sentence, for a disk that is not this cluster's, or none at all."""
+    """Open a quorum disk, and read its header. Raises DiskError, one sentence, for a disk that is not this cluster's, or none at all."""
     file = DiskFile(path, writable=writable)
     try:
         header = form.read_header(file.read(0, 8192), cluster, keys, file.size)
@@ -191,7 +192,8 @@ def open_disk(path: Path, cluster: str, keys: tuple[bytes, ...], *, writable: bo
 
 
 def write_header(file: DiskFile, header: Header, keys: tuple[bytes, ...]) -> None:
-    """While the key is being changed, nodes that have one of the two can open the disk."""
+    """Write both copies of the header, with the oldest and the newest key. So while the key is being changed, nodes that have one of the
+    two can open the disk."""
     for copy, key in ((1, keys[-1]), (0, keys[0])):  # the first copy last: it is what makes the disk one
         file.write(form.header_at(header.block_bytes, copy), form.encode_header(header, key))
 
@@ -224,7 +226,7 @@ class DiskThread:
         return found
 
     def close(self, patience_s: float = 1.0) -> None:
-        """Not for ever: the thread of a disk that hangs is left behind."""
+        """End the thread, and wait for it, but not for ever: the thread of a disk that hangs is left behind."""
         self._jobs.put(None)
         self._thread.join(patience_s)
         if not self._thread.is_alive():

@@ -23,7 +23,7 @@ def place_of(run_dir: Path) -> Path:
 
 
 def noted(run_dir: Path) -> tuple[Arbiter, ...]:
-    """Under the names by which they are asked until then (`COMING`)."""
+    """The quorum disks that are being added, under the names by which they are asked until then (`COMING`)."""
     try:
         return _DECODER.decode(place_of(run_dir).read_bytes())
     except (OSError, msgspec.MsgspecError):
@@ -31,7 +31,7 @@ def noted(run_dir: Path) -> tuple[Arbiter, ...]:
 
 
 def note(run_dir: Path, arbiter: Arbiter) -> None:
-    """Raises OSError."""
+    """Note a quorum disk that is being added. Raises OSError."""
     known = noted(run_dir)
     if arbiter not in known:
         others = tuple(each for each in known if each.name != arbiter.name)

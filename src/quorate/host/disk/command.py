@@ -249,7 +249,7 @@ def check(config: str | None, arbiter: str, device: str | None) -> int:
 
 
 def faults(chosen: settings.Settings, arbiter: Arbiter) -> list[str]:
-    """Of the disk itself: whether it can be read, is this cluster's, and has whole slots for all."""
+    """The faults of the disk itself: whether it can be read, is this cluster's, and has whole slots for all."""
     path = Path(arbiter.options.get("device", ""))
     try:
         opened = open_disk(path, chosen.cluster, disk_keys(Path(chosen.key_file)), writable=False)

@@ -74,12 +74,12 @@ def lock_of(run_dir: Path, header: disk_format.Header) -> Path:
 
 
 def disk_keys(path: Path) -> tuple[bytes, ...]:
-    """From the key file's keys, the oldest first. Raises AuthKeyError."""
+    """The keys of the disk, derived from the key file's keys, the oldest first. Raises AuthKeyError."""
     return tuple(disk_format.derive_key(key.secret) for key in reversed(keys.load_keys(path)))
 
 
 class DiskService:
-    """`turn` is one round of the loop; `run` goes round until told to stop."""
+    """The process that reads and writes one quorum disk. `turn` is one round of the loop; `run` goes round until told to stop."""
 
     def __init__(self, chosen: settings.Settings, where: places.Places, arbiter: Arbiter, log: Log) -> None:
         for part in ("disk", "flaws"):
@@ -269,7 +269,7 @@ class DiskService:
                 self._end(effect)
 
     def _end(self, effect: disk.EndNode) -> None:
-        """In a thread: a command may take its time, and the others shall see that this node is still there."""
+        """End this node, in a thread: a command may take its time, and the others shall see that this node is still there."""
         at_once(lambda: self._log.write("critical", "self-fencing", {"how": effect.how, "cause": effect.cause}))
 
         def end() -> None:
@@ -384,7 +384,7 @@ class DiskService:
 
 
 def arbiter_of(chosen: settings.Settings, name: str) -> Arbiter:
-    """Raises PlaceError when the settings have no such disk, and none is coming."""
+    """The quorum disk with this name. Raises PlaceError when the settings have no such disk, and none is coming."""
     to_come = coming.noted(places.places(chosen).run) if name.endswith(COMING) else ()
     for arbiter in (*chosen.arbiters, *to_come):
         if arbiter.kind == "disk" and name in ("", arbiter.name):

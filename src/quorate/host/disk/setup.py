@@ -50,7 +50,7 @@ def make_disk(
     force: bool = False,
     pause: Callable[[float], None] = time.sleep,
 ) -> Header:
-    """Raises DiskError. `keys`: those of the cluster, the oldest first."""
+    """Make a quorum disk on a device. Raises DiskError. `keys`: those of the cluster, the oldest first."""
     _refuse_busy(path)
     file = DiskFile(path)
     try:

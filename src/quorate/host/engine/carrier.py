@@ -29,8 +29,8 @@ class AddressedLink(Protocol):
 
 
 class Carriers:
-    """`faults(now)`: (link, cause) of those whose card cannot send, at most twice a second unless `changed`; else nothing. `turns()`:
-    (link, whether its card has a carrier) where that is new."""
+    """Watches whether the network cards of the links can send. `faults(now)`: (link, cause) of those whose card cannot send, at most twice
+    a second unless `changed`; else nothing. `turns()`: (link, whether its card has a carrier) where that is new."""
 
     def __init__(self, links: Iterable[AddressedLink]) -> None:
         self._links = tuple(link for link in links if link.own_address())
@@ -39,7 +39,7 @@ class Carriers:
         self._turns: list[tuple[str, bool]] = []
 
     def changed(self, now: int) -> None:
-        """Some interface has: look soon."""
+        """Note that some interface has changed, so that the cards are looked at soon."""
         self._look_at = min(self._look_at, max(now, self._look_at - LOOK_NS + LOOK_AGAIN_NS))
 
     def faults(self, now: int) -> tuple[tuple[str, str], ...]:
@@ -67,7 +67,7 @@ def fault_of(own: str) -> str:
 
 
 def _look(own: str) -> tuple[str, bool]:
-    """As `fault_of`, and whether that is for want of a carrier."""
+    """The fault of an address's card, as `fault_of` gives it, and whether that is for want of a carrier."""
     try:
         card = card_of(own)
         state = state_of(card) if card else None

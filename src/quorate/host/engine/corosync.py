@@ -159,7 +159,8 @@ class CorosyncEngine:
         self._events.append(interface.Found())
 
     def _is_safe(self, now: int) -> bool:
-        """Somebody else may have started it, with another file than now is there. Raises CorosyncError."""
+        """Whether the running Corosync has safe settings. Somebody else may have started it, with another file than now is there. Raises
+        CorosyncError."""
         facts = MapHandle()
         try:
             known = {**facts.read("totem."), **facts.read("runtime.config.totem.")}
@@ -177,7 +178,7 @@ class CorosyncEngine:
         return False
 
     def _corosync_failed(self, error: CorosyncError) -> None:
-        """Whatever a dead handle was asked for: all are made anew."""
+        """Close all handles after an error, whichever of them has failed. They are made anew later."""
         self._close_group(leave=False)
         if self._quorum is not None:
             self._forget(self._quorum_descriptor)
@@ -251,7 +252,7 @@ class CorosyncEngine:
         self._events.append(interface.Sent(accepted=accepted))
 
     def _look_at_links(self, now: int) -> None:
-        """Also the touch by which a frozen Corosync is noticed: the call waits for its answer."""
+        """Ask Corosync for the state of the links. This is also how a frozen Corosync is noticed: the call waits for its answer."""
         self._links_at = now + min(_LINKS_NS, self._token_ns // 2)
         if self._quorum is None:
             return
@@ -447,7 +448,7 @@ def _not_ours(agreed: Agreed, present: settings.Settings) -> str:
 
 
 def run(chosen: settings.Settings, is_restart: bool) -> int:
-    """Until SIGTERM. Returns the exit code."""
+    """Run the engine until SIGTERM. Returns the exit code."""
     where = places.places(chosen)
     log = Log(chosen.node, "engine", chosen.log_file)
     try:

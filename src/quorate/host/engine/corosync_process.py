@@ -32,7 +32,7 @@ def conf_path() -> Path:
 
 
 def check(chosen: settings.Settings) -> None:
-    """Raises PlaceError, a sentence for each fault, when this node must not run with Corosync as it is configured."""
+    """Check corosync.conf. Raises PlaceError, a sentence for each fault, when this node must not run with Corosync as it is configured."""
     path = conf_path()
     _take_next(path)
     try:
@@ -124,7 +124,7 @@ class Change(threading.Thread):
 
 
 def _write(path: Path, text: str, place: Path | None = None) -> None:
-    """It belongs to people: a link to it stays one, and its owner and rights stay, also at another `place`."""
+    """Write a file of Corosync's. It belongs to people: a link to it stays one, and its owner and rights stay, also at another `place`."""
     atomic_file.write(place or path.resolve(), text.encode(errors="replace"), 0o600, prepare=atomic_file.like(path.stat()))
 
 

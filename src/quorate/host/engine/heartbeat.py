@@ -186,7 +186,8 @@ class EngineProcess:
                 self._take_datagram(link, packet, source, now)
 
     def _put_together(self, link: Link, part: bytes, source: str, now: int) -> bytes | None:
-        """None while others are missing, and for what no peer has sent."""
+        """Add a part to its packet, and return the packet when it is whole. None while other parts are missing, and for what no peer has
+        sent."""
         peer = link.sender_at(source)
         if peer is None or peer not in self._peers or len(part) > self._mtu_bytes:
             return None
@@ -250,8 +251,8 @@ class EngineProcess:
         self._take_packet(link, header, packet, len(datagram), now)
 
     def _not_ours(self, code: str, link: Link, source: str) -> None:
-        """From the address of a peer that is not heard: probably it runs with another engine (Corosync sends to the same
-        port)."""
+        """Report a packet that is not this cluster's. If it comes from the address of a peer that is not heard, that peer probably runs
+        with another engine (Corosync sends to the same port)."""
         at = link.sender_at(source) if link.kind != "serial" else None
         peer = NodeId(at) if at is not None else None
         if code == "garbage" and peer is not None and not self._engine.detector.hears(peer):
@@ -364,7 +365,7 @@ class EngineProcess:
         self._local.tell_manager(msgspec.structs.replace(answer, problem=self._told_problem), now)
 
     def _tell_problem(self, now: int) -> None:
-        """If it is another than before."""
+        """Send the last answer about the settings again if its problem is another than before."""
         if self._answer is not None and (self._answer.problem or self._links.problem) != self._told_problem:
             self._answered(self._answer, now)
 
@@ -442,11 +443,11 @@ class EngineProcess:
             self._local.tell_manager(state, clock.now())
 
     def hang_up(self) -> None:
-        """SIGHUP, which also comes when logs are rotated."""
+        """Read the key file again on SIGHUP, which also comes when logs are rotated."""
         self.reload_keys()
 
     def _check_keys(self, now: int) -> None:
-        """Once a second while a key is being changed."""
+        """Go on with a change of the key. Called once a second while a key is being changed."""
         self._keys_check_at = now + SECOND
         for told in self._rotation.tick(self._engine.detector.heard_peers, now):
             severity = "warning" if told.code in ("key-waiting", "key-old") else "notice"
@@ -509,7 +510,8 @@ class EngineProcess:
         self._gathered.append(event)
 
     def _advance(self, now: int) -> None:
-        """Until nothing is left: carrying out effects may make events again (a link that fails)."""
+        """Give the gathered events to the engine and carry out its effects, until nothing is left: carrying out effects may make events
+        again (a link that fails)."""
         for _ in range(_ADVANCES_MAX):
             if not self._gathered:
                 return
@@ -538,7 +540,7 @@ class EngineProcess:
             self._report(effect)
 
     def _report(self, effect: effects.EngineReport) -> None:
-        """Into the engine's log; what a connected manager tells as well is left to it."""
+        """Write a report into the engine's log; what a connected manager tells as well is left to it."""
         fields = dict(effect.fields)
         if fields.get("peer", "").isdecimal():
             fields["peer"] = self._names.get(int(fields["peer"]), fields["peer"])
@@ -559,7 +561,8 @@ class EngineProcess:
             return clock.wall()
 
     def _store_counter(self, effect: effects.StoreCounter) -> None:
-        """In a thread: a disk may take longer than the token, and all engines store at the same moment when one of them starts."""
+        """Store the view counter, in a thread: a disk may take longer than the token, and all engines store at the same moment when one of
+        them starts."""
         if effect.value > self._counter_asked:
             self._counter_asked = effect.value
             before = self._counter_writer
@@ -579,7 +582,7 @@ class EngineProcess:
 
 
 def run(chosen: settings.Settings, tolerant: bool) -> int:
-    """Until SIGTERM. Returns the exit code."""
+    """Run the engine until SIGTERM. Returns the exit code."""
     for part in ("flaws", "keys"):
         table(LANGUAGES[0], part)  # a key file is read while the node runs, and then no other file may be
     where = places.places(chosen)

@@ -25,7 +25,7 @@ REOPEN_NS = SECOND
 
 
 class LinkSet:
-    """`links` are open, or are tried again every second."""
+    """The links of the engine. `links` are open, or are tried again every second."""
 
     def __init__(self, links: Iterable[Link], poll: select.epoll, log: Log) -> None:
         self._present = {link.number: link for link in links}
@@ -54,7 +54,7 @@ class LinkSet:
 
     @property
     def next_at(self) -> int | None:
-        """When a link is tried again."""
+        """The next time at which a link is tried again."""
         return min(self._reopen_at.values(), default=None)
 
     @property
@@ -114,7 +114,7 @@ class LinkSet:
     # ---- other settings -------------------------------------------------------------------------------------------
 
     def change(self, links: Iterable[Link], now: int) -> None:
-        """`links`: made of the next settings, not open."""
+        """Change over to the links of new settings. `links`: made of the next settings, not open."""
         before, self._present = self._present, {}
         self._reopen_at.clear()
         self._faults.clear()
@@ -181,7 +181,7 @@ def _serial_link(agreed: Agreed, link: settings.SerialLink, own_name: str) -> Li
 
 
 def open_links(links: tuple[Link, ...], tolerant: bool, log: Log) -> None:
-    """Raises LinkError for the first that fails, unless `tolerant` (a restart: the others carry on, this one is
+    """Open the links. Raises LinkError for the first that fails, unless `tolerant` (a restart: the others carry on, this one is
     retried)."""
     for link in links:
         try:

@@ -63,7 +63,8 @@ class EngineSide(Protocol):
 
 
 class _Connection(msgspec.Struct):
-    """`part` is "new" until the first value, then "manager", "program" or "operator"; "closing" has its last words."""
+    """One connection to the engine's socket. `part` is "new" until the first value, then "manager", "program" or "operator"; "closing" has
+    its last words."""
 
     number: int
     socket: socket.socket
@@ -80,7 +81,8 @@ class _Connection(msgspec.Struct):
 
 
 class LocalSocket:
-    """`poll` is the loop's; descriptors that `serves` knows are given to `serve`."""
+    """The engine's socket for the manager, programs and operators. `poll` is the loop's; descriptors that `serves` knows are given to
+    `serve`."""
 
     def __init__(
         self,
@@ -120,7 +122,7 @@ class LocalSocket:
         return self._manager is not None
 
     def slept(self, now: int) -> None:
-        """This process stood still: the manager's silence so far may be its own."""
+        """Note that this process stood still: the manager's silence so far may be its own."""
         self._awake_since = now
         self._deadlines.slept(now)
 
@@ -156,14 +158,14 @@ class LocalSocket:
     # ---- what the engine says -----------------------------------------------------------------------------------
 
     def tell(self, event: group.EngineEvent, now: int) -> None:
-        """From the engine, to whom it concerns."""
+        """Pass an event of the engine to those whom it concerns."""
         if type(event) is group.Delivered and not event.payload.startswith(applications.ENVELOPE):
             self._tell_manager(event, now)  # most of the traffic needs no more
             return
         self._carry_out(self._layer.handle(interface.FromEngine(event), now), now)
 
     def tell_manager(self, event: group.EngineEvent, now: int) -> None:
-        """Of no concern to programs."""
+        """Pass the manager an event that is of no concern to programs."""
         self._tell_manager(event, now)
 
     def settle(self, now: int) -> None:
@@ -172,8 +174,8 @@ class LocalSocket:
             self._flush(connection, now)
 
     def check(self, now: int) -> None:
-        """Due at `check_at`: the manager's last sign of life (time in which this process itself slept does not count),
-        and whose last words nobody reads."""
+        """Check the deadlines of the connections. Due at `check_at`. It checks the manager's last sign of life (time in which this process
+        itself slept does not count), and whose last words nobody reads."""
         self.check_at = now + _STAMP_CHECK_NS
         for connection in list(self._connections.values()):
             if connection.part == "closing" and now >= connection.ends_at:
@@ -226,7 +228,7 @@ class LocalSocket:
             self._make_room(connection, now)
 
     def _make_room(self, connection: _Connection, now: int) -> None:
-        """For a program; it goes itself if no other user has more."""
+        """Make room for a program's connection; it goes itself if no other user has more."""
         programs = [each for each in self._connections.values() if not each.is_trusted and each.part != "closing"]
         if len(programs) > CONNECTIONS_MAX:
             most = user_with_most(programs, connection, lambda _: 1)
@@ -301,7 +303,7 @@ class LocalSocket:
             self._gone(connection, cause, now)
 
     def _gone(self, connection: _Connection, cause: str, now: int) -> None:
-        """Nothing more can be read from or written to it."""
+        """Forget a connection that can no longer be read or written."""
         part = connection.part
         self._cut(connection)
         if part == "manager":
@@ -329,7 +331,7 @@ class LocalSocket:
             self._poll.modify(connection.descriptor, wanted)
 
     def _put(self, connection: _Connection, data: bytes) -> None:
-        """Raises FrameTooLong."""
+        """Queue a frame for a connection. Raises FrameTooLong."""
         connection.writer.put(data)
         self._written[connection.descriptor] = connection
 
@@ -390,7 +392,7 @@ class LocalSocket:
         self._put(connection, data)
 
     def _end(self, connection: _Connection, cause: str, now: int) -> None:
-        """Last words, behind all that waits."""
+        """End a connection, and send the cause behind all that waits for it."""
         if connection.part in ("closing", "closed"):
             return
         was_program = connection.part == "program"

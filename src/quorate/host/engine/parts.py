@@ -28,7 +28,7 @@ LIFE_NS = 2 * SECOND
 
 
 def cut(packet: bytes, room: int) -> list[bytes]:
-    """`room`: the bytes of a datagram."""
+    """Cut a packet into parts that each fit into a datagram. `room`: the bytes of a datagram."""
     if len(packet) <= room:
         return [packet]
     name = packet[wire.HEADER_BYTES - _NAME_BYTES : wire.HEADER_BYTES]

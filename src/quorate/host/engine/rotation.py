@@ -29,7 +29,7 @@ TELL_NS = 60 * SECOND
 
 
 class Seen(msgspec.Struct):
-    """Of a peer's present run. 0: nothing yet."""
+    """The key epochs that were seen in a peer's present run. 0: nothing yet."""
 
     incarnation: int = 0
     sends: int = 0
@@ -37,14 +37,15 @@ class Seen(msgspec.Struct):
 
 
 class Told(msgspec.Struct, frozen=True, kw_only=True):
-    """For the log."""
+    """A message for the log."""
 
     code: str
     fields: dict[str, str]
 
 
 class Rotation:
-    """`peers`: names by node id. `epochs`: of the key file, newest first."""
+    """Decides which keys the engine accepts and sends with, while the key is being changed. `peers`: names by node id. `epochs`: of the key
+    file, newest first."""
 
     def __init__(self, peers: Mapping[int, str], epochs: tuple[int, ...]) -> None:
         self._names = dict(peers)
@@ -55,7 +56,7 @@ class Rotation:
         self._told_at = 0
 
     def follow(self, peers: Mapping[int, str]) -> None:
-        """These are the peers from now on."""
+        """Take these as the peers from now on."""
         self._names = dict(peers)
         self.seen = {peer: self.seen.get(peer) or Seen() for peer in peers}
 
@@ -89,7 +90,7 @@ class Rotation:
             seen.sends = epoch
 
     def tick(self, up: Collection[int], now: int) -> list[Told]:
-        """Once a second while a key is being changed. `up`: peers that are heard."""
+        """Take the next steps of a change of the key. Called once a second while a key is being changed. `up`: peers that are heard."""
         told: list[Told] = []
         waited = self._without(self.newest, self._names)
         if self.wants_probe and (not waited or any(self.seen[peer].sends == self.newest for peer in up)):
@@ -122,7 +123,7 @@ class Rotation:
         return tuple(peer for peer in sorted(self._names) if peer in up and self.seen[peer].sends not in (0, self.newest))
 
     def _without(self, epoch: int, peers: Collection[int]) -> list[str]:
-        """Those of the peers that have not been seen to hold it, or a newer one."""
+        """The names of those peers that have not been seen to hold an epoch, or a newer one."""
         return [
             self._names[peer]
             for peer in sorted(peers)
@@ -161,7 +162,7 @@ class Rotation:
         return ""
 
     def begin_anew(self, epochs: tuple[int, ...]) -> None:
-        """By these keys alone, as after a restart."""
+        """Begin again with these keys alone, as after a restart."""
         self._file = self.accepts = epochs
         self.sends = epochs[-1]
 

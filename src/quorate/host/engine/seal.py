@@ -35,7 +35,7 @@ _CipherKey = tuple[int, int, int]  # source, incarnation, key epoch
 
 
 class SealBroken(Exception):
-    """Not made with our key for this cluster, or damaged. `code` is that of the Diagnosis; "" is not worth one."""
+    """A packet was not made with our key for this cluster, or is damaged. `code` is that of the Diagnosis; "" is not worth one."""
 
     def __init__(self, code: str) -> None:
         super().__init__(code)
@@ -63,16 +63,16 @@ class Seal:
 
     @property
     def secrets(self) -> dict[int, bytes]:
-        """By epoch; those that are accepted."""
+        """The secrets that are accepted, by epoch."""
         return dict(self._secrets)
 
     def send_with(self, epoch: int) -> None:
-        """From now on; one of the epochs that are accepted."""
+        """Send with this epoch from now on. It is one of those that are accepted."""
         assert epoch in self._secrets
         self._epoch = epoch
 
     def accept(self, keys: Iterable[AuthKey], epochs: Iterable[int]) -> None:
-        """Only these epochs from now on: with the secrets of `keys`, or those known already."""
+        """Accept only these epochs from now on: with the secrets of `keys`, or those known already."""
         known = self._secrets | {key.epoch: key.secret for key in keys}
         self._secrets = {epoch: known[epoch] for epoch in epochs}
         self._own = {epoch: cipher for epoch, cipher in self._own.items() if epoch in self._secrets}

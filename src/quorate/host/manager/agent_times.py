@@ -32,7 +32,8 @@ class Runner(Protocol):
 
 
 class AgentTimes:
-    """`heard` is told of each event before it goes on to `post`; `runs` puts this in front of who runs the agents."""
+    """Measures how long agents take, and keeps the times in a file. `heard` is told of each event before it goes on to `post`; `runs` puts
+    this in front of who runs the agents."""
 
     def __init__(self, loop: Loop, state: Path, post: Callable[[ev.Event], None]) -> None:
         self._file = state / durations.NAME

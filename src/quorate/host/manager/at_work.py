@@ -21,7 +21,7 @@ _SHARE_NS = MILLISECOND  # of the main thread, since the last interruption: othe
 
 
 class AtWork:
-    """Between `begin` and `end`, in the main thread. `tell` gives the sign."""
+    """Gives signs of life while the manager computes: between `begin` and `end`, in the main thread. `tell` gives the sign."""
 
     def __init__(self, tell: Callable[[], None], most_ns: int) -> None:
         self._tell = tell

@@ -37,8 +37,8 @@ KNOWN_MAX = 1_000
 
 
 class Callers:
-    """Names that were found are asked for again after `YOUNG_NS`: a number may have got to another user. Who was known before waits for
-    that no longer than `KNOWN_SECONDS`. Used by the event loop's thread only."""
+    """A cache of the names of callers and their groups. Names that were found are asked for again after `YOUNG_NS`: a number may have got
+    to another user. Who was known before waits for that no longer than `KNOWN_SECONDS`. Used by the event loop's thread only."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
@@ -47,7 +47,8 @@ class Callers:
         self._asked: set[Key] = set()
 
     def find(self, uid: int, groups: frozenset[int], then: Then) -> None:
-        """`then` is called at once if the names are known, later if they must be looked up, and never if nobody answers."""
+        """Find the names of a caller's user and groups. `then` is called at once if the names are known, later if they must be looked up,
+        and never if nobody answers."""
         key = (uid, groups)
         if uid == 0:  # whatever a directory service says
             then(Caller(user="root"))
@@ -78,7 +79,8 @@ class Callers:
             self._loop.call_soon_threadsafe(self._found, (uid, groups), found)
 
     def _found(self, key: Key, found: Caller | None) -> None:
-        """None: nobody can say. Then a user who was known stays who he was, and another one has a number for a name."""
+        """Take the result of a look-up. None: nobody can say. Then a user who was known stays who he was, and another one has a number for
+        a name."""
         self._asked.discard(key)
         if found is None:
             found = self._known[key][1] if key in self._known else Caller(user=str(key[0]))

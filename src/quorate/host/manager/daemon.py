@@ -89,13 +89,13 @@ _NODE_ENDS = ("reboot", "off")
 
 
 class Machine(Protocol):
-    """`core/manager.Manager`, or a stand-in of the same shape."""
+    """The state machine that the daemon drives: `core/manager.Manager`, or a stand-in of the same shape."""
 
     def handle(self, event: events.Outer, now: int) -> list[effects.Effect]: ...
 
 
 class Agents(Protocol):
-    """`host/agents.AgentRunner`, as far as it is used here."""
+    """What runs the agents: `host/agents.AgentRunner`, as far as it is used here."""
 
     def perform(
         self, effect: effects.RunAgent | effects.RunFenceAgent | effects.KillAgent | effects.LoadMetadata
@@ -117,7 +117,7 @@ class Daemon:
         disk: Disk,
         looks: Iterable[Look] = (),
     ) -> None:
-        """`looks`: of the agents. `make_agents` may still add to them."""
+        """Set the daemon up. `looks`: of the agents. `make_agents` may still add to them."""
         self._machine = machine
         self._recorder: Recorder | None = None
         self._settings = chosen
@@ -161,7 +161,7 @@ class Daemon:
         self._next_beat = self._loop.call_soon(self._beat)
 
     def record(self, manager: Manager) -> None:
-        """From its first event on."""
+        """Record the manager from its first event on."""
         self._recorder = Recorder(manager, self._places.state / RECORDING, self._tell_from_thread)
 
     def start(self, stored: events.StoredState) -> None:
@@ -197,7 +197,7 @@ class Daemon:
             self._loop.call_soon(self._pump)
 
     async def heard(self, remote: str) -> None:
-        """All that a remote node has said is handled: it may say more."""
+        """Wait until all that a remote node has said is handled: it may say more."""
         await asyncio.sleep(0)
         while not self._inbox.is_heard(of_remote(remote)) and not self.finished.done():
             await asyncio.sleep(0)  # the pump runs meanwhile
@@ -225,7 +225,7 @@ class Daemon:
             await asyncio.to_thread(self._recorder.close)
 
     def _asked(self, event: events.Event) -> None:
-        """From the manager's socket. A token is checked here, where the key may be read."""
+        """Take a request from the manager's socket. A token is checked here, where the key may be read."""
         checked = self._alerts.checked(event)
         if isinstance(checked, effects.Answer):
             self._ipc.answer(checked.client, checked.answer)
@@ -264,7 +264,7 @@ class Daemon:
             self._end_on(error, f"handling {type(event).__name__}")
 
     def _decide(self, event: events.Outer, now: int) -> None:
-        """All that the core hears passes here. What ends it is recorded, too."""
+        """Give an event to the core, and carry out its effects. All that the core hears passes here. What ends it is recorded, too."""
         try:
             wanted = self._machine.handle(event, now)
         except Exception:
@@ -411,7 +411,8 @@ class Daemon:
                 raise TypeError(f"an effect that no driver knows: {type(effect).__name__}")
 
     def _calls(self) -> Calls:
-        """Most clusters have no remote nodes, and need no cryptography in this process."""
+        """The connections to remote nodes, made at their first use. Most clusters have no remote nodes, and need no cryptography in this
+        process."""
         if self._remotes is None:
             from quorate.host.remote.calls import Calls
 
@@ -551,7 +552,7 @@ def _make_agents(
 
 
 async def serve(machine: Machine, chosen: settings.Settings, where: places.Places, log: Log) -> int:
-    """Until the node has left or the manager cannot go on."""
+    """Run the manager until the node has left or the manager cannot go on."""
     storage = Storage(where.state / "cib", reserve.SIZE)
     try:
         stored = storage.load()

@@ -21,7 +21,8 @@ PID_FILE = "/run/watchdog.pid"  # of the watchdog daemon
 
 
 class DiskGuardLook:
-    """`used` hears of each fence agent that is configured, `look(now)` is called now and then."""
+    """Checks whether this node reboots when a fence agent takes its disks away. `used` hears of each fence agent that is configured,
+    `look(now)` is called now and then."""
 
     def __init__(self, post: Callable[[events.Event], None], root: Path = Path("/")) -> None:
         self._word = OwnWord(UNGUARDED, post)
@@ -30,7 +31,7 @@ class DiskGuardLook:
         self._next = 0
 
     def used(self, agent: str) -> None:
-        """As the core names it: stonith:fence_scsi."""
+        """Note a fence agent that is configured. `agent` is as the core names it: stonith:fence_scsi."""
         name = agent.removeprefix("stonith:")
         if name in GUARDS:
             self._agents.add(name)

@@ -48,7 +48,8 @@ class Trouble(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Disks:
-    """`look` again and again: only several looks show that a disk is frozen. `root`: of the machine."""
+    """Finds disks that are frozen or read-only. Call `look` again and again: only several looks show that a disk is frozen. `root`: of the
+    machine."""
 
     def __init__(self, needed: Iterable[str], root: Path = Path("/")) -> None:
         self._needed = (*SYSTEM, *needed)
@@ -57,7 +58,7 @@ class Disks:
         self._waits: dict[str, tuple[int, int]] = {}  # device -> requests that it had answered, and since when no more
 
     def look(self, served: Iterable[str], now: int) -> list[Trouble]:
-        """`served`: places where services of this node have their data."""
+        """The troubles of this machine's disks. `served`: places where services of this node have their data."""
         try:
             text = (self._root / "proc/self/mountinfo").read_text(errors="surrogateescape")
         except OSError:
@@ -78,7 +79,7 @@ class Disks:
         return any(each.has_failed or (each.kind == "xfs" and _is_shut_down(each.place)) for each in mounts if each.source == source)
 
     def _frozen(self, mount: Mount, now: int) -> str:
-        """"" while it answers."""
+        """The word for a disk that has stopped answering, "frozen" or "suspended"; "" while it answers."""
         device = self._device(mount)
         place = self._root / "sys/dev/block" / device
         try:
@@ -94,7 +95,7 @@ class Disks:
         return "" if now - before[1] < FROZEN_NS else "suspended" if is_suspended else "frozen"
 
     def _device(self, mount: Mount) -> str:
-        """That of the source where the file system has no device of its own."""
+        """The device number of a mount: that of the source where the file system has no device of its own."""
         if not mount.device.startswith("0:"):
             return mount.device
         try:
@@ -105,7 +106,8 @@ class Disks:
 
 
 def _is_shut_down(place: str) -> bool:
-    """XFS shows nothing of it, and refuses everything. The root of a mount is always in memory: no disk is waited for."""
+    """Whether a file system has shut itself down. XFS shows nothing of it, and refuses everything. The root of a mount is always in memory:
+    no disk is waited for."""
     try:
         os.stat(place)
     except OSError as error:
@@ -121,8 +123,8 @@ def _read(path: Path) -> str:
 
 
 class DiskHealth:
-    """`places`: where services of this node have file systems mounted. `post` takes what this node says of itself, `tell` is for its
-    log."""
+    """Watches this node's disks, and reports their health. `places`: where services of this node have file systems mounted. `post` takes
+    what this node says of itself, `tell` is for its log."""
 
     def __init__(
         self, loop: Loop, disks: Disks, places: Callable[[], Mapping[str, tuple[str, ...]]], post: Callable[[events.Event], None],
@@ -150,7 +152,7 @@ class DiskHealth:
             return  # the loop has ended
 
     def seen(self, found: list[Trouble]) -> None:
-        """In the loop."""
+        """Report the troubles that a look has found. Called in the loop."""
         now = {each.place: each.what for each in found}
         for place, what in now.items():
             if self._known.get(place) != what:
@@ -163,6 +165,6 @@ class DiskHealth:
 
 
 def colour(found: Iterable[Trouble]) -> str | None:
-    """None: green, which needs no word."""
+    """The node's health for these troubles. None: green, which needs no word."""
     needed = [each.is_needed for each in found]
     return None if not needed else "red" if any(needed) else "yellow"

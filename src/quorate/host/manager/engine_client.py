@@ -120,7 +120,7 @@ class EngineClient:
                 self._post(group.LinkChanged(peer=link.peer, link=link.link, up=link.up, cause=cause))
 
     def _flush(self) -> None:
-        """Once for all that was asked in this turn of the loop: each write wakes the engine, which goes first."""
+        """Write to the engine, once for all that was asked in this turn of the loop: each write wakes the engine, which goes first."""
         self._flushing = False
         if self._connection is None:
             return

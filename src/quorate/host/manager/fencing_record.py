@@ -22,7 +22,7 @@ class FencingRecord:
         self._file = state / NAME
 
     def heard(self, code: str, fields: Mapping[str, str], wall: int) -> None:
-        """Of every report; raises OSError when it cannot be kept."""
+        """Note the result of a fencing. Called with every report. Raises OSError when it cannot be kept."""
         if code == "fencing-refuted":
             reason = f"{fields.get('device', '')}: {RAN_ON}"
             self._write(render(merged(self._read(), fields.get("target", ""), Tried(failed_at=wall, reason=reason))))

@@ -23,7 +23,8 @@ Tell = Callable[[str, str, dict[str, str]], None]
 
 
 class Following:
-    """`work_by` is called in the loop with the node's settings after each change that was kept, in order."""
+    """Stores the agreed settings, and has the node's processes follow them. `work_by` is called in the loop with the node's settings after
+    each change that was kept, in order."""
 
     def __init__(
         self, config: str, where: Places, work_by: Callable[[Settings], None], post: Callable[[events.Outer], None], tell: Tell
@@ -43,11 +44,11 @@ class Following:
         self._tasks: set[asyncio.Task[None]] = set()
 
     def take(self, agreed: Agreed, passed: Agreed | None = None) -> None:
-        """Returns at once; the disk is written off the loop."""
+        """Store newly agreed settings. Returns at once; the disk is written off the loop."""
         self._begin(self._take(agreed, passed))
 
     def switch_engine(self, effect: effects.SwitchEngine) -> None:
-        """Returns at once. The supervisor is told when the disk has it."""
+        """Store a switch of the engine. Returns at once. The supervisor is told when the disk has it."""
         self._begin(self._switch_engine(effect))
 
     def _begin(self, work: Coroutine[None, None, None]) -> None:

@@ -26,7 +26,8 @@ _OF_THE_MOMENT = ("have-quorum", "dc-uuid", "execution-date")
 
 
 class History:
-    """For one thread. Every method may raise OSError; then nothing is taken up to the next whole configuration."""
+    """Writes the history of the configuration. For one thread. Every method may raise OSError; then nothing is taken up to the next whole
+    configuration."""
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
@@ -36,7 +37,8 @@ class History:
         self._goes_on = False  # the next change follows from what is written
 
     def keep_state(self, position: Position, document: bytes, change: bytes, fork: str, at: int) -> None:
-        """`document`: as it is stored, with status and lineages. Left out when it is what stands there already."""
+        """Add a whole configuration to the history. `document`: as it is stored, with status and lineages. Left out when it is what stands
+        there already."""
         if self._file is None:
             self._open()
         behind, bare = lineages.in_comment(document), _without_status(document)
@@ -116,7 +118,7 @@ def _after(behind: Reaches, position: Position, change: bytes) -> Reaches:
 
 
 def _without_status(document: bytes) -> bytes:
-    """Nor what changes with the status, or is one node's view of the moment."""
+    """A document without its status, and without what changes with the status or is one node's view of the moment."""
     root = etree.fromstring(document, etree.XMLParser(resolve_entities=False, no_network=True, huge_tree=True))  # our own writing
     for status in root.findall("status"):
         root.remove(status)

@@ -63,12 +63,12 @@ class Inbox:
                 self._happened.append(gone)
 
     def is_heard(self, who: str) -> bool:
-        """Nothing waits that he has asked, or that has happened."""
+        """Whether nothing waits that this asker has asked, or that has happened."""
         return not self._happened and who not in self._questions
 
 
 def asker_of(event: events.Asked) -> str:
-    """All who ask on a remote node are one: its root can name anybody."""
+    """The name under which a request waits for its turn. All who ask on a remote node are one: its root can name anybody."""
     return of_remote(event.remote) if event.remote else f"user {event.user}"
 
 

@@ -86,7 +86,7 @@ class Client:
 
 
 class IpcServer:
-    """`post` takes the events for the manager."""
+    """The manager's socket for clients. `post` takes the events for the manager."""
 
     def __init__(self, path: Path, post: Callable[[events.Event], None], log: Log) -> None:
         self._post = post
@@ -136,7 +136,7 @@ class IpcServer:
             self._loop.add_reader(client.descriptor, self._readable, client)
 
     def cut_stuck(self, now: int) -> None:
-        """Now and then: clients that ask and do not read, and those that do not end what they ask."""
+        """Cut off clients that ask and do not read, and those that do not end what they ask. Called now and then."""
         self._group.look()
         for number in self._deadlines.late(now):
             client = self._clients[number]
@@ -172,7 +172,7 @@ class IpcServer:
                 self._callers.find(uid, groups, partial(self._hear, client))
 
     def _has_place(self, client: Client) -> bool:
-        """For its connection; another one may have to go for that."""
+        """Whether there is a place for a client's connection; another one may have to go for that."""
         alike = [each for each in self._clients.values() if each.is_trusted == client.is_trusted and not each.last_words]
         if len(alike) <= _CONNECTIONS_MAX:
             return True
@@ -216,7 +216,7 @@ class IpcServer:
             self._loop.remove_reader(client.descriptor)
 
     def _has_room(self, client: Client) -> bool:
-        """For what it sends; others may have to go for that."""
+        """Whether there is room for what a client sends; others may have to go for that."""
         while (gone := self._room.to_go(self._clients.values(), client)) is not None:
             fields = {"cause": f"{gone.held} bytes of its requests wait, and there is no room", "uid": str(gone.uid)}
             self._log.write("warning", "client-cut", fields)

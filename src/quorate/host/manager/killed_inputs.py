@@ -14,7 +14,8 @@ KEPT_MAX = 8
 
 
 class KilledInputs:
-    """`tell` (severity, code, fields) is for the log, from any thread."""
+    """Keeps the inputs that have ended the scheduler's process, as files. `tell` (severity, code, fields) is for the log, from any
+    thread."""
 
     def __init__(self, directory: Path, tell: Callable[[str, str, dict[str, str]], None]) -> None:
         self._directory = directory

@@ -32,7 +32,7 @@ Ask = Callable[[Collection[str]], Awaitable[set[str]]]
 
 
 async def answering(addresses: Collection[str]) -> set[str]:
-    """Those that answer an echo."""
+    """The addresses that answer an echo."""
     try:
         seen = await echo.ask(list(addresses), LOOK_SECONDS)
     except ProbeError:
@@ -41,7 +41,8 @@ async def answering(addresses: Collection[str]) -> set[str]:
 
 
 class LifeLook:
-    """`on_event` is given what the engine says; lives in the manager's loop."""
+    """Looks whether the machines of absent nodes still answer on the network. `on_event` is given what the engine says; lives in the
+    manager's loop."""
 
     def __init__(
         self, settings: Settings, post: Callable[[events.Event], None], ask: Ask = answering, now: Callable[[], int] = clock.now
@@ -58,7 +59,7 @@ class LifeLook:
         self._task: asyncio.Task[None] | None = None
 
     def begin(self, former: LifeLook | None = None) -> None:
-        """`former`: of the settings before."""
+        """Begin to watch. `former`: the one for the settings before."""
         if former is not None:
             self._members, self._up, self._word = former._members, former._up, former._word
             self._word.forget()

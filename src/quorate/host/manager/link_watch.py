@@ -43,7 +43,7 @@ class _Path(msgspec.Struct):
 
 
 class LinkWatch:
-    """`on_event` is given what the engine says; lives in the manager's loop."""
+    """Looks for the cause when a link is down. `on_event` is given what the engine says; lives in the manager's loop."""
 
     def __init__(
         self, settings: Settings, tell: Tell, sleep: Sleep = asyncio.sleep, now: Callable[[], int] = clock.now
@@ -184,7 +184,7 @@ class LinkWatch:
 
 
 async def _echoes(addresses: list[str]) -> set[str] | None:
-    """Those that answer; None: nobody could be asked."""
+    """The addresses that answer an echo; None: nobody could be asked."""
     try:
         seen = await echo.ask(addresses, LOOK_SECONDS)
     except ProbeError:

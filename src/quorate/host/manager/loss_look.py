@@ -21,7 +21,8 @@ _NOBODY = -1  # no client waits for the answer
 
 
 class LossLook:
-    """`look(now)` now and then. `post` takes what this node says of itself: a transient attribute."""
+    """Tells the cluster about changes that this node has lost in a split. Call `look(now)` now and then. `post` takes what this node says
+    of itself: a transient attribute."""
 
     def __init__(self, forks: Path, post: Callable[[events.Event], None]) -> None:
         self._forks = forks
@@ -32,7 +33,7 @@ class LossLook:
         self._told: str | None = None  # what a former manager has said is not known
 
     def forget(self) -> None:
-        """It may have been lost: it is said again."""
+        """Forget what was said. It may have been lost, so it is said again."""
         self._told = None
 
     def look(self, now: int) -> None:

@@ -25,7 +25,8 @@ class Look(Protocol):
 
 
 class OwnWord:
-    """`name`: of the attribute. `post` takes the event that sets it. `private`: it is not in the CIB, and changes no plan."""
+    """A transient attribute in which this node says something of itself. `name`: of the attribute. `post` takes the event that sets it.
+    `private`: it is not in the CIB, and changes no plan."""
 
     def __init__(self, name: str, post: Callable[[events.Event], None], *, private: bool = False) -> None:
         self._name = name
@@ -34,11 +35,11 @@ class OwnWord:
         self._said: str | None = _UNSAID
 
     def forget(self) -> None:
-        """It may have been lost: what is said next is said in any case."""
+        """Forget what was said. It may have been lost: what is said next is said in any case."""
         self._said = _UNSAID
 
     def say(self, value: str | None) -> None:
-        """None: there is nothing to say."""
+        """Set the attribute if its value is new. None: there is nothing to say."""
         if self._said == value:
             return
         self._said = value

@@ -39,7 +39,7 @@ _QUIET = frozenset({"debug", "info"})
 
 
 class Recorder:
-    """`tell` (severity, code, fields) is called from the thread, too."""
+    """Records the manager's events in a ring of files. `tell` (severity, code, fields) is called from the thread, too."""
 
     def __init__(self, manager: Manager, directory: Path, tell: Callable[[str, str, dict[str, str]], None]) -> None:
         self._manager = manager
@@ -119,7 +119,7 @@ class Recorder:
                 return
 
     def _waits_for_room(self) -> bool:
-        """True when it may go on, with another file."""
+        """Wait until the disk has room again. True when it may go on, with another file."""
         while not self._is_broken and not self._closing.wait(_AGAIN_S):
             if self._ring.has_room():
                 self._is_full, self._is_over = True, False
@@ -192,7 +192,7 @@ class _Ring:
         self._written += len(data)
 
     def has_room(self) -> bool:
-        """For all files together."""
+        """Whether the disk has room for all files together."""
         try:
             kept = sum(path.stat().st_size for path in self._directory.iterdir())
             room = os.statvfs(self._directory)

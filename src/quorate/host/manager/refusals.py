@@ -35,7 +35,8 @@ Place = tuple[str, str, int]  # own address, the peer's, port
 
 
 class Refusals:
-    """Lives in the manager's loop. `post` is given a Diagnosis with the peer."""
+    """Listens for the ICMP errors by which a peer's kernel refuses heartbeats. Lives in the manager's loop. `post` is given a Diagnosis
+    with the peer."""
 
     def __init__(
         self, settings: Settings, post: Callable[[group.Diagnosis], None], now: Callable[[], int] = clock.now
@@ -92,7 +93,7 @@ class Refusals:
 
 
 def refused(packet: bytes) -> Place | None:
-    """Of an IPv4 packet with an ICMP error: who sent what was refused, to whom, to which port."""
+    """Read an IPv4 packet with an ICMP error: who sent what was refused, to whom, to which port."""
     if len(packet) < 20:
         return None
     inner = packet[(packet[0] & 15) * 4 :]

@@ -16,7 +16,8 @@ _STEP = 128 * 1024  # given up at a time: whoever fills the disk takes what is f
 
 
 class Reserve:
-    """`directory` must exist when it is filled. Nothing here raises: without a reserve all goes on as before."""
+    """A file that keeps room on the disk for the time when it is full. `directory` must exist when it is filled. Nothing here raises:
+    without a reserve all goes on as before."""
 
     def __init__(self, directory: Path, size: int = SIZE) -> None:
         self._path = directory / "reserve"

@@ -33,7 +33,8 @@ Tell = Callable[[str, str, dict[str, str]], None]
 
 
 class SchedulerClient:
-    """`post` takes `Scheduled`; `tell` (severity, code, fields) is for the log; `keep` gives an input that ended the worker a file."""
+    """The manager's connection to the scheduler's process. `post` takes `Scheduled`; `tell` (severity, code, fields) is for the log; `keep`
+    gives an input that ended the worker a file."""
 
     def __init__(
         self,
@@ -152,8 +153,8 @@ class SchedulerClient:
         )
 
     def _died(self, cause: str) -> None:
-        """In the middle of a run: the input may be what kills it, so the run is an error and is not tried again
-        here."""
+        """Handle the end of the scheduler's process in the middle of a run: the input may be what kills it, so the run is an error and is
+        not tried again here."""
         given = bool(self._process)
         self._drop()
         if self._running is None:

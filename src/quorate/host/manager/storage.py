@@ -56,9 +56,10 @@ class StorageError(Exception):
 
 
 class Storage:
-    """Not safe for several threads at once; the driver gives it one. Every method may raise StorageError.
+    """The manager's state on disk. Not safe for several threads at once; the driver gives it one. Every method may raise StorageError.
 
-    `reserve_bytes`: kept back on the disk, and used when a write finds it full."""
+    `reserve_bytes`: kept back on the disk, and used when a write finds it full.
+    """
 
     def __init__(self, directory: Path | str, reserve_bytes: int = 0) -> None:
         self.directory = Path(directory).absolute()  # the agents' runner changes directory now and then
@@ -357,7 +358,7 @@ class Storage:
             raise _failed("write", path, error) from error
 
     def _with_room(self, write: Callable[[], None]) -> None:
-        """On a full disk again and again, as long as the reserve has something to give."""
+        """Write. On a full disk try again and again, as long as the reserve has something to give."""
         while True:
             try:
                 return write()

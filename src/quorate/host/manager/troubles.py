@@ -23,7 +23,7 @@ class Troubles:
         self._kept: dict[_Key, tuple[int, Trouble]] = {}
 
     def heard(self, code: str, fields: Mapping[str, str], now: int, wall: int) -> None:
-        """Of every report; most are none of ours."""
+        """Note a trouble of a link, or its end. Called with every report; most are about something else."""
         peer, link = fields.get("peer", ""), fields.get("link", "")
         if code == "link-up":
             self._kept.pop(("cause", peer, link), None)

@@ -46,7 +46,8 @@ class Peak:
 
 
 class UsageLook:
-    """`places`: where each service of this node runs. `post` takes what this node says of itself."""
+    """Measures the memory and processor time that this node's services use. `places`: where each service of this node runs. `post` takes
+    what this node says of itself."""
 
     def __init__(
         self, loop: Loop, places: Callable[[], Mapping[str, Place]], post: Callable[[events.Event], None],
@@ -69,7 +70,7 @@ class UsageLook:
         threading.Thread(target=self._measure, args=(self._places(),), name="usage", daemon=True).start()
 
     def _measure(self, places: Mapping[str, Place]) -> None:
-        """In a thread. Instances of a clone on this node are one service."""
+        """Measure the services, in a thread. Instances of a clone on this node are one service."""
         found: dict[str, Usage] = {}
         for instance, place in places.items():
             if (usage := self._look(place)) is not None:
@@ -82,7 +83,7 @@ class UsageLook:
             return  # the loop has ended, or this machine does not tell
 
     def measured(self, found: Mapping[str, Usage], total_mib: int, used_mib: int) -> None:
-        """In the loop."""
+        """Take a measurement, and say it if it differs from the last one. Called in the loop."""
         now = clock.now()
         services = tuple(self._service(name, found.get(name), now) for name in sorted(found.keys() | self._peaks.keys()))
         services = tuple(each for each in services if each.name in found or each.peak_mib)
@@ -114,7 +115,7 @@ class UsageLook:
 
 
 def differs(one: NodeUsage, other: NodeUsage) -> bool:
-    """By more than people would care about."""
+    """Whether two measurements differ by more than people would care about."""
     if [each.name for each in one.services] != [each.name for each in other.services] or one.total_mib != other.total_mib:
         return True
     pairs = [(one.others_mib, other.others_mib, SMALL_MIB)]

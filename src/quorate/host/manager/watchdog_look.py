@@ -19,7 +19,8 @@ PATIENCE_NS = 10 * SECOND
 
 
 class WatchdogLook:
-    """`look(now)` now and then. `post` takes what this node says of itself: a transient attribute."""
+    """Tells the cluster when this node's watchdog is not armed. Call `look(now)` now and then. `post` takes what this node says of itself:
+    a transient attribute."""
 
     def __init__(self, run: Path, post: Callable[[events.Event], None]) -> None:
         self._stamp = StampReader(watchdog_stamp_of(run))

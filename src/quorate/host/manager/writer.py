@@ -25,7 +25,7 @@ Tell = Callable[[str, str, dict[str, str]], None]
 
 
 class Disk(Protocol):
-    """`host/manager/storage.Storage`, as far as this thread uses it. Every method may raise."""
+    """Where the state is stored: `host/manager/storage.Storage`, as far as this thread uses it. Every method may raise."""
 
     def save_state(self, promised: int, position: Position, xml: bytes) -> None: ...
 
@@ -40,7 +40,7 @@ class Disk(Protocol):
 
 
 class Book(Protocol):
-    """`host/manager/history.History`. Every method may raise; the state does not depend on it."""
+    """Where the history is kept: `host/manager/history.History`. Every method may raise; the state does not depend on it."""
 
     def keep_state(self, position: Position, document: bytes, change: bytes, fork: str, at: int) -> None: ...
 
@@ -66,7 +66,8 @@ _Job = _State | _Fork | effects.AppendJournal | effects.SavePromise | None
 
 
 class Writer:
-    """`post` and `tell` (severity, code, fields) are called from the thread: they must hand over to the loop."""
+    """The thread that writes the manager's state to disk. `post` and `tell` (severity, code, fields) are called from the thread: they must
+    hand over to the loop."""
 
     def __init__(self, disk: Disk, post: Post, tell: Tell, history: Book | None = None) -> None:
         self._disk = disk
@@ -93,7 +94,7 @@ class Writer:
             self._jobs.put(effect)
 
     def close(self) -> None:
-        """Returns when all that was asked for is written."""
+        """End the thread. Returns when all that was asked for is written."""
         self._jobs.put(None)
         self._thread.join()
 
@@ -124,7 +125,8 @@ class Writer:
             self._remember(group, self._history)
 
     def _remember(self, group: list[_Job], history: Book) -> None:
-        """After the answer: nobody waits for the history, and nothing but the history suffers when it cannot be written."""
+        """Add what was stored to the history, after the answer: nobody waits for the history, and nothing but the history suffers when it
+        cannot be written."""
         job = group[0]
         told = ""
         try:

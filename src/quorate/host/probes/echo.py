@@ -29,7 +29,8 @@ _SOL_RAW = 255
 
 
 class Echo(msgspec.Struct, frozen=True, kw_only=True):
-    """`answered_us`: from the question to its answer, None without one. `cause`: why it could not be asked."""
+    """The result of an echo request to one address. `answered_us`: from the question to its answer, None without one. `cause`: why it could
+    not be asked."""
 
     address: str
     answered_us: int | None = None

@@ -26,7 +26,8 @@ _IFF_UP, _IFF_RUNNING = 0x1, 0x40  # linux/if.h; RUNNING goes with the carrier
 
 
 class Route(msgspec.Struct, frozen=True, kw_only=True):
-    """`gateway` "": the address is on the interface's own network. `is_local`: it is this machine's own."""
+    """The way by which the kernel sends to an address. `gateway` "": the address is on the interface's own network. `is_local`: it is this
+    machine's own."""
 
     interface: str
     source: str = ""
@@ -35,7 +36,7 @@ class Route(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Interface(msgspec.Struct, frozen=True, kw_only=True):
-    """`has_carrier` None: the interface is switched off."""
+    """The state of a network interface. `has_carrier` None: the interface is switched off."""
 
     name: str
     mac: bytes
@@ -44,7 +45,7 @@ class Interface(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def route_to(address: str) -> Route:
-    """By which way the kernel would send. Raises ProbeError: no route, or the kernel's own words."""
+    """The way by which the kernel would send to an address. Raises ProbeError: no route, or the kernel's own words."""
     return _parse_route(_asked(address, 0), address)
 
 
@@ -59,7 +60,7 @@ def card_of(own: str) -> str:
 
 
 def own_macs() -> frozenset[str]:
-    """Of all interfaces: this machine may answer by any of them for each of its addresses."""
+    """The MAC addresses of all interfaces: this machine may answer by any of them for each of its addresses."""
     found = set()
     for _, name in socket.if_nameindex():
         with suppress(ProbeError):
@@ -116,7 +117,7 @@ def _parse_route(answer: bytes, address: str) -> Route:
 
 
 def state_of(name: str) -> Interface:
-    """Raises ProbeError for an interface that is not there."""
+    """The state of an interface. Raises ProbeError for an interface that is not there."""
     asked = name.encode()[:15].ljust(40, b"\0")
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC) as any_socket:
         try:

@@ -31,7 +31,7 @@ def firewall() -> Iterator[Fact]:
 
 
 def _of_nftables(text: str) -> Iterator[str]:
-    """Of all chains that packets go through on their way in."""
+    """The rules of all chains that packets go through on their way in."""
     chain: list[str] = []
     for line in text.splitlines():
         plain = _COUNTED.sub("", line).strip()
@@ -61,7 +61,7 @@ def confinement(programs: Iterable[str]) -> Iterator[Fact]:
 
 
 def limits(users: Iterable[str]) -> Iterator[Fact]:
-    """Of pam_limits, for each user by name."""
+    """The limits that pam_limits sets for each user by name."""
     places = [Path(LIMITS[0]), *sorted(Path(LIMITS[1]).glob("*.conf"))]
     rows: list[list[str]] = []
     for place in places:

@@ -65,7 +65,7 @@ def _named(wanted: Iterable[tuple[str, str]], contents: Contents) -> Iterator[Fa
 
 
 class _Around:
-    """Of the whole node, looked at once."""
+    """The facts of the whole node, looked at once."""
 
     def __init__(self) -> None:
         self.sockets = network.sockets()
@@ -128,7 +128,7 @@ def _of_one(look: Look, candidate: Candidate, contents: Contents, around: _Aroun
 
 
 def _processes(candidate: Candidate) -> set[int]:
-    """Those in its control group."""
+    """The processes in a service's control group."""
     if not candidate.is_active or not candidate.group:
         return set()
     try:

@@ -39,7 +39,7 @@ def settings() -> Iterator[Fact]:
 
 
 def file_system(parameters: Mapping[str, str]) -> Iterator[Fact]:
-    """Of a disk that is mounted: its device, and what the kernel needs for it."""
+    """The facts of a disk that is mounted: its device, and what the kernel needs for it."""
     kind, device = parameters.get("fstype", ""), parameters.get("device", "")
     if kind and kind not in ("auto", "none", "bind"):
         yield Fact("module", kind, "present" if _is_known(kind) else "", "fstype")
@@ -74,7 +74,7 @@ def outside(parameters: Mapping[str, str], is_active: bool) -> Iterator[Fact]:
 
 
 def _is_known(kind: str) -> bool:
-    """To the running kernel, or as a module for it."""
+    """Whether the running kernel knows a file system, or has a module for it."""
     try:
         if kind in Path("/proc/filesystems").read_text().split():
             return True
@@ -87,7 +87,7 @@ def _is_known(kind: str) -> bool:
 
 
 def modules(parameters: Mapping[str, str]) -> Iterator[Fact]:
-    """Those that a parameter names."""
+    """The facts of the kernel modules that a parameter names."""
     for name, value in parameters.items():
         if "module" in name.lower() and re.fullmatch(r"[\w-]+", value):
             is_there = (
@@ -98,7 +98,8 @@ def modules(parameters: Mapping[str, str]) -> Iterator[Fact]:
 
 
 def written_folders(facts: Iterable[Fact]) -> list[str]:
-    """In which a service may write. Where it has never run, only the folder of its log is there, which may be a file system of its own."""
+    """The folders in which a service may write. Where it has never run, only the folder of its log is there, which may be a file system of
+    its own."""
     there = [fact for fact in facts if fact.kind == "path" and fact.value and fact.name.startswith(("/var/", "/run/"))]
     return sorted({fact.name if fact.value == "folder" else os.path.dirname(fact.name) for fact in there})
 
@@ -140,7 +141,7 @@ def _plain(name: str) -> str:
 
 
 def unit_files(name: str) -> tuple[str, ...]:
-    """Of a systemd unit: the file that counts, and its additions."""
+    """The files of a systemd unit: the one that counts, and its additions."""
     if "." not in name:
         name += ".service"
     generic = re.sub(r"@.*(?=\.\w+$)", "@", name)

@@ -23,7 +23,7 @@ HOSTS = "/etc/hosts"
 
 
 class Socket(msgspec.Struct, frozen=True):
-    """That waits for clients. `pid` 0: unknown."""
+    """A socket that waits for clients. `pid` 0: unknown."""
 
     protocol: str
     address: str
@@ -66,7 +66,7 @@ def cards() -> tuple[Card, ...]:
 
 
 def ports(known: Sequence[Socket], programs: Collection[str], pids: Collection[int]) -> Iterator[Fact]:
-    """Those of the service (`serves`), by its processes or its programs, and those of all others (`taken`)."""
+    """The ports of the service (`serves`), by its processes or its programs, and those of all others (`taken`)."""
     own = () if pids else [program for program in programs if not _INTERPRETERS.search(program)]
     for each in known:
         name = f"{each.protocol} {each.address} {each.port}"
@@ -95,7 +95,7 @@ def commands(pids: Iterable[int]) -> dict[str, str]:
 
 
 def family(pids: Iterable[int]) -> set[int]:
-    """With all that descend from them."""
+    """These processes, with all that descend from them."""
     children: dict[int, list[int]] = {}
     for place in Path("/proc").glob("[0-9]*/stat"):
         try:
@@ -112,7 +112,7 @@ def family(pids: Iterable[int]) -> set[int]:
 
 
 def addresses(agent: str, parameters: Mapping[str, str], known: Sequence[Card]) -> Iterator[Fact]:
-    """Of a floating address: the network of which a card is a part, and whether that has a link."""
+    """The facts of a floating address: the network of which a card is a part, and whether that has a link."""
     if nic := parameters.get("nic", "").partition(":")[0]:
         yield Fact("card", nic, _state([each for each in known if each.name == nic]), "nic")
     if agent not in ADDRESS_AGENTS:
@@ -139,7 +139,7 @@ def addresses(agent: str, parameters: Mapping[str, str], known: Sequence[Card]) 
 
 
 def way_out() -> Iterator[Fact]:
-    """To clients in other networks."""
+    """Whether there is a default route, to clients in other networks."""
     found = output(["ip", "-o", "route", "show", "default"]).strip()
     yield Fact("way-out", "default", "present" if found else "")
 

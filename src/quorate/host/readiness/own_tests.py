@@ -12,7 +12,7 @@ from quorate.model.readiness import Candidate
 
 
 class Test(msgspec.Struct, frozen=True, kw_only=True):
-    """`user`: as whom it is run; "": root."""
+    """A command by which a service checks its own configuration. `user`: as whom it is run; "": root."""
 
     argv: tuple[str, ...]
     user: str = ""
@@ -52,7 +52,7 @@ def _mysql(given: Mapping[str, str]) -> tuple[str, ...] | None:
 
 
 def _anything(given: Mapping[str, str]) -> tuple[str, ...] | None:
-    """haproxy is run like this, for want of an agent of its own."""
+    """The test for the agent `anything`. haproxy is run like this, for want of an agent of its own."""
     program, options = given.get("binfile", ""), given.get("cmdline_options", "").split()
     if os.path.basename(program) != "haproxy" or "-f" not in options[:-1]:
         return None
@@ -79,7 +79,8 @@ _TESTS: Mapping[str, _Maker] = {
 
 
 def of(candidate: Candidate) -> Test | None:
-    """None: there is no such test, or its program is missing, which is seen elsewhere."""
+    """The test that a service has for its own configuration. None: there is no such test, or its program is missing, which is seen
+    elsewhere."""
     maker = _TESTS.get(candidate.agent)
     given = candidate.all_parameters
     argv = maker(given) if maker is not None else None

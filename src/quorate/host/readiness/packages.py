@@ -23,7 +23,7 @@ _MERGED = ("/bin/", "/sbin/", "/lib/", "/lib64/")
 
 
 class Package(msgspec.Struct, frozen=True, kw_only=True):
-    """`state`: as dpkg has it, "ii" when all is well."""
+    """An installed package. `state`: as dpkg has it, "ii" when all is well."""
 
     version: str
     state: str = "ii"
@@ -87,7 +87,7 @@ def _owners_by_rpm(paths: Iterable[str]) -> dict[str, str]:
 
 
 def with_needed(names: Iterable[str], known: Mapping[str, Package]) -> tuple[str, ...]:
-    """With what they depend on."""
+    """These packages, with those that they depend on."""
     found = dict.fromkeys(name for name in names if name in known)
     edge = tuple(found)
     for _ in range(_DEPTH_MAX):
@@ -97,7 +97,8 @@ def with_needed(names: Iterable[str], known: Mapping[str, Package]) -> tuple[str
 
 
 def facts(known: Mapping[str, Package], files: Iterable[str], programs: Iterable[str]) -> Iterator[Fact]:
-    """`known`: all that are installed. `files`: all that were reached and exist; `programs`: those that run."""
+    """The facts of the packages to which a service's files belong. `known`: all that are installed. `files`: all that were reached and
+    exist; `programs`: those that run."""
     if not known:
         return
     of = owners(dict.fromkeys((*programs, *files)))

@@ -45,7 +45,7 @@ def group_name(number: int) -> str:
 
 
 def kind_of(path: str) -> str:
-    """Behind links; "" where there is nothing."""
+    """The kind of file at a path, behind links; "" where there is nothing."""
     try:
         mode = os.stat(path).st_mode
     except OSError:
@@ -54,7 +54,7 @@ def kind_of(path: str) -> str:
 
 
 class Contents:
-    """`marks`: words that differ between nodes by nature."""
+    """Makes salted digests of files, by which nodes compare them. `marks`: words that differ between nodes by nature."""
 
     def __init__(self, salt: bytes, marks: Sequence[str]) -> None:
         self._salt = salt[:64]
@@ -90,7 +90,7 @@ class Contents:
 
 
 def facts(path: str, by: str, contents: Contents, *, in_detail: bool = False) -> Iterator[Fact]:
-    """`in_detail`: line by line."""
+    """The facts of one path. `in_detail`: line by line."""
     kind = kind_of(path)
     yield Fact("path", path, kind, by)
     if not kind:
@@ -115,7 +115,7 @@ def facts(path: str, by: str, contents: Contents, *, in_detail: bool = False) ->
 
 
 def _of_pem(path: str, text: str, by: str, contents: Contents) -> Iterator[Fact]:
-    """Keys and certificates differ by node; a certificate must be valid, and for the names that clients use."""
+    """The facts of a PEM file. Keys and certificates differ by node; a certificate must be valid, and for the names that clients use."""
     if "PRIVATE KEY" in text:
         yield Fact("key", path, "present", by)
     if 0 < text.count(_CERTIFICATE.decode()) <= _CERTIFICATES_MAX:
@@ -136,7 +136,8 @@ def _of_pem(path: str, text: str, by: str, contents: Contents) -> Iterator[Fact]
 
 
 def all_facts(reach: Reach, disks: Sequence[str], contents: Contents) -> Iterator[Fact]:
-    """`disks`: mount points of the cluster's file systems. What lies on them moves with the service."""
+    """The facts of all paths that a service reaches. `disks`: mount points of the cluster's file systems. What lies on them moves with the
+    service."""
     for path, reached in reach.found.items():
         if path in disks:
             yield Fact("mount-point", path, kind_of(path), reached.by)
@@ -148,7 +149,8 @@ def all_facts(reach: Reach, disks: Sequence[str], contents: Contents) -> Iterato
 
 
 def folders_above(reach: Reach, disks: Sequence[str], contents: Contents) -> Iterator[Fact]:
-    """Of files that a service makes: the folder must be there before. Of those that are there: each folder on the way must let it in."""
+    """The facts of the folders above a service's files. Of files that a service makes: the folder must be there before. Of those that are
+    there: each folder on the way must let it in."""
     known = set(reach.found)
     for path, reached in reach.found.items():
         if not is_below(path, ("/etc", "/var", "/srv", "/opt", "/home")) or is_below(path, disks):

@@ -24,7 +24,7 @@ _DAY = 86_400
 
 
 def named(parameters: Mapping[str, str], texts: Iterable[str]) -> tuple[str, ...]:
-    """By parameters, and by lines such as `user www-data;`. Variables of the shell are no names."""
+    """The users and groups that are named by parameters, and by lines such as `user www-data;`. Variables of the shell are no names."""
     found = [
         value.partition(":")[0]
         for name, value in parameters.items()
@@ -36,7 +36,7 @@ def named(parameters: Mapping[str, str], texts: Iterable[str]) -> tuple[str, ...
 
 
 def facts(names: Iterable[str], owners: Iterable[str]) -> Iterator[Fact]:
-    """`names`: of users or groups; `owners`: "user:group" of the files that were reached."""
+    """The facts of a service's users and groups. `names`: of users or groups; `owners`: "user:group" of the files that were reached."""
     users = dict.fromkeys(names)
     groups = dict.fromkeys(users)
     for owner in owners:

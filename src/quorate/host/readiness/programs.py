@@ -15,7 +15,7 @@ PATH = "/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/sbin:/usr/local/bin"
 
 
 class Done(msgspec.Struct, frozen=True, kw_only=True):
-    """`code` None: it did not end in time. -1: it could not be run."""
+    """The result of a program. `code` None: it did not end in time. -1: it could not be run."""
 
     code: int | None
     out: str = ""

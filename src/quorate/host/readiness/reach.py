@@ -30,7 +30,7 @@ _PEM = re.compile(r"-----BEGIN [A-Z ]+-----.*?-----END [A-Z ]+-----", re.DOTALL)
 
 
 class Reached(msgspec.Struct, frozen=True, kw_only=True):
-    """`by`: the parameter or the file that names it. `depth` 0: a parameter names it."""
+    """How a path was reached. `by`: the parameter or the file that names it. `depth` 0: a parameter names it."""
 
     by: str
     depth: int = 0
@@ -41,7 +41,7 @@ def is_below(path: str, folders: Iterable[str]) -> bool:
 
 
 def text_of(path: str) -> str | None:
-    """None: it is no text, too long, or cannot be read."""
+    """The text of a file. None: it is no text, too long, or cannot be read."""
     try:
         if not os.path.isfile(path) or os.path.getsize(path) > FILE_BYTES_MAX:
             return None
@@ -55,7 +55,8 @@ def text_of(path: str) -> str | None:
 
 
 class Reach:
-    """`found`: by path, in the order in which they were named. `texts`: of the files that were read. `patterns`: what each has matched."""
+    """Finds the files that a service needs, from its parameters and the files that these name. `found`: by path, in the order in which they
+    were named. `texts`: of the files that were read. `patterns`: what each has matched."""
 
     def __init__(self) -> None:
         self.found: dict[str, Reached] = {}
@@ -66,7 +67,7 @@ class Reach:
         self._waiting: deque[tuple[str, str, tuple[str, ...], int]] = deque()  # text, who says it, folders, depth
 
     def follow(self, parameters: Mapping[str, str], files: Iterable[str] = ()) -> None:
-        """`files`: named by something else than a parameter, such as the service's unit."""
+        """Follow all paths in the parameters. `files`: named by something else than a parameter, such as the service's unit."""
         for name, value in parameters.items():
             self._variables.setdefault(name, value)
             self._waiting.append((value, name, (), 0))

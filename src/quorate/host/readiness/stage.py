@@ -28,7 +28,8 @@ _WORDS_MAX = 300
 
 
 def facts(look: Look, candidate: Candidate, paths: Iterable[str]) -> Iterator[Fact | Said]:
-    """Sentences say what could not be checked."""
+    """Run the agent's `validate-all` and the service's own test, and give their results as facts. Sentences say what could not be
+    checked."""
     away = [place for place, is_mounted in look.disks.items() if not is_mounted]
     test = own_tests.of(candidate)
     runs = [
@@ -73,7 +74,7 @@ def facts(look: Look, candidate: Candidate, paths: Iterable[str]) -> Iterator[Fa
 
 
 def _verdict(code: int | None, text: str) -> str:
-    """ "0", or the code with the reason. Times and process numbers are left out: nodes are compared by it."""
+    """The result of a test: "0", or the code with the reason. Times and process numbers are left out: nodes are compared by it."""
     if code == 0:
         return "0"
     if code is None:

@@ -58,7 +58,7 @@ def mount(*arguments: str) -> None:
 
 
 def mounted() -> list[str]:
-    """At and below the covered folders, the upper ones first; each place once."""
+    """The mount points at and below the covered folders, the upper ones first; each place once."""
     found: dict[str, None] = dict.fromkeys(os.path.realpath(folder) for folder in COVERED if os.path.isdir(folder))
     with open("/proc/self/mountinfo") as file:
         rows = [line.split() for line in file]
@@ -74,7 +74,7 @@ def mounted() -> list[str]:
 
 
 def cover() -> list[tuple[str, str]]:
-    """(folder, where what is written to it goes) of each."""
+    """Cover the folders with overlays. Return (folder, where what is written to it goes) of each."""
     mount("-t", "tmpfs", "-o", "mode=1777,size=64m", "quorate-stage", "/tmp")
     os.mkdir(ROOM, 0o700)
     places = mounted()
@@ -104,7 +104,7 @@ def cover() -> list[tuple[str, str]]:
 
 
 def furnish(disks: list[str], folders: list[str]) -> None:
-    """Empty disks in place of those that are on another node."""
+    """Mount empty disks in place of those that are on another node."""
     for disk in disks:
         if os.path.isdir(disk):
             mount("-t", "tmpfs", "-o", "mode=1777,size=16m", "quorate-stage", disk)
@@ -115,7 +115,7 @@ def furnish(disks: list[str], folders: list[str]) -> None:
 
 
 def open_network() -> None:
-    """Its own: the loopback is up, and addresses that are on another node can be bound."""
+    """Set up this process's own network: the loopback is up, and addresses that are on another node can be bound."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as own:
         asked = struct.pack("16sH14x", b"lo", 0)
         flags = struct.unpack("16sH14x", fcntl.ioctl(own, SIOCGIFFLAGS, asked))[1]

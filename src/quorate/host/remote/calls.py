@@ -38,8 +38,8 @@ Post = Callable[[events.Outer], None]
 
 
 class Calls:
-    """`post` takes the events for the manager; `heard` waits until it has handled what a remote node has said: so that
-    comes in turn with all else, however much it is. Made inside the running loop."""
+    """The manager's connections to remote nodes. `post` takes the events for the manager; `heard` waits until it has handled what a remote
+    node has said: so that comes in turn with all else, however much it is. Made inside the running loop."""
 
     def __init__(self, settings: Settings, secrets: Path, post: Post, heard: Callable[[str], Awaitable[None]] | None = None) -> None:
         self._settings = settings
@@ -123,7 +123,8 @@ class Calls:
 
     @staticmethod
     async def _reach(effect: effects.CallRemote, keys: remote_key.RemoteKey) -> Link:
-        """While the cluster's key is being changed the remote node may have the former one. Raises Broken."""
+        """Connect to a remote node, and try each key. While the cluster's key is being changed the remote node may have the former one.
+        Raises Broken."""
         for key in keys.keys[:-1]:
             try:
                 return await call(effect.address, effect.port, key)
@@ -181,7 +182,7 @@ class Calls:
             self._post(events.ClientGone(client=number))
 
     def answer(self, number: int, answer: protocol.Answer) -> None:
-        """For a client with a number from `remote.FIRST_CLIENT` on."""
+        """Send an answer to a client on a remote node, which is one with a number from `remote.FIRST_CLIENT` on."""
         found = self._clients.get(number)
         if found is None:
             return

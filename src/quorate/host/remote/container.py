@@ -21,7 +21,7 @@ _PASSED_ON = (signal.SIGTERM, signal.SIGINT)
 
 
 def boot_id() -> str:
-    """Of this start of the container. The kernel's is the same for all of them, but nothing of a former one runs any more."""
+    """The boot id of this start of the container. The kernel's is the same for all of them, but nothing of a former one runs any more."""
     began = Path("/proc/1/stat").read_text().rpartition(")")[2].split()[19]
     return hashlib.sha256(f"{clock.boot_id()} {os.readlink('/proc/self/ns/pid')} {began}".encode()).hexdigest()[:32]
 
@@ -43,8 +43,8 @@ def log_file(path: Path = Path(LOG_FILE)) -> str:
 
 
 def leave_process_one() -> None:
-    """Returns in a child. Process 1 stays behind and collects the orphans of services: a daemon that has ended and was not collected
-    still looks alive to its agent. It ends, and the container with it, when the child does."""
+    """Fork if this is process 1, and return in the child. Process 1 stays behind and collects the orphans of services: a daemon that has
+    ended and was not collected still looks alive to its agent. It ends, and the container with it, when the child does."""
     if os.getpid() != 1:
         return
     signal.pthread_sigmask(signal.SIG_BLOCK, _PASSED_ON)

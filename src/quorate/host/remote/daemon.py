@@ -51,7 +51,7 @@ _RC_DISCONNECTED = 102
 
 
 class Daemon:
-    """Made inside the running loop; `finished` gives the exit code."""
+    """The daemon of a remote node. It is made inside the running loop; `finished` gives the exit code."""
 
     def __init__(self, key_file: Path, name: str, run: Path, log: Log, boot_id: str = "") -> None:
         self.finished: asyncio.Future[int] = asyncio.get_running_loop().create_future()
@@ -75,7 +75,7 @@ class Daemon:
         self._looking = asyncio.get_running_loop().create_task(self._look())
 
     async def serve(self, address: str | None, port: int) -> int:
-        """Until it is told to stop, and the cluster has let it go."""
+        """Serve the cluster until this process is told to stop, and the cluster has let it go."""
         for orphan in self._agents.prepare():
             severity = "error" if orphan.outcome == "survives" else "notice"
             self._log.write(severity, "orphan", {"what": orphan.what, "pid": str(orphan.pid), "outcome": orphan.outcome})
@@ -162,8 +162,8 @@ class Daemon:
     # ---- sessions ---------------------------------------------------------------------------------------------------
 
     def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """For one more, the address that has most strangers loses its oldest: who connects and says nothing keeps no host of the cluster
-        out."""
+        """Accept a connection. For one more, the address that has most strangers loses its oldest: who connects and says nothing keeps no
+        host of the cluster out."""
         strangers = {task: address for task, address in self._callers.items() if address}
         if len(strangers) >= CALLERS_MAX:
             most = Counter(strangers.values()).most_common(1)[0][0]
@@ -222,7 +222,7 @@ class Daemon:
                 self._carry_out(self._node.lost(clock.now()))
 
     def _keys(self) -> Sequence[AuthKey]:
-        """Read for each caller: a new file counts at once."""
+        """The keys of the key file. It is read for each caller: a new file counts at once."""
         return load_key(self._key_file).keys
 
     def _hear(self, data: bytes) -> None:
@@ -254,7 +254,7 @@ class Daemon:
     # ---- commands that are called here ------------------------------------------------------------------------------
 
     def _asked(self, event: events.Event) -> None:
-        """From the local socket, by whom the kernel says."""
+        """Pass a request from the local socket to the cluster, as from the user whom the kernel names."""
         match event:
             case events.Asked(request=request) if self._session is None:
                 why = "no node of the cluster is connected to this remote node; `crm_mon` on a cluster node tells more"
@@ -269,7 +269,7 @@ class Daemon:
 
 
 def _address_of(writer: asyncio.StreamWriter) -> str:
-    """"?" of one who has gone."""
+    """The address of a caller; "?" for one who has gone."""
     return str((writer.get_extra_info("peername") or ("?",))[0])
 
 
@@ -283,7 +283,7 @@ def is_in_use(path: Path) -> bool:
 
 
 def load_key(path: Path) -> remote_key.RemoteKey:
-    """Raises AuthKeyError."""
+    """Read this remote node's key. Raises AuthKeyError."""
     return remote_key.parse(read_private(path, say("keys.make-this-remote")), str(path))
 
 

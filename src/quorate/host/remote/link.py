@@ -30,7 +30,8 @@ class Broken(Exception):
 
 
 class Link:
-    """`send` never waits. `serve` gives every message to `hear`, and ends with Broken."""
+    """An encrypted connection between a cluster node and a remote node. `send` never waits. `serve` gives every message to `hear`, and ends
+    with Broken."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, seal: Seal) -> None:
         self._reader = reader
@@ -52,8 +53,8 @@ class Link:
         self._writer.write(frames.frame(sealed))
 
     async def serve(self, hear: Callable[[bytes], None], poke: bytes, handled: Callable[[], Awaitable[None]] | None = None) -> None:
-        """Until the connection ends, which is always by Broken. `poke`: the message that says nothing but that this side lives. `handled`:
-        awaited before the next message is read, so that the other side cannot say more than is worked off."""
+        """Receive messages until the connection ends, which is always by Broken. `poke`: the message that says nothing but that this side
+        lives. `handled`: awaited before the next message is read, so that the other side cannot say more than is worked off."""
         poking = asyncio.get_running_loop().create_task(self._poke(poke))
         try:
             while True:
@@ -87,7 +88,7 @@ class Link:
 
 
 async def call(address: str, port: int, key: AuthKey) -> Link:
-    """To a remote node. Raises Broken."""
+    """Connect to a remote node. Raises Broken."""
     try:
         async with asyncio.timeout(GREETING_S):
             async with asyncio.timeout(CONNECT_S):
@@ -129,7 +130,7 @@ async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, key
 
 
 def _set(writer: asyncio.StreamWriter) -> None:
-    """Small messages go at once."""
+    """Set a connection up so that small messages go at once."""
     connection = writer.get_extra_info("socket")
     if connection is not None:
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

@@ -61,7 +61,7 @@ class Outcome(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Hello(msgspec.Struct, frozen=True, array_like=True):
-    """First frame to whoever connects: whom to kill when a run takes too long."""
+    """The first frame to whoever connects: whom to kill when a run takes too long."""
 
     process: int
 
@@ -85,11 +85,11 @@ class Inputs:
             self._next = 0
 
     def name(self, kept: int = KEPT) -> str:
-        """Of the next input; "" when none is kept."""
+        """The file name of the next input; "" when none is kept."""
         return str(self._path(self._next % most)) if (most := _most(kept)) else ""
 
     def keep(self, cib: bytes, kept: int = KEPT) -> None:
-        """Returns at once, unless WAITING_MAX are still to be written."""
+        """Queue an input to be written. Returns at once, unless WAITING_MAX are still to be written."""
         if self._thread is None:
             self._thread = threading.Thread(target=self._work, name="inputs", daemon=True)
             self._thread.start()
@@ -99,7 +99,7 @@ class Inputs:
         self._jobs.put((number, most, cib))
 
     def wait(self) -> None:
-        """Until all are written."""
+        """Wait until all inputs are written."""
         self._jobs.join()
 
     def _path(self, number: int) -> Path:
@@ -119,13 +119,13 @@ class Inputs:
             self._jobs.task_done()
 
     def _write(self, number: int, cib: bytes) -> None:
-        """Losing one is no harm: nothing but people's curiosity depends on it."""
+        """Write one input. Losing one is no harm: nothing but people's curiosity depends on it."""
         with contextlib.suppress(OSError):
             atomic_file.write(self._path(number), bz2.compress(cib, 6), 0o640, durable=False, is_masked=True)  # passwords are in it
             self._mark.write_text(str(number))
 
     def _drop(self, most: int) -> None:
-        """Those beyond the number that is kept."""
+        """Remove the inputs beyond the number that is kept."""
         for path in self._directory.glob("pe-input-*.bz2"):
             number = path.name.removeprefix("pe-input-").removesuffix(".bz2")
             if number.isdecimal() and int(number) >= most:
@@ -138,7 +138,7 @@ def _most(kept: int) -> int:
 
 
 def serve(listener: socket.socket, schedule: Schedule, inputs: Inputs, log: Log) -> None:
-    """For ever: one connection after the other, one piece of work after the other."""
+    """Serve for ever: one connection after the other, one piece of work after the other."""
     listener.setblocking(True)
     while True:
         connection, _ = listener.accept()

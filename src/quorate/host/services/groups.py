@@ -25,7 +25,7 @@ class NoGroups(Exception):
 
 
 def own_group(process: str = "self") -> Path:
-    """Of a process. Raises NoGroups."""
+    """The control group of a process. Raises NoGroups."""
     try:
         lines = Path("/proc", process, "cgroup").read_text().splitlines()
     except OSError as error:
@@ -52,7 +52,8 @@ def place_of(path: str) -> Path:
 
 
 def leave() -> None:
-    """For a process that the agent of one service has started, and that serves others, too: a stop of the first must not end it."""
+    """Leave the service's control group. For a process that the agent of one service has started, and that serves others, too: a stop of
+    the first must not end it."""
     try:
         own = own_group()
         if own.parent.name.partition("-")[0] == FOLDER:
@@ -62,7 +63,8 @@ def leave() -> None:
 
 
 class Groups:
-    """`run_directory`: several nodes may run in one group, as in tests; each has another such directory."""
+    """The control groups of this node's services. `run_directory`: several nodes may run in one group, as in tests; each has another such
+    directory."""
 
     def __init__(self, run_directory: Path) -> None:
         self._folder = FOLDER if run_directory == RUN_DIRECTORY else f"{FOLDER}-{zlib.crc32(os.fsencode(run_directory)):08x}"
@@ -84,13 +86,13 @@ class Groups:
             self._base, self.why_not = base, ""
 
     def of(self, service: str) -> Path | None:
-        """Where its group is, if it has one."""
+        """The path of a service's group, if it can have one."""
         if self._base is None or "/" in service or len(os.fsencode(service)) > _NAME_BYTES_MAX:
             return None
         return self._base / service
 
     def make(self, service: str) -> Path | None:
-        """systemd removes empty groups, so it is made for each start. None: there can be none."""
+        """Make a service's group. systemd removes empty groups, so it is made for each start. None: there can be none."""
         place = self.of(service)
         if place is None:
             return None
@@ -113,7 +115,7 @@ class Groups:
         return tuple(int(number) for number in text.rpartition(b"\n")[0].split()[:PROCESSES_MAX])
 
     def remove(self, service: str) -> None:
-        """If nothing is in it."""
+        """Remove a service's group if nothing is in it."""
         place = self.of(service)
         if place is not None:
             _remove(place)
@@ -126,7 +128,7 @@ class Groups:
             _remove(self._base)
 
     def names(self) -> tuple[str, ...]:
-        """Of the services that have a group."""
+        """The names of the services that have a group."""
         return tuple(place.name for place in self._services())
 
     def _services(self) -> list[Path]:

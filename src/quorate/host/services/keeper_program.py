@@ -49,7 +49,8 @@ def begin(command: list[str]) -> int:
 
 
 def wait(agent: int) -> int:
-    """Its exit code, or minus the signal. Others that end meanwhile are reaped: a zombie would look alive to who asks for its number."""
+    """Wait for the agent, and return its exit code, or minus the signal. Others that end meanwhile are reaped: a zombie would look alive to
+    who asks for its number."""
     code = None
     while True:
         try:
@@ -82,7 +83,7 @@ def descendants(first: list[int]) -> Iterator[int]:
 
 
 def is_in_session(pid: int) -> bool:
-    """Of a login. What is in another unit of systemd has its own manager, and stays there."""
+    """Whether a process is in the session of a login. What is in another unit of systemd has its own manager, and stays there."""
     try:
         with open(f"/proc/{pid}/cgroup") as file:
             path = next((line.strip()[3:] for line in file if line.startswith("0::")), "")
@@ -106,7 +107,7 @@ def bring_home(first: list[int], group: str) -> None:
 
 
 def told(pid: int) -> list[object]:
-    """Its number, when it began (clock ticks after boot), and its program; nothing of one that has ended."""
+    """What is reported of a process: its number, when it began (clock ticks after boot), and its program; nothing of one that has ended."""
     try:
         with open(f"/proc/{pid}/stat", "rb") as file:
             fields = file.read().rpartition(b")")[2].split()
@@ -116,7 +117,7 @@ def told(pid: int) -> list[object]:
 
 
 def record(path: str, text: dict[str, object]) -> None:
-    """Whole or not at all: the manager may look at any time."""
+    """Write the keeper's record, whole or not at all: the manager may look at any time."""
     directory, name = os.path.split(path)
     beside = f"{directory}/.new-{name}"  # as `atomic_file` calls what is not finished
     try:
@@ -128,7 +129,7 @@ def record(path: str, text: dict[str, object]) -> None:
 
 
 def end_as(code: int) -> None:
-    """As the agent has ended: with its code, or by its signal, but without another core file."""
+    """End this process as the agent has ended: with its code, or by its signal, but without another core file."""
     if code >= 0:
         os._exit(code)
     ctypes.CDLL(None).prctl(PR_SET_DUMPABLE, 0, 0, 0, 0)

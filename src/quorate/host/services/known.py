@@ -52,7 +52,8 @@ _RECORD = msgspec.json.Decoder(Record)
 
 
 class Services:
-    """`run_directory`: of this node. `tell` hears when a service may have ended."""
+    """Knows the processes of the services that run on this node. `run_directory`: of this node. `tell` hears when a service may have
+    ended."""
 
     def __init__(self, loop: Loop, run_directory: Path, tell: Callable[[ServiceNews], None]) -> None:
         self.groups = Groups(run_directory)
@@ -94,7 +95,7 @@ class Services:
     # ---- before and after an action --------------------------------------------------------------------------------------
 
     def begun(self, service: str) -> str:
-        """Before an action of BRINGING: the control group that its agent enters, "" where there can be none."""
+        """Prepare for an action of BRINGING. Return the control group that its agent enters, "" where there can be none."""
         file = self._file(service)
         if file is not None:
             file.unlink(missing_ok=True)
@@ -138,7 +139,7 @@ class Services:
         return bool(mounts) or service in self._settling or self._watch.watches(service) or any(map(self._watch.has, given))
 
     def stops(self, service: str) -> None:
-        """Its agent is told to end it: what ends now is no news."""
+        """Stop watching a service whose agent is told to end it: what ends now is no news."""
         self._watch.forget(service)
 
     def answered(self, service: str) -> None:
@@ -172,7 +173,7 @@ class Services:
         return found | {name: Place(group=group) for name, group in self._units.items()}
 
     def runs_in(self, service: str, group: str) -> None:
-        """`group`: of its unit, as systemd names it; "": it runs no more."""
+        """Note the control group of a service that systemd runs. `group`: of its unit, as systemd names it; "": it runs no more."""
         self._units.pop(service, None)
         if group:
             with contextlib.suppress(NoGroups):
@@ -216,7 +217,7 @@ class Services:
                 file.unlink(missing_ok=True)
 
     def _settled(self, service: str, known: tuple[Process, ...]) -> None:
-        """Those that were forked since, if it is still the same start."""
+        """Add the processes that were forked since the service's start, if it is still the same start."""
         self._settling.discard(service)
         if self._first.get(service) != known:
             return
@@ -227,7 +228,7 @@ class Services:
     # ---- events ----------------------------------------------------------------------------------------------------------
 
     def _look_at(self, service: str) -> None:
-        """From now on its end is heard."""
+        """Watch a service's processes, so that its end is heard from now on."""
         first = sorted(self._first.get(service, ()), key=lambda each: (each.began, each.pid))[:WATCHED_MAX]
         is_restless = self._restless[service] >= RESTLESS  # a script that starts one program after the other
         self._lines[service] = tuple((each,) if is_restless else line_below(each) for each in first)

@@ -19,8 +19,8 @@ _CHILDREN_MAX = 2000
 
 
 class Process(msgspec.Struct, frozen=True, array_like=True):
-    """`began`: clock ticks after boot. With the number it names one process, as the number alone does not. `program`: its file, "" where
-    the kernel does not say."""
+    """One process. `began`: clock ticks after boot. With the number it names one process, as the number alone does not. `program`: its
+    file, "" where the kernel does not say."""
 
     pid: int
     began: int
@@ -32,7 +32,7 @@ class Process(msgspec.Struct, frozen=True, array_like=True):
         return found is not None and found[2] == self.began and found[0] not in _ENDED
 
     def send(self, number: signal.Signals) -> None:
-        """Never to a stranger who has got the same number."""
+        """Send a signal, but never to a stranger who has got the same number."""
         with contextlib.suppress(OSError):
             descriptor = os.pidfd_open(self.pid)
             try:
@@ -51,7 +51,7 @@ def look(pid: int) -> tuple[Process, int] | None:
 
 
 def program_of(pid: int) -> str:
-    """Readable for all who are told of it, also if the name of the file is in no encoding."""
+    """The path of a process's program. It is readable for all who are told of it, also if the name of the file is in no encoding."""
     try:
         return os.readlink(os.fsencode(f"/proc/{pid}/exe")).decode(errors="backslashreplace").removesuffix(_DELETED)
     except OSError:
@@ -59,7 +59,7 @@ def program_of(pid: int) -> str:
 
 
 def topmost(pids: Iterable[int], dying: int = 0) -> tuple[Process, ...]:
-    """Those that live and whose parent is none of them. `dying`: a process group that was killed, and may need a moment."""
+    """The processes that live and whose parent is none of them. `dying`: a process group that was killed, and may need a moment."""
     found = {pid: each for pid in pids if (each := look(pid)) is not None and not (dying and _is_in_group(pid, dying))}
     return tuple(process for process, parent in found.values() if parent not in found)
 
@@ -92,7 +92,7 @@ def children(pid: int) -> list[int]:
 
 
 def _stat(pid: int) -> tuple[bytes, int, int] | None:
-    """State, parent, and when it began."""
+    """The state of a process, its parent, and when it began."""
     try:
         fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
     except OSError:

@@ -26,7 +26,8 @@ NAMED_MAX = 10
 
 
 class Remains(msgspec.Struct, frozen=True, kw_only=True):
-    """Processes in words. `ended`: there were such, and they are gone. `stay`: they could not be ended. `others`: left alone."""
+    """The processes that a stop has left behind, in words. `ended`: there were such, and they are gone. `stay`: they could not be ended.
+    `others`: left alone."""
 
     ended: tuple[str, ...] = ()
     stay: tuple[str, ...] = ()
@@ -55,7 +56,7 @@ class Clearing:
         self._go_on()
 
     def _go_on(self) -> None:
-        """Once more for those that were forked meanwhile."""
+        """Look at what is left of the service, and end it step by step. Each round also finds the processes that were forked meanwhile."""
         found = [known[0] for pid in self._processes() if (known := look(pid)) is not None]
         own = [each for each in found if each.program in self._programs]
         elapsed = (clock.now() - self._begun) / SECOND
@@ -76,5 +77,5 @@ class Clearing:
 
 
 def named(processes: Collection[Process]) -> tuple[str, ...]:
-    """For people: "12 (nginx)"; of very many the first."""
+    """Name processes for people: "12 (nginx)"; of very many the first."""
     return tuple(f"{each.pid} ({PurePath(each.program).name or '?'})" for each in list(processes)[:NAMED_MAX])

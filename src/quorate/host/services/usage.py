@@ -33,14 +33,15 @@ class Place(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Usage(msgspec.Struct, frozen=True, kw_only=True):
-    """`cpu_s`: seconds of a processor so far; it can fall when processes end that are in no group."""
+    """The memory and processor time that a service uses. `cpu_s`: seconds of a processor so far; it can fall when processes end that are in
+    no group."""
 
     memory_mib: int
     cpu_s: float
 
 
 def usage_of(place: Place) -> Usage | None:
-    """None: nothing of it runs that this node knows."""
+    """Measure what a service uses. None: nothing of it runs that this node knows."""
     groups = list(_groups(place.group))
     inside = {pid for group in groups for pid in _processes(group)}
     outside = set(_below(place.first)) - inside
@@ -65,7 +66,7 @@ def room(meminfo: Path = Path("/proc/meminfo")) -> tuple[int, int]:
 
 
 def _groups(top: str) -> Iterator[str]:
-    """It and those below, which containers and some units have."""
+    """A control group and those below it, which containers and some units have."""
     waiting, seen = [top] if top else [], 0
     while waiting and seen < _GROUPS_MAX:
         yield (group := waiting.pop())
@@ -82,7 +83,7 @@ def _processes(group: str) -> list[int]:
 
 
 def _below(first: tuple[int, ...]) -> Iterator[int]:
-    """Those that live, with all that they have started."""
+    """The processes that live, with all that they have started."""
     waiting, seen = [pid for pid in first if _read(f"/proc/{pid}/stat")], 0
     while waiting and seen < PROCESSES_MAX:
         yield (pid := waiting.pop())
@@ -94,7 +95,7 @@ def _below(first: tuple[int, ...]) -> Iterator[int]:
 
 
 def _counted(group: str) -> int | None:
-    """By the kernel, where the memory controller is on for this group, as it is for systemd's units."""
+    """The memory of a group as the kernel counts it, where the memory controller is on for this group, as it is for systemd's units."""
     found = dict(line.split() for line in _read(f"{group}/memory.stat").splitlines())
     if b"anon" not in found:
         return None
@@ -128,7 +129,7 @@ def _spent_by_group(group: str) -> float | None:
 
 
 def _ticks(pid: int) -> int:
-    """With those of its children that have ended."""
+    """The processor time of a process in clock ticks, with that of its children that have ended."""
     fields = _read(f"/proc/{pid}/stat").rpartition(b")")[2].split()
     return sum(map(int, fields[11:15]))
 

@@ -36,8 +36,9 @@ class Loop(Protocol):
 
 
 class Watch:
-    """`ended` gets the service and the process that has ended, None when the group of the service is empty; `removed` gets the address, and
-    `unmounted` the place. `begin` before anything else."""
+    """Hears from the kernel when processes end, addresses are removed, or file systems are unmounted. `ended` gets the service and the
+    process that has ended, None when the group of the service is empty; `removed` gets the address, and `unmounted` the place. `begin`
+    before anything else."""
 
     def __init__(
         self,
@@ -70,7 +71,7 @@ class Watch:
             self._add(table, select.EPOLLPRI, lambda: None)
 
     def watch(self, service: str, processes: Iterable[Process], group: Path | None) -> int:
-        """In place of what was watched of it. Returns how many processes are."""
+        """Watch these processes of a service, in place of those that were watched. Returns how many are watched."""
         self.forget(service)
         if self._poll.closed:
             return 0
@@ -170,7 +171,7 @@ class Watch:
 
 @contextlib.contextmanager
 def _kept(descriptor: int) -> Iterator[int]:
-    """Closed if it cannot be watched."""
+    """Close a descriptor if the block fails to watch it."""
     try:
         yield descriptor
     except OSError:
@@ -191,7 +192,7 @@ def _is_own_address(text: str) -> bool:
 
 
 def removed_addresses(data: bytes) -> list[str]:
-    """Of netlink messages."""
+    """The addresses whose removal these netlink messages report."""
     found = []
     while len(data) >= _HEADER.size:
         length, kind, _, _, _ = _HEADER.unpack_from(data)

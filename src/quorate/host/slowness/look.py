@@ -39,7 +39,8 @@ class Seen:
 
 
 class Look:
-    """`is_kept`: the first process is a keeper. Its oldest child is the agent, and the others are the service."""
+    """One look at what the processes of a slow action wait for. `is_kept`: the first process is a keeper. Its oldest child is the agent,
+    and the others are the service."""
 
     def __init__(self, first: int, group: str, service: list[int], *, is_kept: bool) -> None:
         if is_kept:
@@ -94,7 +95,7 @@ class Look:
     # ---- what a wait is about --------------------------------------------------------------------------------------------
 
     def _details(self, pid: int, moment: tasks.Moment) -> dict[str, Any]:
-        """Of one that sleeps until something happens."""
+        """What a thread waits for, if it sleeps until something happens."""
         if moment.state != "S":
             return {}
         told: dict[str, Any] = {}
@@ -140,7 +141,8 @@ class Look:
         return self._link(found)
 
     def _servers(self, pid: int, inodes: list[int], listener: int) -> list[int]:
-        """`listener`: of a socket in the file system, who began to listen; maybe its child answers."""
+        """The processes at the other end of these sockets. `listener`: of a socket in the file system, who began to listen; maybe its child
+        answers."""
         near = [each for each in dict.fromkeys((*self._known(), *tasks.tree([listener] if listener else []))) if each != pid]
         found = sockets.owners(inodes, near) or ([listener] if listener and listener != pid and tasks.stat(listener) else [])
         if not found and inodes:
@@ -148,7 +150,7 @@ class Look:
         return self._link(found)
 
     def _link(self, found: list[int]) -> list[int]:
-        """From now on they are looked at, too."""
+        """Look at these processes too from now on, as far as there is room."""
         for each in found[:LINKED_MAX]:
             if len(self._linked) < LINKED_MAX:
                 self._linked[each] = None
@@ -204,7 +206,7 @@ class Look:
 
 
 def _since(seen: Seen, first: int, last: int) -> int:
-    """In ms. One that began during the look has done all of it in this time."""
+    """By how many ms a counter has grown during the look. A process that began during the look has done all of it in this time."""
     return (last - (0 if seen.states.startswith("-") else first)) // 1_000_000
 
 
@@ -223,7 +225,7 @@ def _is_writable(pid: int, number: int) -> bool:
 
 
 def _is_frozen(pid: int) -> bool:
-    """Its control group, of version 2 or 1."""
+    """Whether a process's control group is frozen, in version 2 or 1."""
     for line in tasks.text(f"/proc/{pid}/cgroup").splitlines():
         _, controllers, path = line.split(":", 2)
         if not controllers and "frozen 1" in tasks.text(f"{_unified()}{path}/cgroup.events"):
@@ -238,15 +240,16 @@ def _unified() -> str:
 
 
 def _has_waiting_title(seen: Seen) -> bool:
-    """Only the end of the command line is looked at: it may hold passwords."""
+    """Whether a process of PostgreSQL says in its title that it waits. Only the end of the command line is looked at: it may hold
+    passwords."""
     if not seen.name.startswith("postgres"):
         return False
     return tasks.patiently(lambda: tasks.text(f"/proc/{seen.pid}/cmdline"), "").rstrip("\0 ").endswith(" waiting")
 
 
 def main(arguments: list[str]) -> None:
-    """First process of the operation, control group of the service ("": none), its first processes, ms for the look, and "kept" if the
-    first process is a keeper."""
+    """Take the look, and print its facts as JSON. The arguments: first process of the operation, control group of the service ("": none),
+    its first processes, ms for the look, and "kept" if the first process is a keeper."""
     first, group, service, window, kept = arguments
     look = Look(int(first), group, [int(each) for each in service.split()], is_kept=kept == "kept")
     before, begun = places.completed(), tasks.now_s()

@@ -26,7 +26,7 @@ class Mount(NamedTuple):
 
 
 def mounts(pid: int) -> list[Mount]:
-    """As the process sees them."""
+    """The mounts as a process sees them."""
     found = []
     for line in tasks.text(f"/proc/{pid}/mountinfo", 1024 * 1024).splitlines()[:MOUNTS_MAX]:
         before, _, behind = line.partition(" - ")
@@ -43,7 +43,7 @@ def _plain(text: str) -> str:
 
 
 def mount_of(path: str, known: list[Mount]) -> Mount | None:
-    """By its path alone. Of several at one point the last one hides the others."""
+    """The mount that holds a file, by its path alone. Of several at one point the last one hides the others."""
     best = None
     for each in known:
         inside = path == each.point or path.startswith(each.point.rstrip("/") + "/")
@@ -53,7 +53,7 @@ def mount_of(path: str, known: list[Mount]) -> Mount | None:
 
 
 class Walk:
-    """From a path to where its symbolic links lead. `reached`: the part that is being asked for, also if no answer comes."""
+    """Follows a path to where its symbolic links lead. `reached`: the part that is being asked for, also if no answer comes."""
 
     def __init__(self, path: str) -> None:
         self.reached = "/"
@@ -108,7 +108,7 @@ def of_descriptor(pid: int, number: int) -> tuple[str, str]:
 
 
 def place(path: str, mount: str, known: list[Mount]) -> dict[str, Any] | None:
-    """For the facts."""
+    """The file system of a path, as it stands in the facts."""
     found = next((each for each in known if each.number == mount), None) if mount else mount_of(path, known)
     if found is None:
         return None
@@ -117,7 +117,7 @@ def place(path: str, mount: str, known: list[Mount]) -> dict[str, Any] | None:
 
 
 def _disk_of(mount: Mount) -> str:
-    """Its number: some file systems do not have that of their disk."""
+    """The device number of a mount's disk: some file systems do not have that of their disk."""
     if not mount.device.startswith("0:"):
         return mount.device
     if not mount.source.startswith("/dev/"):
@@ -137,7 +137,7 @@ def _disk_of(mount: Mount) -> str:
 
 
 def completed() -> dict[str, tuple[str, int]]:
-    """Of each block device: its name, and how many requests it has ended since the machine runs."""
+    """The name of each block device, and how many requests it has ended since the machine runs."""
     found = {}
     for line in tasks.text("/proc/diskstats", 1024 * 1024).splitlines():
         fields = line.split()

@@ -44,7 +44,7 @@ def waited_for(pid: int, moment: tasks.Moment) -> list[int]:
 
 
 def facts(pid: int, number: int, moment: tasks.Moment) -> dict[str, Any] | None:
-    """Of one descriptor; None if it is no socket or cannot be asked."""
+    """The facts of the socket behind one descriptor; None if it is no socket or cannot be asked."""
     inode = tasks.link(f"/proc/{pid}/fd/{number}")
     if not inode.startswith("socket:["):
         return None
@@ -202,7 +202,8 @@ def owners(inodes: list[int], asked: list[int], kind: str = "socket") -> list[in
 
 
 class _Connection(NamedTuple):
-    """`own`, `peer`: address and port, as the kernel packs them. `sent_ms`: ago; -1 where no data was sent, or none had come before."""
+    """A TCP connection. `own`, `peer`: address and port, as the kernel packs them. `sent_ms`: ago; -1 where no data was sent, or none had
+    come before."""
 
     own: bytes
     peer: bytes
@@ -226,7 +227,7 @@ def answered_ms(pids: list[int], operation: list[int]) -> int:
 
 
 def _sockets(pids: list[int]) -> set[int]:
-    """By inode."""
+    """The inodes of the sockets that these processes have open."""
     own = set()
     for pid in pids:
         try:
@@ -242,7 +243,7 @@ _IPV4_IN_IPV6 = bytes(10) + b"\xff\xff"
 
 
 def _connections(states: int) -> list[_Connection]:
-    """Source: `struct inet_diag_msg`, `struct tcp_info`."""
+    """The TCP connections in these states. Source: `struct inet_diag_msg`, `struct tcp_info`."""
     found: list[_Connection] = []
     for family in (socket.AF_INET, socket.AF_INET6):
         request = struct.pack("=BBBBI", family, socket.IPPROTO_TCP, 1 << 1, 0, states) + bytes(48)  # with INET_DIAG_INFO

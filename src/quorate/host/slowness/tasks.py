@@ -25,8 +25,8 @@ T = TypeVar("T")
 
 
 class Moment(NamedTuple):
-    """`state`: a letter, as `ps` has it. `call`: "" outside of any, "?" for one that is not known here. `ran`, `waited`: ns on a
-    processor, and ready without one, since it began."""
+    """What a thread does at one moment. `state`: a letter, as `ps` has it. `call`: "" outside of any, "?" for one that is not known here.
+    `ran`, `waited`: ns on a processor, and ready without one, since it began."""
 
     task: int
     state: str
@@ -46,7 +46,7 @@ def now_s() -> float:
 
 
 def text(path: str, most: int = 65536) -> str:
-    """"" where it cannot be read."""
+    """The text of a file; "" where it cannot be read."""
     try:
         with open(path, "rb") as file:  # buffered: the kernel gives a table page by page
             return (file.read(most) or b"").decode(errors="replace")
@@ -71,7 +71,8 @@ def patiently(ask: Callable[[], T], otherwise: T) -> T:
 
 
 def stat(pid: int, task: int = 0) -> list[str]:
-    """From the state on: field 3 of the kernel's documentation is the first. Nothing of one that has ended."""
+    """The fields of a process's `stat` file from the state on: field 3 of the kernel's documentation is the first. Nothing of one that has
+    ended."""
     place = f"/proc/{pid}/task/{task}/stat" if task else f"/proc/{pid}/stat"
     fields = text(place).rpartition(")")[2].split()
     return fields if len(fields) > 20 and fields[0] not in "ZX" else []
@@ -134,7 +135,7 @@ def children(pid: int) -> list[int]:
 
 
 def tree(first: list[int], most: int = CHILDREN_MAX) -> list[int]:
-    """They and all below them: those further up come first."""
+    """These processes and all below them: those further up come first."""
     found = list(dict.fromkeys(first))[:most]
     for pid in found:
         found += [each for each in children(pid) if each not in found][: most - len(found)]
@@ -145,7 +146,7 @@ def tree(first: list[int], most: int = CHILDREN_MAX) -> list[int]:
 
 
 def memory(pid: int, at: int, size: int) -> bytes:
-    """As much of it as there is."""
+    """Read a process's memory, as much of the range as there is."""
 
     def read() -> bytes:
         found = b""
@@ -172,6 +173,6 @@ def path_at(pid: int, at: int) -> str:
 
 
 def numbers(pid: int, at: int, count: int, size: int) -> list[int]:
-    """Signed ones in an array."""
+    """Read an array of signed numbers from a process's memory."""
     found = memory(pid, at, count * size)
     return [int.from_bytes(found[start : start + size], sys.byteorder, signed=True) for start in range(0, len(found) - size + 1, size)]

@@ -23,8 +23,8 @@ def listen(path: Path, mode: int = 0o600, backlog: int = 4) -> socket.socket:
 
 
 def listen_for_group(path: Path, backlog: int) -> socket.socket:
-    """As `listen`, for root, and for members of haclient where there is such a group and this process may say so. Others
-    are kept out by the file's rights already: each connection costs who accepts it a turn."""
+    """Listen as `listen` does, for root, and for members of haclient where there is such a group and this process may say so. Others are
+    kept out by the file's rights already: each connection costs who accepts it a turn."""
     listener = listen(path, 0o600, backlog)
     shared_with = credentials.group_id(credentials.GROUP)
     if shared_with is not None and os.geteuid() == 0:

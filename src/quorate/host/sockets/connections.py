@@ -32,7 +32,7 @@ _BUFFER_BYTES = 1 << 20
 
 
 class Connection(msgspec.Struct, frozen=True, kw_only=True):
-    """Established. `peer`: ADDRESS PORT; `silent_ns`: since data last came from it."""
+    """An established TCP connection. `peer`: ADDRESS PORT; `silent_ns`: since data last came from it."""
 
     port: int
     peer: str
@@ -40,7 +40,7 @@ class Connection(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def connections(ports: Collection[int]) -> list[Connection]:
-    """Of these ports of this node. Raises OSError."""
+    """The established TCP connections of these ports of this node. Raises OSError."""
     found: list[Connection] = []
     with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, NETLINK_SOCK_DIAG) as diagnosis:
         diagnosis.settimeout(2)

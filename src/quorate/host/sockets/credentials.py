@@ -16,7 +16,7 @@ _GROUPS_MOSTLY = 64
 
 
 def peer_of(connection: socket.socket) -> tuple[int, int, int]:
-    """(process, user, group) of the process that connected, or listened."""
+    """The process id, user and group of the process that connected, or listened."""
     raw = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _UCRED.size)
     process, user, group = _UCRED.unpack(raw)
     return process, user, group

@@ -9,7 +9,7 @@ from quorate.host import sockets
 
 
 class NotRunning(Exception):
-    """Nobody listens there; the text names the socket and the system's reason."""
+    """Nobody listens on a socket; the text names the socket and the system's reason."""
 
 
 def exchange(path: Path, question: bytes, *, longest: int, seconds: float) -> bytes | None:

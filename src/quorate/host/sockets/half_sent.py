@@ -18,7 +18,8 @@ PATIENCE_NS = 30 * SECOND
 
 
 class Deadlines:
-    """By a connection's number. `heard` after each read, and once when it begins; a request that is complete starts the time anew."""
+    """The deadlines for half-sent requests, by a connection's number. Call `heard` after each read, and once when it begins; a request that
+    is complete starts the time anew."""
 
     def __init__(self, patience_ns: int = PATIENCE_NS) -> None:
         self._patience_ns = patience_ns
@@ -34,7 +35,7 @@ class Deadlines:
         self._waiting.pop(number, None)
 
     def slept(self, now: int) -> None:
-        """This process stood still: nobody's time has passed."""
+        """Note that this process stood still: nobody's time has passed."""
         self._waiting = {number: (complete, now) for number, (complete, _) in self._waiting.items()}
 
     def late(self, now: int) -> list[int]:
@@ -66,8 +67,9 @@ def user_with_most(holders: Iterable[_Holder], newest: _Holder, amount: Callable
 
 
 class Room(Generic[_Holder]):
-    """`trusted`, `others`: bytes for all who are, and for all who are not. `SMALL` ones are let in without a count, and are bounded by the
-    number of connections. `amount`: what a connection holds, by default of its requests; `first`: by how much of it is chosen who goes."""
+    """Limits the memory that the connections of a socket hold together. `trusted`, `others`: bytes for all who are, and for all who are
+    not. `SMALL` ones are let in without a count, and are bounded by the number of connections. `amount`: what a connection holds, by
+    default of its requests; `first`: by how much of it is chosen who goes."""
 
     SMALL = 64 * 1024
 
@@ -79,8 +81,8 @@ class Room(Generic[_Holder]):
         self._amount, self._first = amount, first
 
     def to_go(self, holders: Iterable[_Holder], newest: _Holder) -> _Holder | None:
-        """After `newest` has got more: who has to go; None while there is room. Of the half-sent requests, the largest of the user who
-        holds most; without any, the newest, or of another user the one that holds most."""
+        """The connection that has to go after `newest` has got more; None while there is room. Of the half-sent requests, the largest of
+        the user who holds most; without any, the newest, or of another user the one that holds most."""
         if self._amount(newest) <= self.SMALL:
             return None
         alike = [each for each in holders if each.is_trusted == newest.is_trusted]

@@ -1,4 +1,4 @@
-"""haclient on a machine where it is made only after a process listens for its members. That needs no restart."""
+"""Notices the group haclient on a machine where it is made only after a process listens for its members. That needs no restart."""
 
 from __future__ import annotations
 
@@ -12,7 +12,8 @@ FILE = Path("/etc/group")  # a directory service may be slow or silent, and is a
 
 
 class LateGroup:
-    """`path`: a socket that members may use. `id`: the group's, as soon as it is known."""
+    """Gives a socket to the group haclient as soon as that exists. `path`: a socket that members may use. `id`: the group's, as soon as it
+    is known."""
 
     def __init__(self, path: Path, id: int | None) -> None:
         self.id = id
@@ -20,7 +21,7 @@ class LateGroup:
         self._seen = _changed_at()
 
     def look(self) -> None:
-        """Now and then: reads the file only when it has changed."""
+        """Look for the group. Called now and then; it reads the file only when it has changed."""
         if self.id is not None or (changed := _changed_at()) == self._seen:
             return
         self._seen, self.id = changed, _in_file()

@@ -12,9 +12,9 @@ STOPS = frozenset({signal.SIGTERM, signal.SIGINT})
 
 
 class Child(msgspec.Struct):
-    """`program`: exec'ed if it is a list of arguments, called in a fork if it is a function returning the exit code; one that `listens` is
-    given the sockets that are bound, by the same names. The manager is called with `STOPS` blocked and lets them through once it listens
-    to them: it may be told to leave from its first moment."""
+    """A process that the supervisor starts. `program`: exec'ed if it is a list of arguments, called in a fork if it is a function returning
+    the exit code; one that `listens` is given the sockets that are bound, by the same names. The manager is called with `STOPS` blocked and
+    lets them through once it listens to them: it may be told to leave from its first moment."""
 
     name: str
     program: list[str] | Callable[..., int]

@@ -58,7 +58,7 @@ def children_of(chosen: settings.Settings, config: Path) -> list[Child]:
 
 
 def holds_settings(name: str) -> bool:
-    """Of a child that is started again by other settings; nothing depends on it meanwhile."""
+    """Whether a child is started again when its settings change; nothing depends on it meanwhile."""
     return name in ("courier", "console", "store", "etcd") or name.startswith("disk-")
 
 
@@ -94,7 +94,8 @@ class Renewal:
         return {(link.addresses[self._chosen.node], link.port) for link in links} if self._switch.engine == "heartbeat" else ()
 
     def _own(self) -> list[Child] | None:
-        """Of what somebody has written into quorate.toml, these tables count at once."""
+        """The children after somebody has changed the tables `console` or `store` of quorate.toml, which count at once. None: they are
+        unchanged, or the file cannot be read."""
         try:
             file = places.load_settings(self._config)
         except (places.PlaceError, settings.SettingsError) as error:
@@ -159,7 +160,7 @@ def _speak_etcd(chosen: settings.Settings, sockets: Mapping[str, socket.socket])
 
 
 def _show(chosen: settings.Settings, config: Path, sockets: Mapping[str, socket.socket]) -> int:
-    """It prepares much, when the manager has its first decisions to make: the others go first until it serves."""
+    """Run the console. It prepares much, when the manager has its first decisions to make: the others go first until it serves."""
     os.environ["QUORATE_CONFIG"] = str(config)
     priority = os.getpriority(os.PRIO_PROCESS, 0)
     os.setpriority(os.PRIO_PROCESS, 0, max(priority, _LOADING_NICE))

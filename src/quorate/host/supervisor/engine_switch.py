@@ -26,14 +26,14 @@ Programs = list[tuple[str, list[str]]]
 
 
 class Wanted(msgspec.Struct, frozen=True):
-    """From `at` on (BOOTTIME)."""
+    """The engine that is wanted from `at` on (BOOTTIME)."""
 
     engine: str
     at: int
 
 
 def want(run: Path, wanted: Wanted) -> None:
-    """Raises OSError."""
+    """Tell the supervisor which engine is wanted. Raises OSError."""
     atomic_file.write(run / NAME, msgspec.json.encode(wanted), 0o644, durable=False)
 
 
@@ -52,8 +52,8 @@ def program(module: str, config: Path, *more: str) -> list[str]:
 
 
 class EngineSwitch:
-    """`is_due` now and then, and when it is, `programs` once the former ones have ended. `next_engine`: that may have to run in a
-    moment; "": none."""
+    """Decides when the supervisor changes the engine. Call `is_due` now and then, and when it is, `programs` once the former ones have
+    ended. `next_engine`: that may have to run in a moment; "": none."""
 
     def __init__(self, chosen: settings.Settings, config: Path, log: Log) -> None:
         self.engine = chosen.engine
@@ -102,14 +102,14 @@ class EngineSwitch:
         return engine_program(self.next_engine, self._config)
 
     def next_at(self, now: int) -> int | None:
-        """When to look again, while a change is ahead or not over."""
+        """The time to look again, while a change is ahead or not over."""
         wanted = self._wanted
         if wanted is None or now > wanted.at + UNAGREED_NS:
             return None
         return wanted.at if now < wanted.at else now + _LOOK_NS
 
     def programs(self) -> Programs:
-        """Of the engine that is wanted; where it cannot be started, nothing, and the manager takes its word back."""
+        """The programs of the engine that is wanted; where it cannot be started, nothing, and the manager takes its word back."""
         assert self._wanted is not None
         self.engine = self._wanted.engine
         try:

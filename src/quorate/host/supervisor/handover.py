@@ -49,8 +49,8 @@ class Kept(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Handover(msgspec.Struct, frozen=True, kw_only=True):
-    """`lock`: the descriptor that holds the run directory. `notify`: systemd's address. `listeners`: none for a release that does not know
-    them, whose processes bind their own."""
+    """What a supervisor hands to the next one. `lock`: the descriptor that holds the run directory. `notify`: systemd's address.
+    `listeners`: none for a release that does not know them, whose processes bind their own."""
 
     config: str
     lock: int
@@ -73,7 +73,7 @@ def kept(child: Child) -> Kept:
 
 
 def hand_over(run: Path, python: str, handover: Handover) -> None:
-    """Returns only by OSError: then nothing has changed."""
+    """Execute the next supervisor in place of this one. Returns only by OSError: then nothing has changed."""
     path = run / NAME
     path.unlink(missing_ok=True)
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
@@ -91,5 +91,5 @@ def hand_over(run: Path, python: str, handover: Handover) -> None:
 
 
 def read(path: Path) -> Handover:
-    """Raises OSError, msgspec.MsgspecError."""
+    """Read what the former supervisor has handed over. Raises OSError, msgspec.MsgspecError."""
     return msgspec.json.decode(path.read_bytes(), type=Handover)

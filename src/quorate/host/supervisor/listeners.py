@@ -30,7 +30,8 @@ class Handed(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Listeners:
-    """`former`: what the supervisor before this one has handed over."""
+    """The listening sockets that the supervisor keeps bound for its children. `former`: what the supervisor before this one has handed
+    over."""
 
     def __init__(self, run: Path, log: Log, former: Iterable[Handed] = ()) -> None:
         self._run, self._log = run, log
@@ -68,11 +69,11 @@ class Listeners:
             self._close(name)
 
     def of(self, wanted: Mapping[str, Address]) -> dict[str, socket.socket]:
-        """Those of them that are bound."""
+        """The wanted sockets that are bound."""
         return {name: self._bound[name][1] for name in wanted if name in self._bound}
 
     def close_others(self, wanted: Mapping[str, Address]) -> None:
-        """In a fork that has no use for them: it would keep the ports taken."""
+        """Close the other sockets in a fork that has no use for them: it would keep the ports taken."""
         for name, (_, each) in self._bound.items():
             if name not in wanted:
                 each.close()
@@ -103,7 +104,7 @@ class Listeners:
             forget_place(self._run)
 
     def _tell(self, name: str, text: str) -> None:
-        """Once."""
+        """Log why a socket cannot be bound, once."""
         if self._told.get(name) != text:
             self._told[name] = text
             self._log.write("error", "cannot-start", {"error": f"what serves {name}: {text}"})

@@ -8,7 +8,8 @@ from collections.abc import Sequence
 
 
 class Notifier:
-    """Silent where nobody listens. Texts go out once, when they change. `nodes`: the names, in the order of the settings."""
+    """Tells systemd the state of the node. It is silent where nobody listens. Texts go out once, when they change. `nodes`: the names, in
+    the order of the settings."""
 
     def __init__(self, address: str | None, nodes: Sequence[str] = ()) -> None:
         self.nodes = nodes

@@ -77,7 +77,8 @@ def shared_by(chosen: settings.Settings) -> tuple[str, ...]:
 
 
 def load(modules: Iterable[str]) -> None:
-    """For the forks that come next. No garbage is collected: that takes time, and each fork would fill the gaps in copies of its own."""
+    """Import modules for the forks that come next. No garbage is collected: that takes time, and each fork would fill the gaps in copies of
+    its own."""
     gc.disable()
     try:
         for module in modules:
@@ -89,14 +90,14 @@ def load(modules: Iterable[str]) -> None:
 
 
 def _forget_lookups() -> None:
-    """Python keeps the names of attributes that it has looked up last. A fork that looks up others would release these, and copy the page
-    of each one. From 3.12 on, nothing is counted in such names."""
+    """Clear Python's cache of attribute look-ups. Python keeps the names of attributes that it has looked up last. A fork that looks up
+    others would release these, and copy the page of each one. From 3.12 on, nothing is counted in such names."""
     if sys.version_info < (3, 12):
         sys._clear_type_cache()
 
 
 def load_late(modules: tuple[str, ...]) -> None:
-    """For one fork. What is wrong with them is its own affair: it tries again, and its end is told."""
+    """Import modules for one fork. What is wrong with them is its own affair: it tries again, and its end is told."""
     if any(module not in sys.modules for module in modules):
         with contextlib.suppress(Exception):
             load(modules)

@@ -19,7 +19,8 @@ _T = TypeVar("_T")
 
 
 class Asked(msgspec.Struct, frozen=True):
-    """`python`: the interpreter of the installation that is to take over. `takes_sockets`: it goes on with the listening sockets."""
+    """A request for a reload. `python`: the interpreter of the installation that is to take over. `takes_sockets`: it goes on with the
+    listening sockets."""
 
     request: str
     python: str
@@ -27,9 +28,9 @@ class Asked(msgspec.Struct, frozen=True):
 
 
 class Told(msgspec.Struct, frozen=True):
-    """`engine_at`: when the engine was started in place of another one (BOOTTIME), 0 if it was not. The rest is about the last reload:
-    `step` is what is done now, `problems` what was not done, and why. `has_begun`: the next supervisor runs; until then nothing has
-    changed."""
+    """What the supervisor says of itself and of its last reload. `engine_at`: when the engine was started in place of another one
+    (BOOTTIME), 0 if it was not. The rest is about the last reload: `step` is what is done now, `problems` what was not done, and why.
+    `has_begun`: the next supervisor runs; until then nothing has changed."""
 
     process: int
     version: str = __version__
@@ -51,7 +52,7 @@ class Reloads:
         self.told = Told(os.getpid())
 
     def begin(self) -> None:
-        """Raises OSError."""
+        """Write the supervisor's first report. Raises OSError."""
         atomic_file.write(self._run / _TOLD, msgspec.json.encode(self.told), 0o600, durable=False)
 
     def asked(self) -> Asked | None:
@@ -73,12 +74,12 @@ class Reloads:
 
 
 def ask(run: Path, asked: Asked) -> None:
-    """Raises OSError."""
+    """Ask the supervisor for a reload. Raises OSError."""
     atomic_file.write(run / _ASKED, msgspec.json.encode(asked), 0o600, durable=False)
 
 
 def told(run: Path) -> Told | None:
-    """None where a supervisor runs that cannot be reloaded, or none."""
+    """Read the supervisor's report. None where a supervisor runs that cannot be reloaded, or none."""
     return _read(run / _TOLD, Told)
 
 

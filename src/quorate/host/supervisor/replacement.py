@@ -1,4 +1,4 @@
-"""After a reload: new processes in the place of those that the former supervisor has left, one after the other.
+"""Starts new processes after a reload, in the place of those that the former supervisor has left, one after the other.
 
 First the engine, then the manager with its scheduler, each time waiting until the node is in its view again; then what watches over the
 node, then what only serves commands. A program is ready before the former one ends. What does not get ready is told, and the former one
@@ -34,8 +34,8 @@ def _place(name: str) -> int:
 
 
 class Replacement:
-    """`turn(now)` every `LOOK_NS` until `is_over`. `step` says what is done, `problems` what was not. While `is_between`, the former
-    engine has ended and the next one waits for its `GO`: this must be gone through with."""
+    """Replaces the former supervisor's processes. Call `turn(now)` every `LOOK_NS` until `is_over`. `step` says what is done, `problems`
+    what was not. While `is_between`, the former engine has ended and the next one waits for its `GO`: this must be gone through with."""
 
     def __init__(self, children: dict[str, Child], start: Callable[[Child], None], stamp: StampReader) -> None:
         self.step = ""
@@ -100,7 +100,7 @@ class Replacement:
         return self._children[name].process not in (0, self._former[name])
 
     def _renew(self, name: str, number: signal.Signals) -> None:
-        """It is started again from the new files when it has ended."""
+        """Have a former process end. It is started again from the new files when it has ended."""
         child = self._children.get(name)
         if child is not None and child.process == self._former.get(name):
             child.is_renewed = True
@@ -112,7 +112,7 @@ class Replacement:
         self._renew(name, signal.SIGKILL)
 
     def _program(self, name: str, end: signal.Signals = signal.SIGTERM) -> _Steps:
-        """`end`: what tells the former one to make way."""
+        """The steps that replace one program. `end`: what tells the former one to make way."""
         former = self._children[name]
         assert isinstance(former.program, list)
         program = [*former.program, "--tolerant"] if name == "engine" else former.program

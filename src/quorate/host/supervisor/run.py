@@ -32,7 +32,7 @@ _ENDING_NS = 3 * SECOND  # for a former supervisor
 
 
 def _warn_newcomer(chosen: settings.Settings, log: Log) -> None:
-    """At the first start of a node: what is not safe yet. Later it is the doctor's to say, and the status carries banners."""
+    """Log what is not safe yet, at the first start of a node. Later it is the doctor's to say, and the status carries banners."""
     doctor = importlib.import_module("quorate.core.doctor")  # a large part of the core, needed once in a node's life
     for finding in doctor.examine(doctor.Facts(settings=chosen)).findings:
         if finding.severity >= doctor.Severity.UNSAFE:
@@ -65,8 +65,8 @@ def _hold(where: places.Places) -> int:
 
 
 def _check_keys(path: Path) -> None:
-    """In a process of its own: what is forked from this one, the console without rights among them, finds no key in its memory. Raises
-    AuthKeyError."""
+    """Check the key file in a process of its own: what is forked from this one, the console without rights among them, finds no key in its
+    memory. Raises AuthKeyError."""
     reader, writer = os.pipe()
     process = os.fork()
     if process == 0:
@@ -127,7 +127,8 @@ def run(config: str | None) -> int:
 
 
 def supervisor_of(chosen: settings.Settings, config: Path, lock: int, log: Log, former: Handover | None = None) -> Supervisor:
-    """`lock`: the descriptor that holds the run directory. `former`: what the supervisor before this one has handed over."""
+    """Build the supervisor of a node. `lock`: the descriptor that holds the run directory. `former`: what the supervisor before this one
+    has handed over."""
     switch = engine_switch.EngineSwitch(chosen, config, log)
     notifier = Notifier.from_environment(names(chosen))
     renewal = Renewal(chosen, config, log, switch, notifier)

@@ -29,7 +29,8 @@ _TRIAL_NS = 180 * SECOND
 
 
 class Succession:
-    """`lock` and `notify`: see `Handover`. `former`: what the supervisor before this one has handed over."""
+    """The supervisor's part in a reload: it makes way for the next one, or takes over from the former. `lock` and `notify`: see `Handover`.
+    `former`: what the supervisor before this one has handed over."""
 
     def __init__(
         self, run: Path, config: Path, lock: int, notify: str, log: Log, listeners: Listeners, former: Handover | None = None
@@ -43,7 +44,7 @@ class Succession:
         self._children: dict[str, Child] = {}
 
     def begin(self, children: dict[str, Child], start: Callable[[Child], None], stamp: StampReader) -> None:
-        """`children`: those that run are the former supervisor's."""
+        """Take over from the former supervisor, if there was one. `children`: those that run are the former supervisor's."""
         self._children, self._start = children, start
         if self._former is not None:
             for former in self._former.children:
@@ -63,7 +64,8 @@ class Succession:
             self._log.write("warning", "settings", {"advice": f"{self._run}: `quorate reload` will not work here: {error.strerror}"})
 
     def turn(self, now: int, objection: str, is_heard: Callable[[], bool]) -> None:
-        """`objection`: why the supervisor cannot make way now. `is_heard`: whether no signal waits for its answer."""
+        """Take the next step of a reload, or begin one that is asked for. `objection`: why the supervisor cannot make way now. `is_heard`:
+        whether no signal waits for its answer."""
         if self._replacement is not None:
             self._go_on(self._replacement, now)
         elif self._asked is not None:
@@ -117,7 +119,7 @@ class Succession:
         self._refuse(asked, objection or f"the installed version cannot take over (exit code {trial.code}): the log says why")
 
     def _make_way(self, asked: reloading.Asked, is_heard: Callable[[], bool]) -> str:
-        """Returns why it was not possible; "": a signal came first."""
+        """Hand over to the installed version. Returns why it was not possible; "": a signal came first."""
         signal.pthread_sigmask(signal.SIG_BLOCK, HELD)
         try:
             if not is_heard():

@@ -65,8 +65,9 @@ _MANAGER_FAILURES_NS = 60 * SECOND
 
 
 class Supervisor:
-    """`renewed`: asked now and then; the children by other settings, once the cluster has agreed on some. `switch`: says when this node
-    is to have another engine. `heartbeats`: the addresses and ports of the present one."""
+    """Starts the processes of a node, and starts them again when they end. `renewed`: asked now and then; the children by other settings,
+    once the cluster has agreed on some. `switch`: says when this node is to have another engine. `heartbeats`: the addresses and ports of
+    the present one."""
 
     def __init__(
         self,
@@ -102,7 +103,7 @@ class Supervisor:
         self._children = {child.name: child for child in children}
 
     def run(self) -> int:
-        """Until the node has left or nothing more can be done. Returns the exit code."""
+        """Supervise until the node has left or nothing more can be done. Returns the exit code."""
         self._take_signals()
         realtime.set_oom_score(_OOM_SCORE)
         self._log.write("notice", "started", {"process": "The node", "version": __version__})
@@ -277,7 +278,7 @@ class Supervisor:
             send(manager.process, signal.SIGKILL)
 
     def _check_sockets(self) -> None:
-        """Whose port was taken by another program is started again when it is free."""
+        """Bind the ports that are missing. A child whose port was taken by another program is started again when it is free."""
         self._listeners.guard(self._heartbeats())
         if self._succession is not None and self._succession.is_replacing:
             return  # a process of an earlier release has bound its own
@@ -377,7 +378,7 @@ class Supervisor:
             send(process, signal.SIGTERM)
 
     def _become(self, child: Child, parent: int) -> None:
-        """In the child; never returns."""
+        """Run the child's program in the forked process. Never returns."""
         code = EXIT_INTERNAL
         try:
             signal.set_wakeup_fd(-1)

@@ -32,7 +32,7 @@ class Unfit(Exception):
 
 
 def examine(config: Path, format: int) -> settings.Settings:
-    """`format`: of what the running supervisor hands over. Raises Unfit."""
+    """Check that this version can take the node over. `format`: of what the running supervisor hands over. Raises Unfit."""
     if sys.version_info < _OLDEST_PYTHON:
         raise Unfit(f"quorate needs Python 3.11 or later, and {sys.executable} is {sys.version.split()[0]}")
     if format != reloading.FORMAT:

@@ -27,7 +27,8 @@ _FOR_GOOD = ("poweroff", "halt")
 
 
 class Inhibitor:
-    """`is_waiting`: a reboot is held up, until `release`. `tell` hears why there is no lock, once."""
+    """Holds logind's lock that delays a reboot. `is_waiting`: a reboot is held up, until `release`. `tell` hears why there is no lock,
+    once."""
 
     def __init__(self, tell: Callable[[str], None]) -> None:
         self._tell = tell
@@ -61,7 +62,7 @@ class Inhibitor:
             await asyncio.sleep(AGAIN_SECONDS)
 
     async def _hold(self) -> None:
-        """Until the bus ends. A shutdown that has failed is told with False: then the lock is taken again."""
+        """Hold the lock until the bus ends. A shutdown that has failed is told with False: then the lock is taken again."""
         from dbus_fast import BusType
         from dbus_fast.aio import MessageBus
 
@@ -94,7 +95,7 @@ class Inhibitor:
 
 
 async def _is_to_wait(bus: MessageBus) -> bool:
-    """logind before version 251 names only a shutdown that was scheduled."""
+    """Whether the shutdown that begins has to wait. logind before version 251 names only a shutdown that was scheduled."""
     if not reboots.is_asked_for():
         return False
     answer = await _call(bus, _LOGIND, _PATH, "org.freedesktop.DBus.Properties", "Get", _MANAGER, "ScheduledShutdown")
@@ -103,7 +104,7 @@ async def _is_to_wait(bus: MessageBus) -> bool:
 
 
 async def _call(bus: MessageBus, destination: str, path: str, interface: str, member: str, *texts: str) -> Any:
-    """Raises OSError."""
+    """Call a method on the bus. Raises OSError."""
     from dbus_fast import Message, MessageType
 
     message = Message(destination=destination, path=path, interface=interface, member=member, signature="s" * len(texts), body=[*texts])

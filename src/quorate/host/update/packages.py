@@ -29,13 +29,14 @@ class Manager(Protocol):
     def fetch(self, packages: Sequence[Package]) -> None: ...
 
     def install(self, packages: Sequence[Package]) -> tuple[str, ...]:
-        """Answers with notes for people. It completes what was interrupted, and may be repeated."""
+        """Install packages, and return notes for people. It completes what was interrupted, and may be repeated."""
 
     def wants_reboot(self) -> bool: ...
 
 
 def manager_of(programs: Programs, own: Sequence[str] = ()) -> Manager:
-    """`own`: the user's program. Each system has the managers of the others, too, for building images."""
+    """The package manager of this machine. `own`: the user's program. Each system has the managers of the others, too, for building
+    images."""
     if own:
         return Own(programs, own)
     if shutil.which("apt-get") and shutil.which("dpkg") and programs.run(["dpkg", "--status", "dpkg"]).code == 0:
@@ -90,7 +91,7 @@ class Apt:
 
     @staticmethod
     def _install(packages: Sequence[Package], *more: str) -> list[str]:
-        """New packages come as dependencies, so that apt may remove them again."""
+        """The command that installs packages. New packages come as dependencies, so that apt may remove them again."""
         options = [f"DPkg::Lock::Timeout={LOCK_SECONDS}", "Dpkg::Use-Pty=0", *(f"Dpkg::Options::={each}" for each in _OLD_FILES)]
         named = [f"{each.name}={each.version}" for each in packages if each.former]
         given = [word for each in options for word in ("-o", each)]
@@ -122,7 +123,7 @@ class Dnf:
             self._programs.must(_NOT_FETCHED, ["dnf", "-y", "upgrade", "--downloadonly", *self._named(packages)])
 
     def install(self, packages: Sequence[Package]) -> tuple[str, ...]:
-        """dnf ends with 0 when a script of a package fails after its files are in place."""
+        """Install the packages. dnf ends with 0 when a script of a package fails after its files are in place."""
         if not packages:
             return ()
         told = self._programs.must(_NOT_INSTALLED, ["dnf", "-y", "upgrade", *self._named(packages)], is_endless=True).output
@@ -135,7 +136,7 @@ class Dnf:
         return [f"{name}-{each.version}.{machine}" for each in packages for name, _, machine in (each.name.rpartition("."),)]
 
     def wants_reboot(self) -> bool:
-        """Without its plug-in dnf ends with 1, too."""
+        """Whether dnf asks for a reboot. Without its plug-in dnf ends with 1, too."""
         ended = self._programs.run(["dnf", "needs-restarting", "-r"])
         return ended.code == 1 and "Reboot is required" in ended.output
 
@@ -195,7 +196,8 @@ class Zypper:
 
 
 class Own:
-    """It is only run to install: a script that knows no dry run must not be asked for one."""
+    """The user's own program in place of a package manager. It is only run to install: a script that knows no dry run must not be asked for
+    one."""
 
     def __init__(self, programs: Programs, words: Sequence[str]) -> None:
         self._programs, self._words = programs, words

@@ -41,7 +41,7 @@ class Ended(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Programs:
-    """`seconds`: after which a program is ended. `variables`: for all of them."""
+    """Runs the programs of an update, and logs their output. `seconds`: after which a program is ended. `variables`: for all of them."""
 
     def __init__(self, log: Path, seconds: float, variables: dict[str, str] | None = None) -> None:
         self.log = log
@@ -49,7 +49,7 @@ class Programs:
         self._environment = {**python.without_variables(os.environ), **_NOBODY_THERE, **(variables or {})}
 
     def must(self, what: str, words: Sequence[str], *, good: Collection[int] = (0,), is_endless: bool = False) -> Ended:
-        """Raises Trouble that begins with `what` when it ends with another code."""
+        """Run a program that must succeed. Raises Trouble that begins with `what` when it ends with another code."""
         ended = self.run(words, is_endless=is_endless)
         if ended.code not in good:
             said = f": {ended.complaint}" if ended.complaint else ""
@@ -57,8 +57,8 @@ class Programs:
         return ended
 
     def run(self, words: Sequence[str], *, is_endless: bool = False) -> Ended:
-        """`is_endless`: it is never ended, because a package manager that is killed leaves more harm than one that hangs. Output goes to a
-        file, for a daemon that a package starts would hold a pipe open. Raises Trouble."""
+        """Run a program. `is_endless`: it is never ended, because a package manager that is killed leaves more harm than one that hangs.
+        Output goes to a file, for a daemon that a package starts would hold a pipe open. Raises Trouble."""
         try:
             with tempfile.TemporaryFile(dir=self.log.parent) as file:
                 process = subprocess.Popen(
@@ -85,7 +85,7 @@ class Programs:
             return None
 
     def _keep(self, text: str) -> None:
-        """Raises Trouble: without room for this, nothing should be installed either."""
+        """Append to the log. Raises Trouble: without room for this, nothing should be installed either."""
         try:
             if self.log.exists() and self.log.stat().st_size > LOG_BYTES_MAX:
                 self.log.replace(self.log.with_suffix(".old"))

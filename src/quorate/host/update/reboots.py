@@ -24,7 +24,7 @@ def is_asked_for() -> bool:
 
 
 def needed(programs: Programs) -> str:
-    """Why; "" when none is. Raises Trouble."""
+    """Why a reboot is needed; "" when none is. Raises Trouble."""
     if kernel := newer_kernel():
         return f"the kernel {kernel} is installed, and {running_kernel()} runs"
     if is_asked_for():
@@ -56,5 +56,6 @@ def _flavour(release: str) -> list[str]:
 
 
 def _numbers(release: str) -> tuple[list[int], ...]:
-    """Of `5.14.0-427.13.1.el9_4.x86_64` first those before the letters: a later build may have more of them."""
+    """The numbers of a kernel release, for comparing. Of `5.14.0-427.13.1.el9_4.x86_64` first those before the letters: a later build may
+    have more of them."""
     return tuple([int(number) for number in re.findall(r"\d+", part)] for part in re.split(r"[a-z]+", release))

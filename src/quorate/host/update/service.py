@@ -72,8 +72,8 @@ class Service:
         self._files = self._marks()
 
     def serve(self) -> bool:
-        """Until it is told to end; True: it is to begin anew, because its program or its settings are others. An installation is never left
-        in the middle."""
+        """Serve until the updater is told to end; True: it is to begin anew, because its program or its settings are others. An
+        installation is never left in the middle."""
         for number in (signal.SIGTERM, signal.SIGINT):
             signal.signal(number, self._asked_to_end)
         self._inhibitor.begin()
@@ -172,7 +172,7 @@ class Service:
         self._updater.wants_reboot = self._inhibitor.is_waiting
 
     def _tell(self, seen: Seen) -> None:
-        """Whenever the cluster has not got it: attributes go with a node that leaves."""
+        """Set the updater's attribute whenever the cluster has not got it: attributes go with a node that leaves."""
         word, node = self._updater.word(seen), self._home.node
         if word is None and not self._has_told:
             return
@@ -188,7 +188,7 @@ class Service:
         self._ask(protocol.AttributeSet(serial=1, request=request, name=WORD, value=text, node=node, private=True))
 
     def _ask(self, request: protocol.Request) -> protocol.Answer | None:
-        """None while the cluster does not run here, as in the middle of each update."""
+        """Ask the manager. None while the cluster does not run here, as in the middle of each update."""
         try:
             return ask(self._home.run / "manager.sock", request, ANSWER_SECONDS)
         except (NotRunning, OSError, msgspec.MsgspecError):
@@ -196,7 +196,8 @@ class Service:
 
 
 def _home(config: str | None, key: str) -> Home:
-    """Raises PlaceError, SettingsError, AuthKeyError."""
+    """Find this machine's name, unit and directories, as a cluster node or as a remote node. Raises PlaceError, SettingsError,
+    AuthKeyError."""
     source = places.config_path(config)
     if not source.exists() and Path(key).exists():
         node = remote_key.parse(read_private(Path(key), say("keys.make-this-remote")), key).node

@@ -25,7 +25,8 @@ REBOOT_SECONDS = 600  # until systemd ends this program
 
 
 class Tasks:
-    """`unit`: of the cluster's program on this machine. `before_reboot`: lets go of what makes reboots wait."""
+    """Carries out the updater's tasks on this machine. `unit`: of the cluster's program on this machine. `before_reboot`: lets go of what
+    makes reboots wait."""
 
     def __init__(self, node: str, unit: str, log: Path, variables: dict[str, str], before_reboot: Callable[[], None]) -> None:
         self._node, self._unit, self._log = node, unit, log
@@ -33,7 +34,7 @@ class Tasks:
         self._before_reboot = before_reboot
 
     def do(self, task: Task, job: Job) -> Result:
-        """It takes long: for a thread."""
+        """Carry out a task. It takes long, so it is for a thread."""
         try:
             return self._done(task, job, Programs(self._log, job.options.timeout_s, self._variables)) or Result()
         except Trouble as trouble:
@@ -92,7 +93,7 @@ class Tasks:
 
 
 def require_room(*, has_kernel: bool) -> None:
-    """Raises Trouble."""
+    """Check that the disks have room for an update. Raises Trouble."""
     for place, needed in {**ROOM, **(ROOM_FOR_A_KERNEL if has_kernel else {})}.items():
         if Path(place).is_dir() and (free := shutil.disk_usage(place).free) < needed:
             raise Trouble(f"{place} has only {free // MIB} MiB free, and an update needs {needed // MIB}; free some space")

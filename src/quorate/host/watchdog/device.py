@@ -41,7 +41,8 @@ class WatchdogError(Exception):
 
 
 class Watchdog(Protocol):
-    """`name`: what it calls itself. `timeout_ms`: what it really waits. `stays`: why it strikes though it is disarmed; "" if not."""
+    """A watchdog that is armed. `name`: what it calls itself. `timeout_ms`: what it really waits. `stays`: why it strikes though it is
+    disarmed; "" if not."""
 
     name: str
     timeout_ms: int
@@ -65,7 +66,7 @@ class Handed(msgspec.Struct, frozen=True):
 
 
 class KernelWatchdog:
-    """Armed as soon as it is open."""
+    """A watchdog device of the kernel, which is armed as soon as it is open."""
 
     def __init__(self, path: Path, timeout_ms: int, driver: watchdog_driver.Driver) -> None:
         if problem := watchdog_driver.problem_of_time(driver, timeout_ms):
@@ -161,7 +162,7 @@ class SimulatedWatchdog:
 
 
 def _driver(number: int) -> watchdog_driver.Driver:
-    """`number`: the device's."""
+    """What sysfs says of the driver of the device with this number."""
     directory = Path(watchdog_driver.directory(os.major(number), os.minor(number)))
     files = {}
     for name in watchdog_driver.FILES:
@@ -171,7 +172,7 @@ def _driver(number: int) -> watchdog_driver.Driver:
 
 
 def open_watchdog(path: Path, timeout_ms: int) -> Watchdog:
-    """Armed from now on. Raises WatchdogError."""
+    """Open a watchdog, which is armed from now on. Raises WatchdogError."""
     try:
         found = os.stat(path)
         kind = found.st_mode

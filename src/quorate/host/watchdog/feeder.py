@@ -43,7 +43,7 @@ _PRIORITY = realtime.PRIORITY + 1
 
 
 class Watched(msgspec.Struct):
-    """`stale_ns`: a stamp that is older is no sign of life."""
+    """A process whose stamp the feeder watches. `stale_ns`: a stamp that is older is no sign of life."""
 
     name: str
     stamp: StampReader
@@ -59,7 +59,7 @@ class Watched(msgspec.Struct):
 
 
 class Feeder:
-    """`turn(now)`, and again after `wait_ns`; `close` disarms."""
+    """Feeds the watchdog while the node's processes live. Call `turn(now)`, and again after `wait_ns`; `close` disarms."""
 
     def __init__(self, device: Path, timeout_ms: int, watched: list[Watched], own: StampWriter, log: Log) -> None:
         table(LANGUAGES[0], "watchdog")  # when a disk hangs, no file can be read
@@ -77,7 +77,7 @@ class Feeder:
         self.every_ns = disk_timing.feed_ms(timeout_ms) * MILLISECOND
 
     def take(self, watchdog: Watchdog, fed_at: int) -> None:
-        """Armed by a former feeder, which has fed it last at that time."""
+        """Take over a watchdog that a former feeder has armed, and has last fed at `fed_at`."""
         self._watchdog, self._fed_at = watchdog, fed_at
         self._own.stamp(clock.now(), ARMED)
 
@@ -91,7 +91,7 @@ class Feeder:
 
     @property
     def wait_ns(self) -> int:
-        """Sooner while somebody is silent: after a pause the watchdog may have little time left."""
+        """The time until the next turn. It is shorter while somebody is silent: after a pause the watchdog may have little time left."""
         return min(self.every_ns, disk_timing.STAMP_MS * MILLISECOND) if self._starving_since else self.every_ns
 
     def turn(self, now: int) -> None:
@@ -156,7 +156,7 @@ class Feeder:
             self._log.write("critical", "watchdog-starves", fields)
 
     def close(self) -> None:
-        """This node has left: it may live."""
+        """Disarm the watchdog. This node has left: it may live."""
         if self._watchdog is not None:
             if self._watchdog.stays:
                 fields = {"device": self._watchdog.name, "timeout_ms": str(self._watchdog.timeout_ms)}
@@ -179,7 +179,7 @@ def watched_of(chosen: settings.Settings, where: places.Places) -> list[Watched]
 
 
 def run(chosen: settings.Settings, waits: bool = False) -> int:
-    """`waits`: for the watchdog of the feeder that runs."""
+    """Run the feeder. `waits`: it first waits for the watchdog of the feeder that runs."""
     where = places.places(chosen)
     log = Log(chosen.node, "watchdog", chosen.log_file)
     stop = is_followed = False

@@ -33,7 +33,7 @@ def bearer(authorization: str) -> str:
 
 
 def network_of(address: str) -> str:
-    """As whom strangers are counted. An IPv6 address stands for its network: every machine has as many there as it likes."""
+    """The name under which strangers are counted. An IPv6 address stands for its network: every machine has as many there as it likes."""
     try:
         found = ipaddress.IPv6Address(address.partition("%")[0])
     except ValueError:

@@ -24,7 +24,7 @@ class Pair(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def general_name(text: str) -> x509.GeneralName:
-    """Raises `ValueError`."""
+    """A host name or an address, as a certificate names it. Raises `ValueError`."""
     try:
         return x509.IPAddress(ipaddress.ip_address(text))
     except ValueError:
@@ -34,7 +34,8 @@ def general_name(text: str) -> x509.GeneralName:
 def make(
     subject: str, days: int, now: int, *, names: Sequence[str] = (), signs_others: bool = False, signed_by: Pair | None = None
 ) -> Pair:
-    """`names`: host names and addresses of a server; none for an authority. `signed_by` None: by itself. Raises `ValueError`."""
+    """Make a certificate and its key. `names`: host names and addresses of a server; none for an authority. `signed_by` None: by itself.
+    Raises `ValueError`."""
     secret = ec.generate_private_key(ec.SECP256R1())
     public = secret.public_key()
     title = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, subject[:64])])

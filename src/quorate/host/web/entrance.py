@@ -23,7 +23,8 @@ _KNOWN_AS = "known-as"  # in the state of a request
 
 
 class _Guest(msgspec.Struct, eq=False):
-    """`client`: who it is, once that is proved. `is_asking`: the head of a request has come, and not all of its answer has gone."""
+    """A connection that was let in. `client`: who it is, once that is proved. `is_asking`: the head of a request has come, and not all of
+    its answer has gone."""
 
     connection: socket.socket
     host: str
@@ -85,7 +86,7 @@ class Entrance(socket.socket):
             guest.is_heard = guest.is_asking = True
 
     def answered(self, address: object) -> None:
-        """All that was asked from there."""
+        """Note that all requests from this address have been answered."""
         if (guest := self._guests.get(address)) is not None:
             guest.is_asking = False
 
@@ -117,12 +118,12 @@ class Entrance(socket.socket):
 
 
 def bind(address: str, port: int, connections_max: int = 0, each_max: int = 0) -> Entrance:
-    """As `let_in`, by a new socket. Raises `OSError`."""
+    """An entrance as `let_in` makes it, on a new socket. Raises `OSError`."""
     return let_in(bound(address, port), connections_max, each_max)
 
 
 def let_in(listening: socket.socket, connections_max: int, each_max: int = 0) -> Entrance:
-    """By a socket that listens already. `each_max`: of one address; 0: as many as there may be."""
+    """An entrance on a socket that listens already. `each_max`: of one address; 0: as many as there may be."""
     entrance = Entrance(listening.family, listening.type, listening.proto, listening.detach())
     entrance.connections_max = connections_max
     entrance.each_max = each_max or connections_max
@@ -130,7 +131,7 @@ def let_in(listening: socket.socket, connections_max: int, each_max: int = 0) ->
 
 
 def offer(state: MutableMapping[str, Any], entrances: list[Entrance], address: object) -> None:
-    """So that `greet` finds its way from the state of a request."""
+    """Put the way to the entrances into the state of a request, so that `greet` finds it."""
 
     def known_as(client: str) -> None:
         for entrance in entrances:

@@ -83,13 +83,14 @@ class BoundedProtocol(HttpToolsProtocol):
         super().on_response_complete()
 
     def _acknowledge(self) -> None:
-        """Many clients send the body apart, and only when the head is acknowledged: the kernel waits 40 ms with that."""
+        """Have the kernel acknowledge the head of a request at once. Many clients send the body apart, and only when the head is
+        acknowledged: the kernel waits 40 ms with that."""
         if (connection := self.transport.get_extra_info("socket")) is not None:
             with contextlib.suppress(OSError):  # it has just ended
                 connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 1)
 
     def _check_head(self) -> None:
-        """Raises Ambiguous."""
+        """Check that the head of a request can be read in one way only. Raises Ambiguous."""
         names = [name for name, _ in self.headers]
         for name in _ONCE:
             if names.count(name) > 1:

@@ -25,7 +25,8 @@ TICKS_PER_SECOND = 10  # uvicorn's
 
 
 class Server(uvicorn.Server):
-    """`files`: certificate and key, whose renewal is noticed. `complain`: told why renewed ones cannot be used. `checks_time`: of them."""
+    """A web server that takes up renewed certificates. `files`: certificate and key, whose renewal is noticed. `complain`: told why renewed
+    ones cannot be used. `checks_time`: of them."""
 
     def __init__(self, config: uvicorn.Config, files: tuple[str, str], complain: Callable[[str], None], *, checks_time: bool) -> None:
         super().__init__(config)
@@ -69,7 +70,7 @@ def make_server(
     context: ssl.SSLContext | None = None, files: tuple[str, str] = ("", ""), complain: Callable[[str], None] = lambda text: None,
     *, checks_time: bool = True,
 ) -> Server:  # fmt: skip
-    """Without a context: plain HTTP."""
+    """Make a server for an application. Without a context: plain HTTP."""
     chosen = uvicorn.Config(
         application, loop="asyncio", http=BoundedProtocol, ws="none", interface="asgi3", lifespan="off", access_log=False, log_config=None,
         log_level="error", proxy_headers=False, server_header=False,

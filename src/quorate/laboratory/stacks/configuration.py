@@ -44,7 +44,7 @@ def nvpairs(owner: str, values: Mapping[str, str]) -> str:
 def primitive(
     id: str, agent: str, params: Mapping[str, str] | None = None, operations: Sequence[tuple[str, str, str]] = ()
 ) -> str:
-    """`agent` is class:provider:type or class:type; operations are (name, interval, timeout)."""
+    """The XML of a primitive. `agent` is class:provider:type or class:type; operations are (name, interval, timeout)."""
     parts = agent.split(":")
     provider = f' provider="{parts[1]}"' if len(parts) == 3 else ""
     body = ""

@@ -42,8 +42,8 @@ class QuorateStack(Stack):
         networks: Sequence[str] = ("net0", "net1"), cables: Sequence[Cable] = (), two_node: bool = False,
         observe: Sequence[str] = (), files: dict[str, tuple[str, int]] | None = None, as_real: bool = False,
     ) -> Plan:  # fmt: skip
-        """`as_real`: with the settings that `quorate init` would write, a system log and a systemctl. Without, a node that boots alone
-        starts services, which most tests want."""
+        """The plan of a laboratory that runs this stack. `as_real`: with the settings that `quorate init` would write, a system log and a
+        systemctl. Without, a node that boots alone starts services, which most tests want."""
         empty = Plan(nodes=tuple(nodes), networks=tuple(networks))
         lines = [
             'cluster = "laboratory"', 'node = "{node}"', 'key_file = "/etc/quorate/authkey"', 'engine = "heartbeat"',

@@ -112,9 +112,9 @@ class Stack(ABC):
         self.until(f"{' '.join(resources)} running", ask, timeout)
 
     def settled(self, lab: Laboratory, nodes: Sequence[str], resources: Sequence[str], timeout: float = 150) -> None:
-        """All at one look: the nodes online and each with its group layer (one whose was just killed counts as online while its
-        grace lasts), no fencing under way, the resources running. What a fencing that was still owed switches off meanwhile is
-        switched on again."""
+        """Wait until the cluster is settled, all at one look: the nodes online and each with its group layer (one whose was just killed
+        counts as online while its grace lasts), no fencing under way, the resources running. What a fencing that was still owed switches
+        off meanwhile is switched on again."""
 
         def look() -> bool:
             lab.power_on(*nodes)

@@ -60,7 +60,7 @@ class State(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
 
 
 class Ask(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """`members`: the side for which the node asks."""
+    """A node's request to the witness. `members`: the side for which the node asks."""
 
     operation: Literal["acquire", "renew", "release", "look"]
     members: Annotated[tuple[Name, ...], msgspec.Meta(max_length=NAMES_MAX)] = ()
@@ -76,7 +76,8 @@ class PowerAsk(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
 
 
 class PowerTold(msgspec.Struct, frozen=True, kw_only=True):
-    """`state`: of `status`, "on", "off" or "unknown". `nodes`: of `list`, those with a switch."""
+    """The witness's answer to a request about power. `state`: of `status`, "on", "off" or "unknown". `nodes`: of `list`, those with a
+    switch."""
 
     is_done: bool
     message: str
@@ -107,7 +108,7 @@ class _Court:
         return "; ".join(filter(None, [await self._switches.problems(self.cluster.name, each) for each in self.nodes.values()]))
 
     async def ask(self, target: str, action: str) -> power.Done:
-        """Once for all who ask meanwhile: each starts programs."""
+        """Carry out an action of a power switch, once for all who ask meanwhile: each starts programs."""
         found = self.asked.get((target, action))
         if found is None:
             found = self.asked[target, action] = asyncio.create_task(self.act(target, action))
@@ -149,7 +150,7 @@ class WitnessInterface(Interface):
         )
 
     async def close(self) -> None:
-        """Agents that run are ended: what they did is not known."""
+        """End the agents that run: what they did is not known."""
         tasks = [task for court in self._courts.values() for task in (*court.cuts.values(), *court.asked.values())]
         for task in tasks:
             task.cancel()
@@ -327,12 +328,12 @@ class WitnessInterface(Interface):
             raise Refusal(400, "bad-request", f"the body is not what it should be: {error}") from None
 
     def _note(self, what: str, court: _Court, **fields: str | int) -> None:
-        """Raises OSError when it could not be recorded."""
+        """Write an event into the log and the record. Raises OSError when it could not be recorded."""
         self._say("notice", f"{court.cluster.name}: {what} " + " ".join(f"{k}={v}" for k, v in fields.items()))
         self._record.write(what, court.cluster.name, **fields)
 
     def _note_if_possible(self, what: str, court: _Court, **fields: str | int) -> None:
-        """Of what has happened already."""
+        """Record what has happened already. A failure is only logged."""
         try:
             self._note(what, court, **fields)
         except OSError as error:

@@ -28,7 +28,7 @@ EXIT_FAILED = 1
 
 
 def load(path: Path) -> Configuration:
-    """Raises `SettingsError`."""
+    """Read the witness's file. Raises `SettingsError`."""
     try:
         with open(path, "rb") as file:
             mode = os.fstat(file.fileno()).st_mode

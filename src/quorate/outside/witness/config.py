@@ -1,4 +1,4 @@
-"""witness.toml. Every mistake names its line, its key and what to do."""
+"""witness.toml, the settings of the witness. Every mistake names its line, its key and what to do."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ class Power(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
 
 
 class Node(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """`power`: the devices that feed it; all must confirm."""
+    """A node of a cluster that the witness serves. `power`: the devices that feed it; all must confirm."""
 
     name: str
     token_sha256: str
@@ -42,7 +42,8 @@ class Node(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
 
 
 class Cluster(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """`cut`: the witness cuts the loser's power by itself; else only when asked for by the side that holds the grant."""
+    """A cluster that the witness serves. `cut`: the witness cuts the loser's power by itself; else only when asked for by the side that
+    holds the grant."""
 
     name: str
     nodes: tuple[Node, ...]
@@ -77,7 +78,7 @@ def client_name(cluster: str, node: str) -> str:
 
 
 def parse(data: bytes, source: str) -> Configuration:
-    """Raises `SettingsError` with every mistake that was found."""
+    """Read the text of witness.toml. Raises `SettingsError` with every mistake that was found."""
     return toml_file.read(
         data, source, Configuration, _examine, remedy="`quorate-witness example` prints a file to begin with"
     )

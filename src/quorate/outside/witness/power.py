@@ -32,7 +32,8 @@ class PowerError(Exception):
 
 
 class Done(msgspec.Struct, frozen=True, kw_only=True):
-    """`is_done`: every device has confirmed. `state`: of `status`, "on", "off" or "unknown"."""
+    """The result of an action of a node's power switches. `is_done`: every device has confirmed. `state`: of `status`, "on", "off" or
+    "unknown"."""
 
     is_done: bool
     what: str
@@ -49,13 +50,13 @@ class Switches:
         return "; ".join(problems(node).values())
 
     async def run(self) -> str:
-        """As long as they can be used; then why they cannot."""
+        """Wait as long as the switches can be used; then return why they cannot."""
         never: asyncio.Future[str] = asyncio.get_running_loop().create_future()
         return await never
 
 
 def parameters(power: Power) -> dict[str, str]:
-    """With the contents of files put in. Raises PowerError."""
+    """The parameters of a power switch, with the contents of files put in. Raises PowerError."""
     return {name: _value(name, value) for name, value in power.parameters.items()}
 
 

@@ -15,12 +15,12 @@ _LINES_SHOWN_MAX = 200
 
 class Record:
     def __init__(self, directory: Path) -> None:
-        """Raises OSError."""
+        """Open the record. Raises OSError."""
         self._path = directory / FILE
         self._descriptor = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
 
     def write(self, what: str, cluster: str, **fields: str | int) -> None:
-        """Raises OSError when it cannot be made durable."""
+        """Append a line to the record. Raises OSError when it cannot be made durable."""
         line = json.dumps({"at": clock.wall(), "what": what, "cluster": cluster, **fields}, separators=(",", ":"))
         os.write(self._descriptor, line.encode() + b"\n")
         os.fdatasync(self._descriptor)

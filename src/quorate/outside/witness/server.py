@@ -26,8 +26,8 @@ from .switchboard import Switchboard
 async def serve(
     configuration: Configuration, started: Callable[[str, int], None] | None = None, switchboard: Switchboard | None = None
 ) -> int:
-    """Until SIGTERM or SIGINT (0), or until it must end (1). `started` is told where it listens. With a `switchboard` it is
-    confined. Raises `StoreError`, `OSError` and `tls.TlsError` when it cannot start."""
+    """Serve until SIGTERM or SIGINT (0), or until it must end (1). `started` is told where it listens. With a `switchboard` it is confined.
+    Raises `StoreError`, `OSError` and `tls.TlsError` when it cannot start."""
     context = server_context(configuration.listen)
     locks = configuration.as_lock_service()
     listening = bind(configuration.listen.address, configuration.listen.port, locks.connections_max)

@@ -91,7 +91,7 @@ class Switchboard(power.Switches):
 
 
 async def _line(reader: asyncio.StreamReader) -> bytes | None:
-    """None: the other process has ended."""
+    """Read a line. None: the other process has ended."""
     try:
         return await reader.readuntil()
     except (asyncio.IncompleteReadError, ConnectionError):
@@ -99,7 +99,7 @@ async def _line(reader: asyncio.StreamReader) -> bytes | None:
 
 
 async def _serve(connection: socket.socket, configuration: Configuration) -> None:
-    """Until the witness has ended. Agents that still run are ended then."""
+    """Work the power switches until the witness has ended. Agents that still run are ended then."""
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, lambda: None)  # they are meant for the witness
     nodes = {(cluster.name, node.name): node for cluster in configuration.clusters for node in cluster.nodes}

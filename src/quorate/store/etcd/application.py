@@ -35,7 +35,7 @@ class _Gone(Exception):
 
 
 class Application:
-    """`node`: its name. `address`: where it is reached, as a URL."""
+    """The web application that speaks etcd's interface. `node`: its name. `address`: where it is reached, as a URL."""
 
     def __init__(self, node: str, address: str, link: Link, users: Users) -> None:
         self._node, self._address, self._link, self._users = node, address, link, users
@@ -95,7 +95,7 @@ class Application:
         raise missing("no-such-call", path=path[:60])
 
     async def _ask(self, request: requests.Request, wanted: type[T], user: str = "") -> tuple[etcd.Head, T]:
-        """Raises Refusal. Without a user for whom the store has values."""
+        """Ask the store. Raises Refusal. Without a user for whom the store has values."""
         if user:
             self._users.check(user, request)
         answered = await self._link.ask(request)
@@ -116,7 +116,7 @@ class Application:
     # ---- watches ----------------------------------------------------------------------------------------------------
 
     async def _watch(self, user: str, request: requests.Watch, receive: Receive, send: Send) -> None:
-        """Until the client leaves, or something may be missing."""
+        """Serve a watch until the client leaves, or something may be missing."""
         self._users.check(user, request)
         telling = asyncio.create_task(self._tell(request, send))
         leaving = asyncio.create_task(_left(receive))
@@ -130,7 +130,7 @@ class Application:
             telling.result()  # its refusal is the client's
 
     async def _tell(self, request: requests.Watch, send: Send) -> None:
-        """Raises Refusal where the watch cannot begin, TimeoutError where the client does not read."""
+        """Send a watch's events to the client. Raises Refusal where the watch cannot begin, TimeoutError where the client does not read."""
         has_begun = False
         async with contextlib.aclosing(self._link.watch(request)) as told:
             async for answered in told:
@@ -162,7 +162,7 @@ async def _answer(send: Send, status: int, message: etcd.Message) -> None:
 
 
 async def _body(receive: Receive) -> bytes:
-    """Raises Refusal."""
+    """Read the body of a request. Raises Refusal."""
     body = b""
     while True:
         message = await receive()

@@ -31,7 +31,7 @@ class _Broken(Exception):
 
 
 class Link:
-    """`run` until cancelled."""
+    """The connection to the store's process. `run` keeps it until cancelled."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
@@ -80,7 +80,7 @@ class Link:
     # ---- questions --------------------------------------------------------------------------------------------------
 
     async def ask(self, request: requests.Request) -> requests.Answered:
-        """Raises Refusal where the store does not answer."""
+        """Ask the store, and return its answer. Raises Refusal where the store does not answer."""
         may_repeat = isinstance(request, requests.Read | requests.Grant | requests.Renew)
         for _ in range(2 if may_repeat else 1):
             try:
@@ -100,7 +100,7 @@ class Link:
             self._asked.pop(number, None)
 
     async def watch(self, request: requests.Watch) -> AsyncGenerator[requests.Answered, None]:
-        """All that is told. It ends where something may be missing, and raises Refusal where it cannot begin."""
+        """All that the store tells of a watch. It ends where something may be missing, and raises Refusal where it cannot begin."""
         number = await self._send(request)
         told: asyncio.Queue[requests.Answered | None] = asyncio.Queue()
         self._watches[number] = told
@@ -111,7 +111,7 @@ class Link:
             self._end(number)
 
     def _end(self, number: int) -> None:
-        """Of a watch."""
+        """End a watch."""
         if (watch := self._watches.pop(number, None)) is not None:
             watch.put_nowait(None)
             self._write(requests.Unwatch(number))

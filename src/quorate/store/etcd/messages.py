@@ -50,7 +50,7 @@ class Head(msgspec.Struct, frozen=True):
 
 
 def parse(body: bytes) -> Message:
-    """Raises Refusal."""
+    """Decode the JSON of a request. Raises Refusal."""
     try:
         found = msgspec.json.decode(body or b"{}")
     except (msgspec.DecodeError, RecursionError) as error:
@@ -172,7 +172,7 @@ def _switch(fields: Message, name: str) -> bool:
 
 
 def _number(fields: Message, name: str) -> int:
-    """Of 64 bits: written as a number or as a text."""
+    """A field that is a number of 64 bits, written as a number or as a text."""
     found = fields.get(name) or 0
     try:
         number = (
@@ -207,7 +207,7 @@ def found(head: Head, answer: requests.Found) -> Message:
 
 
 def put_done(head: Head, _answer: requests.Done) -> Message:
-    """Also for the end of a lease: there is nothing more to say."""
+    """The answer to a put. Also for the end of a lease: there is nothing more to say."""
     return {"header": head.told()}
 
 
@@ -220,13 +220,13 @@ def transaction_done(head: Head, answer: requests.Done) -> Message:
 
 
 def granted(head: Head, answer: requests.Granted) -> Message:
-    """Without `TTL` there is no such lease."""
+    """The answer to a grant or renewal of a lease. Without `TTL` there is no such lease."""
     seconds = {"TTL": str(answer.ttl_ms // 1000)} if answer.ttl_ms > 0 else {}
     return {"header": head.told(), "ID": str(answer.lease), **seconds}
 
 
 def members(head: Head, name: str, address: str) -> Message:
-    """Only this node: a lease must not move to another one's store."""
+    """The list of members. It has only this node: a lease must not move to another one's store."""
     member = {"ID": str(head.member), "name": name, "peerURLs": [address], "clientURLs": [address]}
     return {"header": head.told(), "members": [member]}
 

@@ -27,7 +27,7 @@ EXIT_CONFIGURATION = 78
 
 
 def address_of(place: tuple[str, int]) -> str:
-    """As a URL."""
+    """An address and a port as a URL."""
     address, port = place
     return f"http://{f'[{address}]' if ':' in address else address}:{port}"
 
@@ -35,7 +35,7 @@ def address_of(place: tuple[str, int]) -> str:
 async def serve(
     chosen: Settings, where: places.Places, log: Log, logs: LogForOthers, listening: socket.socket | None
 ) -> None:
-    """Until it is told to end."""
+    """Serve until the process is told to end."""
     assert chosen.store.listen is not None
     address = address_of(chosen.store.listen)
     users = Users(

@@ -34,7 +34,7 @@ def invalid(text: str) -> Refusal:
 
 
 def missing(code: str, **fields: Field) -> Refusal:
-    """etcd has it, and this store does not."""
+    """The refusal of something that etcd has, and this store does not."""
     return Refusal(501, UNIMPLEMENTED, in_words(say(f"store.{code}", **fields)))
 
 

@@ -20,7 +20,8 @@ Place = tuple[str, int]
 
 
 class Users:
-    """`allow`: how the keys of each user begin. `complain`: told the name of a user who is refused, once."""
+    """Finds out which user asks, and checks which keys that user may use. `allow`: how the keys of each user begin. `complain`: told the
+    name of a user who is refused, once."""
 
     def __init__(self, allow: Mapping[str, str], complain: Callable[[str], None]) -> None:
         self._allow = {ROOT: PUBLIC, **{user: prefix.encode() for user, prefix in allow.items()}}
@@ -29,7 +30,7 @@ class Users:
         self._refused: set[str] = set()
 
     async def who(self, client: Place, server: Place) -> str:
-        """Raises Refusal."""
+        """The user at the other end of a connection. Raises Refusal."""
         try:
             number = user_at(client, server)
         except OSError:
@@ -39,7 +40,7 @@ class Users:
         return ROOT if number == 0 else await self._name(number)
 
     def check(self, user: str, request: object) -> None:
-        """Raises Refusal where the request is about keys of others."""
+        """Check a user's right to make a request. Raises Refusal where the request is about keys of others."""
         prefix = self._allow.get(user)
         if prefix is None or not is_under(request, prefix):
             if user not in self._refused:

@@ -19,16 +19,16 @@ class Link(Protocol):
     dropped: int
 
     def open(self) -> None:
-        """Raises LinkError."""
+        """Open the link. Raises LinkError."""
 
     def close(self) -> None: ...
 
     def fileno(self) -> int:
-        """-1 while closed."""
+        """The descriptor to poll; -1 while closed."""
 
     @property
     def wants_write(self) -> bool:
-        """`flush` should be called when the descriptor is writable."""
+        """Whether `flush` should be called when the descriptor is writable."""
 
     def address_of(self, peer: int) -> str: ...
 
@@ -46,9 +46,9 @@ class Link(Protocol):
         """The former settings are over."""
 
     def receive(self, limit: int) -> list[tuple[bytes, str]]:
-        """At most `limit` packets with their sender's address. Raises OSError when the device is gone."""
+        """Read at most `limit` packets with their sender's address. Raises OSError when the device is gone."""
 
     def send(self, peers: tuple[int, ...], datagrams: Sequence[bytes], priority: int) -> str | None:
-        """All of them to each peer, in order. The cause if one was refused."""
+        """Send all datagrams to each peer, in order. Returns the cause if one was refused."""
 
     def flush(self) -> str | None: ...

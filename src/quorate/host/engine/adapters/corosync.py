@@ -82,7 +82,7 @@ class _QuorumModel(ctypes.Structure):
 
 
 def load(name: str) -> Any:
-    """Raises CorosyncAbsent."""
+    """Load a library of Corosync. Raises CorosyncAbsent."""
     try:
         return ctypes.CDLL(name)
     except OSError:
@@ -128,8 +128,7 @@ class _Handle:
         return descriptor.value
 
     def dispatch(self, most: int) -> tuple[list[Event], bool]:
-        """Up to `most` things that have come, and whether nothing more waits. Raises CorosyncError when Corosync is
-        gone."""
+        """Take up to `most` events that have come, and say whether nothing more waits. Raises CorosyncError when Corosync is gone."""
         function = getattr(self._library, f"{self._service}_dispatch")
         emptied = False
         for _ in range(most):
@@ -175,7 +174,7 @@ class GroupHandle(_Handle):
         self._opened()
 
     def join(self) -> None:
-        """Raises CorosyncError; TRY_AGAIN and EXIST pass (the former run is still leaving)."""
+        """Join the process group. Raises CorosyncError; TRY_AGAIN and EXIST pass (the former run is still leaving)."""
         _check("cpg_join", self._library.cpg_join(self._handle, byref(self._name)))
 
     def leave(self) -> None:

@@ -28,7 +28,7 @@ class _Card(msgspec.Struct):
 
 
 class LinkWatch:
-    """Links are named as in quorate.toml; Corosync knows them by their numbers."""
+    """Watches the state of Corosync's links. Links are named as in quorate.toml; Corosync knows them by their numbers."""
 
     def __init__(self, chosen: settings.Settings) -> None:
         self._links = [(link.number, link) for link in chosen.links if isinstance(link, settings.UdpLink)]
@@ -39,7 +39,7 @@ class LinkWatch:
         self._told_at: dict[str, int] = {}  # of the faults of the cards, by link
 
     def faults(self, now: int) -> list[group.Diagnosis]:
-        """Of this node's cards, each again after a while. By them two nodes decide who fences first."""
+        """The faults of this node's cards, each again after a while. By them two nodes decide who fences first."""
         found = []
         for link, cause in self._carriers.faults(now):
             if link not in self._told_at or now - self._told_at[link] >= group.DIAGNOSIS_GAP_NS:
@@ -65,7 +65,7 @@ class LinkWatch:
         return changes
 
     def statuses(self) -> tuple[group.LinkStatus, ...]:
-        """Raises CorosyncError."""
+        """The state of each link, as Corosync reports it. Raises CorosyncError."""
         return tuple(status for status, _ in self._read())
 
     def close(self) -> None:

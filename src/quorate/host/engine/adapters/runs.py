@@ -46,7 +46,8 @@ def joined(datagrams: Sequence[bytes]) -> list[tuple[bytes, int]]:
 
 
 def send(by: socket.socket, run: bytes, size: int, place: tuple[str, int]) -> bool:
-    """False if the way to this place takes no runs, such as a tunnel. Raises OSError for every other cause."""
+    """Send a run of datagrams in one call. False if the way to this place takes no runs, such as a tunnel. Raises OSError for every other
+    cause."""
     try:
         by.sendmsg((run,), ((socket.IPPROTO_UDP, _UDP_SEGMENT, struct.pack("=H", size)),), 0, place)
     except OSError as error:

@@ -58,7 +58,7 @@ class SerialLink:
         return self._decoder.damaged
 
     def open(self) -> None:
-        """Raises LinkError with a sentence for people."""
+        """Open the serial line. Raises LinkError with a sentence for people."""
         try:
             descriptor = os.open(self._device, os.O_RDWR | os.O_NOCTTY | os.O_NONBLOCK | os.O_CLOEXEC)
         except OSError as error:
@@ -110,7 +110,7 @@ class SerialLink:
         pass
 
     def receive(self, limit: int) -> list[tuple[bytes, str]]:
-        """Raises OSError when the device is gone."""
+        """Read the packets that have come. Raises OSError when the device is gone."""
         received: list[tuple[bytes, str]] = []
         while self._descriptor >= 0 and len(received) < limit:
             try:
@@ -161,7 +161,7 @@ class SerialLink:
         return int(count)
 
     def _configure(self, descriptor: int) -> None:
-        """Nobody else's."""
+        """Make the line raw, and keep other programs from opening it."""
         make_raw(descriptor, getattr(termios, f"B{self._baud}"))
         fcntl.ioctl(descriptor, termios.TIOCEXCL)
         termios.tcflush(descriptor, termios.TCIOFLUSH)

@@ -25,7 +25,7 @@ _INTERFACES_6 = "/proc/net/if_inet6"
 
 
 class SharedLink(UdpLink):
-    """`target`: the group's or the broadcast address. `ttl` is for multicast."""
+    """A link by multicast or broadcast. `target`: the group's or the broadcast address. `ttl` is for multicast."""
 
     def __init__(
         self,
@@ -47,7 +47,7 @@ class SharedLink(UdpLink):
         self._is_stale = False
 
     def open(self) -> None:
-        """Raises LinkError with a sentence for people."""
+        """Open the sockets. Raises LinkError with a sentence for people."""
         super().open()
         try:
             self._common = self._open_common()
@@ -77,7 +77,7 @@ class SharedLink(UdpLink):
         return made
 
     def _prepare(self) -> None:
-        """By which interface: that of this node's own address. Raises OSError."""
+        """Set the sockets up for broadcast or multicast. The interface is that of this node's own address. Raises OSError."""
         assert self._socket is not None and self._common is not None
         if self.kind == "broadcast":
             self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
@@ -132,7 +132,7 @@ class SharedLink(UdpLink):
         return (*super()._socket_of(), self._target, self._ttl)
 
     def receive(self, limit: int) -> list[tuple[bytes, str]]:
-        """At most `limit` datagrams of each kind, for all and for this node alone, without this node's own."""
+        """Read at most `limit` datagrams of each kind, for all and for this node alone, without this node's own."""
         received: list[tuple[bytes, str]] = []
         for each in (self._common, self._socket):
             if each is not None:
@@ -140,7 +140,7 @@ class SharedLink(UdpLink):
         return received
 
     def send(self, peers: tuple[int, ...], datagrams: Sequence[bytes], priority: int) -> str | None:
-        """Once if all peers are meant, else to each."""
+        """Send the datagrams: once if all peers are meant, else to each."""
         if self._socket is None or self._ways.keys() != frozenset(peers):
             return super().send(peers, datagrams, priority)
         try:

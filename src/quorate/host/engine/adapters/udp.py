@@ -28,7 +28,7 @@ _TOS_NETWORK_CONTROL = 0xC0  # DSCP CS6: routing and other control traffic
 
 
 class UdpLink:
-    """`addresses` of all nodes by id, this node's own included."""
+    """A link by UDP. `addresses`: of all nodes by id, this node's own included."""
 
     kind = "udp"
 
@@ -48,7 +48,7 @@ class UdpLink:
         self.dropped = 0  # the system's buffer was full
 
     def open(self) -> None:
-        """Raises LinkError with a sentence for people."""
+        """Open the socket. Raises LinkError with a sentence for people."""
         family = socket.AF_INET6 if ":" in self._own else socket.AF_INET
         made = socket.socket(family, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
         try:
@@ -83,7 +83,7 @@ class UdpLink:
         return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
 
     def own_address(self) -> str:
-        """ "" if this node has no peer here."""
+        """This node's address on the link; "" if it has no peer there."""
         return self._own if self._peers else ""
 
     def sender_at(self, address: str) -> int | None:
@@ -112,7 +112,7 @@ class UdpLink:
         self._ways = {peer: (place,) for peer, place in self._peers.items()}
 
     def receive(self, limit: int) -> list[tuple[bytes, str]]:
-        """At most `limit` datagrams with their sender's address."""
+        """Read at most `limit` datagrams with their sender's address."""
         return [] if self._socket is None else read_datagrams(self._socket, limit, self._others)
 
     def send(self, peers: tuple[int, ...], datagrams: Sequence[bytes], priority: int) -> str | None:
