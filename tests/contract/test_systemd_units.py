@@ -21,7 +21,7 @@ pytestmark = pytest.mark.skipif(shutil.which("dbus-daemon") is None, reason="dbu
 WEB = "web.service"
 
 
-class Bench:
+class SystemdRig:
     """A runner and the stand-in on one loop."""
 
     def __init__(self, place: Path) -> None:
@@ -31,7 +31,7 @@ class Bench:
         self.web = self.systemd.add(WEB)
         self._answers: asyncio.Queue[Any] = asyncio.Queue()
 
-    def play(self, story: Callable[[Bench], Awaitable[None]]) -> None:
+    def play(self, story: Callable[[SystemdRig], Awaitable[None]]) -> None:
         async def main() -> None:
             await self.systemd.appear()
             settings = AgentSettings(
@@ -64,189 +64,189 @@ class Bench:
 
 
 @pytest.fixture
-def bench(tmp_path: Path) -> Iterator[Bench]:
-    bench = Bench(tmp_path)
-    bench.daemon.start()
-    yield bench
-    bench.daemon.stop()
+def rig(tmp_path: Path) -> Iterator[SystemdRig]:
+    rig = SystemdRig(tmp_path)
+    rig.daemon.start()
+    yield rig
+    rig.daemon.stop()
 
 
 @pytest.mark.parametrize("signals", [True, False], ids=["signals", "no signals"])
 @pytest.mark.parametrize("eager", [True, False], ids=["ends between two questions", "ends late"])
-def test_the_state_counts_once_the_job_has_ended(bench: Bench, eager: bool, signals: bool) -> None:
-    async def story(bench: Bench) -> None:
-        bench.systemd.eager, bench.systemd.signals = eager, signals
+def test_the_state_counts_once_the_job_has_ended(rig: SystemdRig, eager: bool, signals: bool) -> None:
+    async def story(rig: SystemdRig) -> None:
+        rig.systemd.eager, rig.systemd.signals = eager, signals
         for _ in range(3):
             for operation, code in (("start", 0), ("monitor", 0), ("stop", 0), ("monitor", 7)):
-                done = await bench.run(operation)
+                done = await rig.run(operation)
                 assert (done.rc, done.reason) == (code, ""), operation
 
-    bench.play(story)
+    rig.play(story)
 
 
-def test_systemd_replaces_itself_meanwhile(bench: Bench) -> None:
+def test_systemd_replaces_itself_meanwhile(rig: SystemdRig) -> None:
     """As `systemctl daemon-reexec` does, in each upgrade of systemd: questions under way are never answered, and for a moment nobody
     has its name."""
 
-    async def story(bench: Bench) -> None:
-        assert (await bench.run("start")).rc == 0
+    async def story(rig: SystemdRig) -> None:
+        assert (await rig.run("start")).rc == 0
         for operation, code in (("monitor", 0), ("stop", 0), ("start", 0)):
-            bench.systemd.answer_s = 0.2
-            bench.begin(operation)
+            rig.systemd.answer_s = 0.2
+            rig.begin(operation)
             await asyncio.sleep(0.1)
-            await bench.systemd.vanish()
+            await rig.systemd.vanish()
             await asyncio.sleep(0.3)
-            bench.systemd.answer_s = 0.0
-            await bench.systemd.appear()
-            done = await bench.end()
+            rig.systemd.answer_s = 0.0
+            await rig.systemd.appear()
+            done = await rig.end()
             assert (done.rc, done.reason) == (code, ""), operation
-        await bench.systemd.vanish()
-        bench.begin("monitor")
+        await rig.systemd.vanish()
+        rig.begin("monitor")
         await asyncio.sleep(0.2)
-        await bench.systemd.appear()
-        assert (await bench.end()).rc == 0
+        await rig.systemd.appear()
+        assert (await rig.end()).rc == 0
 
-    bench.play(story)
+    rig.play(story)
 
 
-def test_the_bus_is_started_anew(bench: Bench) -> None:
-    async def story(bench: Bench) -> None:
-        assert (await bench.run("start")).rc == 0
-        await bench.systemd.vanish()
-        bench.daemon.stop()
+def test_the_bus_is_started_anew(rig: SystemdRig) -> None:
+    async def story(rig: SystemdRig) -> None:
+        assert (await rig.run("start")).rc == 0
+        await rig.systemd.vanish()
+        rig.daemon.stop()
         await asyncio.sleep(0.1)
-        bench.begin("monitor")
+        rig.begin("monitor")
         await asyncio.sleep(0.3)
-        bench.daemon.start()
-        await bench.systemd.appear()
-        assert (await bench.end()).rc == 0
+        rig.daemon.start()
+        await rig.systemd.appear()
+        assert (await rig.end()).rc == 0
 
-    bench.play(story)
+    rig.play(story)
 
 
-def test_without_an_answer_nothing_is_stopped_and_the_reason_is_told(bench: Bench) -> None:
-    async def story(bench: Bench) -> None:
-        await bench.systemd.vanish()
+def test_without_an_answer_nothing_is_stopped_and_the_reason_is_told(rig: SystemdRig) -> None:
+    async def story(rig: SystemdRig) -> None:
+        await rig.systemd.vanish()
         for operation in ("monitor", "stop"):
-            done = await bench.run(operation, timeout_ms=300)
+            done = await rig.run(operation, timeout_ms=300)
             assert done.timed_out and done.rc == 1 and "systemd does not answer" in done.reason
 
-    bench.play(story)
+    rig.play(story)
 
 
-def test_a_unit_that_forgets_itself_is_loaded_again(bench: Bench) -> None:
-    async def story(bench: Bench) -> None:
-        assert bench.systemd._bus is not None
-        bench.systemd._bus.unexport(bench.systemd.path(WEB))
-        bench.begin("monitor")
+def test_a_unit_that_forgets_itself_is_loaded_again(rig: SystemdRig) -> None:
+    async def story(rig: SystemdRig) -> None:
+        assert rig.systemd._bus is not None
+        rig.systemd._bus.unexport(rig.systemd.path(WEB))
+        rig.begin("monitor")
         await asyncio.sleep(0.2)
-        bench.systemd._bus.export(bench.systemd.path(WEB), bench.web)
-        assert (await bench.end()).rc == 7
+        rig.systemd._bus.export(rig.systemd.path(WEB), rig.web)
+        assert (await rig.end()).rc == 7
 
-    bench.play(story)
+    rig.play(story)
 
 
-def test_who_starts_it_again_does_not_fail_the_stop(bench: Bench) -> None:
+def test_who_starts_it_again_does_not_fail_the_stop(rig: SystemdRig) -> None:
     """A socket or a timer of the unit, or an administrator."""
 
-    async def story(bench: Bench) -> None:
-        assert (await bench.run("start")).rc == 0
-        bench.web.results["stop"] = [("active", "canceled"), ("inactive", "done")]
-        assert (await bench.run("stop")).rc == 0
-        assert bench.systemd.calls.count(f"stop {WEB}") == 2
+    async def story(rig: SystemdRig) -> None:
+        assert (await rig.run("start")).rc == 0
+        rig.web.results["stop"] = [("active", "canceled"), ("inactive", "done")]
+        assert (await rig.run("stop")).rc == 0
+        assert rig.systemd.calls.count(f"stop {WEB}") == 2
 
-    bench.play(story)
+    rig.play(story)
 
 
-def test_why_a_unit_has_not_started(bench: Bench) -> None:
-    async def story(bench: Bench) -> None:
+def test_why_a_unit_has_not_started(rig: SystemdRig) -> None:
+    async def story(rig: SystemdRig) -> None:
         for state, result, reason in (
             ("failed", "failed", "web.service has failed"),
             ("inactive", "dependency", "another unit that web.service needs did not start"),
             ("inactive", "done", "Type=oneshot needs RemainAfterExit=yes"),
         ):
-            bench.web.results["start"] = [(state, result)]
-            done = await bench.run("start")
+            rig.web.results["start"] = [(state, result)]
+            done = await rig.run("start")
             assert done.rc == 1 and reason in done.reason
 
-    bench.play(story)
+    rig.play(story)
 
 
-def test_a_job_that_waits_says_nothing_of_a_unit_that_runs(bench: Bench) -> None:
-    async def story(bench: Bench) -> None:
-        bench.web.active, bench.web.job = "active", 99  # its reload takes for ever
-        assert (await bench.run("monitor")).rc == 0
-        bench.web.active = "inactive"  # its start is about to come
-        done = await bench.run("monitor", timeout_ms=200)
+def test_a_job_that_waits_says_nothing_of_a_unit_that_runs(rig: SystemdRig) -> None:
+    async def story(rig: SystemdRig) -> None:
+        rig.web.active, rig.web.job = "active", 99  # its reload takes for ever
+        assert (await rig.run("monitor")).rc == 0
+        rig.web.active = "inactive"  # its start is about to come
+        done = await rig.run("monitor", timeout_ms=200)
         assert done.timed_out and "a job of it has not ended" in done.reason
 
-    bench.play(story)
+    rig.play(story)
 
 
-def test_units_that_start_together_are_read_together(bench: Bench) -> None:
-    async def story(bench: Bench) -> None:
-        bench.systemd.reload_s = 0.2
+def test_units_that_start_together_are_read_together(rig: SystemdRig) -> None:
+    async def story(rig: SystemdRig) -> None:
+        rig.systemd.reload_s = 0.2
         for number in range(8):
-            bench.begin("start", f"u{number}")
-        assert [(await bench.end()).rc for _ in range(8)] == [0] * 8
+            rig.begin("start", f"u{number}")
+        assert [(await rig.end()).rc for _ in range(8)] == [0] * 8
         await asyncio.sleep(0.5)
-        assert 1 <= bench.systemd.calls.count("Reload") <= 3
+        assert 1 <= rig.systemd.calls.count("Reload") <= 3
 
-    units: list[Unit] = [bench.systemd.add(f"u{number}.service") for number in range(8)]
-    bench.play(story)
+    units: list[Unit] = [rig.systemd.add(f"u{number}.service") for number in range(8)]
+    rig.play(story)
     assert {unit.active for unit in units} == {"active"}
 
 
-def test_no_start_or_stop_waits_for_systemd_to_read_its_units(bench: Bench) -> None:
+def test_no_start_or_stop_waits_for_systemd_to_read_its_units(rig: SystemdRig) -> None:
     """It needs seconds for that on a busy machine, and refuses it when /run is nearly full."""
 
-    async def story(bench: Bench) -> None:
-        bench.systemd.reload_s = 60
-        assert [(await bench.run(operation, timeout_ms=30_000)).rc for operation in ("start", "stop")] == [0, 0]
+    async def story(rig: SystemdRig) -> None:
+        rig.systemd.reload_s = 60
+        assert [(await rig.run(operation, timeout_ms=30_000)).rc for operation in ("start", "stop")] == [0, 0]
 
-    bench.play(story)
+    rig.play(story)
 
 
-def test_no_monitor_fails_while_systemd_reads_its_units_for_us(bench: Bench) -> None:
-    async def story(bench: Bench) -> None:
-        bench.systemd.reload_s, bench.systemd.is_deaf = 3, True
-        assert (await bench.run("start")).rc == 0
-        done = await bench.run("monitor", timeout_ms=2_000)
+def test_no_monitor_fails_while_systemd_reads_its_units_for_us(rig: SystemdRig) -> None:
+    async def story(rig: SystemdRig) -> None:
+        rig.systemd.reload_s, rig.systemd.is_deaf = 3, True
+        assert (await rig.run("start")).rc == 0
+        done = await rig.run("monitor", timeout_ms=2_000)
         assert (done.rc, done.timed_out) == (0, False)
 
-    bench.play(story)
+    rig.play(story)
 
 
-def test_a_unit_whose_file_has_changed_is_read_before_its_start(bench: Bench) -> None:
-    async def story(bench: Bench) -> None:
+def test_a_unit_whose_file_has_changed_is_read_before_its_start(rig: SystemdRig) -> None:
+    async def story(rig: SystemdRig) -> None:
         for reloads in (True, False):
-            bench.web.outdated, bench.systemd.reloads = True, reloads
-            bench.systemd.calls.clear()
-            assert (await bench.run("start")).rc == 0
-            assert bench.systemd.calls[0] == "Reload" and f"start {WEB}" in bench.systemd.calls
+            rig.web.outdated, rig.systemd.reloads = True, reloads
+            rig.systemd.calls.clear()
+            assert (await rig.run("start")).rc == 0
+            assert rig.systemd.calls[0] == "Reload" and f"start {WEB}" in rig.systemd.calls
 
-    bench.play(story)
-
-
-def test_a_unit_that_was_started_often_is_started_all_the_same(bench: Bench) -> None:
-    async def story(bench: Bench) -> None:
-        bench.systemd.starts_refused[WEB] = None
-        assert (await bench.run("start")).rc == 0
-
-    bench.play(story)
+    rig.play(story)
 
 
-def test_a_unit_that_ends_by_itself_is_told_until_the_cluster_stops_it(bench: Bench) -> None:
-    async def story(bench: Bench) -> None:
-        assert (await bench.run("start")).rc == 0
-        bench.web.emit_properties_changed({"SubState": "exited"})
-        bench.web.active = "failed"
-        bench.web.emit_properties_changed({"ActiveState": "failed"})
-        assert await bench.told() == ev.ServiceNews(about="service", name="web")
-        assert (await bench.run("monitor")).rc == 7
-        assert (await bench.run("start")).rc == 0
-        assert (await bench.run("stop")).rc == 0
-        bench.web.emit_properties_changed({"ActiveState": "inactive"})
-        assert (await bench.run("monitor")).rc == 7  # nothing was told before this answer
+def test_a_unit_that_was_started_often_is_started_all_the_same(rig: SystemdRig) -> None:
+    async def story(rig: SystemdRig) -> None:
+        rig.systemd.starts_refused[WEB] = None
+        assert (await rig.run("start")).rc == 0
 
-    bench.play(story)
+    rig.play(story)
+
+
+def test_a_unit_that_ends_by_itself_is_told_until_the_cluster_stops_it(rig: SystemdRig) -> None:
+    async def story(rig: SystemdRig) -> None:
+        assert (await rig.run("start")).rc == 0
+        rig.web.emit_properties_changed({"SubState": "exited"})
+        rig.web.active = "failed"
+        rig.web.emit_properties_changed({"ActiveState": "failed"})
+        assert await rig.told() == ev.ServiceNews(about="service", name="web")
+        assert (await rig.run("monitor")).rc == 7
+        assert (await rig.run("start")).rc == 0
+        assert (await rig.run("stop")).rc == 0
+        rig.web.emit_properties_changed({"ActiveState": "inactive"})
+        assert (await rig.run("monitor")).rc == 7  # nothing was told before this answer
+
+    rig.play(story)

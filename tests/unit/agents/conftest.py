@@ -21,7 +21,7 @@ from .storage_shelf import Storage
 Answer = ev.AgentExited | ev.MetadataLoaded
 
 
-class Bench:
+class AgentRig:
     """Agents under `root`; `run` performs effects and gives their answers, in the order in which they came."""
 
     def __init__(self, root: Path) -> None:
@@ -88,8 +88,8 @@ class Bench:
 
 
 @pytest.fixture
-def bench(tmp_path: Path) -> Iterator[Bench]:
-    yield Bench(tmp_path)
+def rig(tmp_path: Path) -> Iterator[AgentRig]:
+    yield AgentRig(tmp_path)
     end_services(tmp_path / "run")
 
 

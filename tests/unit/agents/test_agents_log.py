@@ -11,7 +11,7 @@ from quorate.host.agents import agents_log
 from quorate.host.agents.agents_log import AgentsLog
 from tests.waiting import growing
 
-from .conftest import Bench, agent
+from .conftest import AgentRig, agent
 
 STOCK = Path("/usr/lib/ocf/lib/heartbeat/ocf-shellfuncs")
 # As `__ha_log` of Debian's ocf-shellfuncs does it.
@@ -22,31 +22,31 @@ LOG = r"""log() {
 """
 
 
-def test_an_error_in_the_agents_log_is_told_with_the_failure(bench: Bench) -> None:
-    bench.ocf(f'{LOG}log INFO "using nginx"; echo unrelated >&2; log ERROR "unknown directive"; log INFO more; exit 5')
-    assert bench.exited(agent("start")).errors == "unrelated\nERROR: unknown directive\n"
+def test_an_error_in_the_agents_log_is_told_with_the_failure(rig: AgentRig) -> None:
+    rig.ocf(f'{LOG}log INFO "using nginx"; echo unrelated >&2; log ERROR "unknown directive"; log INFO more; exit 5')
+    assert rig.exited(agent("start")).errors == "unrelated\nERROR: unknown directive\n"
 
 
 @pytest.mark.parametrize(("operation", "interval_ms", "code", "said"), [
     ("start", 0, 0, ""), ("monitor", 0, 7, ""), ("monitor", 10_000, 7, "ERROR: gone\n"), ("monitor", 10_000, 8, ""),
 ])  # fmt: skip
-def test_only_failures_are_looked_up(bench: Bench, operation: str, interval_ms: int, code: int, said: str) -> None:
-    bench.ocf(f"{LOG}log ERROR gone; exit {code}")
-    assert bench.exited(agent(operation, interval_ms=interval_ms)).errors == said
+def test_only_failures_are_looked_up(rig: AgentRig, operation: str, interval_ms: int, code: int, said: str) -> None:
+    rig.ocf(f"{LOG}log ERROR gone; exit {code}")
+    assert rig.exited(agent(operation, interval_ms=interval_ms)).errors == said
 
 
-def test_each_resource_has_its_own_lines_and_each_action_too(bench: Bench) -> None:
-    bench.ocf(f'{LOG}log ERROR "$OCF_RESKEY_text"; exit 1')
+def test_each_resource_has_its_own_lines_and_each_action_too(rig: AgentRig) -> None:
+    rig.ocf(f'{LOG}log ERROR "$OCF_RESKEY_text"; exit 1')
     first, second = (agent("start", key=name, resource=name, parameters={"text": f"of {name}"}) for name in "ab")
-    found = {answer.key: answer.errors for each in (first, second) for answer in bench.run(each)}  # type: ignore[union-attr]
+    found = {answer.key: answer.errors for each in (first, second) for answer in rig.run(each)}  # type: ignore[union-attr]
     assert found == {"a": "ERROR: of a\n", "b": "ERROR: of b\n"}
-    assert {answer.key: answer.errors for answer in bench.run(first, second)} == found  # type: ignore[union-attr]
+    assert {answer.key: answer.errors for answer in rig.run(first, second)} == found  # type: ignore[union-attr]
 
 
-def test_at_a_timeout_the_last_line_says_what_it_waited_for(bench: Bench) -> None:
-    bench.ocf(f'{LOG}log INFO begun; log INFO "waiting for the disk"; sleep 60')
+def test_at_a_timeout_the_last_line_says_what_it_waited_for(rig: AgentRig) -> None:
+    rig.ocf(f'{LOG}log INFO begun; log INFO "waiting for the disk"; sleep 60')
     for timeout_ms in growing(300):
-        exited = bench.exited(agent("start", timeout_ms=timeout_ms))
+        exited = rig.exited(agent("start", timeout_ms=timeout_ms))
         if exited.errors:
             break
     assert exited.timed_out and exited.errors == "waiting for the disk\n"
@@ -77,8 +77,8 @@ def test_the_file_stays_small_and_nothing_depends_on_it(tmp_path: Path, monkeypa
 
 
 @pytest.mark.skipif(not STOCK.exists(), reason="the package resource-agents is not installed")
-def test_the_distributions_own_functions_write_there(bench: Bench) -> None:
-    bench.ocf(f'OCF_ROOT=/usr/lib/ocf; . {STOCK}\n'
+def test_the_distributions_own_functions_write_there(rig: AgentRig) -> None:
+    rig.ocf(f'OCF_ROOT=/usr/lib/ocf; . {STOCK}\n'
               'ocf_log info fine; ocf_run sh -c "echo unknown directive; exit 1"; ocf_exit_reason "no such file"; exit 6')  # fmt: skip
-    exited = bench.exited(agent("start"))
+    exited = rig.exited(agent("start"))
     assert exited.reason == "no such file" and "ERROR: unknown directive \n" in exited.errors

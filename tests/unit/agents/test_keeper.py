@@ -21,7 +21,7 @@ from quorate.host.services.processes import Process, look, program_of
 from quorate.host.services.remains import Clearing
 from tests.waiting import until
 
-from .conftest import Bench, agent
+from .conftest import AgentRig, agent
 
 # A daemon with workers, which do not mind whether their first process lives.
 DAEMON = """\
@@ -48,19 +48,19 @@ needs_groups = pytest.mark.skipif(not has_groups(), reason="no control groups ca
 
 
 @pytest.fixture
-def daemon(bench: Bench) -> Iterator[Bench]:
+def daemon(rig: AgentRig) -> Iterator[AgentRig]:
     """`start` leaves a daemon with two workers, `stop` looks only for the first process, as many agents do."""
-    bench.program("daemon.py", DAEMON)
+    rig.program("daemon.py", DAEMON)
     start = f"start) {sys.executable} daemon.py pids $OCF_RESKEY_how; until test -s pids; do sleep 0.01; done; exit 0;;"
-    bench.ocf(f'case $1 in {start} {STOP} esac')
-    yield bench
-    for pid in pids(bench):
+    rig.ocf(f'case $1 in {start} {STOP} esac')
+    yield rig
+    for pid in pids(rig):
         if program_of(pid) == os.path.realpath(sys.executable):
             os.kill(pid, signal.SIGKILL)
 
 
-def pids(bench: Bench) -> list[int]:
-    place = bench.root / "pids"
+def pids(rig: AgentRig) -> list[int]:
+    place = rig.root / "pids"
     return [int(pid) for pid in place.read_text().split()] if place.exists() else []
 
 
@@ -68,14 +68,14 @@ def is_gone(pid: int) -> bool:
     return look(pid) is None
 
 
-def started(bench: Bench, **parameters: str) -> list[int]:
-    assert bench.exited(agent("start", parameters=parameters)).rc == 0
-    return pids(bench)
+def started(rig: AgentRig, **parameters: str) -> list[int]:
+    assert rig.exited(agent("start", parameters=parameters)).rc == 0
+    return pids(rig)
 
 
 @needs_groups
 @pytest.mark.parametrize("how", ["", "stubborn"])
-def test_workers_of_a_killed_daemon_are_ended_after_the_stop(daemon: Bench, how: str) -> None:
+def test_workers_of_a_killed_daemon_are_ended_after_the_stop(daemon: AgentRig, how: str) -> None:
     first, *workers = started(daemon, how=how)
     os.kill(first, signal.SIGKILL)
     until(lambda: is_gone(first))
@@ -87,7 +87,7 @@ def test_workers_of_a_killed_daemon_are_ended_after_the_stop(daemon: Bench, how:
 
 @needs_groups
 @pytest.mark.parametrize("can_end", [True, False])
-def test_what_cannot_be_ended_in_time_has_not_been_stopped(daemon: Bench, monkeypatch: pytest.MonkeyPatch, can_end: bool) -> None:
+def test_what_cannot_be_ended_in_time_has_not_been_stopped(daemon: AgentRig, monkeypatch: pytest.MonkeyPatch, can_end: bool) -> None:
     """Nobody is blamed who was not told, though the agent needed all the time that the stop has."""
     first, *workers = started(daemon, how="stubborn")
     os.kill(first, signal.SIGKILL)
@@ -100,11 +100,11 @@ def test_what_cannot_be_ended_in_time_has_not_been_stopped(daemon: Bench, monkey
 
 
 @needs_groups
-def test_another_program_of_the_service_is_left_alone_and_named(bench: Bench) -> None:
-    bench.ocf('case $1 in start) setsid sleep 600 & echo $! >pids; exit 0;; esac')
-    (left,) = started(bench)
+def test_another_program_of_the_service_is_left_alone_and_named(rig: AgentRig) -> None:
+    rig.ocf('case $1 in start) setsid sleep 600 & echo $! >pids; exit 0;; esac')
+    (left,) = started(rig)
     try:
-        stopped = bench.exited(agent("stop"))
+        stopped = rig.exited(agent("stop"))
         assert (stopped.rc, stopped.ended) == (0, ())
         assert [each.split()[0] for each in stopped.left] == [str(left)]
         assert not is_gone(left)
@@ -113,15 +113,15 @@ def test_another_program_of_the_service_is_left_alone_and_named(bench: Bench) ->
 
 
 @needs_groups
-def test_a_daemon_in_a_login_session_is_brought_home(bench: Bench) -> None:
+def test_a_daemon_in_a_login_session_is_brought_home(rig: AgentRig) -> None:
     """systemd ends sessions at a shutdown before the cluster stops anything."""
     session = own_group() / "session-q1.scope"
     session.mkdir()
-    bench.ocf(f'case $1 in start) setsid sh -c "echo \\$\\$ >{session}/cgroup.procs; echo \\$\\$ >pids; exec sleep 600" &\n'
+    rig.ocf(f'case $1 in start) setsid sh -c "echo \\$\\$ >{session}/cgroup.procs; echo \\$\\$ >pids; exec sleep 600" &\n'
               "until test -s pids; do sleep 0.01; done; exit 0;; esac")  # fmt: skip
     try:
-        (pid,) = started(bench)
-        groups = Groups(bench.settings.run_directory)
+        (pid,) = started(rig)
+        groups = Groups(rig.settings.run_directory)
         groups.prepare()
         assert groups.processes("r") == (pid,)
         os.kill(pid, signal.SIGKILL)
@@ -132,7 +132,7 @@ def test_a_daemon_in_a_login_session_is_brought_home(bench: Bench) -> None:
 
 
 @needs_groups
-def test_what_a_killed_start_leaves_is_known_all_the_same(daemon: Bench) -> None:
+def test_what_a_killed_start_leaves_is_known_all_the_same(daemon: AgentRig) -> None:
     """The keeper dies with its agent, and can tell nothing."""
     daemon.ocf(f"case $1 in start) {sys.executable} daemon.py pids; sleep 600;; {STOP} esac")
 
@@ -147,25 +147,25 @@ def test_what_a_killed_start_leaves_is_known_all_the_same(daemon: Bench) -> None
     assert len(daemon.exited(agent("stop")).ended) == len(workers)
 
 
-def test_an_agent_that_cannot_be_executed_is_told_from_one_that_fails(bench: Bench) -> None:
-    place = bench.ocf("exit 126")
-    failed = bench.exited(agent("start"))
+def test_an_agent_that_cannot_be_executed_is_told_from_one_that_fails(rig: AgentRig) -> None:
+    place = rig.ocf("exit 126")
+    failed = rig.exited(agent("start"))
     assert (failed.rc, failed.reason) == (126, "")
     place.chmod(0o644)
-    forbidden = bench.exited(agent("start"))
+    forbidden = rig.exited(agent("start"))
     assert (forbidden.rc, forbidden.missing) == (4, False) and str(place) in forbidden.reason
-    bench.program("ocf/resource.d/test/x", "#!/nowhere/sh\n")
-    missing = bench.exited(agent("start"))
+    rig.program("ocf/resource.d/test/x", "#!/nowhere/sh\n")
+    missing = rig.exited(agent("start"))
     assert (missing.rc, missing.missing) == (5, True) and str(place) in missing.reason
 
 
-def test_an_agent_that_a_signal_ends(bench: Bench) -> None:
-    bench.ocf("kill -SEGV $$")
-    exited: ev.AgentExited = bench.exited(agent("start"))
+def test_an_agent_that_a_signal_ends(rig: AgentRig) -> None:
+    rig.ocf("kill -SEGV $$")
+    exited: ev.AgentExited = rig.exited(agent("start"))
     assert (exited.rc, exited.reason) == (1, f"the agent was ended by signal {signal.SIGSEGV.value}")
 
 
-def test_a_machine_without_control_groups(daemon: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_machine_without_control_groups(daemon: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
     def none(process: str = "self") -> Path:
         raise NoGroups("there are none")
 
@@ -177,49 +177,49 @@ def test_a_machine_without_control_groups(daemon: Bench, monkeypatch: pytest.Mon
     assert not any(is_gone(pid) for pid in workers)
 
 
-def test_a_program_whose_name_is_in_no_encoding_can_be_told_to_all_nodes(bench: Bench) -> None:
-    shutil.copy(shutil.which("sleep") or "", bytes(bench.root) + b"/d\xe9mon")
-    bench.ocf("case $1 in start) ./d?mon 600 & echo $! >pids; until readlink /proc/$!/exe | grep -q mon; do :; done;; esac")
-    (left,) = started(bench)
+def test_a_program_whose_name_is_in_no_encoding_can_be_told_to_all_nodes(rig: AgentRig) -> None:
+    shutil.copy(shutil.which("sleep") or "", bytes(rig.root) + b"/d\xe9mon")
+    rig.ocf("case $1 in start) ./d?mon 600 & echo $! >pids; until readlink /proc/$!/exe | grep -q mon; do :; done;; esac")
+    (left,) = started(rig)
     try:
-        stopped = bench.exited(agent("stop"))
+        stopped = rig.exited(agent("stop"))
         assert msgspec.msgpack.encode(stopped) and (stopped.rc, stopped.left) == (0, (f"{left} (d\\xe9mon)",) if has_groups() else ())
     finally:
         os.kill(left, signal.SIGKILL)
 
 
-def test_agents_run_without_a_keeper_when_there_is_no_room_for_it(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_agents_run_without_a_keeper_when_there_is_no_room_for_it(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
     """/run is full when the manager is started again. Services would end with a manager that cannot begin."""
-    bench.ocf("exit 0")
-    started(bench)
+    rig.ocf("exit 0")
+    started(rig)
 
     def fail(*arguments: object, **more: object) -> None:
         raise OSError(28, "No space left on device")
 
     monkeypatch.setattr(atomic_file, "write", fail)
     whys: list[str] = []
-    assert bench.exited(agent("start"), after=lambda runner: whys.append(runner.services.groups.why_not)).rc == 0
+    assert rig.exited(agent("start"), after=lambda runner: whys.append(runner.services.groups.why_not)).rc == 0
     assert "No space left" in whys[0]
 
 
-def test_what_a_killed_keeper_was_writing_is_no_service(bench: Bench) -> None:
-    left = bench.settings.run_directory / "services" / ".new-r"
+def test_what_a_killed_keeper_was_writing_is_no_service(rig: AgentRig) -> None:
+    left = rig.settings.run_directory / "services" / ".new-r"
     left.parent.mkdir(parents=True)
     left.write_text('{"first": [[1, 1, ""]]}')
-    bench.ocf("exit 0")
-    started(bench)
+    rig.ocf("exit 0")
+    started(rig)
     assert not left.exists()
 
 
-def test_agents_run_while_python_is_being_replaced(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_agents_run_while_python_is_being_replaced(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
     """Else the start would say that the agent is not installed, and the service could not run on this node any more."""
-    bench.ocf("exit 0")
+    rig.ocf("exit 0")
     monkeypatch.setattr(sys, "executable", "/nowhere/python3")
-    assert bench.exited(agent("start")).rc == 0
+    assert rig.exited(agent("start")).rc == 0
 
 
 @needs_groups
-def test_what_one_service_starts_for_all_belongs_to_none(daemon: Bench) -> None:
+def test_what_one_service_starts_for_all_belongs_to_none(daemon: AgentRig) -> None:
     """The keeper of volumes is such a process. Its guardian was killed, and the first volume is stopped: the others are still served."""
     leaving = "import os\nfrom quorate.host.services.groups import leave\nos.setsid()\nleave()\n"
     (daemon.root / "daemon.py").write_text(DAEMON.replace("os.setsid()\n", leaving))

@@ -12,22 +12,22 @@ from quorate.host.agents.looks import Looks, Subject
 from quorate.model.words import in_words
 from tests.waiting import growing
 
-from .conftest import Bench, agent
+from .conftest import AgentRig, agent
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root: only it may look at the processes of others")
 @pytest.mark.parametrize("operation", ["monitor", "start"])
-def test_what_an_agent_waits_for_is_seen_in_time(bench: Bench, operation: str) -> None:
+def test_what_an_agent_waits_for_is_seen_in_time(rig: AgentRig, operation: str) -> None:
     """What it has started already is the service, which sleeps."""
-    bench.ocf(f"(setsid sleep 70 >/dev/null 2>&1 &)\ncat {bench.root}/fifo\ntrue")
-    os.mkfifo(bench.root / "fifo")
+    rig.ocf(f"(setsid sleep 70 >/dev/null 2>&1 &)\ncat {rig.root}/fifo\ntrue")
+    os.mkfifo(rig.root / "fifo")
     for timeout_ms in growing(8_000):  # Python may need long to start
-        assert bench.exited(agent(operation, timeout_ms=timeout_ms)).timed_out
-        if bench.looks:
+        assert rig.exited(agent(operation, timeout_ms=timeout_ms)).timed_out
+        if rig.looks:
             break
-    found = cause(bench.looks[-1])
-    assert found is not None, bench.looks
-    assert found.code == "fifo" and f"{bench.root}/fifo" in in_words(found.said)
+    found = cause(rig.looks[-1])
+    assert found is not None, rig.looks
+    assert found.code == "fifo" and f"{rig.root}/fifo" in in_words(found.said)
 
 
 @pytest.mark.parametrize(("timeout_s", "limits_s"), [(20, [5]), (60, [17.8, 5]), (600, [30, 5])])

@@ -13,7 +13,7 @@ import pytest
 from quorate.host.agents.plans import find
 from tests.waiting import PATIENCE_SECONDS
 
-from .conftest import Bench
+from .conftest import AgentRig
 from .storage_shelf import AGENT, MEBIBYTE, Storage, is_clean, md_superblock, writers
 
 # ---- steps that fail -----------------------------------------------------------------------------------------------------
@@ -299,13 +299,13 @@ def test_metadata_names_its_actions_and_parameters(tmp_path: Path) -> None:
     assert os.access(AGENT, os.X_OK) and not any(os.access(each, os.X_OK) for each in AGENT.parent.glob("*.py"))
 
 
-def test_the_distributions_agents_of_the_same_provider_come_first(bench: Bench) -> None:
+def test_the_distributions_agents_of_the_same_provider_come_first(rig: AgentRig) -> None:
     """The provider is one that users have already; the modules beside the agent are no agents."""
     own = AGENT.parents[1]
-    settings = msgspec.structs.replace(bench.settings, resource_directories=(own,))
-    theirs = bench.program("ocf/resource.d/heartbeat/IPaddr2", "")
+    settings = msgspec.structs.replace(rig.settings, resource_directories=(own,))
+    theirs = rig.program("ocf/resource.d/heartbeat/IPaddr2", "")
     assert [each.name for each in sorted(AGENT.parent.iterdir()) if each.is_file() and os.access(each, os.X_OK)] == ["makeRAID"]
     assert find(settings, "ocf", "heartbeat", "IPaddr2") == str(theirs)
     assert find(settings, "ocf", "heartbeat", "makeRAID") == str(AGENT)
-    another = bench.program("ocf/resource.d/heartbeat/makeRAID", "")
+    another = rig.program("ocf/resource.d/heartbeat/makeRAID", "")
     assert find(settings, "ocf", "heartbeat", "makeRAID") == str(another)

@@ -17,7 +17,7 @@ from quorate.tools.commands import agents
 from quorate.tools.invocation import captured
 from quorate.tools.shell.agents import AgentBook
 
-from .conftest import Bench, agent
+from .conftest import AgentRig, agent
 
 PROBE = '#!/bin/sh\necho "$0 $*" >>{}\necho "<resource-agent/>"\n'
 FOLDERS = Folders(ocf=("/a", "/b"), fence=("/f", "/usr/sbin"), lsb="/i")
@@ -31,13 +31,13 @@ CIB = """<cib validate-with="pacemaker-3.9" admin_epoch="0" epoch="5" num_update
 
 
 @pytest.fixture
-def ran(bench: Bench) -> Callable[[], list[str]]:
+def ran(rig: AgentRig) -> Callable[[], list[str]]:
     """Programs named `probe` stand outside the agents' folders, and one of no agent among the fence agents. This tells which were run."""
-    log = bench.root / "ran"
+    log = rig.root / "ran"
     for place in ("probe", "fence/probe", "fence/fence_virtd", "ocf/resource.d/test/known"):
-        bench.program(place, PROBE.format(log))
+        rig.program(place, PROBE.format(log))
     for place in ("more", "init.d"):
-        (bench.root / place).mkdir()
+        (rig.root / place).mkdir()
     return lambda: log.read_text().splitlines() if log.exists() else []
 
 
@@ -77,32 +77,32 @@ def test_where_agents_are() -> None:
         found("stonith", None, "fence_x")
 
 
-def test_the_manager_runs_agents_only(bench: Bench, ran: Callable[[], list[str]]) -> None:
-    up = out_of(str(bench.root / "ocf/resource.d"), bench.root)
+def test_the_manager_runs_agents_only(rig: AgentRig, ran: Callable[[], list[str]]) -> None:
+    up = out_of(str(rig.root / "ocf/resource.d"), rig.root)
     names = ("stonith:probe", "stonith:fence_virtd", f"stonith:{up}/probe", f"ocf:{up}:probe", f"ocf:test:{up}/probe", f"lsb:{up}/probe",
              f"service:{up}/probe", f"systemd:{up}/probe", "ocf:test:" + "x" * 300, "service:" + "x" * 300)  # fmt: skip
-    for loaded in bench.run(*(fx.LoadMetadata(agent=name) for name in names)):
+    for loaded in rig.run(*(fx.LoadMetadata(agent=name) for name in names)):
         assert isinstance(loaded, ev.MetadataLoaded) and loaded.xml is None and " is not the name of " in loaded.error
     runs = [agent(name=f"{up}/probe", key=kind, agent_class=kind) for kind in ("ocf", "lsb", "service", "systemd")]
     fences = [
         fx.RunFenceAgent(key=name, device="d", agent=name, action="off", parameters={}, timeout_ms=60_000)
         for name in ("probe", f"{up}/probe")
     ]
-    for exited in bench.run(*runs, agent(name="probe", key="provider", provider=up), *fences):
+    for exited in rig.run(*runs, agent(name="probe", key="provider", provider=up), *fences):
         assert isinstance(exited, ev.AgentExited) and exited.missing and " is not the name of " in exited.reason
     assert ran() == []
 
 
-def test_commands_run_agents_only(bench: Bench, ran: Callable[[], list[str]], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_commands_run_agents_only(rig: AgentRig, ran: Callable[[], list[str]], monkeypatch: pytest.MonkeyPatch) -> None:
     """`crm configure verify` of a stranger's file asks installed agents for their metadata, and nothing else that the file names."""
-    environ = {"OCF_ROOT": str(bench.root / "ocf"), "CIB_file": str(bench.root / "cib.xml")}
-    up = out_of(str(bench.root / "ocf/resource.d"), bench.root)
-    monkeypatch.setattr(agents, "FENCE_DIRECTORIES", (str(bench.root / "fence"),))
-    (bench.root / "cib.xml").write_text(CIB.format(up=up))
+    environ = {"OCF_ROOT": str(rig.root / "ocf"), "CIB_file": str(rig.root / "cib.xml")}
+    up = out_of(str(rig.root / "ocf/resource.d"), rig.root)
+    monkeypatch.setattr(agents, "FENCE_DIRECTORIES", (str(rig.root / "fence"),))
+    (rig.root / "cib.xml").write_text(CIB.format(up=up))
     call, out, err = captured("crm", "configure", "verify", environ=environ)
     assert cli.execute(call) != 0
     assert f"ocf:{up}:probe: there is no such agent" in out.getvalue() + err.getvalue()
-    assert ran() == [f"{bench.root}/ocf/resource.d/test/known meta-data"]
+    assert ran() == [f"{rig.root}/ocf/resource.d/test/known meta-data"]
     for resource in ("web", "db", "old", "either"):
         assert cli.execute(captured("crm_resource", "--force-check", "-r", resource, environ=environ)[0]) != 0
     for name in (f"ocf:{up}:probe", "stonith:probe", f"lsb:{up}/probe"):
@@ -111,19 +111,19 @@ def test_commands_run_agents_only(bench: Bench, ran: Callable[[], list[str]], mo
     assert len(ran()) == 1
 
 
-def test_lists_stay_in_the_folders(bench: Bench, ran: Callable[[], list[str]], monkeypatch: pytest.MonkeyPatch) -> None:
-    environ = {"OCF_ROOT": str(bench.root / "ocf")}
-    monkeypatch.setattr(agents, "FENCE_DIRECTORIES", (str(bench.root / "fence"),))
-    bench.fence("")
+def test_lists_stay_in_the_folders(rig: AgentRig, ran: Callable[[], list[str]], monkeypatch: pytest.MonkeyPatch) -> None:
+    environ = {"OCF_ROOT": str(rig.root / "ocf")}
+    monkeypatch.setattr(agents, "FENCE_DIRECTORIES", (str(rig.root / "fence"),))
+    rig.fence("")
     assert agents.agents(environ, "ocf", "test") == agents.agents(environ, "ocf") == ["known"]
-    assert agents.agents(environ, "ocf", "..") == agents.agents(environ, "ocf", out_of(environ["OCF_ROOT"], bench.root)) == []
+    assert agents.agents(environ, "ocf", "..") == agents.agents(environ, "ocf", out_of(environ["OCF_ROOT"], rig.root)) == []
     assert {"fence_x"} == {each for each in agents.agents(environ, "stonith") if not os.path.exists(f"agents/fence/{each}")}
 
 
-def test_nobody_is_asked_where_the_configuration_is_imagined(bench: Bench, ran: Callable[[], list[str]]) -> None:
+def test_nobody_is_asked_where_the_configuration_is_imagined(rig: AgentRig, ran: Callable[[], list[str]]) -> None:
     """As `quorate prove` and `quorate replay` type their commands."""
-    environ = {"OCF_ROOT": str(bench.root / "ocf"), "CIB_file": str(bench.root / "cib.xml")}
-    (bench.root / "cib.xml").write_text(CIB.format(up=".."))
+    environ = {"OCF_ROOT": str(rig.root / "ocf"), "CIB_file": str(rig.root / "cib.xml")}
+    (rig.root / "cib.xml").write_text(CIB.format(up=".."))
     call, out, err = captured("crm", "configure", "verify", environ=environ)
     call.asks_agents = False
     cli.execute(call)

@@ -6,7 +6,7 @@ import pytest
 
 from quorate.core import effects as fx
 
-from .conftest import Bench, agent
+from .conftest import AgentRig, agent
 
 METADATA = (
     'test "$1" = meta-data && {{ {pause} echo "<resource-agent name=\'x\'><version>{api}</version>'
@@ -18,19 +18,19 @@ METADATA = (
     ("api", "action", "called"),
     [("1.0", "reload", "reload\n"), ("1.1", "reload-agent", "reload-agent\n"), ("1.1", "reload", ""), ("1.0", "start", "")],
 )
-def test_the_agent_hears_its_own_word(bench: Bench, api: str, action: str, called: str) -> None:
-    bench.ocf(METADATA.format(api=api, action=action, pause=""))
-    exited = bench.exited(agent("reload-agent"))
+def test_the_agent_hears_its_own_word(rig: AgentRig, api: str, action: str, called: str) -> None:
+    rig.ocf(METADATA.format(api=api, action=action, pause=""))
+    exited = rig.exited(agent("reload-agent"))
     assert exited.output == called and exited.rc == (0 if called else 3)
     assert called or "while the resource runs" in exited.reason
 
 
-def test_without_metadata_nothing_is_reloaded(bench: Bench) -> None:
-    bench.ocf("exit 1")
-    exited = bench.exited(agent("reload-agent"))
+def test_without_metadata_nothing_is_reloaded(rig: AgentRig) -> None:
+    rig.ocf("exit 1")
+    exited = rig.exited(agent("reload-agent"))
     assert exited.rc == 3 and "ended with code 1" in exited.reason
 
 
-def test_a_reload_is_killed_while_it_waits_for_the_metadata(bench: Bench) -> None:
-    bench.ocf(METADATA.format(api="1.0", action="reload", pause="sleep 0.3;"))
-    assert bench.exited(agent("reload-agent"), fx.KillAgent(key="k")).killed
+def test_a_reload_is_killed_while_it_waits_for_the_metadata(rig: AgentRig) -> None:
+    rig.ocf(METADATA.format(api="1.0", action="reload", pause="sleep 0.3;"))
+    assert rig.exited(agent("reload-agent"), fx.KillAgent(key="k")).killed

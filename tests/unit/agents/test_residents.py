@@ -14,7 +14,7 @@ from quorate.core import events as ev
 from quorate.host.agents import AgentRunner, residents
 from tests.waiting import PATIENCE_SECONDS
 
-from .conftest import Bench, agent
+from .conftest import AgentRig, agent
 
 BODY = """#!/usr/bin/env python3
 # quorate: may stay loaded
@@ -50,14 +50,14 @@ def at_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(residents, "PAUSE_S", 0.0)
 
 
-def play(bench: Bench, scene: Callable[[Ask], Awaitable[None]], text: str | None = BODY) -> None:
+def play(rig: AgentRig, scene: Callable[[Ask], Awaitable[None]], text: str | None = BODY) -> None:
     """`scene` gets a function that has one action done, after the first of all has left a loaded agent. `text`: None if it is there."""
     if text is not None:
-        bench.program("ocf/resource.d/test/x", text)
+        rig.program("ocf/resource.d/test/x", text)
 
     async def main() -> None:
         got: asyncio.Queue[ev.AgentExited] = asyncio.Queue()
-        runner = AgentRunner(asyncio.get_running_loop(), got.put_nowait, bench.settings)  # type: ignore[arg-type]
+        runner = AgentRunner(asyncio.get_running_loop(), got.put_nowait, rig.settings)  # type: ignore[arg-type]
         runner.prepare()
 
         async def ask(operation: str, *more: fx.KillAgent | fx.RunAgent, timeout_ms: int = 60_000, **parameters: str) -> ev.AgentExited:
@@ -71,7 +71,7 @@ def play(bench: Bench, scene: Callable[[Ask], Awaitable[None]], text: str | None
         await asyncio.sleep(0.01)  # its pause is over: the next one waits
         await scene(ask)
         runner.close()
-        assert not any(bench.settings.run_directory.glob("ledger/*"))
+        assert not any(rig.settings.run_directory.glob("ledger/*"))
 
     asyncio.run(main())
 
@@ -80,17 +80,17 @@ def said(answer: ev.AgentExited) -> list[str]:
     return answer.output.split()
 
 
-def test_the_second_action_and_the_third_meet_a_loaded_agent(bench: Bench) -> None:
+def test_the_second_action_and_the_third_meet_a_loaded_agent(rig: AgentRig) -> None:
     async def scene(ask: Ask) -> None:
         first, second = await ask("start", word="one"), await ask("stop")
         assert (first.rc, first.reason, second.rc, second.reason) == (7, "one", 7, "")
         assert said(first)[0] == "1" and said(first)[2:] == ["start", "one"]
         assert said(second) == ["2", said(first)[1], "stop", "None"]  # nothing of the first one's parameters is left
 
-    play(bench, scene)
+    play(rig, scene)
 
 
-def test_how_an_action_may_end(bench: Bench) -> None:
+def test_how_an_action_may_end(rig: AgentRig) -> None:
     async def scene(ask: Ask) -> None:
         assert (await ask("exit")).rc == 3
         failed = await ask("fail")
@@ -99,23 +99,23 @@ def test_how_an_action_may_end(bench: Bench) -> None:
         assert died.rc == 1 and not died.output
         assert (await ask("monitor")).rc == 7
 
-    play(bench, scene)
+    play(rig, scene)
 
 
 @pytest.mark.parametrize(
     ("given", "code", "reason"), [("None", 0, "w"), ("True", 1, "w"), ("-1", 255, "w"), ("'ocf-exit-reason:no'", 1, "no")]
 )
-def test_what_main_returns_means_what_it_means_to_python(bench: Bench, given: str, code: int, reason: str) -> None:
+def test_what_main_returns_means_what_it_means_to_python(rig: AgentRig, given: str, code: int, reason: str) -> None:
     async def scene(ask: Ask) -> None:
         for _ in range(2):
             answer = await ask("monitor", timeout_ms=5000, word="w")
             assert (answer.rc, answer.exit_code, answer.reason) == (code, code, reason)
 
     body = BODY.replace("return 7", f"return {given} if 'OCF_RESKEY_word' in os.environ else 7")
-    play(bench, scene, body)
+    play(rig, scene, body)
 
 
-def test_an_action_that_takes_too_long_or_is_killed_ends_with_its_process(bench: Bench) -> None:
+def test_an_action_that_takes_too_long_or_is_killed_ends_with_its_process(rig: AgentRig) -> None:
     async def scene(ask: Ask) -> None:
         pid = int(said(await ask("monitor"))[1])
         late = await ask("sleep", timeout_ms=200)
@@ -128,20 +128,20 @@ def test_an_action_that_takes_too_long_or_is_killed_ends_with_its_process(bench:
         assert killed.killed and not killed.timed_out
         assert (await ask("monitor")).rc == 7
 
-    play(bench, scene)
+    play(rig, scene)
 
 
-def test_a_changed_agent_is_loaded_anew(bench: Bench) -> None:
+def test_a_changed_agent_is_loaded_anew(rig: AgentRig) -> None:
     async def scene(ask: Ask) -> None:
         assert (await ask("monitor")).rc == 7
-        path = bench.program("ocf/resource.d/test/x", BODY.replace("return 7", "return 0"))
+        path = rig.program("ocf/resource.d/test/x", BODY.replace("return 7", "return 0"))
         os.utime(path, ns=(1, 1))
         assert (await ask("monitor")).rc == 0
 
-    play(bench, scene)
+    play(rig, scene)
 
 
-def test_one_that_has_died_while_it_waited_is_not_used(bench: Bench) -> None:
+def test_one_that_has_died_while_it_waited_is_not_used(rig: AgentRig) -> None:
     async def scene(ask: Ask) -> None:
         former = int(said(await ask("monitor"))[1])
         os.kill(former, signal.SIGKILL)
@@ -149,10 +149,10 @@ def test_one_that_has_died_while_it_waited_is_not_used(bench: Bench) -> None:
             pass  # killed in the middle of it
         assert int(said(answer)[1]) != former
 
-    play(bench, scene)
+    play(rig, scene)
 
 
-def test_one_that_dies_before_it_is_asked_leaves_the_action_to_another(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_one_that_dies_before_it_is_asked_leaves_the_action_to_another(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
     """It was alive when it was looked at."""
 
     async def scene(ask: Ask) -> None:
@@ -165,21 +165,21 @@ def test_one_that_dies_before_it_is_asked_leaves_the_action_to_another(bench: Be
         assert answer.rc == 7 and int(said(answer)[1]) != former
         assert [(await ask("monitor")).rc for _ in range(2)] == [7, 7]
 
-    play(bench, scene)
+    play(rig, scene)
 
 
-def test_an_agent_that_does_not_say_that_it_can_is_started_each_time(bench: Bench) -> None:
+def test_an_agent_that_does_not_say_that_it_can_is_started_each_time(rig: AgentRig) -> None:
     async def scene(ask: Ask) -> None:
         assert [said(await ask("monitor"))[0] for _ in range(3)] == ["1"] * 3
 
-    play(bench, scene, BODY.replace(residents.STAYS.decode(), ""))
+    play(rig, scene, BODY.replace(residents.STAYS.decode(), ""))
 
 
-def test_a_module_beside_the_agent_counts_also_where_a_link_leads_to_both(bench: Bench) -> None:
+def test_a_module_beside_the_agent_counts_also_where_a_link_leads_to_both(rig: AgentRig) -> None:
     """As the installation makes them."""
     begin = "sys.dont_write_bytecode = True\nsys.path[:0] = [os.path.dirname(os.path.realpath(__file__))]\nimport beside\n"
     body = BODY.replace("count = 0", f"{begin}count = 0")
-    home = bench.program("real/x", body.replace("return 7", "return beside.code")).parent
+    home = rig.program("real/x", body.replace("return 7", "return beside.code")).parent
     (home / "beside.py").write_text("code = 7\n")
 
     async def scene(ask: Ask) -> None:
@@ -189,21 +189,21 @@ def test_a_module_beside_the_agent_counts_also_where_a_link_leads_to_both(bench:
         os.utime(home / "beside.py", ns=(1, 1))
         assert (await ask("monitor")).rc == 0
 
-    program = bench.program("ocf/resource.d/test/x", "")
+    program = rig.program("ocf/resource.d/test/x", "")
     program.unlink()
     program.symlink_to(home / "x")
-    play(bench, scene, None)
+    play(rig, scene, None)
 
 
-def test_an_answer_that_is_too_long_is_cut_off(bench: Bench) -> None:
+def test_an_answer_that_is_too_long_is_cut_off(rig: AgentRig) -> None:
     async def scene(ask: Ask) -> None:
         answer = await ask("monitor", word="last")
         assert answer.rc == 7 and not answer.timed_out and answer.reason == "last"
 
-    play(bench, scene, BODY.replace("    match sys", "    print('x' * 2_000_000)\n    match sys"))
+    play(rig, scene, BODY.replace("    match sys", "    print('x' * 2_000_000)\n    match sys"))
 
 
-def test_the_number_of_one_that_was_killed_is_not_asked_for_again(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_number_of_one_that_was_killed_is_not_asked_for_again(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
     """It may be another action's by then, whose end would be lost."""
     asked: list[int] = []
     wait = os.waitpid
@@ -220,10 +220,10 @@ def test_the_number_of_one_that_was_killed_is_not_asked_for_again(bench: Bench, 
         assert asked and pid not in asked
 
     monkeypatch.setattr(os, "waitpid", waitpid)
-    play(bench, scene)
+    play(rig, scene)
 
 
-def test_the_end_of_one_at_work_is_seen_by_its_action_alone(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_end_of_one_at_work_is_seen_by_its_action_alone(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
     """Another action, begun before the loop has told of that end, looks which agents are left."""
     look = residents.Resident.has_ended
 
@@ -242,4 +242,4 @@ def test_the_end_of_one_at_work_is_seen_by_its_action_alone(bench: Bench, monkey
             killed = await ask("sleep", fx.KillAgent(key="k"), agent("monitor", key="other"))
         assert killed.killed and not killed.alive
 
-    play(bench, scene)
+    play(rig, scene)

@@ -9,22 +9,22 @@ from quorate.core import effects as fx
 from quorate.host.secrets import SecretStore
 from quorate.model.cib.secrets import Secret
 
-from .conftest import Bench, agent
+from .conftest import AgentRig, agent
 
 
 @pytest.fixture
-def secretive(bench: Bench) -> Bench:
-    bench.settings = msgspec.structs.replace(bench.settings, secrets=bench.root / "secrets")
-    SecretStore(bench.root / "secrets").keep([Secret(resource="r", parameter="password", value="hush", changed_at=1_000)])
-    return bench
+def secretive(rig: AgentRig) -> AgentRig:
+    rig.settings = msgspec.structs.replace(rig.settings, secrets=rig.root / "secrets")
+    SecretStore(rig.root / "secrets").keep([Secret(resource="r", parameter="password", value="hush", changed_at=1_000)])
+    return rig
 
 
-def test_the_agent_gets_the_value(secretive: Bench) -> None:
+def test_the_agent_gets_the_value(secretive: AgentRig) -> None:
     secretive.ocf('test "$OCF_RESKEY_password" = hush && echo "$OCF_RESKEY_user"')
     assert secretive.exited(agent("start", parameters={"password": "lrm://", "user": "me"})).output == "me\n"
 
 
-def test_a_fence_agent_gets_it_on_its_input(secretive: Bench) -> None:
+def test_a_fence_agent_gets_it_on_its_input(secretive: AgentRig) -> None:
     secretive.fence("cat")
     effect = fx.RunFenceAgent(
         key="k", agent="fence_x", action="off", timeout_ms=9_000, parameters={"password": "lrm://"}, device="r"
@@ -32,7 +32,7 @@ def test_a_fence_agent_gets_it_on_its_input(secretive: Bench) -> None:
     assert "password=hush\n" in secretive.exited(effect).output
 
 
-def test_without_it_nothing_is_started_but_everything_is_stopped(secretive: Bench) -> None:
+def test_without_it_nothing_is_started_but_everything_is_stopped(secretive: AgentRig) -> None:
     secretive.ocf("echo ran")
     lost = {"parameters": {"other": "lrm://"}}
     refused = secretive.exited(agent("start", **lost))
@@ -43,7 +43,7 @@ def test_without_it_nothing_is_started_but_everything_is_stopped(secretive: Benc
     assert secretive.exited(fence).rc == 1
 
 
-def test_what_the_agent_says_of_it_is_for_nobody_else(secretive: Bench) -> None:
+def test_what_the_agent_says_of_it_is_for_nobody_else(secretive: AgentRig) -> None:
     """Errors are shown in logs, the status and alerts. What it says otherwise is in the recordings."""
     told = 'echo "user me, $OCF_RESKEY_password"; echo "login as me with $OCF_RESKEY_password failed" >&2'
     told += '; printf "x(r)[1]:\\tERROR: %s was refused\\n" "$OCF_RESKEY_password" >>"$HA_DEBUGLOG"'

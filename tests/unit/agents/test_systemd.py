@@ -120,7 +120,7 @@ class FakeSystemd(ServiceInterface):
         return "/job/1"
 
 
-class Bench:
+class SystemdRig:
     def __init__(self, address: str, place: Path) -> None:
         self.address, self.place = address, place
         self.override = place / "units/web.service.d/50-quorate.conf"
@@ -163,61 +163,61 @@ def unit(operation: str, name: str = "web", timeout_ms: int = 60_000) -> fx.RunA
 
 
 @pytest.fixture
-def bench(bus: str, tmp_path: Path) -> Bench:
-    return Bench(bus, tmp_path)
+def rig(bus: str, tmp_path: Path) -> SystemdRig:
+    return SystemdRig(bus, tmp_path)
 
 
-def test_a_whole_cycle(bench: Bench) -> None:
+def test_a_whole_cycle(rig: SystemdRig) -> None:
     seen: list[bool] = []
-    look = lambda fake: seen.append(bench.override.exists())  # noqa: E731
-    answers = bench.run("monitor", "start", look, "monitor", "stop", look, "monitor")
+    look = lambda fake: seen.append(rig.override.exists())  # noqa: E731
+    answers = rig.run("monitor", "start", look, "monitor", "stop", look, "monitor")
     assert [answer.rc for answer in answers] == [7, 0, 0, 0, 7]
-    assert seen == [True, False] and not bench.override.parent.exists()
-    assert bench.fake.calls == ["StartUnit web.service replace", "Reload", "StopUnit web.service replace", "Reload"]
+    assert seen == [True, False] and not rig.override.parent.exists()
+    assert rig.fake.calls == ["StartUnit web.service replace", "Reload", "StopUnit web.service replace", "Reload"]
 
 
 def fails(fake: FakeSystemd) -> None:
     fake.units["web.service"].states = ["failed"]
 
 
-def test_a_failed_unit_starts_again_without_waiting_for_a_reload(bench: Bench) -> None:
+def test_a_failed_unit_starts_again_without_waiting_for_a_reload(rig: SystemdRig) -> None:
     """systemd answers nothing while it reads its units."""
-    answers = bench.run("start", "monitor", fails, "monitor", "stop", "start", "monitor")
-    assert [answer.rc for answer in answers] == [0, 0, 7, 0, 0, 0] and bench.override.exists()
-    assert bench.fake.calls == ["StartUnit web.service replace", "Reload", "StartUnit web.service replace"]
+    answers = rig.run("start", "monitor", fails, "monitor", "stop", "start", "monitor")
+    assert [answer.rc for answer in answers] == [0, 0, 7, 0, 0, 0] and rig.override.exists()
+    assert rig.fake.calls == ["StartUnit web.service replace", "Reload", "StartUnit web.service replace"]
 
 
-def test_the_override_of_a_failed_unit_goes_when_no_start_follows(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
-    bench.run("start", fails, "stop")
-    assert not bench.override.exists(), "at the end of the manager"
+def test_the_override_of_a_failed_unit_goes_when_no_start_follows(rig: SystemdRig, monkeypatch: pytest.MonkeyPatch) -> None:
+    rig.run("start", fails, "stop")
+    assert not rig.override.exists(), "at the end of the manager"
     monkeypatch.setattr(systemd, "RESTART_S", 0)
     seen: list[bool] = []
-    bench.run("start", fails, "stop", "monitor", lambda fake: seen.append(bench.override.exists()))
+    rig.run("start", fails, "stop", "monitor", lambda fake: seen.append(rig.override.exists()))
     assert seen == [False]
 
 
-def test_the_override_keeps_systemd_from_restarting(bench: Bench) -> None:
-    bench.run("start")
-    assert "Restart=no" in bench.override.read_text() and "Before=quorate.service quorate-remote.service" in bench.override.read_text()
+def test_the_override_keeps_systemd_from_restarting(rig: SystemdRig) -> None:
+    rig.run("start")
+    assert "Restart=no" in rig.override.read_text() and "Before=quorate.service quorate-remote.service" in rig.override.read_text()
 
 
-def test_a_timer_gets_no_section_of_services(bench: Bench) -> None:
+def test_a_timer_gets_no_section_of_services(rig: SystemdRig) -> None:
     """systemd would complain of it at each reload."""
-    bench.run(lambda fake: fake.add("nightly.timer"), unit("start", "nightly.timer"))
-    text = (bench.place / "units/nightly.timer.d/50-quorate.conf").read_text()
+    rig.run(lambda fake: fake.add("nightly.timer"), unit("start", "nightly.timer"))
+    text = (rig.place / "units/nightly.timer.d/50-quorate.conf").read_text()
     assert "[Unit]" in text and "[Service]" not in text
 
 
 @pytest.mark.parametrize("cluster", ["quorate.service", "quorate-remote.service"])
-def test_what_the_cluster_stops_while_it_is_stopped_itself_does_not_wait_for_its_end(bench: Bench, cluster: str) -> None:
+def test_what_the_cluster_stops_while_it_is_stopped_itself_does_not_wait_for_its_end(rig: SystemdRig, cluster: str) -> None:
     """By the override the unit is stopped after the cluster's, which waits for it."""
     def stop_the_cluster(fake: FakeSystemd) -> None:
         fake.add(cluster).states = ["deactivating"]
         fake.after["StopUnit replace"] = ["active"]
 
-    answers = bench.run("start", stop_the_cluster, "stop", "monitor")
+    answers = rig.run("start", stop_the_cluster, "stop", "monitor")
     assert [answer.rc for answer in answers] == [0, 0, 7]
-    assert bench.fake.calls[2:4] == ["StopUnit web.service replace", "StopUnit web.service ignore-dependencies"]
+    assert rig.fake.calls[2:4] == ["StopUnit web.service replace", "StopUnit web.service ignore-dependencies"]
 
 
 @pytest.mark.parametrize(("journal", "reason", "errors"), [
@@ -226,44 +226,44 @@ def test_what_the_cluster_stops_while_it_is_stopped_itself_does_not_wait_for_its
     ("sleep 60", "web.service has failed: see `journalctl -u web.service`", ""),
 ])  # fmt: skip
 def test_a_start_that_fails_says_what_the_unit_said(
-    bench: Bench, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, journal: str, reason: str, errors: str
+    rig: SystemdRig, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, journal: str, reason: str, errors: str
 ) -> None:
     program = tmp_path / "bin" / "journalctl"
     program.parent.mkdir()
     program.write_text(f'#!/bin/sh\necho "$*" >{tmp_path}/asked\n{journal}\n')
     program.chmod(0o755)
     monkeypatch.setenv("PATH", f"{program.parent}:{os.environ['PATH']}")
-    answer = bench.run("start", after={"StartUnit": ["activating", "failed"]})[0]
+    answer = rig.run("start", after={"StartUnit": ["activating", "failed"]})[0]
     assert (answer.rc, answer.reason, answer.errors) == (1, reason, errors)
     asked = (tmp_path / "asked").read_text()
     assert "--lines=5 --since=@" in asked and asked.endswith("_SYSTEMD_UNIT=web.service\n")
 
 
-def test_units_on_their_way_are_waited_for_until_the_timeout(bench: Bench) -> None:
-    answer = bench.run(unit("start", timeout_ms=300), after={"StartUnit": ["activating"]})[0]
+def test_units_on_their_way_are_waited_for_until_the_timeout(rig: SystemdRig) -> None:
+    answer = rig.run(unit("start", timeout_ms=300), after={"StartUnit": ["activating"]})[0]
     assert answer.timed_out and answer.execution_ms >= 290
-    answer = bench.run("start", after={"StartUnit": ["activating"]}, kill=True)[0]
+    answer = rig.run("start", after={"StartUnit": ["activating"]}, kill=True)[0]
     assert answer.killed
 
 
-def test_units_that_are_not_there(bench: Bench) -> None:
+def test_units_that_are_not_there(rig: SystemdRig) -> None:
     operations = ("monitor", "start", "stop")
-    answers = bench.run(*(unit(operation, name) for name in ("gone", "no") for operation in operations))
+    answers = rig.run(*(unit(operation, name) for name in ("gone", "no") for operation in operations))
     assert [(answer.rc, answer.missing) for answer in answers] == [(5, True), (5, True), (0, False)] * 2
 
 
-def test_a_unit_runs_on_when_its_file_is_gone(bench: Bench) -> None:
+def test_a_unit_runs_on_when_its_file_is_gone(rig: SystemdRig) -> None:
     def lose_the_file(fake: FakeSystemd) -> None:
         fake.units["web.service"].load = "not-found"
 
-    answers = bench.run("start", lose_the_file, "monitor", "stop", "monitor")
+    answers = rig.run("start", lose_the_file, "monitor", "stop", "monitor")
     assert [(answer.rc, answer.missing) for answer in answers] == [(0, False), (0, False), (0, False), (5, True)]
-    assert "StopUnit web.service replace" in bench.fake.calls
+    assert "StopUnit web.service replace" in rig.fake.calls
 
 
-def test_a_state_that_is_not_known_here_is_no_stopped_unit(bench: Bench) -> None:
+def test_a_state_that_is_not_known_here_is_no_stopped_unit(rig: SystemdRig) -> None:
     stop = unit("stop", timeout_ms=300)
-    answers = bench.run("start", stop, after={"StartUnit": ["refreshing"], "StopUnit": ["refreshing"]})
+    answers = rig.run("start", stop, after={"StartUnit": ["refreshing"], "StopUnit": ["refreshing"]})
     assert [answer.rc for answer in answers] == [0, 1] and "web.service is still refreshing" in answers[1].reason
 
 
@@ -279,7 +279,7 @@ def test_an_action_that_is_killed_before_its_first_step_is_answered_too(tmp_path
     assert answer.killed and not running
 
 
-def test_one_connection_for_all_and_its_end_is_no_error_of_ours(bench: Bench, bus: str) -> None:
+def test_one_connection_for_all_and_its_end_is_no_error_of_ours(rig: SystemdRig, bus: str) -> None:
     troubles: list[Any] = []
 
     async def main() -> int:
@@ -287,7 +287,7 @@ def test_one_connection_for_all_and_its_end_is_no_error_of_ours(bench: Bench, bu
         loop.set_exception_handler(lambda _, context: troubles.append(context))
         watching = await MessageBus(bus_address=bus).connect()
         got: asyncio.Queue[Any] = asyncio.Queue()
-        settings = AgentSettings(run_directory=bench.place / "run", system_bus=bus)
+        settings = AgentSettings(run_directory=rig.place / "run", system_bus=bus)
         runner = AgentRunner(loop, got.put_nowait, settings)
         for number in range(20):
             runner.perform(msgspec.structs.replace(unit("monitor", timeout_ms=500), key=f"k{number}"))
@@ -317,14 +317,14 @@ def test_one_connection_for_all_and_its_end_is_no_error_of_ours(bench: Bench, bu
     assert troubles == []
 
 
-def test_other_actions_and_refusals(bench: Bench) -> None:
-    answers = bench.run("promote", "reload")
+def test_other_actions_and_refusals(rig: SystemdRig) -> None:
+    answers = rig.run("promote", "reload")
     assert answers[0].rc == 3
     assert answers[1].rc == 1 and "systemd refused ReloadUnit" in answers[1].reason
 
 
-def test_metadata(bench: Bench) -> None:
-    known, unknown = bench.run(fx.LoadMetadata(agent="systemd:web"), fx.LoadMetadata(agent="systemd:no"))
+def test_metadata(rig: SystemdRig) -> None:
+    known, unknown = rig.run(fx.LoadMetadata(agent="systemd:web"), fx.LoadMetadata(agent="systemd:no"))
     assert b"a &lt;unit&gt;" in (known.xml or b"") and unknown.xml is None  # type: ignore[attr-defined]
 
 

@@ -20,7 +20,7 @@ from quorate.host.services.processes import look
 from quorate.host.services.watching import Watch, removed_addresses
 from tests.waiting import come
 
-from .conftest import Bench, agent
+from .conftest import AgentRig, agent
 
 # The first process starts another one, and that again if it ends: `mysqld_safe` does so.
 SUPERVISED = """case $1 in
@@ -37,11 +37,11 @@ def settled_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
 class Node:
     """A runner on a loop that goes on."""
 
-    def __init__(self, bench: Bench) -> None:
+    def __init__(self, rig: AgentRig) -> None:
         self.answers: list[ev.AgentExited] = []
         self.news: list[ev.ServiceNews] = []
-        self.root = bench.root
-        self.runner = AgentRunner(asyncio.get_running_loop(), self._hear, bench.settings)
+        self.root = rig.root
+        self.runner = AgentRunner(asyncio.get_running_loop(), self._hear, rig.settings)
         self.runner.prepare()
 
     def _hear(self, event: ev.AgentExited | ev.MetadataLoaded | ev.ServiceNews) -> None:
@@ -63,45 +63,45 @@ class Node:
         os.kill(int((self.root / name).read_text()), signal.SIGKILL)
 
 
-def on_node(bench: Bench, act: Callable[[Node], object]) -> None:
+def on_node(rig: AgentRig, act: Callable[[Node], object]) -> None:
     async def main() -> None:
-        node = Node(bench)
+        node = Node(rig)
         await act(node)  # type: ignore[misc]
         node.runner.close()
 
     asyncio.run(main())
 
 
-def test_the_end_of_a_first_process_is_told(bench: Bench) -> None:
-    bench.ocf(ALONE)
+def test_the_end_of_a_first_process_is_told(rig: AgentRig) -> None:
+    rig.ocf(ALONE)
 
     async def act(node: Node) -> None:
         await node.starts()
         node.kill("above")
         assert (await come(lambda: node.news))[0] == ev.ServiceNews(about="service", name="r")
 
-    on_node(bench, act)
+    on_node(rig, act)
 
 
-def test_the_end_of_what_somebody_starts_again_is_told_as_such(bench: Bench) -> None:
-    bench.ocf(SUPERVISED)
+def test_the_end_of_what_somebody_starts_again_is_told_as_such(rig: AgentRig) -> None:
+    rig.ocf(SUPERVISED)
 
     async def act(node: Node) -> None:
         await node.starts()
-        former = (bench.root / "below").read_text()
+        former = (rig.root / "below").read_text()
         node.kill("below")
         assert (await come(lambda: node.news))[0].is_supervised
-        await come(lambda: (bench.root / "below").read_text() not in ("", former))
+        await come(lambda: (rig.root / "below").read_text() not in ("", former))
         node.news.clear()
         assert (await node.does(agent("monitor", interval_ms=1000))).rc == 0  # after it the new one is watched
         node.kill("below")
         assert (await come(lambda: node.news))[0].is_supervised
 
-    on_node(bench, act)
+    on_node(rig, act)
 
 
-def test_a_service_with_very_many_first_processes_does_not_use_up_the_descriptors(bench: Bench) -> None:
-    bench.ocf("case $1 in start) setsid sleep 600 & echo $! >above; sleep 0.05; for i in $(seq 100); do sleep 600 & done;; esac")
+def test_a_service_with_very_many_first_processes_does_not_use_up_the_descriptors(rig: AgentRig) -> None:
+    rig.ocf("case $1 in start) setsid sleep 600 & echo $! >above; sleep 0.05; for i in $(seq 100); do sleep 600 & done;; esac")
 
     async def act(node: Node) -> None:
         before = len(os.listdir("/proc/self/fd"))
@@ -115,11 +115,11 @@ def test_a_service_with_very_many_first_processes_does_not_use_up_the_descriptor
             for pid in node.runner.services.first("r"):
                 os.kill(pid, signal.SIGKILL)
 
-    on_node(bench, act)
+    on_node(rig, act)
 
 
-def test_a_stop_is_no_news(bench: Bench) -> None:
-    bench.ocf(f'{ALONE.removesuffix("esac")} stop) kill -9 $(cat above);; esac')
+def test_a_stop_is_no_news(rig: AgentRig) -> None:
+    rig.ocf(f'{ALONE.removesuffix("esac")} stop) kill -9 $(cat above);; esac')
 
     async def act(node: Node) -> None:
         await node.starts()
@@ -127,22 +127,22 @@ def test_a_stop_is_no_news(bench: Bench) -> None:
         await asyncio.sleep(0)
         assert node.news == [] and not node.runner.services.watches("r")
 
-    on_node(bench, act)
+    on_node(rig, act)
 
 
-def test_the_next_manager_hears_it_as_well(bench: Bench) -> None:
-    bench.ocf(ALONE)
+def test_the_next_manager_hears_it_as_well(rig: AgentRig) -> None:
+    rig.ocf(ALONE)
 
     async def act(node: Node) -> None:
         await node.starts()
         node.runner.close()
-        after = Node(bench)
+        after = Node(rig)
         after.kill("above")
         assert await come(lambda: after.news)
         after.runner.close()
 
     async def main() -> None:
-        await act(Node(bench))
+        await act(Node(rig))
 
     asyncio.run(main())
 
@@ -169,16 +169,16 @@ def test_mounts_are_told_apart_from_what_is_mounted_twice(tmp_path: Path) -> Non
         assert _places(file.fileno()) == {b"/srv/a b", b"/srv/c"}
 
 
-def test_a_monitor_says_whether_anybody_would_tell_of_the_end(bench: Bench) -> None:
+def test_a_monitor_says_whether_anybody_would_tell_of_the_end(rig: AgentRig) -> None:
     """The node has no process of it, but the address and the place that stand among the parameters."""
-    bench.ocf("exit 0")
+    rig.ocf("exit 0")
     for value, is_polled in (("nothing", True), ("127.0.0.1/8", False), ("/proc", False), ("/etc/passwd", True)):
-        assert bench.exited(agent("monitor", interval_ms=1000, parameters={"it": value})).is_polled == is_polled, value
+        assert rig.exited(agent("monitor", interval_ms=1000, parameters={"it": value})).is_polled == is_polled, value
 
 
-def test_after_the_end_no_file_of_others_is_closed(bench: Bench) -> None:
+def test_after_the_end_no_file_of_others_is_closed(rig: AgentRig) -> None:
     """The manager still writes to its disk when the agents' part has ended, and what began a moment ago is looked at once more."""
-    bench.ocf(ALONE)
+    rig.ocf(ALONE)
 
     async def act(node: Node) -> None:
         await node.starts()
@@ -191,7 +191,7 @@ def test_after_the_end_no_file_of_others_is_closed(bench: Bench) -> None:
             os.close(descriptor)
         node.kill("above")
 
-    on_node(bench, act)
+    on_node(rig, act)
 
 
 def test_what_cannot_be_watched_leaves_no_descriptor_open() -> None:

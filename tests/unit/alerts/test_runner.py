@@ -44,7 +44,7 @@ def event(kind: str, values: dict[str, str], **more: Any) -> alerts.AlertEvent:
     return alerts.AlertEvent(kind=kind, values=values, **given)
 
 
-class Bench:
+class AlertRunnerRig:
     """Agents in a directory that everybody may read; `call` runs one to its end."""
 
     def __init__(self, root: Path) -> None:
@@ -86,14 +86,14 @@ class Bench:
 
 
 @pytest.fixture
-def bench() -> Iterator[Bench]:
+def rig() -> Iterator[AlertRunnerRig]:
     with tempfile.TemporaryDirectory(prefix="quorate-alerts-") as directory:  # pytest's own is closed to other users
-        yield Bench(Path(directory))
+        yield AlertRunnerRig(Path(directory))
 
 
 @pytest.mark.skipif(not VECTORS.exists(), reason="1 file of recorded calls of alert agents is not here")
 @pytest.mark.parametrize("kind", ["resource.start", "fencing.st_notify_fence"])
-def test_the_environment_is_that_of_recorded_calls(bench: Bench, kind: str):
+def test_the_environment_is_that_of_recorded_calls(rig: AlertRunnerRig, kind: str):
     rows = [row for row in json.loads(VECTORS.read_text())[kind] if "=" in row]
     recorded = dict(row.split("=", 1) for row in rows)
     values = {
@@ -105,48 +105,48 @@ def test_the_environment_is_that_of_recorded_calls(bench: Bench, kind: str):
         recorded["CRM_alert_kind"], values, sequence=int(recorded["CRM_alert_node_sequence"]),
         wall_us=int(recorded["CRM_alert_timestamp_epoch"]) * 1_000_000 + int(recorded["CRM_alert_timestamp_usec"]),
     )  # fmt: skip
-    seen = bench.environment(what, parameters={"myattr": "v1"}, timestamp_format="%s.%06N")
+    seen = rig.environment(what, parameters={"myattr": "v1"}, timestamp_format="%s.%06N")
     assert {name: seen.get(name) for name in recorded} == recorded
     notify = {name.replace("CRM_alert_", "CRM_notify_"): value for name, value in recorded.items()}
     assert {name: seen.get(name) for name in notify} == notify
 
 
-def test_an_alert_without_recipients_has_no_recipient_variable(bench: Bench):
-    seen = bench.environment(event("node", {"node": "n2", "nodeid": "2", "desc": "lost"}), None)
+def test_an_alert_without_recipients_has_no_recipient_variable(rig: AlertRunnerRig):
+    seen = rig.environment(event("node", {"node": "n2", "nodeid": "2", "desc": "lost"}), None)
     assert "CRM_alert_recipient" not in seen
     assert (seen["CRM_alert_nodeid"], seen["CRM_alert_desc"]) == ("2", "lost")
     assert seen["QUORATE_alert_timeout_ms"] == "30000"
 
 
-def test_a_report_is_told_in_a_sentence_with_its_fields(bench: Bench):
+def test_a_report_is_told_in_a_sentence_with_its_fields(rig: AlertRunnerRig):
     what = event(
         "link",
         {"node": "n2", "task": "down"},
         code="link-down",
         fields={"peer": "n2", "link": "net1", "cause": "silence"},
     )
-    seen = bench.environment(what)
+    seen = rig.environment(what)
     assert seen["CRM_alert_desc"] == "n2 is not heard on link net1 any more: silence"
     assert seen["QUORATE_alert_link"] == "net1"
     assert "QUORATE_answer_now" not in seen
 
 
-def test_nothing_of_the_managers_own_environment_is_handed_on(bench: Bench, monkeypatch: pytest.MonkeyPatch):
+def test_nothing_of_the_managers_own_environment_is_handed_on(rig: AlertRunnerRig, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setenv("PYTHONPATH", "/somewhere")
     monkeypatch.setenv("SECRET_OF_THE_MANAGER", "x")
-    seen = bench.environment(event("resource", RESOURCE))
+    seen = rig.environment(event("resource", RESOURCE))
     assert "PYTHONPATH" not in seen and "SECRET_OF_THE_MANAGER" not in seen
 
 
-def test_a_question_comes_with_two_tokens_that_are_good_for_its_addressee(bench: Bench):
+def test_a_question_comes_with_two_tokens_that_are_good_for_its_addressee(rig: AlertRunnerRig):
     from quorate.model.files import authkey
 
     key = authkey.AuthKey(epoch=1, secret=b"k" * 32)
-    (bench.root / "authkey").write_text(authkey.render([key]))
-    (bench.root / "authkey").chmod(0o600)
+    (rig.root / "authkey").write_text(authkey.render([key]))
+    (rig.root / "authkey").chmod(0o600)
     until = int(time.time()) + 300
     asked = alerts.TakeoverQuestion(target="n2", boot_id="b2", until=until)
-    seen = bench.environment(
+    seen = rig.environment(
         event("takeover", {"task": "question"}, question=asked, code="takeover-question", fields={"target": "n2"})
     )
     found = [
@@ -167,59 +167,59 @@ def has_ended(process: int) -> bool:
         return True
 
 
-def test_the_timeout_ends_all_that_the_agent_has_begun(bench: Bench):
-    told = bench.root / "out" / "child"
-    path = bench.agent(f"sleep 600 & echo $! > {told}; wait")
+def test_the_timeout_ends_all_that_the_agent_has_begun(rig: AlertRunnerRig):
+    told = rig.root / "out" / "child"
+    path = rig.agent(f"sleep 600 & echo $! > {told}; wait")
     for timeout_ms in growing(1000):
-        assert bench.call(path, event("resource", RESOURCE), timeout_ms=timeout_ms).timed_out
+        assert rig.call(path, event("resource", RESOURCE), timeout_ms=timeout_ms).timed_out
         if told.exists() and told.read_text():
             break
     until(lambda: has_ended(int(told.read_text())))
 
 
-def test_what_cannot_be_run_says_so(bench: Bench):
-    assert "no such file" in bench.call("/no/such/agent", event("resource", RESOURCE)).reason
-    bench.agent("exit 0")
-    for path in (f"../{bench.root.name}/agent", "./agent", "..", "", "agent/../agent", "agent\0"):
-        assert "write its whole path, beginning with /" in bench.call(path, event("resource", RESOURCE)).reason
-    plain = bench.agent("exit 0")
+def test_what_cannot_be_run_says_so(rig: AlertRunnerRig):
+    assert "no such file" in rig.call("/no/such/agent", event("resource", RESOURCE)).reason
+    rig.agent("exit 0")
+    for path in (f"../{rig.root.name}/agent", "./agent", "..", "", "agent/../agent", "agent\0"):
+        assert "write its whole path, beginning with /" in rig.call(path, event("resource", RESOURCE)).reason
+    plain = rig.agent("exit 0")
     plain.chmod(0o644)
-    ended = bench.call(plain, event("resource", RESOURCE))
+    ended = rig.call(plain, event("resource", RESOURCE))
     assert (ended.rc, "not executable" in ended.reason) == (69, True)
-    loud = bench.agent("echo one >&2; echo the reason >&2; exit 75")
-    assert bench.call(loud, event("resource", RESOURCE)) == ev.AlertExited(key="k", rc=75, reason="the reason")
-    assert list((bench.root / "run" / "ledger").iterdir()) == []
+    loud = rig.agent("echo one >&2; echo the reason >&2; exit 75")
+    assert rig.call(loud, event("resource", RESOURCE)) == ev.AlertExited(key="k", rc=75, reason="the reason")
+    assert list((rig.root / "run" / "ledger").iterdir()) == []
 
 
-def test_names_that_no_variable_can_have_are_left_out(bench: Bench):
-    seen = bench.environment(event("resource", RESOURCE), parameters={"": "x", "a=b": "x", "good": "y"})
+def test_names_that_no_variable_can_have_are_left_out(rig: AlertRunnerRig):
+    seen = rig.environment(event("resource", RESOURCE), parameters={"": "x", "a=b": "x", "good": "y"})
     assert seen["good"] == "y" and "a" not in seen
 
 
-def test_whatever_is_wrong_with_one_alert_is_told_as_its_end(bench: Bench):
-    ended = bench.call(bench.agent("exit 0"), event("resource", RESOURCE), timestamp_format="%²N")
+def test_whatever_is_wrong_with_one_alert_is_told_as_its_end(rig: AlertRunnerRig):
+    ended = rig.call(rig.agent("exit 0"), event("resource", RESOURCE), timestamp_format="%²N")
     assert (ended.rc, "cannot be run" in ended.reason) == (69, True)
 
 
-def test_a_name_without_a_slash_is_one_of_the_shipped_agents(bench: Bench):
-    bench.agent("exit 0", "mail")
-    assert bench.call("mail", event("resource", RESOURCE)).rc == 0
+def test_a_name_without_a_slash_is_one_of_the_shipped_agents(rig: AlertRunnerRig):
+    rig.agent("exit 0", "mail")
+    assert rig.call("mail", event("resource", RESOURCE)).rc == 0
 
 
-def test_no_attribute_decides_which_code_runs(bench: Bench):
+def test_no_attribute_decides_which_code_runs(rig: AlertRunnerRig):
     given = dict.fromkeys(
         ("LD_PRELOAD", "LD_AUDIT", "GLIBC_TUNABLES", "GCONV_PATH", "PATH", "HOME", "BASH_ENV", "ENV", "BASH_FUNC_env%%",
          "PYTHONPATH", "PYTHONWARNINGS", "PERL5OPT", "RUBYOPT", "NODE_OPTIONS", "OPENSSL_CONF"), "/tmp/x",
     )  # fmt: skip
-    seen = bench.environment(event("resource", RESOURCE), parameters={**given, "smtp_host": "mail", "LDAP_BASE": "dc=x"})
+    seen = rig.environment(event("resource", RESOURCE), parameters={**given, "smtp_host": "mail", "LDAP_BASE": "dc=x"})
     assert (seen["smtp_host"], seen["LDAP_BASE"]) == ("mail", "dc=x")
     assert "/tmp/x" not in seen.values()
-    assert [fields["name"] for _, code, fields in bench.told if code == "alert-variable"] == [*given]
+    assert [fields["name"] for _, code, fields in rig.told if code == "alert-variable"] == [*given]
 
 
-def test_attributes_replace_nothing_but_the_locale(bench: Bench):
+def test_attributes_replace_nothing_but_the_locale(rig: AlertRunnerRig):
     given = {"CRM_alert_rc": "7", "QUORATE_alert_name": "b", "QUORATE_ACTION": "x", "TZ": "UTC", "LC_ALL": "C"}
-    seen = bench.environment(event("resource", RESOURCE), parameters=given)
+    seen = rig.environment(event("resource", RESOURCE), parameters=given)
     assert (seen["CRM_alert_rc"], seen["QUORATE_alert_name"], seen["TZ"], seen["LC_ALL"]) == ("0", "a", "UTC", "C")
     assert seen["QUORATE_ACTION"] != "x"
 
@@ -228,7 +228,7 @@ needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to give u
 
 
 @needs_root
-def test_no_program_of_root_has_an_attribute_in_its_environment(bench: Bench, monkeypatch: pytest.MonkeyPatch):
+def test_no_program_of_root_has_an_attribute_in_its_environment(rig: AlertRunnerRig, monkeypatch: pytest.MonkeyPatch):
     begun: list[tuple[list[str], dict[str, str]]] = []
 
     class Watched(runner.RunningProcess):
@@ -238,7 +238,7 @@ def test_no_program_of_root_has_an_attribute_in_its_environment(bench: Bench, mo
 
     monkeypatch.setattr(runner, "RunningProcess", Watched)
     odd = {"password": "hush\n=\u00e4", "smtp-host": "mail"}
-    seen = bench.environment(event("resource", RESOURCE), parameters=odd)
+    seen = rig.environment(event("resource", RESOURCE), parameters=odd)
     assert {name: seen[name] for name in odd} == odd
     (argv, environment), = begun
     assert not odd.keys() & environment.keys() and not any("hush" in word for word in argv)
@@ -247,10 +247,10 @@ def test_no_program_of_root_has_an_attribute_in_its_environment(bench: Bench, mo
 
 @needs_root
 @pytest.mark.parametrize("parameters", [{}, {"a": "b"}], ids=["plain", "with attributes"])
-def test_an_agent_of_root_runs_as_hacluster_or_nobody(bench: Bench, parameters: dict[str, str]):
-    out = bench.root / "out" / "id"
+def test_an_agent_of_root_runs_as_hacluster_or_nobody(rig: AlertRunnerRig, parameters: dict[str, str]):
+    out = rig.root / "out" / "id"
     body = f"id -un > {out}; id -G >> {out}; readlink /proc/self/fd/0 >> {out}; grep -E '^Cap[IPE]|SigIgn' /proc/$$/status >> {out}"
-    assert bench.call(bench.agent(body), event("resource", RESOURCE), parameters=parameters).rc == 0
+    assert rig.call(rig.agent(body), event("resource", RESOURCE), parameters=parameters).rc == 0
     user, groups, source, ignored, *capabilities = out.read_text().splitlines()
     assert user in ("hacluster", "nobody")
     assert {int(group) for group in groups.split()} == {*os.getgrouplist(user, pwd.getpwnam(user).pw_gid)}
@@ -260,10 +260,10 @@ def test_an_agent_of_root_runs_as_hacluster_or_nobody(bench: Bench, parameters: 
 
 
 @needs_root
-def test_an_agent_that_its_user_may_not_run_says_so(bench: Bench):
-    path = bench.agent("exit 0")
+def test_an_agent_that_its_user_may_not_run_says_so(rig: AlertRunnerRig):
+    path = rig.agent("exit 0")
     path.chmod(0o700)
-    ended = bench.call(path, event("resource", RESOURCE), parameters={"a": "b"})
+    ended = rig.call(path, event("resource", RESOURCE), parameters={"a": "b"})
     assert ended.rc != 0 and "ermission denied" in ended.reason
 
 
@@ -277,7 +277,7 @@ def test_whose_rights_an_agent_gets():
 
 
 @needs_root
-def test_a_directory_service_that_hangs_holds_up_alerts_only(bench: Bench, monkeypatch: pytest.MonkeyPatch):
+def test_a_directory_service_that_hangs_holds_up_alerts_only(rig: AlertRunnerRig, monkeypatch: pytest.MonkeyPatch):
     """The loop goes on, the alert ends at its timeout, and those that come later run when the service is back."""
     is_back, usual = threading.Event(), pwd.getpwnam
 
@@ -286,12 +286,12 @@ def test_a_directory_service_that_hangs_holds_up_alerts_only(bench: Bench, monke
         return usual("nobody")
 
     monkeypatch.setattr(accounts.pwd, "getpwnam", slow)
-    path = bench.agent("exit 0")
+    path = rig.agent("exit 0")
 
     async def main() -> None:
         ended: list[ev.AlertExited] = []
         loop = asyncio.get_running_loop()
-        one_runner = AlertRunner(loop, ended.append, bench.settings, bench.links, lambda *told: None)
+        one_runner = AlertRunner(loop, ended.append, rig.settings, rig.links, lambda *told: None)
 
         def perform(key: str, timeout_ms: int) -> None:
             one = alerts.Recipient(id="r", value="v", timeout_ms=timeout_ms)
@@ -328,9 +328,9 @@ def test_an_event_is_stamped_with_the_moment_at_which_it_happened():
 
 
 @needs_samples
-def test_pacemakers_sample_for_files_runs_unchanged(bench: Bench):
-    out = bench.root / "out" / "log"
-    path = bench.root / "alert_file.sh"
+def test_pacemakers_sample_for_files_runs_unchanged(rig: AlertRunnerRig):
+    out = rig.root / "out" / "log"
+    path = rig.root / "alert_file.sh"
     path.write_bytes((SAMPLES / "alert_file.sh.sample").read_bytes())
     path.chmod(0o755)
     for what in (
@@ -348,7 +348,7 @@ def test_pacemakers_sample_for_files_runs_unchanged(bench: Bench):
         event("attribute", {"node": "n2", "attribute_name": "ping", "attribute_value": "100"}),
         event("quorum", {"node": "n1", "task": "lost", "desc": "This partition has no quorum"}),
     ):
-        assert bench.call(path, what, str(out), timestamp_format="T") == ev.AlertExited(key="k", rc=0)
+        assert rig.call(path, what, str(out), timestamp_format="T") == ev.AlertExited(key="k", rc=0)
     lines = out.read_text().splitlines()
     assert lines[:5] == [
         "T: Node 'n2' is now 'lost'",
@@ -360,18 +360,18 @@ def test_pacemakers_sample_for_files_runs_unchanged(bench: Bench):
 
 
 @needs_samples
-def test_pacemakers_sample_for_mail_runs_unchanged(bench: Bench):
-    path = bench.root / "alert_smtp.sh"
+def test_pacemakers_sample_for_mail_runs_unchanged(rig: AlertRunnerRig):
+    path = rig.root / "alert_smtp.sh"
     path.write_bytes((SAMPLES / "alert_smtp.sh.sample").read_bytes())
     path.chmod(0o755)
-    sendmail = bench.agent(f"cat > {bench.root}/out/mail", "sendmail")
+    sendmail = rig.agent(f"cat > {rig.root}/out/mail", "sendmail")
     for name, body in (("uname", "echo n1"), ("crm_attribute", "echo demo")):
-        bench.agent(body, name)
+        rig.agent(body, name)
     what = event("node", {"node": "n2", "nodeid": "2", "desc": "lost"})
     path.chmod(path.stat().st_mode | stat.S_IXOTH)
-    bench.settings = AlertSettings(
-        run_directory=bench.root / "run", node="n1", cluster="demo", agents=bench.root, commands=sendmail.parent
+    rig.settings = AlertSettings(
+        run_directory=rig.root / "run", node="n1", cluster="demo", agents=rig.root, commands=sendmail.parent
     )
-    assert bench.call(path, what, "anna@example.com", timestamp_format="T").rc == 0
-    text = (bench.root / "out" / "mail").read_text()
+    assert rig.call(path, what, "anna@example.com", timestamp_format="T").rc == 0
+    text = (rig.root / "out" / "mail").read_text()
     assert "To: anna@example.com" in text and "Node 'n2' is now 'lost'" in text and "CRM_alert_nodeid=2" in text

@@ -8,6 +8,7 @@ import msgspec
 import pytest
 
 from quorate.core import effects as fx
+from quorate.core import events as ev
 from quorate.core.arbitration.machine import Arbitration, Facts, LostNode
 from quorate.core.quorum import agreement
 from quorate.core.quorum.rights import Electorate
@@ -16,6 +17,7 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import entries
 from quorate.model.settings import Quorum
 from quorate.model.settings.agreed import Agreed
+from tests.rig import Rig
 
 LOCK = Arbiter(name="lock", kind="lock")
 GATE = Arbiter(name="gate", kind="reference", options={"addresses": "10.0.0.1"})
@@ -24,11 +26,11 @@ PERSON = Arbiter(name="person", kind="manual")
 LOST = LostNode(name="n2", boot_id="b2")
 
 
-class One:
+class ArbitrationRig(Rig):
     """The arbitration of n1, with a log that delivers at once and arbiters that answer when told."""
 
     def __init__(self, *arbiters: Arbiter, votes: dict[str, int] | None = None) -> None:
-        self.now = 1_000 * SECOND
+        super().__init__(1_000 * SECOND)
         self.place = (5, 3)
         self.serves = True
         weight = sum(arbiter.weight for arbiter in arbiters)
@@ -45,24 +47,25 @@ class One:
         )
         self.asked: list[Question] = []
         self.logged: list[entries.ArbiterGrant] = []
-        self.reports: list[fx.Report] = []
-        self.timer = 0
         self.log_works = True
 
-    def take(self, effects: list[fx.Effect]) -> None:
-        for effect in effects:
-            match effect:
-                case fx.AskArbiter():
-                    self.asked.append(effect.question)
-                case fx.Log():
-                    entry: Any = effect.entry
-                    self.logged.append(entry)
-                    if self.log_works:
-                        self.take(self.machine.applied(entry, self.now, mine=True, index=1))
-                case fx.SetTimer():
-                    self.timer = effect.at
-                case fx.Report():
-                    self.reports.append(effect)
+    def handle(self, event: ev.TimerFired) -> list[fx.Effect]:
+        """The one timer of the arbitration. All else comes in through methods of its own."""
+        return self.machine.timer(self.now)
+
+    def move_clock(self, now: int) -> None:
+        super().move_clock(now)
+        self.machine.pass_time(now)
+
+    def carry_out(self, effect: fx.Effect) -> None:
+        match effect:
+            case fx.AskArbiter():
+                self.asked.append(effect.question)
+            case fx.Log():
+                entry: Any = effect.entry
+                self.logged.append(entry)
+                if self.log_works:
+                    self.take(self.machine.applied(entry, self.now, mine=True, index=1))
 
     def view(
         self, *, alone: bool = True, dc: bool = True, votes: int = 0, lost: tuple[LostNode, ...] = (LOST,)
@@ -97,17 +100,6 @@ class One:
         said = ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=verdict, **more)
         self.take(self.machine.answered(said, self.now))
 
-    def wait(self, ms: int) -> None:
-        """Time passes, with the timers that come due."""
-        end = self.now + ms * MILLISECOND
-        while self.timer and self.now < self.timer <= end:
-            self.now = self.timer
-            self.timer = 0
-            self.machine.pass_time(self.now)
-            self.take(self.machine.timer(self.now))
-        self.now = end
-        self.machine.pass_time(self.now)
-
     @property
     def granted(self) -> int:
         return self.machine.standing(self.now).granted
@@ -117,7 +109,7 @@ class One:
 
 
 def test_smart_asks_only_once_a_node_is_lost() -> None:
-    one = One(LOCK)
+    one = ArbitrationRig(LOCK)
     one.view(alone=False)
     assert one.operations() == [Operation.LOOK] and one.granted == 0
     one.answer(Verdict.FREE)
@@ -130,7 +122,7 @@ def test_smart_asks_only_once_a_node_is_lost() -> None:
 
 
 def test_hold_asks_while_all_are_here_and_renews() -> None:
-    one = One(Arbiter(name="lock", kind="lock", hold=True))
+    one = ArbitrationRig(Arbiter(name="lock", kind="lock", hold=True))
     one.view(alone=False)
     assert one.operations() == [Operation.ACQUIRE]
     one.answer(Verdict.GRANTED, token=9)
@@ -140,14 +132,14 @@ def test_hold_asks_while_all_are_here_and_renews() -> None:
 
 
 def test_the_dc_asks_for_votes_and_every_member_what_may_object() -> None:
-    one = One(LOCK, GATE)
+    one = ArbitrationRig(LOCK, GATE)
     one.view(dc=False)
     one.wait(60_000)
     assert {question.arbiter for question in one.asked} == {"gate"}
 
 
 def test_who_cannot_get_a_majority_takes_nobodys_grant() -> None:
-    one = One(LOCK, votes={"n1": 1, "n2": 1, "n3": 1, "n4": 1})
+    one = ArbitrationRig(LOCK, votes={"n1": 1, "n2": 1, "n3": 1, "n4": 1})
     one.view(votes=1)
     assert Operation.ACQUIRE not in one.operations()
     one.view(votes=2)
@@ -155,7 +147,7 @@ def test_who_cannot_get_a_majority_takes_nobodys_grant() -> None:
 
 
 def test_of_two_sides_the_one_that_serves_asks_first() -> None:
-    one = One(LOCK, GATE)
+    one = ArbitrationRig(LOCK, GATE)
     one.take(one.machine.view_changed(one.now))
     one.facts(leads=False)
     one.wait(499)
@@ -174,7 +166,7 @@ def test_of_two_sides_the_one_that_serves_asks_first() -> None:
     ],
 )
 def test_of_two_halves_with_one_of_two_arbiters_each_one_gives_way(first: Verdict, second: Verdict, given_back: str) -> None:
-    one = One(LOCK, Arbiter(name="second", kind="lock"), votes={"n1": 1, "n2": 1, "n3": 1, "n4": 1})
+    one = ArbitrationRig(LOCK, Arbiter(name="second", kind="lock"), votes={"n1": 1, "n2": 1, "n3": 1, "n4": 1})
     one.view(votes=2)
     verdicts = {"lock": first, "second": second}
     for question in one.asked[:]:
@@ -185,13 +177,13 @@ def test_of_two_halves_with_one_of_two_arbiters_each_one_gives_way(first: Verdic
 
 
 def test_with_a_member_to_lose_the_grant_is_asked_for_before() -> None:
-    one = One(LOCK, votes={"n1": 1, "n2": 1, "n3": 1, "n4": 1})
+    one = ArbitrationRig(LOCK, votes={"n1": 1, "n2": 1, "n3": 1, "n4": 1})
     one.view(votes=3)
     assert one.operations() == [Operation.ACQUIRE]
 
 
 def test_a_grant_counts_from_the_asking_less_the_drift() -> None:
-    one = One(LOCK)
+    one = ArbitrationRig(LOCK)
     one.view()
     asked_at = one.now
     one.now += 1_500 * MILLISECOND
@@ -202,7 +194,7 @@ def test_a_grant_counts_from_the_asking_less_the_drift() -> None:
 
 
 def test_a_renewal_that_is_not_answered_ends_the_votes_at_that_instant() -> None:
-    one = One(LOCK)
+    one = ArbitrationRig(LOCK)
     one.view()
     one.answer(Verdict.GRANTED, token=1)
     before = one.machine.version
@@ -214,7 +206,7 @@ def test_a_renewal_that_is_not_answered_ends_the_votes_at_that_instant() -> None
 
 
 def test_an_answer_after_the_lease_is_worth_nothing() -> None:
-    one = One(Arbiter(name="lock", kind="lock", timeout_ms=100, lease_ms=1_000, interval_ms=100))
+    one = ArbitrationRig(Arbiter(name="lock", kind="lock", timeout_ms=100, lease_ms=1_000, interval_ms=100))
     one.view()
     one.now += 1_000 * MILLISECOND
     one.answer(Verdict.GRANTED, token=1)
@@ -222,7 +214,7 @@ def test_an_answer_after_the_lease_is_worth_nothing() -> None:
 
 
 def test_another_member_counts_less_by_a_token() -> None:
-    other = One(LOCK)
+    other = ArbitrationRig(LOCK)
     other.view(dc=False)
     other.take(
         other.machine.applied(
@@ -237,7 +229,7 @@ def test_another_member_counts_less_by_a_token() -> None:
 
 
 def test_a_new_view_begins_without_grants_and_drops_late_answers() -> None:
-    one = One(LOCK)
+    one = ArbitrationRig(LOCK)
     one.view()
     one.answer(Verdict.GRANTED, token=1)
     one.wait(2_000)
@@ -249,7 +241,7 @@ def test_a_new_view_begins_without_grants_and_drops_late_answers() -> None:
 
 
 def test_who_acquires_shows_the_token_of_a_lease_that_it_still_has() -> None:
-    one = One(LOCK)
+    one = ArbitrationRig(LOCK)
     one.view()
     one.answer(Verdict.GRANTED, token=4)
     one.view()
@@ -261,7 +253,7 @@ def test_who_acquires_shows_the_token_of_a_lease_that_it_still_has() -> None:
 
 @pytest.mark.parametrize("verdict", [Verdict.HELD, Verdict.STALE, Verdict.FREE])
 def test_a_renewal_that_is_refused_ends_the_votes_at_once(verdict: Verdict) -> None:
-    one = One(LOCK)
+    one = ArbitrationRig(LOCK)
     one.view()
     one.answer(Verdict.GRANTED, token=1)
     one.wait(2_000)
@@ -270,7 +262,7 @@ def test_a_renewal_that_is_refused_ends_the_votes_at_once(verdict: Verdict) -> N
 
 
 def test_a_renewal_refused_because_of_this_nodes_own_late_question_costs_nothing() -> None:
-    one = One(LOCK)
+    one = ArbitrationRig(LOCK)
     one.view()
     one.answer(Verdict.GRANTED, token=1, holder="n1")
     one.wait(2_000)
@@ -283,7 +275,7 @@ def test_a_renewal_refused_because_of_this_nodes_own_late_question_costs_nothing
 
 
 def test_a_number_that_is_too_low_within_one_lineage_is_raised_once() -> None:
-    one = One(LOCK)
+    one = ArbitrationRig(LOCK)
     one.view()
     one.answer(Verdict.STALE, lineage=3, epoch=40)
     assert one.operations() == [Operation.ACQUIRE, Operation.ACQUIRE]
@@ -293,7 +285,7 @@ def test_a_number_that_is_too_low_within_one_lineage_is_raised_once() -> None:
 
 
 def test_a_grant_that_is_not_needed_any_more_is_withdrawn_and_then_given_back() -> None:
-    one = One(LOCK)
+    one = ArbitrationRig(LOCK)
     one.view()
     one.answer(Verdict.GRANTED, token=1)
     one.facts(alone=False)
@@ -306,7 +298,7 @@ def test_a_grant_that_is_not_needed_any_more_is_withdrawn_and_then_given_back() 
 
 
 def test_after_a_release_without_an_answer_nothing_is_acquired_under_the_same_epoch() -> None:
-    one = One(LOCK)
+    one = ArbitrationRig(LOCK)
     one.view()
     one.answer(Verdict.GRANTED, token=1)
     one.facts(alone=False)
@@ -321,7 +313,7 @@ def test_after_a_release_without_an_answer_nothing_is_acquired_under_the_same_ep
 
 
 def test_who_leaves_gives_back_what_it_holds() -> None:
-    one = One(LOCK)
+    one = ArbitrationRig(LOCK)
     one.view()
     one.answer(Verdict.GRANTED, token=7)
     one.take(one.machine.leave(one.now))
@@ -331,7 +323,7 @@ def test_who_leaves_gives_back_what_it_holds() -> None:
 @pytest.mark.parametrize(("joining", "gives_back"), [(("n2",), True), ((), False)])
 def test_a_member_that_is_still_joining_the_new_view_is_not_lost(joining: tuple[str, ...], gives_back: bool) -> None:
     """Who is lost may count the grant for a while, so it is not given back; who has said hello in this view counts it no more."""
-    one = One(LOCK, votes={"n1": 1, "n2": 1, "n3": 1})
+    one = ArbitrationRig(LOCK, votes={"n1": 1, "n2": 1, "n3": 1})
     one.view(alone=False)
     one.answer(Verdict.GRANTED, token=7)
     one.take(one.machine.view_changed(one.now))
@@ -342,7 +334,7 @@ def test_a_member_that_is_still_joining_the_new_view_is_not_lost(joining: tuple[
 
 
 def test_the_moment_of_thought_comes_once_for_each_loss_and_is_bounded() -> None:
-    one = One(LOCK)
+    one = ArbitrationRig(LOCK)
     one.machine.noted(quorate=True)
     one.view()
     moment = 2 * LOCK.timeout_ms * MILLISECOND
@@ -357,7 +349,7 @@ def test_the_moment_of_thought_comes_once_for_each_loss_and_is_bounded() -> None
 
 
 def test_an_objection_counts_and_silence_when_the_last_word_has_run_out() -> None:
-    one = One(GATE)
+    one = ArbitrationRig(GATE)
     one.machine.noted(quorate=True)
     one.view()
     assert one.machine.standing(one.now).unheard == ("gate",)
@@ -370,7 +362,7 @@ def test_an_objection_counts_and_silence_when_the_last_word_has_run_out() -> Non
 
 
 def test_without_a_moment_of_thought_who_has_not_been_heard_objects() -> None:
-    one = One(GATE)
+    one = ArbitrationRig(GATE)
     one.view()
     assert one.machine.standing(one.now).objections == ("gate:silent",)
     one.answer(Verdict.CLEAR)
@@ -378,21 +370,21 @@ def test_without_a_moment_of_thought_who_has_not_been_heard_objects() -> None:
 
 
 def test_a_delay_ends_by_time_after_an_alarm() -> None:
-    one = One(DELAY)
+    one = ArbitrationRig(DELAY)
     one.view()
     assert one.machine.postponed(one.now) == ("n2",)
     one.wait(1_000)
-    assert [report.code for report in one.reports] == ["takeover-postponed"]
+    assert one.codes() == ["takeover-postponed"]
     version = one.machine.version
     one.wait(3_999)
     assert one.machine.postponed(one.now) == ("n2",)
     one.wait(2)
     assert one.machine.postponed(one.now) == () and one.machine.version > version
-    assert [report.code for report in one.reports] == ["takeover-postponed", "takeover-decided"]
+    assert one.codes() == ["takeover-postponed", "takeover-decided"]
 
 
 def test_a_grant_that_was_elsewhere_meanwhile_is_dated_anew() -> None:
-    one = One(LOCK)
+    one = ArbitrationRig(LOCK)
     one.view()
     one.answer(Verdict.GRANTED, token=1)
     first = one.machine.granted_at
@@ -407,10 +399,10 @@ def test_a_grant_that_was_elsewhere_meanwhile_is_dated_anew() -> None:
 
 
 def test_who_becomes_dc_again_asks_people_again_but_not_about_what_they_decided() -> None:
-    one = One(PERSON)
+    one = ArbitrationRig(PERSON)
 
     def asked() -> int:
-        return [report.code for report in one.reports].count("takeover-postponed")
+        return one.codes().count("takeover-postponed")
 
     one.view()
     one.view(dc=False)
@@ -424,7 +416,7 @@ def test_who_becomes_dc_again_asks_people_again_but_not_about_what_they_decided(
 
 
 def test_a_change_of_the_view_does_not_prolong_a_delay() -> None:
-    one = One(DELAY)
+    one = ArbitrationRig(DELAY)
     one.view()
     one.wait(4_000)
     one.view()
@@ -435,7 +427,7 @@ def test_a_change_of_the_view_does_not_prolong_a_delay() -> None:
 @pytest.mark.parametrize(("word", "postponed"), [("", ("n2",)), ("now", ()), ("no", ("n2",))])
 def test_the_operators_word_ends_both_kinds(word: str, postponed: tuple[str, ...]) -> None:
     for arbiter in (DELAY, PERSON):
-        one = One(arbiter)
+        one = ArbitrationRig(arbiter)
         one.view(lost=(LostNode(name="n2", boot_id="b2", word=word),))
         assert one.machine.postponed(one.now) == postponed
     one.wait(3_600_000)
@@ -443,14 +435,14 @@ def test_the_operators_word_ends_both_kinds(word: str, postponed: tuple[str, ...
 
 
 def test_no_outlasts_the_delay() -> None:
-    one = One(DELAY)
+    one = ArbitrationRig(DELAY)
     one.view(lost=(LostNode(name="n2", boot_id="b2", word="no"),))
     one.wait(10_000_000)
     assert one.machine.postponed(one.now) == ("n2",)
 
 
 def test_what_the_log_lost_is_asked_for_again_soon() -> None:
-    one = One(LOCK)
+    one = ArbitrationRig(LOCK)
     one.view()
     one.log_works = False
     one.answer(Verdict.GRANTED, token=1)
@@ -463,7 +455,7 @@ def test_what_the_log_lost_is_asked_for_again_soon() -> None:
 
 
 def test_an_unknown_word_in_the_log_changes_nothing() -> None:
-    one = One(LOCK)
+    one = ArbitrationRig(LOCK)
     one.view()
     one.take(one.machine.applied(entries.ArbiterGrant(arbiter="lock", key=1, verdict="perhaps"), one.now, mine=False, index=1))
     assert one.granted == 0 and one.reports[-1].code == "arbiter-word-unknown"
@@ -480,7 +472,7 @@ def test_a_lease_lasts_for_those_who_count_a_token_less(token_ms: int, drift_ppm
 
 def test_only_who_shares_a_grant_needs_a_longer_lease() -> None:
     for votes, is_longer in (({"n1": 1, "n2": 1}, False), ({"n1": 1, "n2": 1, "n3": 1}, True)):
-        one = One(LOCK, votes=votes)
+        one = ArbitrationRig(LOCK, votes=votes)
         one.machine.count_by(6_000)
         one.view(votes=len(votes) - 1)
         assert one.asked[-1].operation is Operation.ACQUIRE
@@ -488,7 +480,7 @@ def test_only_who_shares_a_grant_needs_a_longer_lease() -> None:
 
 
 def test_a_grant_that_was_asked_for_under_a_shorter_token_is_asked_for_anew() -> None:
-    one = One(LOCK, votes={"n1": 1, "n2": 1, "n3": 1})
+    one = ArbitrationRig(LOCK, votes={"n1": 1, "n2": 1, "n3": 1})
     one.view(votes=2)
     one.answer(Verdict.GRANTED, token=4)
     one.wait(2_000)
@@ -503,7 +495,7 @@ def test_a_grant_that_was_asked_for_under_a_shorter_token_is_asked_for_anew() ->
 
 def test_a_question_names_the_service_that_has_an_arbiters_name_now() -> None:
     """The host may still know the former one, and its grant must not count for the new one."""
-    one = One(LOCK)
+    one = ArbitrationRig(LOCK)
     one.view()
     assert one.asked[-1].party is None
     moved = msgspec.structs.replace(LOCK, options={"url": "https://new"})
@@ -515,7 +507,7 @@ def test_a_question_names_the_service_that_has_an_arbiters_name_now() -> None:
 
 def test_an_arbiter_that_gets_other_votes_is_asked_once_for_both_settings() -> None:
     """Two grants of one lock would be one: what gives back the first would take away the second."""
-    one = One(LOCK)
+    one = ArbitrationRig(LOCK)
     heavy = msgspec.structs.replace(LOCK, votes=2)
     following = Electorate(votes=one.electorate.votes, arbiter_votes=2, former=one.electorate)
     coming = msgspec.structs.replace(heavy, name=f"lock{COMING}")
@@ -529,7 +521,7 @@ def test_an_arbiter_that_gets_other_votes_is_asked_once_for_both_settings() -> N
     assert one.granted == 2, "the grant counts on"
 
 
-def changing(one: One, following: Arbiter) -> Electorate:
+def changing(one: ArbitrationRig, following: Arbiter) -> Electorate:
     """The first step from the present arbiter to this one, as every member takes it. Returns who votes after the second."""
     agreed = Agreed(cluster="c", nodes=(), links=(), engine="heartbeat", token_ms=1000, quorum=Quorum(), arbiters=(LOCK,))
     step = agreement.begun(agreed, msgspec.structs.replace(agreed, arbiters=(following,)))
@@ -544,7 +536,7 @@ def changing(one: One, following: Arbiter) -> Electorate:
 @pytest.mark.parametrize("name", ["lock", "other"])
 def test_members_of_the_last_release_hear_of_the_grant_for_the_next_settings_too(name: str) -> None:
     """They count the arbiter under two names while it gets other votes."""
-    one = One(LOCK)
+    one = ArbitrationRig(LOCK)
     changing(one, Arbiter(name=name, kind="lock", votes=2))
     one.view()
     one.answer(Verdict.GRANTED, token=4)
@@ -554,7 +546,7 @@ def test_members_of_the_last_release_hear_of_the_grant_for_the_next_settings_too
 
 def test_a_grant_with_two_names_is_not_taken_back_but_runs_out() -> None:
     """One of two words that take it back could be lost, and a member count it while another side has it."""
-    one = One(LOCK, votes={"n1": 2, "n2": 2})
+    one = ArbitrationRig(LOCK, votes={"n1": 2, "n2": 2})
     changing(one, Arbiter(name="lock", kind="lock", votes=2))
     one.view(votes=2)
     one.answer(Verdict.GRANTED, token=4)
@@ -568,7 +560,7 @@ def test_a_grant_with_two_names_is_not_taken_back_but_runs_out() -> None:
 
 @pytest.mark.parametrize("votes", [1, 2])
 def test_a_grant_counts_on_when_its_arbiter_gets_another_name(votes: int) -> None:
-    one = One(LOCK)
+    one = ArbitrationRig(LOCK)
     following = Arbiter(name="other", kind="lock", votes=votes)
     after = changing(one, following)
     one.view()
@@ -581,7 +573,7 @@ def test_a_grant_counts_on_when_its_arbiter_gets_another_name(votes: int) -> Non
 
 def test_arbiters_that_change_names_keep_their_own_grants() -> None:
     first, second = (Arbiter(name=name, kind="lock", options={"url": f"https://{name}"}) for name in ("a", "b"))
-    one = One(first, second, votes={"n1": 1, "n2": 1, "n3": 1})
+    one = ArbitrationRig(first, second, votes={"n1": 1, "n2": 1, "n3": 1})
     one.view()
     one.answer(Verdict.GRANTED, next(question for question in one.asked if question.arbiter == "a"), token=4)
     swapped = (msgspec.structs.replace(second, name="a"), msgspec.structs.replace(first, name="b"))

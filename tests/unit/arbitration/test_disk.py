@@ -15,6 +15,7 @@ from quorate.model.arbiters import Operation, Question, Verdict
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import say
 from quorate.model.words import in_words
+from tests.rig import Rig
 
 BOOT, FORMER = b"b" * 16, b"f" * 16
 HEADER = Header(disk=b"d" * 16, key=b"o" * 32, block_bytes=512, cluster="c", created=0, base_term=10, nodes=(1, 2))
@@ -27,26 +28,26 @@ DAMAGED = say("disk.damaged")
 PEER = Record(node_id=2, boot=b"p" * 16, sequence=1, interval_ms=500, manager=True, sees=0b10)
 
 
-class Bench:
+class DiskRig(Rig):
     """The machine with a disk of two slots and a letter box."""
 
+    TIMER_FIRED = disk.Fired
+
     def __init__(self, setup: disk.Setup = SETUP, own: Record | Fault | None = None) -> None:
+        super().__init__(100 * SECOND)
         self.machine = disk.DiskNode(setup)
-        self.now = 100 * SECOND
         self.slots: list[Record | Fault] = [own or Record(node_id=1, boot=form.NO_BOOT), PEER]
         self.letter: Letter | Fault | None = None
         self.is_read_only = False
         self.pending: disk.Write | disk.Read | None = None
-        self.effects: list[disk.Effect] = []
 
-    def give(self, event: disk.Event) -> list[disk.Effect]:
-        made = self.machine.handle(event, self.now)
-        self.effects += made
-        for effect in made:
-            if isinstance(effect, disk.Write | disk.Read):
-                assert self.pending is None
-                self.pending = effect
-        return made
+    def handle(self, event: disk.Event) -> list[disk.Effect]:
+        return self.machine.handle(event, self.now)
+
+    def carry_out(self, effect: disk.Effect) -> None:
+        if isinstance(effect, disk.Write | disk.Read):
+            assert self.pending is None
+            self.pending = effect
 
     def serve(self) -> None:
         """Carry out what is under way until nothing is."""
@@ -63,18 +64,15 @@ class Bench:
 
     def beat(self) -> None:
         self.now += 500 * MILLISECOND
-        self.give(disk.Fired(name=disk.BEAT_TIMER))
+        self.fire(disk.BEAT_TIMER)
         self.serve()
 
     def said(self, code: str) -> list[dict[str, str]]:
         return [effect.fields for effect in self.effects if isinstance(effect, disk.Say) and effect.code == code]
 
-    def of(self, kind: type[disk.Effect]) -> list[disk.Effect]:
-        return [effect for effect in self.effects if isinstance(effect, kind)]
 
-
-def bench(setup: disk.Setup = SETUP, own: Record | Fault | None = None) -> Bench:
-    made = Bench(setup, own)
+def bench(setup: disk.Setup = SETUP, own: Record | Fault | None = None) -> DiskRig:
+    made = DiskRig(setup, own)
     made.give(disk.Begun())
     return made
 
@@ -94,7 +92,7 @@ def test_the_own_slot_is_read_before_it_is_written_and_promises_are_kept() -> No
     machine = bench(own=own)
     assert isinstance(machine.pending, disk.Read)
     machine.serve()
-    written = machine.of(disk.Write)[0]
+    written = machine.all_of(disk.Write)[0]
     assert isinstance(written, disk.Write)
     assert (written.record.sequence, written.record.boot) == (41, BOOT)
     assert (written.record.decided, written.record.term, written.record.tried, written.record.accepted) == (
@@ -109,7 +107,7 @@ def test_a_damaged_own_slot_is_not_written_over() -> None:
     machine = bench(own=Fault(what=DAMAGED, damaged=True))
     machine.serve()
     machine.beat()
-    assert machine.of(disk.Write) == []
+    assert machine.all_of(disk.Write) == []
     assert machine.said("disk-fails")[0]["error"] == say("disk.own-slot", fault=DAMAGED)
 
 
@@ -121,7 +119,7 @@ def test_an_operation_that_hangs_is_answered_in_time_and_nothing_else_is_begun()
     assert isinstance(hanging, disk.Write)
     machine.now += 1_001 * MILLISECOND
     machine.give(disk.Fired(name=disk.ASK_TIMER))
-    reply = machine.of(disk.Reply)[-1]
+    reply = machine.all_of(disk.Reply)[-1]
     assert isinstance(reply, disk.Reply)
     assert (reply.client, reply.answer.verdict) == (5, Verdict.SILENT)
     assert "has not ended a write for 1001 ms" in reply.answer.detail
@@ -136,7 +134,7 @@ def test_a_question_of_another_node_and_a_second_question() -> None:
     machine.give(disk.Questioned(client=2, question=question()))
     machine.give(disk.Questioned(client=3, question=question()))
     machine.serve()
-    replies = {effect.client: effect.answer for effect in machine.of(disk.Reply) if isinstance(effect, disk.Reply)}
+    replies = {effect.client: effect.answer for effect in machine.all_of(disk.Reply) if isinstance(effect, disk.Reply)}
     assert "n2 must ask on its own node" in replies[1].detail
     assert "a newer question took its place" in replies[2].detail
     assert (replies[3].verdict, replies[3].token) == (Verdict.GRANTED, 11)
@@ -147,7 +145,7 @@ def test_a_letter_is_answered_and_obeyed_once() -> None:
     machine.serve()
     machine.letter = letter()
     machine.beat()
-    ends = machine.of(disk.EndNode)
+    ends = machine.all_of(disk.EndNode)
     assert [effect.how for effect in ends if isinstance(effect, disk.EndNode)] == ["off"]
     answer = machine.slots[0]
     assert isinstance(answer, Record)
@@ -155,7 +153,7 @@ def test_a_letter_is_answered_and_obeyed_once() -> None:
     assert not machine.machine.is_content(machine.now)
     machine.beat()
     machine.give(disk.Fired(name=disk.END_TIMER))
-    assert len(machine.of(disk.EndNode)) == 1
+    assert len(machine.all_of(disk.EndNode)) == 1
     machine.give(disk.EndFailed())
     machine.beat()
     answer = machine.slots[0]
@@ -177,7 +175,7 @@ def test_a_letter_is_obeyed_though_the_answer_cannot_be_written() -> None:
             machine.slots[0] = done.record
     machine.now += 1_001 * MILLISECOND
     machine.give(disk.Fired(name=disk.END_TIMER))
-    assert len(machine.of(disk.EndNode)) == 1
+    assert len(machine.all_of(disk.EndNode)) == 1
 
 
 def test_a_letter_is_read_and_obeyed_though_nothing_can_be_written() -> None:
@@ -192,7 +190,7 @@ def test_a_letter_is_read_and_obeyed_though_nothing_can_be_written() -> None:
     machine.beat()
     machine.now += 1_001 * MILLISECOND
     machine.give(disk.Fired(name=disk.END_TIMER))
-    assert len(machine.of(disk.EndNode)) == 1
+    assert len(machine.all_of(disk.EndNode)) == 1
 
 
 def test_a_disk_that_fails_in_two_ways_is_told_once() -> None:
@@ -208,17 +206,17 @@ def test_a_disk_that_fails_in_two_ways_is_told_once() -> None:
 
 
 def test_a_letter_to_another_boot_is_none_and_one_that_waits_is_answered() -> None:
-    machine = Bench(own=Record(node_id=1, boot=FORMER, sequence=9))
+    machine = DiskRig(own=Record(node_id=1, boot=FORMER, sequence=9))
     machine.letter = letter(boot=FORMER)
     machine.give(disk.Begun())
     machine.serve()
     machine.beat()
-    assert machine.of(disk.EndNode) == []
-    restarted = Bench(own=Record(node_id=1, boot=BOOT, sequence=9))
+    assert machine.all_of(disk.EndNode) == []
+    restarted = DiskRig(own=Record(node_id=1, boot=BOOT, sequence=9))
     restarted.letter = letter()
     restarted.give(disk.Begun())
     restarted.serve()
-    assert len(restarted.of(disk.EndNode)) == 1
+    assert len(restarted.all_of(disk.EndNode)) == 1
     answer = restarted.slots[0]
     assert isinstance(answer, Record)
     assert (answer.answered, answer.ending) == (77, True)
@@ -260,7 +258,7 @@ def test_peers_that_live_and_fall_silent_are_told_and_named_in_answers() -> None
     assert machine.said("disk-peer-lives") == [{"arbiter": "qd", "node": "n2"}]
     machine.give(disk.Questioned(client=1, question=question(Operation.LOOK)))
     machine.serve()
-    reply = machine.of(disk.Reply)[-1]
+    reply = machine.all_of(disk.Reply)[-1]
     assert isinstance(reply, disk.Reply)
     assert reply.answer.detail == "nobody holds it; n2 lives on the disk although its heartbeats are gone; sees n2"
     for _ in range(8):
@@ -279,12 +277,12 @@ def test_a_second_machine_in_the_slot_stops_the_writing_for_good() -> None:
     machine.give(disk.Done(key=written.key))
     machine.serve()
     assert machine.said("disk-foreign")
-    count = len(machine.of(disk.Write))
+    count = len(machine.all_of(disk.Write))
     machine.beat()
     machine.give(disk.Questioned(client=9, question=question()))
     machine.serve()
-    assert len(machine.of(disk.Write)) == count
-    reply = machine.of(disk.Reply)[-1]
+    assert len(machine.all_of(disk.Write)) == count
+    reply = machine.all_of(disk.Reply)[-1]
     assert isinstance(reply, disk.Reply)
     assert "two nodes have the same id" in reply.answer.detail
 
@@ -303,7 +301,7 @@ def test_a_disk_that_lags_is_found_by_what_it_reads() -> None:
         assert done is not None
         machine.give(disk.Done(key=done.key, slots=(before, machine.slots[1])))  # the write is never seen
     assert machine.said("disk-fails")[0]["error"] == say("disk.lags")
-    assert machine.of(disk.Reply) == []
+    assert machine.all_of(disk.Reply) == []
 
 
 def test_a_node_that_came_later_may_hold_the_lease() -> None:
@@ -317,7 +315,7 @@ def test_a_node_that_came_later_may_hold_the_lease() -> None:
     machine.slots.append(Record(node_id=3, boot=holder.boot, sequence=1, decided=12, holder=holder, lease_ms=8_000))
     machine.give(disk.Questioned(client=2, question=question()))
     machine.serve()
-    first, second = (effect.answer for effect in machine.of(disk.Reply) if isinstance(effect, disk.Reply))
+    first, second = (effect.answer for effect in machine.all_of(disk.Reply) if isinstance(effect, disk.Reply))
     assert (first.verdict, second.verdict) == (Verdict.HELD, Verdict.HELD)
     assert "slot 2 holds it (term 12)" in first.detail
     assert "node 3 holds it (term 12)" in second.detail

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from quorate.core import engine
 from quorate.core.corosync import packets
 from quorate.core.corosync.interface import (
     Drained,
@@ -26,33 +27,42 @@ from quorate.core.corosync.machine import CorosyncGroup
 from quorate.core.corosync.outgoing import MESSAGE_BYTES, Outgoing
 from quorate.model.engine import group
 from quorate.model.ids import SECOND, NodeId, ViewId
+from tests.rig import Rig
 
 RING = Ring(8, 1)
 
 
-class One:
+class CorosyncRig(Rig):
     """Node 1 alone on a Corosync that sends back what it is given."""
 
+    TIMER_FIRED = engine.TimerFired
+
     def __init__(self) -> None:
+        super().__init__()
         self.machine = CorosyncGroup(NodeId(1))
-        self.now = 0
         self.told: list[group.EngineEvent] = []
         self.sent: list[bytes] = []
         self.takes = True
+        self._waiting: list[Event] = []
         self.does(Found())
 
+    def handle(self, event: Event) -> list[Effect]:
+        return self.machine.handle(event, self.now)
+
+    def carry_out(self, effect: Effect) -> None:
+        if isinstance(effect, ToManager):
+            self.told.append(effect.event)
+        elif isinstance(effect, Multicast):
+            if self.takes:
+                self.sent.append(effect.data)
+            self._waiting.append(Sent(accepted=self.takes))
+
     def does(self, *events: Event) -> list[Effect]:
+        """Give these events, and then Corosync's answers to what was sent."""
         effects: list[Effect] = []
-        waiting = list(events)
-        while waiting:
-            for effect in self.machine.handle(waiting.pop(0), self.now):
-                effects.append(effect)
-                if isinstance(effect, ToManager):
-                    self.told.append(effect.event)
-                elif isinstance(effect, Multicast):
-                    if self.takes:
-                        self.sent.append(effect.data)
-                    waiting.append(Sent(accepted=self.takes))
+        self._waiting += events
+        while self._waiting:
+            effects += self.give(self._waiting.pop(0))
         return effects
 
     def back(self) -> None:
@@ -77,7 +87,7 @@ def quorum(ring: Ring = RING) -> QuorumChanged:
 
 
 def test_no_view_before_quorum_has_spoken_of_the_ring() -> None:
-    one = One()
+    one = CorosyncRig()
     one.joins()
     one.back()
     one.does(quorum(Ring(4, 1)))
@@ -91,7 +101,7 @@ def test_no_view_before_quorum_has_spoken_of_the_ring() -> None:
 
 def test_a_corosync_that_has_just_started_is_alone_without_quorum_for_a_moment() -> None:
     """Its neighbours were killed with it, and are there again in a moment: the node must not stop its services."""
-    one = One()
+    one = CorosyncRig()
     one.joins()
     one.does(QuorumChanged(ring=RING, nodes=(1,), quorate=False))
     one.back()
@@ -103,7 +113,7 @@ def test_a_corosync_that_has_just_started_is_alone_without_quorum_for_a_moment()
 
 
 def test_one_that_stays_alone_is_told_so() -> None:
-    one = One()
+    one = CorosyncRig()
     one.joins()
     one.does(QuorumChanged(ring=RING, nodes=(1,), quorate=False))
     one.now = 2 * SECOND
@@ -113,7 +123,7 @@ def test_one_that_stays_alone_is_told_so() -> None:
 
 
 def test_a_view_waits_for_the_standing_of_every_engine() -> None:
-    one = One()
+    one = CorosyncRig()
     one.joins(1, 2)
     one.does(quorum())
     one.does(MembersChanged(members=(1, 2), joined=(2,)), Drained())
@@ -122,7 +132,7 @@ def test_a_view_waits_for_the_standing_of_every_engine() -> None:
 
 
 def test_queued_is_not_delivered() -> None:
-    one = One()
+    one = CorosyncRig()
     one.joins()
     one.does(quorum())
     one.back()
@@ -133,7 +143,7 @@ def test_queued_is_not_delivered() -> None:
 
 
 def test_in_a_new_ring_the_fate_of_what_was_sent_is_unknown_and_the_rest_goes_on() -> None:
-    one = One()
+    one = CorosyncRig()
     one.joins()
     one.does(quorum())
     one.back()
@@ -149,7 +159,7 @@ def test_in_a_new_ring_the_fate_of_what_was_sent_is_unknown_and_the_rest_goes_on
 
 
 def test_in_the_same_ring_it_is_sent_again() -> None:
-    one = One()
+    one = CorosyncRig()
     one.joins()
     one.does(quorum())
     one.back()
@@ -163,7 +173,7 @@ def test_in_the_same_ring_it_is_sent_again() -> None:
 
 
 def test_try_again_is_tried_again_later_and_longer() -> None:
-    one = One()
+    one = CorosyncRig()
     one.takes = False
     one.joins()
     waits = []
@@ -177,7 +187,7 @@ def test_try_again_is_tried_again_later_and_longer() -> None:
 
 
 def test_corosyncs_death_is_told_and_begins_anew() -> None:
-    one = One()
+    one = CorosyncRig()
     one.joins()
     one.does(quorum())
     one.back()
@@ -190,7 +200,7 @@ def test_corosyncs_death_is_told_and_begins_anew() -> None:
 
 
 def test_who_slept_does_not_believe_that_the_others_are_gone() -> None:
-    one = One()
+    one = CorosyncRig()
     one.joins(1, 2)
     one.does(quorum())
     one.back()
@@ -206,7 +216,7 @@ def test_who_slept_does_not_believe_that_the_others_are_gone() -> None:
 
 
 def test_a_gap_in_the_stream_is_noticed() -> None:
-    one = One()
+    one = CorosyncRig()
     one.joins()
     one.does(quorum())
     one.back()
@@ -219,7 +229,7 @@ def test_a_gap_in_the_stream_is_noticed() -> None:
 
 
 def test_garbage_is_survived() -> None:
-    one = One()
+    one = CorosyncRig()
     one.joins()
     one.does(quorum(), Received(node=7, data=b"\xff\x00nonsense"))
     one.back()
@@ -244,7 +254,7 @@ def test_long_submissions_are_cut_and_small_ones_travel_together() -> None:
 
 
 def test_votequorums_no_is_a_veto_in_the_view() -> None:
-    one = One()
+    one = CorosyncRig()
     one.joins()
     one.does(quorum())
     one.back()

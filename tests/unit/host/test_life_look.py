@@ -23,7 +23,7 @@ devices = { n1 = "/dev/ttyS0", n2 = "/dev/ttyS0" }
 """
 
 
-class Bench:
+class LifeLookRig:
     def __init__(self) -> None:
         self.said: list[list[Sign]] = []
         self.answering: set[str] = set()
@@ -53,51 +53,51 @@ class Bench:
 
 
 def test_nobody_is_asked_while_all_are_here_and_a_living_machine_is_told_until_it_is_silent() -> None:
-    bench = Bench()
-    assert bench.kinds() == [] and bench.asked == []
-    bench.view(1, 2)
-    assert bench.kinds() == [] and bench.asked == []
-    bench.view(1)
-    bench.answering = {link.addresses["n2"] for link in bench.look._links.values()}
-    assert bench.kinds() == [("answers", "n2")] and set(bench.asked) == bench.answering
-    told = len(bench.said)
-    bench.kinds()
-    assert len(bench.said) == told, "it is told when it changes"
-    bench.now += AGAIN_NS
-    bench.kinds()
-    assert len(bench.said) == told + 1, "the first time it may have been lost"
-    bench.answering = set()
-    assert bench.kinds() == []
+    rig = LifeLookRig()
+    assert rig.kinds() == [] and rig.asked == []
+    rig.view(1, 2)
+    assert rig.kinds() == [] and rig.asked == []
+    rig.view(1)
+    rig.answering = {link.addresses["n2"] for link in rig.look._links.values()}
+    assert rig.kinds() == [("answers", "n2")] and set(rig.asked) == rig.answering
+    told = len(rig.said)
+    rig.kinds()
+    assert len(rig.said) == told, "it is told when it changes"
+    rig.now += AGAIN_NS
+    rig.kinds()
+    assert len(rig.said) == told + 1, "the first time it may have been lost"
+    rig.answering = set()
+    assert rig.kinds() == []
 
 
 def test_a_serial_cable_has_no_address() -> None:
-    bench = Bench()
-    bench.view(1)
+    rig = LifeLookRig()
+    rig.view(1)
     for fields in ({"source": "/dev/ttyS0"}, {}):
-        bench.look.on_event(group.Diagnosis(code="wrong-key", peer=NodeId(2), link="cable", fields=fields))
-        assert bench.kinds() == [("key", "n2")]
+        rig.look.on_event(group.Diagnosis(code="wrong-key", peer=NodeId(2), link="cable", fields=fields))
+        assert rig.kinds() == [("key", "n2")]
 
 
 def test_an_address_of_this_machine_shows_nobody_elses_life() -> None:
-    bench = Bench()
-    bench.view(1)
-    link = next(iter(bench.look._links.values()))
+    rig = LifeLookRig()
+    rig.view(1)
+    link = next(iter(rig.look._links.values()))
     for code in (REFUSED, "wrong-key"):
-        bench.look.on_event(group.Diagnosis(code=code, peer=NodeId(2), link=link.name, fields={"source": "127.0.0.1"}))
-    assert bench.kinds() == []
+        rig.look.on_event(group.Diagnosis(code=code, peer=NodeId(2), link=link.name, fields={"source": "127.0.0.1"}))
+    assert rig.kinds() == []
 
 
 def test_packets_that_cannot_be_used_tell_whose_they_are_by_their_address_and_for_a_time() -> None:
-    bench = Bench()
-    bench.view(1)
-    link = next(iter(bench.look._links.values()))
+    rig = LifeLookRig()
+    rig.view(1)
+    link = next(iter(rig.look._links.values()))
     source = {"source": link.addresses["n2"]}
-    bench.look.on_event(group.Diagnosis(code="wrong-key", peer=None, link=link.name, fields=source))
-    bench.look.on_event(group.Diagnosis(code="wrong-key", peer=None, link=link.name, fields={"source": "10.9.9.9"}))
-    bench.look.on_event(group.Diagnosis(code="send-error", peer=NodeId(2), link=link.name, fields={}))
-    assert bench.kinds() == [("key", "n2")]
-    bench.now += PACKETS_NS
-    assert bench.kinds() == []
-    bench.look.on_event(group.Diagnosis(code=REFUSED, peer=NodeId(2), link=link.name, fields={}))
-    bench.look.on_event(group.LinkChanged(peer=NodeId(2), link=link.name, up=True, cause="heard"))
-    assert bench.kinds() == [("heard", "n2"), ("refuses", "n2")]
+    rig.look.on_event(group.Diagnosis(code="wrong-key", peer=None, link=link.name, fields=source))
+    rig.look.on_event(group.Diagnosis(code="wrong-key", peer=None, link=link.name, fields={"source": "10.9.9.9"}))
+    rig.look.on_event(group.Diagnosis(code="send-error", peer=NodeId(2), link=link.name, fields={}))
+    assert rig.kinds() == [("key", "n2")]
+    rig.now += PACKETS_NS
+    assert rig.kinds() == []
+    rig.look.on_event(group.Diagnosis(code=REFUSED, peer=NodeId(2), link=link.name, fields={}))
+    rig.look.on_event(group.LinkChanged(peer=NodeId(2), link=link.name, up=True, cause="heard"))
+    assert rig.kinds() == [("heard", "n2"), ("refuses", "n2")]

@@ -26,7 +26,7 @@ devices = { n1 = "/dev/ttyS0", n2 = "/dev/ttyS0" }
 SILENT = Sight(is_heard=False, carrier=True, peer_macs=frozenset(), echo=False)
 
 
-class Bench:
+class LinkWatchRig:
     """A watch whose time passes when the test says so."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -68,43 +68,43 @@ class Bench:
         self.watch.on_event(group.LinkChanged(peer=peer, link=link, up=up, cause="no heartbeat within the token time-out"))
 
 
-def scenario(monkeypatch: pytest.MonkeyPatch, act: Callable[[Bench], Awaitable[None]]) -> Bench:
-    bench = Bench(monkeypatch)
+def scenario(monkeypatch: pytest.MonkeyPatch, act: Callable[[LinkWatchRig], Awaitable[None]]) -> LinkWatchRig:
+    rig = LinkWatchRig(monkeypatch)
 
     async def run() -> None:
-        await act(bench)
-        await bench.watch.close()
+        await act(rig)
+        await rig.watch.close()
 
     asyncio.run(run())
-    return bench
+    return rig
 
 
 def test_a_cause_is_told_once_and_a_new_one_again(monkeypatch: pytest.MonkeyPatch) -> None:
-    async def act(bench: Bench) -> None:
-        bench.link(True, "cable")  # a serial line is not looked at
-        bench.link(False)
-        bench.link(False)
-        assert bench.looks == 0  # not before a token has passed
+    async def act(rig: LinkWatchRig) -> None:
+        rig.link(True, "cable")  # a serial line is not looked at
+        rig.link(False)
+        rig.link(False)
+        assert rig.looks == 0  # not before a token has passed
         for _ in range(3):
-            await bench.turn()
-        bench.sight = Sight(is_heard=False, carrier=False)
-        await bench.turn()
+            await rig.turn()
+        rig.sight = Sight(is_heard=False, carrier=False)
+        await rig.turn()
 
-    bench = scenario(monkeypatch, act)
-    assert [code for code, _ in bench.told] == ["cause-no-answer", "cause-own-port"]
-    assert bench.looks == 4
-    assert bench.told[0][1]["address"] == "10.0.0.2" and bench.told[0][1]["port"] == "5405"
+    rig = scenario(monkeypatch, act)
+    assert [code for code, _ in rig.told] == ["cause-no-answer", "cause-own-port"]
+    assert rig.looks == 4
+    assert rig.told[0][1]["address"] == "10.0.0.2" and rig.told[0][1]["port"] == "5405"
 
 
 def test_a_link_that_is_back_is_left_alone(monkeypatch: pytest.MonkeyPatch) -> None:
-    async def act(bench: Bench) -> None:
-        bench.link(False)
-        bench.link(True)
+    async def act(rig: LinkWatchRig) -> None:
+        rig.link(False)
+        rig.link(True)
         for _ in range(3):
-            await bench.turn()
-        assert (bench.looks, bench.told) == (0, [])
-        bench.link(False)
-        await bench.turn()
+            await rig.turn()
+        assert (rig.looks, rig.told) == (0, [])
+        rig.link(False)
+        await rig.turn()
 
     assert [code for code, _ in scenario(monkeypatch, act).told] == ["cause-no-answer"]
 
@@ -112,38 +112,38 @@ def test_a_link_that_is_back_is_left_alone(monkeypatch: pytest.MonkeyPatch) -> N
 def test_one_way_is_looked_at_while_the_engine_says_so_and_told_again_when_it_is_back(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    async def act(bench: Bench) -> None:
-        bench.sight = Sight(is_heard=True, carrier=True, echo=False)
-        bench.link(True)
+    async def act(rig: LinkWatchRig) -> None:
+        rig.sight = Sight(is_heard=True, carrier=True, echo=False)
+        rig.link(True)
         for _ in range(3):  # the engine's word every ten seconds, a look every minute
-            bench.one_way()
-            bench.now += 10 * SECOND
-        await bench.turn()
-        bench.sight = Sight(is_heard=True, carrier=True, echo=True)  # mended: nothing is said, and the link was up all the time
-        bench.now += 60 * SECOND
+            rig.one_way()
+            rig.now += 10 * SECOND
+        await rig.turn()
+        rig.sight = Sight(is_heard=True, carrier=True, echo=True)  # mended: nothing is said, and the link was up all the time
+        rig.now += 60 * SECOND
         for _ in range(3):
-            await bench.turn()
-        assert (bench.looks, [code for code, _ in bench.told]) == (1, ["cause-one-way-loss"])
-        bench.sight = Sight(is_heard=True, carrier=True, echo=False)
-        bench.one_way()
-        await bench.turn()
-        bench.now += 30 * SECOND  # mended and broken again, before the next look was due
-        bench.one_way()
-        await bench.turn()
+            await rig.turn()
+        assert (rig.looks, [code for code, _ in rig.told]) == (1, ["cause-one-way-loss"])
+        rig.sight = Sight(is_heard=True, carrier=True, echo=False)
+        rig.one_way()
+        await rig.turn()
+        rig.now += 30 * SECOND  # mended and broken again, before the next look was due
+        rig.one_way()
+        await rig.turn()
 
     assert [code for code, _ in scenario(monkeypatch, act).told] == ["cause-one-way-loss"] * 3
 
 
 def test_what_is_unknown_is_not_told_and_strangers_are_passed_over(monkeypatch: pytest.MonkeyPatch) -> None:
-    async def act(bench: Bench) -> None:
-        bench.sight = Sight(is_heard=False, carrier=True)
-        bench.link(False)
-        bench.link(False, peer=9)
-        bench.link(False, link="other")
-        await bench.turn()
+    async def act(rig: LinkWatchRig) -> None:
+        rig.sight = Sight(is_heard=False, carrier=True)
+        rig.link(False)
+        rig.link(False, peer=9)
+        rig.link(False, link="other")
+        await rig.turn()
 
-    bench = scenario(monkeypatch, act)
-    assert (bench.looks, bench.told) == (1, [])
+    rig = scenario(monkeypatch, act)
+    assert (rig.looks, rig.told) == (1, [])
 
 
 def test_an_own_address_used_twice_is_told_once_while_it_lasts(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -155,23 +155,23 @@ def test_an_own_address_used_twice_is_told_once_while_it_lasts(monkeypatch: pyte
     monkeypatch.setattr(link_watch, "_macs", macs)
     monkeypatch.setattr(link_watch, "_card_of", lambda own: "eth0")
 
-    async def act(bench: Bench) -> None:
+    async def act(rig: LinkWatchRig) -> None:
         nonlocal found
-        bench.watch.begin()
+        rig.watch.begin()
         for _ in range(3):
-            await bench.turn()
-            await come(lambda: bench.told)  # the card is looked for in a thread
-        assert [code for code, _ in bench.told] == ["cause-own-address-twice"]
+            await rig.turn()
+            await come(lambda: rig.told)  # the card is looked for in a thread
+        assert [code for code, _ in rig.told] == ["cause-own-address-twice"]
         former, found = found, frozenset()
-        await bench.turn()
-        await come(lambda: len(bench.told) == 2)
+        await rig.turn()
+        await come(lambda: len(rig.told) == 2)
         found = former
-        await bench.turn()
-        await come(lambda: len(bench.told) == 3)
+        await rig.turn()
+        await come(lambda: len(rig.told) == 3)
 
-    bench = scenario(monkeypatch, act)
-    assert [code for code, _ in bench.told] == ["cause-own-address-twice", "address-single", "cause-own-address-twice"]
-    assert bench.told[0][1] == {"link": "net0", "own": "10.0.0.1", "macs": "52:54:00:00:00:99"}
+    rig = scenario(monkeypatch, act)
+    assert [code for code, _ in rig.told] == ["cause-own-address-twice", "address-single", "cause-own-address-twice"]
+    assert rig.told[0][1] == {"link": "net0", "own": "10.0.0.1", "macs": "52:54:00:00:00:99"}
 
 
 def test_a_card_that_goes_while_it_is_asked_ends_a_look_and_not_the_manager() -> None:

@@ -23,31 +23,35 @@ from quorate.core.messaging.events import (
 from quorate.model.engine import group, wire
 from quorate.model.ids import MILLISECOND, SECOND, NodeId, ViewId
 from quorate.simulation.group import engine_configuration
+from tests.rig import Rig
 
 
-class Alone:
+class EngineRig(Rig):
     """An engine of a one-node cluster, in its first view after one beat."""
 
+    TIMER_FIRED = TimerFired
+
     def __init__(self, nodes: int = 1, token_ms: int = 1000, **overrides: int) -> None:
+        super().__init__(10 * SECOND)
         base = engine_configuration(1, nodes, ("lan",), token_ms)
         self.engine = HeartbeatEngine(msgspec.structs.replace(base, **overrides))
-        self.now = 10 * SECOND
-        self.log: list[Effect] = []
         self.give(Started(incarnation=1 << 100 | 77, counter_floor=500))
 
-    def give(self, event: Event, later_ms: int = 0) -> list[Effect]:
+    def handle(self, event: Event) -> list[Effect]:
+        return self.engine.handle(event, self.now)
+
+    def beat(self, later_ms: int) -> list[Effect]:
+        """The next heartbeat is due after so long."""
         self.now += later_ms * MILLISECOND
-        effects = self.engine.handle(event, self.now)
-        self.log += effects
-        return effects
+        return self.fire("beat")
 
     def ask(self, request: group.EngineRequest) -> list[group.EngineEvent]:
         return told(self.give(ManagerRequest(request=request)))
 
     def live(self, seconds: float) -> None:
         for _ in range(int(seconds * 20)):
-            self.give(TimerFired(name="beat"), later_ms=50)
-            self.give(TimerFired(name="round"))
+            self.beat(later_ms=50)
+            self.fire("round")
 
 
 def told(effects: list[Effect]) -> list[group.EngineEvent]:
@@ -60,10 +64,10 @@ def test_nothing_happens_before_the_start() -> None:
 
 
 def test_a_single_node_cluster_serves_at_once_and_stores_its_counter_first() -> None:
-    alone = Alone()
-    first = next(effect for effect in alone.log if isinstance(effect, (StoreCounter, EngineReport)) and _is_view(effect))
+    alone = EngineRig()
+    first = next(effect for effect in alone.effects if isinstance(effect, (StoreCounter, EngineReport)) and _is_view(effect))
     assert isinstance(first, StoreCounter) and first.value >= 501
-    waited_for = [effect.is_used for effect in alone.log if isinstance(effect, StoreCounter)]
+    waited_for = [effect.is_used for effect in alone.effects if isinstance(effect, StoreCounter)]
     assert waited_for == [False, True], "early and beside all else, then, before a view counts on it, certainly"
     events = alone.ask(group.Join(incarnation=9))
     view = next(event.view for event in events if isinstance(event, group.ViewChanged))
@@ -77,7 +81,7 @@ def _is_view(effect: StoreCounter | EngineReport) -> bool:
 
 
 def test_a_large_message_is_put_together_in_one_go() -> None:
-    alone = Alone()
+    alone = EngineRig()
     alone.ask(group.Join(incarnation=9))
     payload = bytes(range(256)) * 4000
     (delivered,) = [e for e in alone.ask(group.Submit(token=1, payload=payload)) if isinstance(e, group.Delivered)]
@@ -85,7 +89,7 @@ def test_a_large_message_is_put_together_in_one_go() -> None:
 
 
 def test_submissions_without_joining_and_too_long_ones_are_lost() -> None:
-    alone = Alone()
+    alone = EngineRig()
     assert alone.ask(group.Submit(token=1, payload=b"")) == [group.SubmissionLost(token=1, cause="left")]
     alone.ask(group.Join(incarnation=9))
     too_long = group.Submit(token=2, payload=bytes(group.MESSAGE_BYTES_MAX + 1))
@@ -93,7 +97,7 @@ def test_submissions_without_joining_and_too_long_ones_are_lost() -> None:
 
 
 def test_room_shrinks_is_told_and_beyond_twice_the_room_submissions_are_refused() -> None:
-    alone = Alone(nodes=2, queue_bytes=10_000)  # no view yet: everything waits
+    alone = EngineRig(nodes=2, queue_bytes=10_000)  # no view yet: everything waits
     rooms = [e.room_bytes for e in alone.ask(group.Join(incarnation=9)) if isinstance(e, group.FlowControl)]
     assert rooms == [10_000]
     events = [e for token in range(25) for e in alone.ask(group.Submit(token=token, payload=bytes(1000)))]
@@ -102,12 +106,12 @@ def test_room_shrinks_is_told_and_beyond_twice_the_room_submissions_are_refused(
     lost = [e for e in events if isinstance(e, group.SubmissionLost)]
     assert [(e.token, e.cause) for e in lost] == [(token, "overflow") for token in range(20, 25)]
     alone.live(1.5)
-    assert sum(isinstance(e, group.Delivered) for e in told(alone.log)) == 20
-    assert [e.room_bytes for e in told(alone.log) if isinstance(e, group.FlowControl)][-1] == 10_000
+    assert sum(isinstance(e, group.Delivered) for e in told(alone.effects)) == 20
+    assert [e.room_bytes for e in told(alone.effects) if isinstance(e, group.FlowControl)][-1] == 10_000
 
 
 def test_a_gone_manager_leaves_and_is_told_when_it_is_back() -> None:
-    alone = Alone()
+    alone = EngineRig()
     alone.ask(group.Join(incarnation=9))
     assert told(alone.give(ManagerGone(cause="stamp too old"))) == []
     assert alone.ask(group.Submit(token=1, payload=b"x")) == [group.SubmissionLost(token=1, cause="left")]
@@ -118,16 +122,16 @@ def test_a_gone_manager_leaves_and_is_told_when_it_is_back() -> None:
 
 
 def test_its_own_pause_is_told_and_reforms_the_view() -> None:
-    alone = Alone()
+    alone = EngineRig()
     alone.ask(group.Join(incarnation=9))
-    events = told(alone.give(TimerFired(name="beat"), later_ms=1500))
+    events = told(alone.beat(later_ms=1500))
     diagnosis, view = events
     assert diagnosis == group.Diagnosis(code="paused", peer=None, link=None, fields={"gap_ms": "1500"})
     assert isinstance(view, group.ViewChanged) and view.view.id.counter == 502
 
 
 def test_troubles_below_are_told_once_in_ten_seconds() -> None:
-    alone = Alone()
+    alone = EngineRig()
     alone.ask(group.Join(incarnation=9))
     trouble = LinkTrouble(code="wrong-key", peer=None, link="lan", fields=(("from", "10.0.0.9"),))
     assert len(told(alone.give(trouble))) == 1
@@ -139,7 +143,7 @@ def test_troubles_below_are_told_once_in_ten_seconds() -> None:
 
 def test_a_link_that_cannot_send_again_is_told_at_once_though_it_was_up_in_between() -> None:
     """The fencer forgets the fault of a link that is up; of two nodes that both lose it soon after, both must know."""
-    pair = Alone(nodes=2)
+    pair = EngineRig(nodes=2)
     pair.ask(group.Join(incarnation=9))
     fault = LinkFault(link="lan", cause="no carrier")
     assert len(told(pair.give(fault))) == 1
@@ -149,14 +153,14 @@ def test_a_link_that_cannot_send_again_is_told_at_once_though_it_was_up_in_betwe
 
 
 def test_packets_of_strangers_and_of_unknown_links_are_void() -> None:
-    alone = Alone()
+    alone = EngineRig()
     for peer, link in ((NodeId(7), "lan"), (NodeId(1), "lan"), (NodeId(7), "nowhere")):
         event = PacketReceived(link=link, peer=peer, incarnation=1, packet=wire.GoodBye("x"), size=60)
         assert not [e for e in alone.give(event) if isinstance(e, (SendPacket, ToManager))]
 
 
 def test_packets_of_another_view_are_void() -> None:
-    alone = Alone(nodes=2)
+    alone = EngineRig(nodes=2)
     alone.live(1.5)
     block = wire.Block(2, 1, wire.KIND_MESSAGES, (b"stale",))
     for packet in (
@@ -174,7 +178,7 @@ def test_packets_of_another_view_are_void() -> None:
 
 
 def test_a_proposal_with_nodes_that_are_not_heard_is_refused() -> None:
-    alone = Alone(nodes=2)
+    alone = EngineRig(nodes=2)
     run = (1 << 100 | 77) & wire.RUN_MASK
     packet = wire.Propose((9, 2), ((1, run), (2, 5)))
     effects = alone.give(PacketReceived(link="lan", peer=NodeId(2), incarnation=5, packet=packet, size=100))
@@ -183,7 +187,7 @@ def test_a_proposal_with_nodes_that_are_not_heard_is_refused() -> None:
 
 
 def test_a_stop_says_good_bye_on_every_link_and_ends_all() -> None:
-    alone = Alone(nodes=2)
+    alone = EngineRig(nodes=2)
     sent = [e.packet for e in alone.give(StopRequested(cause="SIGTERM")) if isinstance(e, SendPacket)]
     assert sent == [wire.GoodBye("SIGTERM")] * 3
     assert alone.give(TimerFired(name="beat")) == []
@@ -198,4 +202,4 @@ def test_a_stop_says_good_bye_on_every_link_and_ends_all() -> None:
 )
 def test_a_wrong_configuration_says_what_is_wrong(change: dict[str, int], word: str) -> None:
     with pytest.raises(ValueError, match=word):
-        Alone(**change)
+        EngineRig(**change)
