@@ -30,8 +30,8 @@ class Visitor(msgspec.Struct, frozen=True):
 
 
 class Refused(Exception):
-    """Nothing was done. `status`: of HTTP. `rc`: Pacemaker's exit code. `said` is one sentence for the visitor. It has a code where pages
-    show it. `remedy`: what helps."""
+    """A refused request: nothing was done. `status`: of HTTP. `rc`: Pacemaker's exit code. `said` is one sentence for the visitor. It has a
+    code where pages show it. `remedy`: what helps."""
 
     def __init__(self, status: int, code: str, said: Said, *, remedy: Said = "", rc: int = 1) -> None:
         text = in_words(said)
@@ -45,8 +45,8 @@ class Refused(Exception):
 
 
 class Cluster(Protocol):
-    """Each method may raise `Refused`: 403 what the visitor may not, 404 what does not exist, 409 what cannot be done at present, 412 when
-    the cluster has changed since `etag`, 503 when the manager does not answer."""
+    """What pages and API can ask of a cluster, and do to it. Each method may raise `Refused`: 403 what the visitor may not, 404 what does
+    not exist, 409 what cannot be done at present, 412 when the cluster has changed since `etag`, 503 when the manager does not answer."""
 
     async def status(self, who: Visitor) -> Status: ...
     async def why(self, who: Visitor, resource: str) -> Why: ...

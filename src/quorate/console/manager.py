@@ -31,8 +31,9 @@ from .values import Act, Change, Done, Effects, Fencing, Incident, Proof, Status
 
 
 class LiveCluster:
-    """`socket`: the courier's, which hands on what a visitor may ask the manager. `consoles`: the address of each node's own console.
-    `settings`: of this node, for what the doctor says of a change. `shelf`: for staged changes; None: they end with this process."""
+    """The running cluster, as pages and API see it. `socket`: the courier's, which hands on what a visitor may ask the manager. `consoles`:
+    the address of each node's own console. `settings`: of this node, for what the doctor says of a change. `shelf`: for staged changes;
+    None: they end with this process."""
 
     def __init__(
         self, socket: Path, *, consoles: Mapping[str, str] | None = None, settings: Settings | None = None, shelf: Shelf | None = None,
@@ -78,7 +79,7 @@ class LiveCluster:
         return (await self._eyes.read_all("status", lambda seen: reading.status(seen, self._consoles))).incidents
 
     async def configuration(self, who: Visitor) -> bytes:
-        """Without the values of secrets."""
+        """The CIB as the visitor may see it, without the values of secrets."""
         return await self._eyes.read(who, "configuration", lambda seen: Masks().xml(seen.reply.cib or b""))
 
     # ---- acting -----------------------------------------------------------------------------------------------------
@@ -134,7 +135,7 @@ class LiveCluster:
 
 
 def _by_link(found: TimeLine) -> TimeLine:
-    """With the answers that the link of an alert may give."""
+    """The time line with only the answers that the link of an alert may give."""
     questions = (
         msgspec.structs.replace(each, choices=tuple(choice for choice in each.choices if choice.word in ANSWERS_BY_LINK))
         for each in found.questions

@@ -68,13 +68,13 @@ class Console:
         self.names = names_of(chosen)
 
     def complain(self, text: str) -> None:
-        """Of a file."""
+        """Log a problem with a file."""
         self._log.write("error", "internal-error", {"at": f"the console: {text}"})
 
     # ---- what is served -----------------------------------------------------------------------------------------------
 
     def application(self, routes: list[BaseRoute]) -> Guard:
-        """`routes`: behind the door."""
+        """The guarded application. `routes` are those behind the door."""
         own = door.routes(self.entry, self._where.console / AUTHORITY_FILE)
         handlers = {Refused: _refused, HTTPException: _no_such_page, Exception: self._failed}
         return Guard(Starlette(routes=[*own, *routes], exception_handlers=handlers), self.entry, self.names, clock.now)
@@ -86,7 +86,7 @@ class Console:
     # ---- the process ---------------------------------------------------------------------------------------------------
 
     async def serve(self, sockets: Mapping[str, socket.socket], pages: Guard, metrics: Starlette, logs: LogForOthers) -> None:
-        """Until cancelled. `sockets`: those of `PAGES` and `METRICS` that are bound."""
+        """Serve pages and metrics until cancelled. `sockets`: those of `PAGES` and `METRICS` that are bound."""
         asyncio.get_running_loop().add_reader(logs.fileno(), logs.take, self._log)
         await asyncio.gather(self._serve_pages(sockets.get(PAGES), pages), self._serve_metrics(sockets.get(METRICS), metrics), live())
 
@@ -104,7 +104,7 @@ class Console:
             await web.make_server(metrics).serve([web.let_in(listening, CONNECTIONS_MAX, CONNECTIONS_OF_ONE_MAX)])
 
     async def _tried(self, act: Callable[[], T]) -> T:
-        """Until it works; why it does not is told once."""
+        """Call `act` until it works. Why it does not is told once."""
         began = clock.now()
         while True:
             try:

@@ -47,7 +47,7 @@ class Aside:
         return cls(ours, process)
 
     def hand_over(self, connection: socket.socket, body: bytes) -> bool:
-        """False: it cannot be taken (too long, or the process is gone); the caller is to run it."""
+        """Hand a call over to the worker process. False: it cannot be taken (too long, or the process is gone); the caller is to run it."""
         if len(body) > _BODY_BYTES_MAX:
             return False
         try:
@@ -83,7 +83,7 @@ def _mother(end: socket.socket, serve: Callable[[socket.socket, bytes], None]) -
 
 
 def _answer(connection: socket.socket, body: bytes, serve: Callable[[socket.socket, bytes], None]) -> None:
-    """Never returns."""
+    """Serve one call in a forked process, and end the process. Never returns."""
     code = 1
     try:
         gc.disable()  # the process ends with the call

@@ -95,7 +95,7 @@ class Connection:
             self._socket = None
 
     def new_key(self) -> str:
-        """Of a request that is to be done once."""
+        """A new key for a request that is to be done once."""
         return request_id()
 
     def next_serial(self) -> int:
@@ -161,7 +161,7 @@ class Connection:
         return self._socket
 
     def _reconnect(self, deadline: int) -> socket.socket:
-        """Until the manager listens again; CommandFailed(102) at `deadline` (monotonic nanoseconds)."""
+        """Connect anew, and try until the manager listens again; CommandFailed(102) at `deadline` (monotonic nanoseconds)."""
         self.close()
         while True:
             try:

@@ -14,7 +14,7 @@ BOLD, RED, GREEN, YELLOW, ALARM = "1", "31", "32", "33", "1;31"  # ALARM: bold a
 
 
 class Rule(msgspec.Struct, frozen=True):
-    """The first group of `pattern` is painted, or all of it if there is none."""
+    """A pattern with its colour. The first group of `pattern` is painted, or all of it if there is none."""
 
     pattern: re.Pattern[str]
     style: str
@@ -25,7 +25,7 @@ def rule(pattern: str, style: str) -> Rule:
 
 
 def paint(text: str, rules: Sequence[Rule]) -> str:
-    """In each line, for the first rule that fits."""
+    """Colour each line of a text by the first rule that fits."""
     return "\n".join(_painted(line, rules) for line in text.split("\n"))
 
 

@@ -8,7 +8,7 @@ from quorate.model.state.durations import NAME, Took, parse
 
 
 def read(state: Path) -> dict[str, Took]:
-    """Nothing where there is no such file, or it may not be read."""
+    """Read how long operations have taken. Nothing where there is no such file, or it may not be read."""
     try:
         return parse((state / NAME).read_bytes())
     except OSError:

@@ -28,8 +28,8 @@ def _boottime_s() -> float:
 
 
 def keep_secret(environ: Mapping[str, str], secret: Secret, ask: Callable[..., courier.Outcome] | None = None) -> courier.Outcome:
-    """On all nodes that are up. A change of the view can lose answers of what was done: those nodes are asked again, and keep the same
-    secret once."""
+    """Store a secret on all nodes that are up. A change of the view can lose answers of what was done: those nodes are asked again, and
+    keep the same secret once."""
     errand, work = ask or run_errand, courier.KeepSecrets(secrets=(secret,))
     nodes: tuple[str, ...] | None = None
     answers: dict[str, courier.NodeAnswer] = {}

@@ -47,7 +47,7 @@ class NotFound(CommandFailed):
 
 
 class NoSuchNode(CommandFailed):
-    """In Pacemaker's words."""
+    """The failure for an unknown node, in Pacemaker's words."""
 
     def __init__(self, name: str) -> None:
         super().__init__(Exit.NOSUCH, f"Could not map name={name} to a UUID")

@@ -59,7 +59,7 @@ class Facts(msgspec.Struct, frozen=True):
 
 
 def address(link: Link, name: str) -> str | None:
-    """Without the port; a serial line's device. None where the link does not reach the node."""
+    """A node's address on a link, without the port; a serial line's device. None where the link does not reach the node."""
     return (link.devices if isinstance(link, SerialLink) else link.addresses).get(name)
 
 
@@ -79,7 +79,7 @@ def own_settings(environ: Mapping[str, str]) -> Settings | None:
 
 
 def ask(environ: Mapping[str, str], settings: Settings) -> Facts | None:
-    """None when no manager answers."""
+    """Ask the manager for the facts about the members. None when no manager answers."""
     try:
         with Connection(run_dir(environ), client="corosync-tool") as connection:
             asked = protocol.StatusQuery(serial=connection.next_serial(), cib=False)

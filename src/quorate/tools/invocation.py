@@ -38,7 +38,8 @@ class Terminal(msgspec.Struct, frozen=True):
 
 
 class Invocation(msgspec.Struct, kw_only=True):
-    """`out`: for documents and values that programs read, as they are. What is said to people goes through `print`, `line` and `error`."""
+    """One call of a command: its arguments, environment and streams. `out`: for documents and values that programs read, as they are. What
+    is said to people goes through `print`, `line` and `error`."""
 
     name: str
     args: list[str]
@@ -61,12 +62,13 @@ class Invocation(msgspec.Struct, kw_only=True):
 
     @property
     def wants_colours(self) -> bool:
-        """At a terminal that has them, unless NO_COLOR is set (https://no-color.org)."""
+        """Whether the output is coloured: at a terminal that has them, unless NO_COLOR is set (https://no-color.org)."""
         return self.out_is_tty and not self.environ.get("NO_COLOR") and self.environ.get("TERM", "dumb") != "dumb"
 
     @property
     def node_of_attributes(self) -> str | None:
-        """For an agent that names no node: the one on which it runs, or the machine of its container (`container-attribute-target`)."""
+        """The node whose attributes are meant when an agent names none: the one on which it runs, or the machine of its container
+        (`container-attribute-target`)."""
         is_for_host = self.environ.get("OCF_RESKEY_CRM_meta_container_attribute_target") == "host"
         host = self.environ.get("OCF_RESKEY_CRM_meta_physical_host") if is_for_host else None
         return host or self.environ.get("OCF_RESKEY_CRM_meta_on_node")
@@ -94,7 +96,7 @@ class Invocation(msgspec.Struct, kw_only=True):
         self.out.write(harmless(text) + "\n")
 
     def line(self, text: str) -> None:
-        """With names and values of others in it."""
+        """Print one line that may have names and values of others in it."""
         self.out.write(one_line(text) + "\n")
 
     def value(self, text: str) -> None:
@@ -133,7 +135,7 @@ def bounded(file: BinaryIO, name: str) -> bytes:
 
 
 def is_packed(data: bytes) -> bool:
-    """By bzip2, as scheduler inputs are; whatever the file is called."""
+    """Whether data is packed by bzip2, as scheduler inputs are; whatever the file is called."""
     return data.startswith(b"BZh")
 
 
@@ -188,7 +190,7 @@ def _read_stdin() -> bytes:
 def captured(
     name: str, *args: str, environ: Mapping[str, str] | None = None, stdin: bytes = b"", cwd: str = "/"
 ) -> tuple[Invocation, io.StringIO, io.StringIO]:
-    """For tests: a call whose output is kept."""
+    """A call whose output is kept, for tests."""
     out, err = io.StringIO(), io.StringIO()
     call = Invocation(
         name=name, args=list(args), out=out, err=err, cwd=cwd, environ=environ or {}, read_input=lambda: stdin

@@ -16,7 +16,8 @@ VERSION = "2.1.5"  # of Pacemaker's command line interface that is implemented h
 
 
 class CommandOption(msgspec.Struct, frozen=True, kw_only=True):
-    """`names`: without dashes; the first one is the key under which the value is found. `hidden`: an old alias row."""
+    """An option of a command. `names`: without dashes; the first one is the key under which the value is found. `hidden`: an old alias
+    row."""
 
     names: tuple[str, ...]
     text: str
@@ -96,7 +97,7 @@ class Table(msgspec.Struct, frozen=True):
     notes: str = ""
 
     def parse(self, args: list[str]) -> Parsed:
-        """Raises CommandFailed with Exit.USAGE."""
+        """Parse a command line. Raises CommandFailed with Exit.USAGE."""
         return _Parser(self).run(args)
 
     def help(self) -> str:

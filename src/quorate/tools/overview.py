@@ -37,7 +37,7 @@ COLOURS = (
 
 
 def ask(environ: dict[str, str], *, cib: bool = False) -> protocol.StatusReply:
-    """`cib`: with the document. CommandFailed(102) when no manager answers."""
+    """Ask the manager for the status. `cib`: with the document. CommandFailed(102) when no manager answers."""
     with Connection(run_dir(environ), client="quorate") as connection:
         return connection.ask(protocol.StatusQuery(serial=connection.next_serial(), cib=cib), protocol.StatusReply)
 
@@ -52,7 +52,7 @@ def headlines_of(reply: protocol.StatusReply) -> tuple[str, ...]:
 
 
 def first_lines_of(reply: protocol.StatusReply) -> tuple[str, ...]:
-    """As `crm_mon` has them."""
+    """The first lines of the status, as `crm_mon` has them."""
     from lxml import etree
 
     from .monitor.headlines import first_lines

@@ -76,7 +76,7 @@ class Call(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def parse_call(body: bytes) -> Call:
-    """Raises ClientGone when it is not a call."""
+    """Parse the body of a call. Raises ClientGone when it is not a call."""
     fields = [field.decode(errors="surrogateescape") for field in body.split(b"\0")]
     try:
         count = int(fields[0])
@@ -111,7 +111,8 @@ class Channel:
         self._sent = 0
 
     def receive(self, limit: int, *, waits: bool = True) -> tuple[bytes, bytes]:
-        """`waits`: for its first letter as long as for anything else, since a person may be typing."""
+        """Read one frame, and return its kind and its data. `waits`: for its first letter as long as for anything else, since a person may
+        be typing."""
         kind = self._exactly(1, _boottime() + CLIENT_SECONDS) if waits else b""
         until = _boottime() + FRAME_SECONDS
         header = kind + self._exactly(5 - len(kind), until)
@@ -210,7 +211,7 @@ def _frame(kind: bytes, data: bytes) -> bytes:
 
 
 class Server:
-    """`run`: executes one command (`cli.execute`); `local`: tells which calls only the client itself can run; `long`:
+    """The tool server. `run`: executes one command (`cli.execute`); `local`: tells which calls only the client itself can run; `long`:
     which are for `aside`."""
 
     def __init__(
@@ -253,7 +254,7 @@ class Server:
         self._listener = listener
 
     def serve(self) -> None:
-        """Until `close`. Who has called before gets an answer, for as long as `LAST_SECONDS` allow."""
+        """Serve calls until `close`. Who has called before gets an answer, for as long as `LAST_SECONDS` allow."""
         listener = self._listener
         assert listener is not None
         with listener:
@@ -272,7 +273,7 @@ class Server:
             self._slots.acquire(timeout=max(0.0, until - _boottime()))
 
     def close(self) -> None:
-        """Nobody can call any more."""
+        """Stop listening, so that nobody can call any more."""
         if self._listener is not None:
             self._listener.shutdown(socket.SHUT_RDWR)
 

@@ -20,7 +20,7 @@ def echo(lines: Sequence[str]) -> None:
 
 
 def document(data: bytes) -> None:
-    """For programs: as it is, but for what would do something to a terminal."""
+    """Print a document for programs: as it is, but for what would do something to a terminal."""
     click.echo(data.decode() if sys.stdout.isatty() else data, nl=False)
 
 

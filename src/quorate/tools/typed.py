@@ -21,7 +21,7 @@ def typed(name: str, args: Sequence[str]) -> str:
 
 
 def _names_a_secret(word: str, masks: Masks) -> bool:
-    """`passwd`, `--parameter=passwd`, `-ppasswd`; not `passwd=VALUE`."""
+    """Whether a word names a secret, as `passwd`, `--parameter=passwd` and `-ppasswd` do; not `passwd=VALUE`."""
     option, equals, value = word.partition("=")
     if not equals:
         return masks.hides(word) or (word.startswith("-") and masks.hides(word[2:]))

@@ -106,7 +106,8 @@ def _as_json(told: Sequence[NodeUsage], found: Sequence[Crowded]) -> str:
 
 
 def _fill(backend: Backend, cib: Cib, now: int, told: Sequence[NodeUsage]) -> int:
-    """Nodes get what is left for services, services what they have needed at most within a day."""
+    """Write the measured usage into the configuration. Nodes get what is left for services, services what they have needed at most within a
+    day."""
     if not told:
         raise CommandFailed(Exit.TEMPFAIL, NOTHING)
     for node in told:

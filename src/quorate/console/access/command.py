@@ -36,7 +36,7 @@ P = ParamSpec("P")
 
 
 def _told(command: Callable[P, int]) -> Callable[P, int]:
-    """With --config, and with a failure as a sentence and an exit code."""
+    """Give a command the option --config, and turn its failure into a sentence and an exit code."""
 
     @click.option(
         "--config", type=click.Path(dir_okay=False),
@@ -210,7 +210,7 @@ def _is_kept(made: Token) -> bool:
 
 
 def _spread(secret: Secret) -> None:
-    """To all nodes that are up; who is not gets it when it comes back, and is named."""
+    """Send a secret to all nodes that are up. A node that is not up is named, and gets it when it comes back."""
     outcome = keep_secret(os.environ, secret)
     problems = {node: answer.problem for node, answer in outcome.answers.items() if answer.problem}
     away = sorted(node for node, answer in outcome.answers.items() if answer.reason == courier.NOT_UP.code)

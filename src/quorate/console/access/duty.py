@@ -1,4 +1,4 @@
-"""For who is on duty and has no session: `/duty` opens the incident of an alert, `/answer` takes the answer to its question.
+"""The routes for somebody on duty who has no session: `/duty` opens the incident of an alert, `/answer` takes the answer to its question.
 
 `host.alerts.answering` decides what a request to `/answer` does; here it is shown as a page of the console.
 """
@@ -28,7 +28,7 @@ _CLOCKS_SECONDS = 300  # an incident may begin so long after its alert by anothe
 
 
 def routes(entry: Entry, cluster: Cluster, manager: Path) -> list[BaseRoute]:
-    """`manager`: its socket."""
+    """The routes `/duty` and `/answer`. `manager` is the manager's socket."""
 
     async def duty(request: Request) -> Response:
         link = request.query_params.get("t", "")

@@ -36,8 +36,8 @@ T = TypeVar("T")
 
 
 class Entry:
-    """`ask`: the courier. `node` is a part of the cookie's name: browsers do not tell ports of a host apart, and somebody may reach several
-    nodes through tunnels. `is_plain`: without TLS, on loopback."""
+    """Finds out who a visitor is, and begins and ends sessions. `ask` asks the courier. `node` is a part of the cookie's name: browsers do
+    not tell ports of a host apart, and somebody may reach several nodes through tunnels. `is_plain`: without TLS, on loopback."""
 
     def __init__(self, ask: Callable[[visits.Request], Awaitable[protocol.Answer]], node: str, *, is_plain: bool) -> None:
         self.ask = ask
@@ -47,7 +47,7 @@ class Entry:
     # ---- who asks ---------------------------------------------------------------------------------------------------
 
     async def visit(self, request: Request) -> Visit | None:
-        """As `web.guard.Door`."""
+        """Who makes this request, as `web.guard.Door` defines it."""
         if request.url.path.startswith(OPEN):
             return None
         authorization = request.headers.get("authorization", "")
@@ -71,7 +71,7 @@ class Entry:
         )
 
     async def client(self, request: Request, body: bytes) -> str:
-        """As `web.guard.Door`."""
+        """The name under which this request is counted, as `web.guard.Door` defines it."""
         given = dict(request.query_params)
         if request.headers.get("content-type", "").startswith(FORM_TYPE):
             given |= fields(FORM_TYPE, body)
@@ -84,7 +84,7 @@ class Entry:
             return ""
 
     async def _is_good(self, proof: str) -> bool:
-        """As long as nobody says no: a courier that is being started says nothing."""
+        """Whether a proof still counts. It does as long as nobody says no: a courier that is being started says nothing."""
         try:
             await self._asked(visits.Judge(proof=proof), Judged)
         except Refused as refused:
@@ -92,12 +92,12 @@ class Entry:
         return True
 
     def _cookies(self, request: Request) -> list[str]:
-        """As proofs: one's own, and that of the link of an alert."""
+        """The request's cookies as proofs: the visitor's own, and that of the link of an alert."""
         given = (request.cookies.get(self.cookie + kind, "") for kind in ("", _ON_DUTY))
         return [f"{SESSION} {each}" for each in given if each]
 
     async def _best(self, proofs: list[str]) -> str:
-        """Of two, the first that counts; the first if none does."""
+        """The first of two proofs that counts; the first if none does."""
         for each in proofs if len(proofs) > 1 else ():
             if await self._is_good(each):
                 return each
@@ -106,7 +106,7 @@ class Entry:
     # ---- links and sessions -----------------------------------------------------------------------------------------
 
     async def look(self, code: str) -> None:
-        """Raises Refused for a link that opens nothing."""
+        """Check the code of a link without spending it. Raises Refused for a link that opens nothing."""
         await self._asked(visits.Look(code=code))
 
     async def enter(self, code: str) -> str:
@@ -118,7 +118,8 @@ class Entry:
         return await self._asked(visits.OnDuty(link=link), Duty)
 
     async def begin_duty(self, link: str, incident: str) -> str:
-        """As `enter`, for who may see one incident; beside the session that the browser may have."""
+        """Begin a session as `enter` does, for somebody who may see one incident. It stands beside the session that the browser may
+        have."""
         return self._cookie(await self._asked(visits.OnDuty(link=link, incident=incident), Entered), _ON_DUTY)
 
     async def leave(self, request: Request) -> str:
@@ -135,7 +136,7 @@ class Entry:
     # ---- the courier ------------------------------------------------------------------------------------------------
 
     async def _asked(self, request: visits.Request, kind: type[T] = type(None)) -> T:  # type: ignore[assignment]
-        """Raises Refused."""
+        """Ask the courier, and return its answer as a `kind`. Raises Refused."""
         try:
             answer = await self.ask(request)
         except ManagerSilent as silence:
@@ -154,7 +155,7 @@ class _Refusal(msgspec.Struct):
 
 
 def _said(refusal: protocol.Reply) -> Said:
-    """As the courier says it. A sentence that this version does not know is told as text."""
+    """The courier's sentence for a refusal. A sentence that this version does not know is told as text."""
     try:
         said = msgspec.convert(refusal.data, _Refusal).said
         return said if in_words(said) == refusal.message else refusal.message
@@ -163,7 +164,7 @@ def _said(refusal: protocol.Reply) -> Said:
 
 
 def form_token(proof: str) -> str:
-    """Of the forms of a session: who does not have its cookie cannot make it."""
+    """The token for the forms of a session. Nobody can make it without the session's cookie."""
     return hashlib.sha256(f"form {proof}".encode()).hexdigest()
 
 

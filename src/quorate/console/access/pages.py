@@ -19,7 +19,7 @@ from .entry import REMEDY, Entry
 
 
 def routes(entry: Entry, authority: Path) -> list[BaseRoute]:
-    """`authority`: the file with its certificate; there may be none."""
+    """The routes to sign in, to sign out and to fetch the authority's certificate. `authority` is the file with it; there may be none."""
 
     async def look(request: Request) -> Response:
         """Previews of a chat open links, too: only the button spends the code."""

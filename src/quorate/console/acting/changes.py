@@ -31,7 +31,7 @@ KEPT_S = 86_400
 
 
 def effects(change: Staged, setting: Setting) -> Effects:
-    """As the cluster is now. CommandFailed when it would be refused."""
+    """The effects of a staged change on the cluster as it is now. CommandFailed when it would be refused."""
     return effects_of(setting, change.patch, (), change.lines, (), change.id)
 
 
@@ -93,7 +93,7 @@ class Changes:
 
 
 def _size(*changes: Staged) -> int:
-    """Each counts for as much as it has where there are `KEPT_MAX`."""
+    """The bytes that staged changes count for. Each counts for as much as it has where there are `KEPT_MAX`."""
     return sum(max(BYTES_MAX // KEPT_MAX, len(each.patch) + sum(map(len, each.lines))) for each in changes)
 
 

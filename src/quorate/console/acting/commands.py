@@ -12,7 +12,8 @@ Command = tuple[str, ...]
 
 
 def command_of(act: Act) -> Command | None:
-    """None: it is no change of the configuration or the status, but a word to the manager."""
+    """The command line that carries out an act. None if the act is no change of the configuration or the status, but a word to the
+    manager."""
     match act:
         case Standby(node=node, on=on):
             return ("crm", "node", "standby" if on else "online", node, "forever")

@@ -48,8 +48,8 @@ _END = lazy_pattern(r'\bdate lt "[^"]*"')  # of a move for some time, which coun
 
 
 class Setting(msgspec.Struct, frozen=True, kw_only=True):
-    """In which an act is worked out. `whole`: the manager's reply; `seen`: what the visitor sees of it. `settings`: of this node, for the
-    doctor; None: it is not asked."""
+    """The cluster and the visitor for which an act is worked out. `whole`: the manager's reply; `seen`: what the visitor sees of it.
+    `settings`: of this node, for the doctor; None: it is not asked."""
 
     whole: protocol.StatusReply
     seen: protocol.StatusReply
@@ -60,7 +60,7 @@ class Setting(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_whole(self) -> bool:
-        """The visitor may read everything."""
+        """Whether the visitor may read everything."""
         return self.seen is self.whole
 
     def hidden(self) -> frozenset[str]:
@@ -81,15 +81,15 @@ class Setting(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def add_sections(configuration: etree._Element, like: etree._Element, *, only_empty: bool = False) -> None:
-    """Those that `configuration` does not have, without content. `only_empty`: where `like` has no content either."""
+    """Add the sections of `like` that `configuration` does not have, without content. `only_empty`: where `like` has no content either."""
     for place, section in enumerate(like.iterchildren(etree.Element)):
         if configuration.find(section.tag) is None and not (only_empty and len(section)):
             configuration.insert(place, etree.Element(section.tag))
 
 
 class Plan(msgspec.Struct, frozen=True, kw_only=True):
-    """`patch`: of the configuration, b"" for none. `beside`: what else is asked. `words`: of the command, for the history. `confirm`: what
-    a person has to type for it."""
+    """What is sent for an act, and its effects. `patch`: of the configuration, b"" for none. `beside`: what else is asked. `words`: of the
+    command, for the history. `confirm`: what a person has to type for it."""
 
     effects: Effects
     patch: bytes = b""
@@ -135,7 +135,7 @@ def _known(cib: Cib, act: Act) -> Act:
 def effects_of(
     setting: Setting, patch: bytes, beside: Sequence[Beside], lines: Sequence[str], findings: Sequence[Text], subject: str
 ) -> Effects:
-    """Of a change of the configuration. CommandFailed when the visitor may not make it."""
+    """The effects of a change of the configuration. CommandFailed when the visitor may not make it."""
     whole = document(setting.whole)
     _judge(setting, whole, patch, beside)
     if patch:
@@ -153,7 +153,7 @@ def effects_of(
 
 
 def _judge(setting: Setting, whole: Cib, patch: bytes, beside: Sequence[Beside]) -> None:
-    """By the functions with which the manager will judge it: a dry run says no as well."""
+    """Raise CommandRefused if the manager would refuse the change. The manager's own functions judge it, so a dry run says no as well."""
     user, groups, now = setting.user, setting.groups, setting.now
     refused: changes.Refusal | entries.Change | None = None
     if patch:
@@ -176,7 +176,7 @@ def _judge(setting: Setting, whole: Cib, patch: bytes, beside: Sequence[Beside])
 def _shown(
     setting: Setting, found: Foreseen, lines: Sequence[str], findings: Sequence[Text], subject: str, back: str = ""
 ) -> Effects:  # fmt: skip
-    """A restricted visitor is told nothing of what he may not see."""
+    """The effects as the visitor is shown them. A restricted visitor is told nothing of what he may not see."""
     hidden = setting.hidden()
     actions = tuple(shown for text in found.actions if (shown := _without(text, hidden)) is not None)
     away = {name: seconds for name, seconds in found.away_s.items() if not names_any(name, hidden)}
@@ -260,7 +260,8 @@ def _of_word(setting: Setting, act: Act) -> Plan:
 
 
 def _of_fencing(setting: Setting, node: str, action: str) -> Effects:
-    """Those who are left may have no quorum, and a node that boots again takes its services back. Without a device nothing is done."""
+    """The effects of fencing a node. Those who are left may have no quorum, and a node that boots again takes its services back. Without a
+    device nothing is done."""
     cib = document(setting.whole)
     has_watchdogs = options_at(cib, setting.now).watchdog_wait_ms > 0
     unfenceable = unfenceable_nodes(cib, setting.now, has_watchdogs=has_watchdogs)
@@ -291,7 +292,7 @@ def _of_answer(setting: Setting, act: Answer) -> Plan:
 
 
 def _after(setting: Setting, event: str, node: str, subject: str, back: str = "") -> Effects:
-    """`back`: the node returns by itself."""
+    """The effects of an event of a node, such as its failure. `back`: the node returns by itself."""
     whole, status = document(setting.whole), setting.whole
     ended = held(whole, node) if event == "node-fail" else ()
     if event:

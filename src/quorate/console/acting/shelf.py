@@ -19,7 +19,8 @@ _TITLE = "quorate-staged"
 
 
 class Staged(msgspec.Struct, frozen=True, kw_only=True):
-    """`epoch`: of the configuration for which the patch is. `shown`: its effects when it was staged."""
+    """A staged change of the configuration. `epoch`: of the configuration for which the patch is. `shown`: its effects when it was
+    staged."""
 
     id: str
     by: str
@@ -57,7 +58,7 @@ class Shelf:
 
     @property
     def file(self) -> int:
-        """Its descriptor; -1: there is none."""
+        """The descriptor of the file; -1 if there is none."""
         return self._file
 
     def add(self, staged: Staged) -> None:
@@ -97,7 +98,8 @@ class Shelf:
 
 
 def _read(path: Path) -> dict[str, Staged]:
-    """Raises OSError, and ValueError for what another version has written. A line that was cut off, as by a power failure, is none."""
+    """Read the staged changes from their file. Raises OSError, and ValueError for what another version has written. A line that was cut
+    off, as by a power failure, is skipped."""
     if not path.exists():
         return {}
     title, *lines = path.read_bytes().split(b"\n")

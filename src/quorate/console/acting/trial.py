@@ -103,7 +103,7 @@ class TrialWire:
 
 
 def cleared(request: protocol.ClearHistory) -> entries.HistoryCleared:
-    """As the manager logs it."""
+    """The log entry for a request to clear the history, as the manager makes it."""
     return entries.HistoryCleared(
         request=request.request, node=request.node, resource=request.resource, operation=request.operation,
         interval_ms=request.interval_ms, failures_only=request.failures_only,
@@ -111,7 +111,7 @@ def cleared(request: protocol.ClearHistory) -> entries.HistoryCleared:
 
 
 class Tried(msgspec.Struct, frozen=True, kw_only=True):
-    """`cib`: afterwards. `warnings`: what the command has said on standard error."""
+    """The result of trying a command. `cib`: afterwards. `warnings`: what the command has said on standard error."""
 
     cib: Cib
     beside: tuple[Beside, ...]

@@ -45,7 +45,7 @@ _TRUE, _FALSE = ("true", "1", "yes"), ("false", "0", "no", "")
 
 
 def _act(kind: type[Act], of: str = "") -> Handler:
-    """`of`: the field that stands in the path."""
+    """The handler for one kind of act. `of`: the field that stands in the path."""
 
     async def handler(call: Call) -> Given:
         act = _read(call, kind, await call.request.body(), of)

@@ -17,7 +17,7 @@ RETRY_MS = 1_000
 
 
 async def events(cluster: Cluster, request: Request) -> StreamingResponse:
-    """A refusal comes before the stream begins."""
+    """The stream of events for a visitor. A refusal comes before the stream begins."""
     found = cluster.events(request.state.visitor)
     first = await anext(found)
     headers = {"Cache-Control": "no-store", "X-Accel-Buffering": "no"}

@@ -21,7 +21,7 @@ class Call(msgspec.Struct, frozen=True, kw_only=True):
     request: Request
 
     def name(self, of: str) -> str:
-        """Of the path."""
+        """The value of a parameter of the path."""
         return str(self.request.path_params[of])
 
 
@@ -38,9 +38,9 @@ Handler = Callable[[Call], Awaitable[Given]]
 
 
 class Row(msgspec.Struct, frozen=True, kw_only=True):
-    """`gives`: the type of the answer as JSON; None: nothing, or only what `media` says. `takes`: of the body, without the field
-    `of`, which stands in the path. `scope`: that a token needs. `is_act`: it understands `dry_run`, `wait`, `If-Match` and
-    `Idempotency-Key`."""
+    """One operation of the API. `gives`: the type of the answer as JSON; None: nothing, or only what `media` says. `takes`: of the body,
+    without the field `of`, which stands in the path. `scope`: that a token needs. `is_act`: it understands `dry_run`, `wait`, `If-Match`
+    and `Idempotency-Key`."""
 
     method: str
     path: str

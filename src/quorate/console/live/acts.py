@@ -92,7 +92,7 @@ class Acts:
             sight = await self._sight(who)
 
     async def _is_done(self, id: str, proof: str) -> bool:
-        """By any attempt. Raises Refused."""
+        """Whether any attempt of this request was carried out. Raises Refused."""
         for attempt in _attempts(id):
             try:
                 return await self._doing.fate(attempt, proof)
@@ -102,7 +102,7 @@ class Acts:
         return False
 
     async def _carry_out(self, found: Plan, sight: Sight, id: str, by: str) -> None:
-        """The last request has the id itself: who knows it knows that all is done."""
+        """Send the requests of a plan. The last request has the id itself: who knows it knows that all is done."""
         left = len(found.beside)
         if found.patch:
             await self._doing.patch(f"{id}-{left}" if left else id, found.patch, found.words, sight)
@@ -152,7 +152,7 @@ class Acts:
         return await self._worked_out(who, self._workers.documents, as_value, self._found(setting, name), setting)
 
     def _found(self, setting: Setting, name: str) -> Staged:
-        """Raises Refused."""
+        """The staged change of this name. Raises Refused."""
         try:
             return self._changes.find(setting, name)
         except CommandFailed as failure:
@@ -184,7 +184,7 @@ class Acts:
     # ---- the proof ----------------------------------------------------------------------------------------------------
 
     async def proofs(self, who: Visitor) -> tuple[Proof, ...]:
-        """Those of staged changes only to who may see these."""
+        """The known proofs. Those of staged changes are shown only to a visitor who may see these."""
         require(who, "read")
         setting = await self._seeing_all(who)
         epoch = _epoch(setting)
@@ -224,7 +224,7 @@ class Acts:
             raise refused_with(failure.code, said_by(failure)) from None
 
     async def _sight(self, who: Visitor) -> Sight:
-        """Not older than the question."""
+        """The cluster as the visitor sees it, not older than the question."""
         return await self._eyes.sight(who, since=seconds(), of_incident=True)
 
     def _setting(self, sight: Sight) -> Setting:
@@ -243,7 +243,7 @@ def _attempts(id: str) -> list[str]:
 
 
 def _may_act(who: Visitor, act: Act) -> None:
-    """The link of an alert may give the one answer about its node."""
+    """Raise Refused unless the visitor may do this act. The link of an alert may give the one answer about its node."""
     if not who.incident:
         require(who, "operate")
     elif not isinstance(act, Answer) or act.word not in ANSWERS_BY_LINK or who.incident != incident_of(act.question):

@@ -33,7 +33,8 @@ class ManagerSilent(Exception):
 
 
 class Connection:
-    """`changed` is called after each change of the cluster, when a connection was made, and when it was lost."""
+    """The console's connection to the manager. `changed` is called after each change of the cluster, when a connection was made, and when
+    it was lost."""
 
     def __init__(self, socket: Path, changed: Callable[[], None]) -> None:
         self._path = socket
@@ -49,7 +50,8 @@ class Connection:
         return self._writer is not None
 
     async def ask(self, request: visits.Request, seconds: float, proof: str = "") -> protocol.Answer:
-        """The serial is set here. `proof`: of the visitor for whom it is asked. Raises ManagerSilent."""
+        """Send a request, and return its answer. The serial is set here. `proof`: of the visitor for whom it is asked. Raises
+        ManagerSilent."""
         if proof:
             request = visits.For(proof=proof, request=cast(protocol.Request, request))
         writer = await self._open()

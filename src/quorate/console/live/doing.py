@@ -32,7 +32,7 @@ class Doing:
         self._connection = connection
 
     async def patch(self, id: str, patch: bytes, words: str, who: Sight) -> None:
-        """Of the configuration, as a whole or not at all. Raises Refused."""
+        """Apply a patch to the configuration, as a whole or not at all. Raises Refused."""
         await self.send(id, protocol.CibChange(serial=0, request=id, kind="patch", xml=patch, command=words[:COMMAND_MAX]), who)
 
     async def send(self, id: str, request: protocol.Request, who: Sight) -> None:

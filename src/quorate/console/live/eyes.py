@@ -1,4 +1,4 @@
-"""With whose eyes the cluster is looked at: a visitor is shown what the manager tells in his name.
+"""What a visitor may see of the cluster: a visitor is shown what the manager tells in his name.
 
 Decided here: who shares a look, and what is known of the rest. For the effects of an act, a visitor whom access lists restrict needs the
 whole cluster: that is what the console itself is shown, without secrets. Who came by the link of an alert sees its incident alone.
@@ -28,7 +28,7 @@ _SCOPES: tuple[Scope, ...] = ("read", "operate", "configure")
 
 
 class Sight(msgspec.Struct, frozen=True, kw_only=True):
-    """`seen` is `whole` for who may read everything."""
+    """The status as a whole, and as one visitor sees it. `seen` is `whole` for who may read everything."""
 
     whole: StatusReply
     seen: StatusReply
@@ -49,11 +49,12 @@ class Eyes:
         return await _told(self._own, since)
 
     async def shown(self, who: Visitor, since: float) -> StatusReply:
-        """As `reply`, to a visitor."""
+        """The status as `reply` gives it, but as a visitor is shown it."""
         return await _told(self._lookout_of(who), since, who.proof)
 
     async def sight(self, who: Visitor, *, since: float = 0.0, of_incident: bool = False) -> Sight:
-        """Raises Refused for who may read nothing. `of_incident`: what is looked for is open to the link of an alert."""
+        """The cluster as the visitor sees it, and as a whole. Raises Refused for who may read nothing. `of_incident`: what is looked for is
+        open to the link of an alert."""
         lookout = self._lookout_of(who, of_incident=of_incident)
         user = OWN if lookout is self._own else who.user
         if not _is_restricted(who) or lookout is self._own:
@@ -71,11 +72,11 @@ class Eyes:
         return await _read(lookout, key, make, proof=who.proof, long_for=person(who) if is_long else "")
 
     async def read_all(self, key: Hashable, make: Callable[[Look], T]) -> T:
-        """As `read`, of what the console itself is shown."""
+        """Read as `read` does, but from what the console itself is shown."""
         return await _read(self._own, key, make)
 
     def _lookout_of(self, who: Visitor, *, of_incident: bool = False) -> Lookout:
-        """Raises Refused for who may see one incident only."""
+        """The cached status for a visitor's rights. Raises Refused for who may see one incident only."""
         if of_incident and who.incident:
             return self._own
         if who.incident:
@@ -104,7 +105,8 @@ async def _read(lookout: Lookout, key: Hashable, make: Callable[[Look], T], *, p
 
 
 async def _told(lookout: Lookout, since: float, proof: str = "") -> StatusReply:
-    """`proof`: of who wants to see it. Somebody else may have asked for all, whose session has just ended. Raises Refused."""
+    """The status that a lookout has or asks for. `proof`: of who wants to see it. Somebody else may have asked for all, whose session has
+    just ended. Raises Refused."""
     try:
         try:
             return await lookout.reply(since)
@@ -126,7 +128,7 @@ def _is_restricted(who: Visitor) -> bool:
 
 
 def require(who: Visitor, scope: Scope) -> None:
-    """Raises Refused for one with a narrower scope."""
+    """Check that the visitor has a scope. Raises Refused for one with a narrower scope."""
     if who.incident:
         raise only_its_incident(who)
     if _SCOPES.index(who.scope) < _SCOPES.index(scope):

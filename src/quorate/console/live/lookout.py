@@ -33,8 +33,8 @@ _REASONS = ThreadPoolExecutor(max_workers=1, thread_name_prefix="reasons")
 
 
 class Lookout:
-    """`reasons`: turns at the scheduler, of all lookouts together. `user`, `proof`: of a visitor who sees the same as all for whom this
-    looks; "": what the console itself is shown."""
+    """Asks the manager for the status, and caches it with what is read from it. `reasons`: turns at the scheduler, of all lookouts
+    together. `user`, `proof`: of a visitor who sees the same as all for whom this looks; "": what the console itself is shown."""
 
     def __init__(self, connection: Connection, reasons: Turns) -> None:
         self._connection = connection
@@ -97,5 +97,5 @@ def local_now() -> LocalTime:
 
 
 def seconds() -> float:
-    """Of the clock by which looks are counted."""
+    """The time in seconds on the clock by which looks are counted."""
     return clock.now() / 1e9

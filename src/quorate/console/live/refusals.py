@@ -27,7 +27,7 @@ STATUSES: Mapping[int, int] = {
 
 
 def refused_with(rc: int, why: Said, *, remedy: Said = "") -> Refused:
-    """It may quote what was refused, and so a secret."""
+    """The refusal for an exit code and a reason. It may quote what was refused, and so a secret."""
     try:
         code = ExitCode(rc).name.lower().replace("_", "-")
     except ValueError:
@@ -36,7 +36,7 @@ def refused_with(rc: int, why: Said, *, remedy: Said = "") -> Refused:
 
 
 def refused(answer: protocol.Answer) -> Refused:
-    """Of an answer that is not the one that was asked for."""
+    """The refusal for an answer that is not the one that was asked for."""
     if isinstance(answer, protocol.Reply):
         return refused_with(answer.rc, answer.said or answer.message or say("reasons.refused"))
     return Refused(503, "protocol", say("reasons.no-sense"), rc=76)

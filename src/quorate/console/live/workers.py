@@ -35,7 +35,7 @@ _HUMBLE, _WORST = 10, 1000  # a process that works on a document is the last at 
 
 
 class Turns:
-    """At most `at_once`, and one of each person: so nobody waits for more than one piece of work of another's."""
+    """Turns at some work: at most `at_once`, and one of each person. So nobody waits for more than one piece of work of another's."""
 
     def __init__(self, at_once: int) -> None:
         self._places = asyncio.Semaphore(at_once)
@@ -48,7 +48,7 @@ class Turns:
 
     @contextlib.asynccontextmanager
     async def of(self, person: str) -> AsyncIterator[None]:
-        """Raises Refused for one who has too much waiting."""
+        """Wait for a person's turn, and hold it. Raises Refused for one who has too much waiting."""
         if self._waiting[person] >= WAITING_MAX:
             raise Refused(503, "busy", say("reasons.questions"), rc=11)
         self._waiting[person] += 1
@@ -71,8 +71,8 @@ class Bench:
 
 
 class Workers:
-    """`words`: to the manager, such as to fence a node. `acts`: changes of the cluster, which cost no more than the cluster is large.
-    `documents`: what a person has written."""
+    """The processes that work out acts, in three pools. `words`: to the manager, such as to fence a node. `acts`: changes of the cluster,
+    which cost no more than the cluster is large. `documents`: what a person has written."""
 
     def __init__(self) -> None:
         self.words = Bench(1, ACT_SECONDS)
@@ -81,7 +81,8 @@ class Workers:
         self._aside: Aside | None = None
 
     def begin(self) -> None:
-        """While this process has no thread, and no right that the work should not have. Without it, all is worked out in threads."""
+        """Start the process that forks the workers. Call it while this process has no thread, and no right that the work should not have.
+        Without it, all is worked out in threads."""
         self._aside = Aside.begin(_serve)
 
     def close(self) -> None:
@@ -102,7 +103,8 @@ class Workers:
 
 
 async def _answered(connection: socket.socket, seconds: int, asked: bytes) -> object:
-    """Raises Refused and CommandFailed. The process ends with this, also in the middle of its work."""
+    """Send work to a worker process, and return its result. Raises Refused and CommandFailed. The process ends with this, also in the
+    middle of its work."""
     process = -1
     reader, writer = await asyncio.open_unix_connection(sock=connection)
     try:
@@ -126,7 +128,7 @@ async def _answered(connection: socket.socket, seconds: int, asked: bytes) -> ob
 
 
 def _serve(connection: socket.socket, limits: bytes) -> None:
-    """In a process that ends afterwards."""
+    """Do one piece of work under limits, in a process that ends afterwards."""
     connection.sendall(frames.frame(b"%d" % os.getpid()))
     seconds, is_humble = map(int, limits.split())
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))

@@ -46,7 +46,7 @@ def _needed(reply: StatusReply, settings: Settings | None) -> int:
 
 
 def _rings(sheet: Sheet, reply: StatusReply, settings: Settings | None) -> None:
-    """A link is not faulty because a peer is off."""
+    """Add the state of each link. A link is not faulty because a peer is off."""
     up = {node.name for node in reply.nodes if node.in_view}
     faulty = {link.link for link in reply.links if not link.up and link.peer in up}
     counter, coordinator, _ = reply.view
@@ -60,7 +60,7 @@ def _rings(sheet: Sheet, reply: StatusReply, settings: Settings | None) -> None:
 
 
 def _addresses(reply: StatusReply, settings: Settings | None) -> dict[str, str]:
-    """This node's own on each link, in the order of quorate.toml; "" if the file cannot be read."""
+    """This node's address on each link, in the order of quorate.toml; "" if the file cannot be read."""
     if settings is None:
         return dict.fromkeys(sorted({link.link for link in reply.links}), "")
     return {

@@ -54,7 +54,7 @@ class Drbd(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def resources_of(output: bytes) -> tuple[Resource, ...] | None:
-    """None for what is not the expected JSON."""
+    """The resources in the status that DRBD prints. None for what is not the expected JSON."""
     try:
         return msgspec.json.decode(output, type=tuple[Resource, ...])
     except msgspec.DecodeError:

@@ -19,7 +19,7 @@ _PAIR = lazy_pattern(r"\b([a-z]+):(\S+)")
 
 
 def resources(root: Path = Path("/")) -> tuple[Resource, ...] | None:
-    """None where DRBD 8 does not run."""
+    """The resources that /proc/drbd lists. None where DRBD 8 does not run."""
     try:
         text = (root / "proc/drbd").read_text(errors="replace")
     except OSError:
@@ -59,7 +59,7 @@ def _device(volume: int, state: str, told: Mapping[str, str]) -> Device:
 
 
 def _peer_device(volume: int, state: str, told: Mapping[str, str], size: int) -> PeerDevice:
-    """`size`, and what is out of sync: KiB."""
+    """The state of a volume on the peer. `size`, and what is out of sync, are in KiB."""
     behind = _number(told, "oos")
     in_sync = 100.0 * max(0, size - behind) / size if size else 100.0 * (not behind)
     return PeerDevice(

@@ -22,7 +22,7 @@ _SPLIT_BRAIN = re.compile(r"drbd-split-brain-detected-([\w-]+)-([\w-]+)")
 
 
 def settings() -> Settings | None:
-    """None where quorate.toml cannot be read, or has mistakes: `quorate check` tells them."""
+    """This node's settings. None where quorate.toml cannot be read, or has mistakes: `quorate check` tells them."""
     try:
         return places.load_settings(places.config_path(None))
     except (places.PlaceError, SettingsError):
@@ -35,7 +35,7 @@ def missing_devices(chosen: Settings) -> frozenset[str]:
 
 
 async def drbd() -> Drbd | None:
-    """None where DRBD is not installed."""
+    """The state of DRBD on this machine. None where DRBD is not installed."""
     program = shutil.which(PROGRAM, path=PROGRAM_PLACES)
     if program is None:
         return None
@@ -53,7 +53,7 @@ def split_brains() -> tuple[tuple[str, str], ...]:
 
 
 async def _output(*command: str) -> bytes | None:
-    """None if it fails or takes too long."""
+    """The standard output of a command. None if it fails or takes too long."""
     try:
         process = await asyncio.create_subprocess_exec(
             *command,

@@ -109,7 +109,7 @@ def fill(sheet: Sheet, reply: StatusReply, status: ClusterStatus | None) -> None
 
 
 def _fill_usage(sheet: Sheet, reply: StatusReply) -> None:
-    """Of nodes and services that were measured."""
+    """Add the usage of nodes and services that were measured."""
     for told in reply.usage:
         place = {"cluster": reply.cluster, "node": told.node}
         sheet.put(NODE_MEMORY, told.total_mib * MIB, **place)

@@ -86,7 +86,7 @@ def _node(sheet: Sheet, node: Node, dc: str | None) -> None:
 
 
 def _resource(sheet: Sheet, rsc: Resource, group: str = "", clone: str = "") -> None:
-    """`clone`: also the id of a bundle."""
+    """Add the rows of a resource and of all in it. `clone` may also be the id of a bundle."""
     match rsc.kind:
         case Kind.PRIMITIVE:
             _primitive(sheet, rsc, group, clone)
@@ -127,7 +127,7 @@ def _histories(sheet: Sheet, status: ClusterStatus) -> None:
 
 
 def _constraint(sheet: Sheet, status: ClusterStatus, location: etree._Element) -> None:
-    """As it is written; where it has rules, sets or patterns, as it holds at present."""
+    """Add a location constraint as it is written; where it has rules, sets or patterns, as it holds at present."""
     role = (location.get("role") or "").lower()
     resource, node = location.get("rsc"), location.get("node")
     if resource and node:
@@ -152,7 +152,7 @@ def _score(score: int) -> float:
 
 
 def _seconds(written: str) -> float | None:
-    """Of a text such as `Sat Nov 21 11:59:11 2026`, local time as in the CIB."""
+    """The wall seconds of a text such as `Sat Nov 21 11:59:11 2026`, local time as in the CIB."""
     try:
         return time.mktime(time.strptime(written))
     except (ValueError, OverflowError):

@@ -43,7 +43,7 @@ def text(facts: Facts) -> bytes:
 
 
 def text_of_durations(durations: dict[str, float]) -> bytes:
-    """To stand behind the rest. `durations`: seconds by collector."""
+    """The text of the collectors' durations, to stand behind the rest. `durations`: seconds by collector."""
     sheet = Sheet()
     for collector, seconds in durations.items():
         sheet.put(DURATION, seconds, collector=collector)
@@ -51,7 +51,7 @@ def text_of_durations(durations: dict[str, float]) -> bytes:
 
 
 def _cluster(facts: Facts) -> ClusterStatus | None:
-    """None without a configuration that can be read."""
+    """The status of the cluster, as `crm_mon` builds it. None without a configuration that can be read."""
     if facts.reply is None or not facts.reply.cib:
         return None
     try:

@@ -29,7 +29,7 @@ T = TypeVar("T")
 
 
 def routes(cluster: Cluster, chosen: Settings) -> list[BaseRoute]:
-    """`chosen`: by which this node has started."""
+    """The route `/metrics`. `chosen` are the settings with which this node has started."""
     return [Route("/metrics", _Metrics(cluster, chosen).answer, methods=["GET"])]
 
 

@@ -15,7 +15,8 @@ CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 
 
 class Family(msgspec.Struct, frozen=True, kw_only=True):
-    """`kind` "untyped" is for names that Prometheus keeps for parts of a histogram, such as those that end with `_count`."""
+    """A metric with its help text and its labels. `kind` "untyped" is for names that Prometheus keeps for parts of a histogram, such as
+    those that end with `_count`."""
 
     name: str
     text: str
@@ -28,7 +29,7 @@ class Sheet:
         self._rows: dict[Family, dict[tuple[str, ...], float]] = {}
 
     def put(self, family: Family, value: float, /, **labels: str) -> None:
-        """Of two values for one row the larger one counts: two stopped instances of a clone are one row."""
+        """Set the value of a row. Of two values for one row the larger one counts: two stopped instances of a clone are one row."""
         if labels.keys() != set(family.labels):
             raise ValueError(
                 f"{family.name} has the labels {', '.join(family.labels) or 'none'}, not {', '.join(labels) or 'none'}"

@@ -15,7 +15,7 @@ COMMIT, DROP = "commit", "drop"
 
 
 def change(view: View, found: Change, refused: Refused | None = None, proof: Element | None = None) -> Element:
-    """`proof`: what is known of faults with this change."""
+    """The page of a staged change. `proof`: what is known of faults with this change."""
     words = view.words
     stale = (
         element("p", picture("warning"), element("span", words("pages.stale")), class_="note warning")
@@ -38,7 +38,7 @@ def change(view: View, found: Change, refused: Refused | None = None, proof: Ele
 
 
 def _form(view: View, found: Change) -> Element:
-    """A change of an earlier configuration can only be dropped."""
+    """The form to commit or drop a staged change. A change of an earlier configuration can only be dropped."""
     words = view.words
     fields = {"etag": found.effects.etag, **view.hidden}
     return element(

@@ -34,7 +34,8 @@ class View(msgspec.Struct, frozen=True):
 
 
 def document(view: View, title: str, *content: Child, follows: bool = True, level: Level = "ok") -> Element:
-    """`follows`: the page is merged with its new state when the cluster changes. A page on which somebody decides stays as it is."""
+    """A whole page around its content. `follows`: the page is merged with its new state when the cluster changes. A page on which somebody
+    decides stays as it is."""
     words, status = view.words, view.status
     head = element(
         "head",

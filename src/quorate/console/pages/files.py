@@ -22,7 +22,7 @@ def _content(name: str) -> bytes:
 
 @cache
 def _packed(name: str) -> bytes:
-    """Pages themselves are not packed: their length would tell of the token in their forms."""
+    """A static file, packed by gzip. Pages themselves are not packed: their length would tell of the token in their forms."""
     return gzip.compress(_content(name))
 
 

@@ -22,7 +22,7 @@ _PARTS = (
 
 
 class Words(msgspec.Struct, frozen=True):
-    """`now`: the time of what is shown, by the clock of the node that answers."""
+    """Sentences and times in the reader's language. `now`: the time of what is shown, by the clock of the node that answers."""
 
     language: str
     now: int
@@ -34,17 +34,17 @@ class Words(msgspec.Struct, frozen=True):
         return tables.in_words(said, self.language)
 
     def text(self, text: Text) -> Child:
-        """In the reader's language where its words are known, else in English and marked as that."""
+        """A text in the reader's language where its words are known, else in English and marked as that."""
         said = self._own(text)
         return self.english(text.text) if said is None else with_commands(self.said(said))
 
     def plain(self, text: Text) -> str:
-        """As `text`, for a place that takes no element."""
+        """A text as `text` gives it, for a place that takes no element."""
         said = self._own(text)
         return text.text if said is None else self.said(said)
 
     def _own(self, text: Text) -> Sentence | None:
-        """With words in the reader's language; None: there are none."""
+        """The text's sentence, if it has words in the reader's language; else None."""
         return text.said if isinstance(text.said, Sentence) and tables.has_words(text.said, self.language) else None
 
     def english(self, text: str) -> Child:

@@ -89,7 +89,7 @@ def _gib(mib: int) -> str:
 
 
 def _links(view: View, found: Node) -> Element | None:
-    """Those between it and the node that answers."""
+    """The section with the links between a node and the node that answers."""
     words = view.words
     links = [link for link in view.status.links if link.peer == found.name]
     if not links:

@@ -26,7 +26,7 @@ def change(name: str) -> str:
 
 
 def proof(change: str = "") -> str:
-    """`change`: a staged one."""
+    """The address of the page of a proof. `change` names a staged change."""
     return f"/proof?{urlencode({'change': change})}" if change else "/proof"
 
 

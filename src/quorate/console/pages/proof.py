@@ -24,7 +24,7 @@ NAMED_MAX = 3  # faults in a headline
 
 
 def proof(view: View, change: str, found: Proof | None) -> Element:
-    """`change`: the staged one that is proved; "": the present configuration."""
+    """The page of a proof. `change`: the staged one that is proved; "": the present configuration."""
     words = view.words
     return document(
         view,
@@ -121,13 +121,13 @@ def _fault(view: View, fault: Fault) -> Element:
 
 
 def _ended(words: Words, was: str) -> str:
-    """`was`: a verdict in capitals, or how long services were away."""
+    """How a fault ended before, in the reader's words. `was`: a verdict in capitals, or how long services were away."""
     code = _ENDS.get(was.lower().replace(" ", "-"))
     return words(code) if code else was
 
 
 def of_change(view: View, name: str, found: Proof | None) -> Element:
-    """On the page of a staged change."""
+    """The paragraph about the proof on the page of a staged change."""
     words = view.words
     is_done = found is not None and found.state == "done" and not found.is_stale
     return element(

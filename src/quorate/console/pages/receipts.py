@@ -14,7 +14,7 @@ class Receipts:
         self._kept: dict[str, tuple[Visitor, Done]] = {}
 
     def keep(self, who: Visitor, done: Done) -> str:
-        """Its name, by which only the same visitor finds it."""
+        """Keep a receipt, and return its name, by which only the same visitor finds it."""
         self._kept.pop(done.request, None)
         self._kept[done.request] = who, done
         while len(self._kept) > KEPT_MAX:

@@ -43,7 +43,7 @@ _VERDICTS: Mapping[str, tuple[Mark, str]] = {
 
 
 def find(status: Status, name: str) -> tuple[Resource, Resource | None]:
-    """With what it stands in. Raises Refused where there is none."""
+    """The resource of this name, and the one that it stands in. Raises Refused where there is none."""
 
     def search(found: tuple[Resource, ...], parent: Resource | None) -> Iterator[tuple[Resource, Resource | None]]:
         for each in found:
@@ -85,7 +85,8 @@ def resource(view: View, name: str, why: Why) -> Element:
 
 
 def _may_act(view: View, found: Resource) -> bool:
-    """Nothing can be done to one instance of a clone, such as `web:0`: the configuration knows the clone only."""
+    """Whether the visitor may act on a resource. Nothing can be done to one instance of a clone, such as `web:0`: the configuration knows
+    the clone only."""
     return view.may_act and ":" not in found.id
 
 

@@ -187,7 +187,7 @@ class _Pages:
         return next((each for each in await self._cluster.proofs(who) if each.change == change), None)
 
     async def _proof_of_change(self, view: View, name: str) -> Element | None:
-        """None for who may not see the whole cluster."""
+        """The paragraph about the proof of a staged change. None for who may not see the whole cluster."""
         try:
             return of_change(view, name, await self._proof(view.who, name))
         except Refused as refused:
@@ -200,7 +200,7 @@ class _Pages:
 
 
 def _etag(fields: dict[str, str]) -> str:
-    """Without it the cluster would do whatever it comes to by now."""
+    """The tag of the effects that the form has shown. Without it the cluster would do whatever it comes to by now."""
     if not fields.get("etag"):
         raise Refused(400, "bad-form", "This form does not say which effects were seen.")
     return fields["etag"]

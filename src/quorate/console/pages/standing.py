@@ -49,7 +49,7 @@ def of_resource(words: Words, resource: Resource) -> str:
 
 
 def _places(words: Words, resource: Resource) -> Iterator[str]:
-    """By role, the one that serves first."""
+    """Where a resource runs, in a phrase for each role. The role that serves comes first."""
     by_role: dict[str, list[str]] = {}
     for place in sorted(resource.places, key=lambda place: place.role != "Promoted"):
         by_role.setdefault(_ROLES.get(place.role, "pages.runs"), []).append(place.node)

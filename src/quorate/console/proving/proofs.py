@@ -27,7 +27,7 @@ WORKER = tuple(python.module("quorate.console.proving.worker"))
 
 
 class Proofs:
-    """`now`: wall seconds."""
+    """The proofs that run or are kept. `now` gives wall seconds."""
 
     def __init__(self, now: Callable[[], int]) -> None:
         self._now = now
@@ -40,7 +40,7 @@ class Proofs:
         return tuple(reversed(self._kept.values()))
 
     def begin(self, task: Task, change: str, version: str, person: str) -> Proof:
-        """`change`: which one is proved; "": the present configuration. It waits for those of others. Raises Refused."""
+        """Begin a proof. `change`: which one is proved; "": the present configuration. It waits for those of others. Raises Refused."""
         before = self._kept.get(change)
         if person in self._tasks or len(self._tasks) >= KEPT_MAX or (before is not None and before.state == "running"):
             raise Refused(409, "busy", say("reasons.proof-busy"), rc=11)
@@ -74,7 +74,7 @@ class Proofs:
 
 
 async def _computed(task: Task) -> Result:
-    """Raises OSError, MsgspecError. The process and those that it has forked end with this."""
+    """Compute a proof in a process of its own. Raises OSError, MsgspecError. The process and those that it has forked end with this."""
     pipe = asyncio.subprocess.PIPE
     process = await asyncio.create_subprocess_exec(
         *WORKER, str(os.getpid()), stdin=pipe, stdout=pipe, stderr=asyncio.subprocess.DEVNULL, start_new_session=True

@@ -12,7 +12,7 @@ from ..values import Fault
 
 
 class Task(msgspec.Struct, frozen=True, kw_only=True):
-    """`cib`: what is proved. `present`: with what it is compared; b"": with nothing."""
+    """What a proof's process is asked. `cib`: what is proved. `present`: with what it is compared; b"": with nothing."""
 
     settings: Settings
     cib: bytes
@@ -20,7 +20,8 @@ class Task(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Result(msgspec.Struct, frozen=True, kw_only=True):
-    """`powerless`: a sentence for each cause by which fence devices cannot work. `problem`: why nothing could be proved."""
+    """What a proof's process answers. `powerless`: a sentence for each cause by which fence devices cannot work. `problem`: why nothing
+    could be proved."""
 
     faults: tuple[Fault, ...] = ()
     not_simulated: tuple[str, ...] = ()

@@ -29,8 +29,8 @@ class Foreseen(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def foreseen(root: etree._Element, now: LocalTime, ended_at_once: Collection[str] = ()) -> Foreseen:
-    """`ended_at_once`: resources that end with their node before anything else is done. No plan stops them: they are stopped where none
-    starts them elsewhere."""
+    """What the scheduler would do with a CIB, and how long services would be away. `ended_at_once`: resources that end with their node
+    before anything else is done. No plan stops them: they are stopped where none starts them elsewhere."""
     done = schedule(root, now)
     ws = done.working_set
     assert ws is not None

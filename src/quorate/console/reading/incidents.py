@@ -42,7 +42,7 @@ class Case(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def incident_id(node: str, boot_id: str) -> str:
-    """Of a node that was lost or fenced in that boot."""
+    """The id of the incident of a node that was lost or fenced in that boot."""
     return f"{node}-{boot_id[:BOOT_CHARACTERS]}" if boot_id else node
 
 
@@ -108,7 +108,7 @@ def _text_of_node(name: str, fences: Sequence[FenceRecord], loss: Loss | None) -
 
 
 def _text_of_loss(name: str, loss: Loss | None) -> Text:
-    """Of a node that was not fenced."""
+    """The sentence about the loss of a node that was not fenced."""
     if loss is not None and loss.word:
         return told("warning" if loss.lapsed_at else "error", f"incident-{loss.word}", node=name, by=loss.by)
     if loss is not None and loss.lapsed_at:
@@ -142,7 +142,7 @@ def _failures(one: account.Incident) -> Iterator[Fact]:
 
 
 def within(resources: Iterable[Resource]) -> Iterator[Resource]:
-    """They and all inside them."""
+    """The resources and all that are inside them."""
     for each in resources:
         yield each
         yield from within(each.children)

@@ -15,7 +15,7 @@ from quorate.tools.monitor.status import ClusterStatus, build
 
 
 class Look(msgspec.Struct, frozen=True, kw_only=True):
-    """`reply` has a document; `status` is that, read as `crm_mon` does."""
+    """The cluster's status at one moment. `reply` has a document; `status` is that, read as `crm_mon` does."""
 
     reply: StatusReply
     now: LocalTime

@@ -77,7 +77,7 @@ def _beside(node: Known, state: NodeState) -> Node:
 
 
 def shown_attributes(node: Known | None) -> dict[str, str]:
-    """Without secrets."""
+    """A node's attributes, without secrets."""
     masks = Masks()
     found = attributes_of(node) if node is not None else []
     return {name: HIDDEN if masks.hides(name) else masks.text(value) for name, value in found}
@@ -107,7 +107,7 @@ def arbiters(reply: protocol.StatusReply) -> Iterator[Arbiter]:
 
 
 def _word(arbiter: protocol.ArbiterState) -> Literal["granted", "free", "refused", "silent", "unknown"]:
-    """Silence comes first: a grant that is not renewed will end."""
+    """The state of an arbiter in one word. Silence comes first: a grant that is not renewed will end."""
     if arbiter.kind in POSTPONING:
         return "free" if arbiter.granted else "refused"
     if arbiter.last == "silent":

@@ -25,12 +25,12 @@ SETTLED = ("running", "disabled", "stopped")  # nothing goes on, and nothing is 
 
 
 def is_service(resource: Resource) -> bool:
-    """And no fence device."""
+    """Whether a resource is a service, and no fence device."""
     return not resource.agent.startswith("stonith:")
 
 
 def resources(look: Look) -> Iterator[Resource]:
-    """Those on top, as configured; then what still runs of removed ones."""
+    """The top-level resources, as configured; then what still runs of removed ones."""
     found, names = all_failures(look), with_failures(look.ws)
     for rsc in look.ws.resources:
         if not rsc.removed or rsc.running_on:

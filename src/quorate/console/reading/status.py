@@ -24,7 +24,7 @@ _encoder = msgspec.json.Encoder(order="deterministic")
 
 
 def status(look: Look, consoles: Mapping[str, str]) -> Status:
-    """Its `etag` is made of all it shows but the time."""
+    """The status of the cluster for pages and API. Its `etag` is made of all it shows but the time."""
     reply = look.reply
     services = tuple(resources(look))
     verdict, *more = points(look)

@@ -77,7 +77,7 @@ def _mark(fact: Fact, kind: MarkKind, text: Text) -> Mark:
 
 
 def _bars(case: Case) -> Iterator[Bar]:
-    """Of the services that it has touched: where they ran, and since when they answered there."""
+    """The bars of the services that an incident has touched: where they ran, and since when they answered there."""
     promoted = {(each.resource, each.node) for each in case.stays if each.is_promoted}
     for each in case.stays:
         if each.resource in case.incident.resources and not each.is_promoted and _is_near(each, case):

@@ -44,7 +44,7 @@ def _with_command(point: Point) -> Text:
 
 
 def _condition(point: Point) -> list[Text]:
-    """When or where the command is right stands before it."""
+    """The text that says when or where a command is right, if it has such a condition. It stands before the command."""
     return [replace(_text(point.step, point.level), command=point.line)] if point.has_condition else []
 
 

@@ -15,7 +15,7 @@ from .texts import of_explain, of_manager, told
 
 
 def why(look: Look, name: str) -> Why | None:
-    """None: there is no such resource. Of a clone each node tells its best instance."""
+    """Why a resource runs where it does, or nowhere. None: there is no such resource. Of a clone each node tells its best instance."""
     waiting = look.reply.waiting
     if causes.find(look.ws, name) is None:
         return None
@@ -74,7 +74,7 @@ def _node(name: str, views: Sequence[causes.Explanation], found: Sequence[trials
 
 
 def _command(remedy: str) -> str:
-    """Some are advice in words."""
+    """The command in a remedy; "" for one that is advice in words."""
     return remedy if remedy.startswith("crm") else ""
 
 

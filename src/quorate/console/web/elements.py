@@ -16,12 +16,14 @@ Value = str | int | float | bool | None
 
 
 def clean(text: str) -> str:
-    """Without what no tree may hold, and without signs that turn the direction of the text around them: a name could be read as another."""
+    """The text without what no tree may hold, and without signs that turn the direction of the text around them: a name could be read as
+    another."""
     return UNSEEN.sub("\ufffd", text)
 
 
 def element(tag: str, /, *children: Child, **attributes: Value) -> Element:
-    """`class_` is `class`, `aria_label` is `aria-label`. An attribute that is None or False is left out; True stands without a value."""
+    """Make an HTML element. `class_` is `class`, `aria_label` is `aria-label`. An attribute that is None or False is left out; True stands
+    without a value."""
     made = etree.Element(tag)
     for name, value in attributes.items():
         if value is not None and value is not False:
@@ -39,7 +41,7 @@ def with_commands(text: str) -> Child:
 
 
 def remedy(text: str) -> Child:
-    """Of a refusal: a command, or a sentence, which begins with a capital letter."""
+    """The remedy of a refusal: a command, or a sentence, which begins with a capital letter."""
     return with_commands(text) if text[:1].isupper() else element("code", text)
 
 

@@ -14,7 +14,7 @@ _FIELDS_MAX = 200
 
 
 def form_token(request: Request) -> str:
-    """"" for a visitor without a session, who needs none."""
+    """The token that the visitor's forms carry. It is "" for a visitor without a session, who needs none."""
     return str(getattr(request.state, "form_token", ""))
 
 

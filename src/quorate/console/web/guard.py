@@ -50,8 +50,8 @@ HEADERS = {
 
 
 class Visit(msgspec.Struct, frozen=True, kw_only=True):
-    """`client`: whose requests are counted together. `form_token`: of a browser's session; "" for a program with a token of its own.
-    `is_good`: whether the session or the token still counts."""
+    """A visitor who was let in. `client`: whose requests are counted together. `form_token`: of a browser's session; "" for a program with
+    a token of its own. `is_good`: whether the session or the token still counts."""
 
     visitor: Visitor
     client: str
@@ -61,14 +61,14 @@ class Visit(msgspec.Struct, frozen=True, kw_only=True):
 
 class Door(Protocol):
     async def visit(self, request: Request) -> Visit | None:
-        """None for what is open to everybody. Raises Refused."""
+        """Who makes this request. None for what is open to everybody. Raises Refused."""
 
     async def client(self, request: Request, body: bytes) -> str:
         """Whose request this is of what is open to everybody: of a session, or of a link of the cluster. "": a stranger's."""
 
 
 class Guard:
-    """`names`: of the host, in lower case; empty: any."""
+    """The checks that every request passes before the application gets it. `names`: of the host, in lower case; empty: any."""
 
     def __init__(self, app: ASGIApp, door: Door, names: Collection[str], now: Callable[[], int]) -> None:
         self._app = app
@@ -152,7 +152,7 @@ class Guard:
             raise Refused(429, "too-many-requests", TOO_MANY)
 
     async def _body(self, request: Request, most: int, user: str) -> bytes:
-        """It counts in `_held` from its first piece on, until it is answered. Raises Refused."""
+        """Read the body of a request. It counts in `_held` from its first piece on, until it is answered. Raises Refused."""
         announced = request.headers.get("content-length", "0")
         if not announced.isdigit():
             raise Refused(400, "bad-length", "The length of the request is not a number.")
@@ -185,7 +185,7 @@ def _address(request: Request) -> str:
 
 
 def _check_origin(request: Request) -> None:
-    """A proxy may speak TLS for us, so the scheme does not count."""
+    """Refuse a request that comes from another site's page. A proxy may speak TLS for us, so the scheme does not count."""
     origin, site = request.headers.get("origin"), request.headers.get("sec-fetch-site", "same-origin")
     host = request.headers.get("host", "").lower()
     if (origin is not None and origin.lower().partition("://")[2] != host) or site not in ("same-origin", "none"):
@@ -237,7 +237,7 @@ class _Answer:
         await self._app(self._scope, self._receive, self._sent)
 
     async def run(self) -> None:
-        """Raises Refused for a stream too many."""
+        """Answer the request, and end a stream when its session no longer counts. Raises Refused for a stream too many."""
         task = asyncio.create_task(self._work())
         try:
             while not task.done():

@@ -7,7 +7,7 @@ TAGS = {ENGLISH: "en", CHINESE: "zh-Hans"}
 
 
 def language_of(accepted: str) -> str:
-    """`accepted`: the header Accept-Language. The first language that there is, by weight; else English."""
+    """The language for the header Accept-Language: the first that there is, by weight; else English."""
     wanted: list[tuple[float, str]] = []
     for part in accepted.split(",")[:20]:
         tag, _, weight = part.strip().partition(";q=")

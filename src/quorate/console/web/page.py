@@ -15,7 +15,7 @@ STYLE, ICON = "/static/page.css", "/static/icon.svg"  # of all pages
 
 
 def said(request: Request, sentence: Said) -> str:
-    """In the visitor's language."""
+    """A sentence in the visitor's language."""
     return in_words(sentence, _language(request))
 
 

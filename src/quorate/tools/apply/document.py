@@ -41,8 +41,8 @@ class Resources(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Document(msgspec.Struct, frozen=True, kw_only=True):
-    """`cluster`: "" where it names none. `settings`: None where it has no nodes; their `node` is the first one, whichever this is.
-    `values`: the keys of the settings as they were written."""
+    """What a document for `quorate apply` says. `cluster`: "" where it names none. `settings`: None where it has no nodes; their `node` is
+    the first one, whichever this is. `values`: the keys of the settings as they were written."""
 
     source: str
     cluster: str = ""
@@ -52,7 +52,7 @@ class Document(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def read(data: bytes, source: str) -> Document:
-    """Raises SettingsError with every mistake."""
+    """Parse a document. Raises SettingsError with every mistake."""
     return _DocumentReader(text_of_file(data, source), source).document()
 
 
@@ -131,7 +131,7 @@ class _DocumentReader(Reader):
         return found
 
     def _object(self, pairs: list[tuple[str, Any]]) -> Raw:
-        """As TOML has it: no key twice, and no null."""
+        """Build a JSON object by TOML's rules: no key twice, and no null."""
         found: Raw = {}
         for key, value in pairs:
             if key in found:

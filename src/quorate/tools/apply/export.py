@@ -17,8 +17,8 @@ from .resources import is_the_clusters
 
 
 def document_of(agreed: Agreed | None, cib: Cib) -> str:
-    """Without what the cluster writes itself, and without standby, maintenance and the like. Secrets are hidden: as they stand there, they
-    keep their values in this cluster."""
+    """The document that describes a cluster, without what the cluster writes itself, and without standby, maintenance and the like. Secrets
+    are hidden: as they stand there, they keep their values in this cluster."""
     configuration = operator_state.without_it(cib).configuration
     for pair in configuration.findall("crm_config/cluster_property_set/nvpair"):
         if is_the_clusters(pair):

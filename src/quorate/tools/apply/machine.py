@@ -49,7 +49,7 @@ class Machine(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class FilePlan(msgspec.Struct, frozen=True, kw_only=True):
-    """`lines`: the difference; none: the file stays."""
+    """The planned change of this machine's quorate.toml. `lines`: the difference; none: the file stays."""
 
     machine: Machine
     text: str
@@ -87,7 +87,7 @@ def plan(call: Invocation, document: Document, node: str | None, *, force: bool)
 
 
 def write(found: FilePlan) -> None:
-    """The former file is kept as *.old. Raises CommandFailed."""
+    """Write this machine's quorate.toml. The former file is kept as *.old. Raises CommandFailed."""
     path = Path(found.machine.file)
     try:
         mode = path.stat().st_mode & 0o777 if path.exists() else 0o644
@@ -138,7 +138,7 @@ def _exists(path: Path) -> bool:
 
 
 def _this_node(wanted: Settings, given: str | None, present: Settings | None) -> str:
-    """As it was said, or as before; else by the machine's name, or by its addresses."""
+    """The name of this machine's node: as it was said, or as before; else by the machine's name, or by its addresses."""
     names = [each.name for each in wanted.nodes]
     if given is not None and given not in names:
         raise CommandFailed(Exit.CONFIG, f"there is no node {given} in {wanted.source}; the nodes are {', '.join(names)}")
@@ -152,7 +152,7 @@ def _this_node(wanted: Settings, given: str | None, present: Settings | None) ->
 
 
 def _fitting(call: Invocation, document: Document, settings: Settings, force: bool) -> Iterator[str]:
-    """Before the first start: whether the machine has its addresses and the agents. Gives warnings, and raises CommandFailed."""
+    """Check before the first start whether the machine has its addresses and the agents. Gives warnings, and raises CommandFailed."""
     if settings.engine != "heartbeat":
         remedy = "write them with `quorate init --engine corosync`, and start the nodes first"
         raise CommandFailed(Exit.CONFIG, f"a document does not bring Corosync's file and key; {remedy}")
@@ -168,7 +168,7 @@ def _fitting(call: Invocation, document: Document, settings: Settings, force: bo
 
 
 def _with_values(text: str, values: Raw, gone: tuple[str, ...] = ()) -> str:
-    """Comments and other keys stay. `gone`: keys that are only as `values` has them."""
+    """The text of a TOML file with these values set. Comments and other keys stay. `gone`: keys that are only as `values` has them."""
     file, before = tomlkit.parse(text), values_of(text)
     for key in gone:
         if key in before and before[key] != values.get(key):

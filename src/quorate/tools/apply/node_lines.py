@@ -17,8 +17,8 @@ from .operator_state import PARAMETERS, pairs, passing
 
 
 def put_node(desk: Session, line: LoadedLine, element: Element) -> list[tuple[str, str]]:
-    """`element`: what the line says. Gives (node, attribute) of what holds until a reboot and is to be cleared. standby=off holds already
-    where nobody has set it, and `true` says the same as `on`. Raises LanguageError."""
+    """Stage the line of a node. `element`: what the line says. Gives (node, attribute) of what holds until a reboot and is to be cleared.
+    standby=off holds already where nobody has set it, and `true` says the same as `on`. Raises LanguageError."""
     staged = desk.staged
     known = staged.node_names()
     name = as_known(element.get("uname") or "", known)
@@ -47,7 +47,7 @@ def put_node(desk: Session, line: LoadedLine, element: Element) -> list[tuple[st
 
 
 def _settle(found: list[Element], former: list[str | None], text: str) -> None:
-    """All pairs of one attribute get the value, or stay as they were if that says the same."""
+    """Give all pairs of one attribute the value, or leave them as they were if that says the same."""
     is_so = all(is_true(value) == is_true(text) for value in former) if former else not is_true(text)
     for place, pair in enumerate(found):
         if is_so and len(found) > len(former) and place == 0:  # the line has added it to the first set

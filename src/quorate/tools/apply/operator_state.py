@@ -30,7 +30,7 @@ def is_move(found: Object) -> bool:
 
 
 def pairs(element: Element, tag: str, name: str) -> list[Element]:
-    """Of that name, in all of the element's own sets of one kind."""
+    """The pairs of that name, in all of the element's own sets of one kind."""
     return [pair for pair in element.iterfind(f"{tag}/nvpair") if pair.get("name") == name]
 
 
@@ -41,7 +41,7 @@ def passing(cib: Cib, node: str, name: str) -> list[Element]:
 
 
 def add_pair(taken: set[str], element: Element, tag: str, name: str, value: str) -> None:
-    """To the first set that holds at all times. `taken`: the ids of the configuration; it grows."""
+    """Add a pair to the first set that holds at all times. `taken`: the ids of the configuration; it grows."""
     plain = (each for each in element.iterchildren(tag) if each.get("id-ref") is None and each.find("rule") is None)
     holder = next(plain, None)
     if holder is None:
@@ -52,7 +52,7 @@ def add_pair(taken: set[str], element: Element, tag: str, name: str, value: str)
 
 
 def carry_over(taken: set[str], old: Element, new: Element) -> None:
-    """A resource gets back what its line does not name, also what it had from a group or clone that it has left."""
+    """Give a resource back what its line does not name, also what it had from a group or clone that it has left."""
     holders = {each.get("id") for each in new.iterancestors(*CONTAINERS)}
     left = [each for each in old.iterancestors(*CONTAINERS) if each.get("id") not in holders]
     kept = [(META, pair) for name in OF_RESOURCES for pair in pairs(old, META, name)]

@@ -24,8 +24,9 @@ _UNNOTICED = ("Reload", "Migrate")
 
 
 class Outage(msgspec.Struct, frozen=True, kw_only=True):
-    """By primitive. `away_s`: how long it does not serve. `stops`: it is stopped or removed, as the configuration says. `lost`: it should
-    run, and can run nowhere any more. `starts`: it does not run now. `deferred`: it is interrupted when a maintenance ends."""
+    """What a change does to the services, by primitive. `away_s`: how long it does not serve. `stops`: it is stopped or removed, as the
+    configuration says. `lost`: it should run, and can run nowhere any more. `starts`: it does not run now. `deferred`: it is interrupted
+    when a maintenance ends."""
 
     actions: tuple[str, ...] = ()
     away_s: dict[str, float] = {}
@@ -44,7 +45,7 @@ class Outage(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def predicted(present: Cib, result: Cib, now: LocalTime) -> Outage:
-    """`result`: with the status of `present`."""
+    """Predict the outage that a change causes. `result` has the status of `present`."""
     found = _of(result.copy().root, now)
     later = after_maintenance(result)
     if later is None:

@@ -43,7 +43,8 @@ class NotReady(CommandFailed):
 
 
 class Limits(msgspec.Struct, frozen=True, kw_only=True):
-    """`outage_s`: None for any. `wait_s`: for the cluster to be ready, and again for its actions; 0: neither is waited for."""
+    """What a run may do, and how long it waits. `outage_s`: None for any. `wait_s`: for the cluster to be ready, and again for its actions;
+    0: neither is waited for."""
 
     force: bool = False
     outage_s: float | None = None
@@ -51,7 +52,8 @@ class Limits(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Plan(msgspec.Struct, frozen=True, kw_only=True):
-    """`agreed`: the next settings; None: they stay. `kept`: standby, maintenance and the like that stay in force; `ended`: that do not."""
+    """What a run would change. `agreed`: the next settings; None: they stay. `kept`: standby, maintenance and the like that stay in force;
+    `ended`: that do not."""
 
     agreed: Agreed | None
     settings: tuple[str, ...]
@@ -113,7 +115,7 @@ class Applying:
         raise CommandFailed(Exit.OLD, "somebody else changes the configuration all the time; try again later")
 
     def await_actions(self, plan: Plan) -> None:
-        """Until the cluster has nothing left to do. All that was predicted to start must run then."""
+        """Wait until the cluster has nothing left to do. All that was predicted to start must run then."""
         if not self._limits.wait_s or not self._backend.live:
             return
         try:
@@ -191,7 +193,8 @@ class Applying:
         )
 
     def _status(self) -> protocol.StatusReply:
-        """Half of a cluster may hold an old configuration, so it cannot even say that nothing differs."""
+        """The status of a cluster that is ready for a change; else raises NotReady. Half of a cluster may hold an old configuration, so it
+        cannot even say that nothing differs."""
         try:
             status = self._backend.status(cib=False)
         except CommandFailed as failure:
@@ -230,7 +233,8 @@ def _absent_nodes(status: protocol.StatusReply, *, needs_all: bool) -> Iterator[
 
 
 def _without_newcomers(result: Cib, present: Cib) -> Cib:
-    """The scheduler would fence a node of which the status knows nothing. The cluster knows that a new one has never run anything."""
+    """A copy of `result` without the new nodes. The scheduler would fence a node of which the status knows nothing. The cluster knows that
+    a new one has never run anything."""
     known = {each.get("uname") for each in (*present.configuration.iterfind("nodes/node"), *present.status.iterchildren("node_state"))}
     found = result.copy()
     for node in found.configuration.findall("nodes/node"):

@@ -13,8 +13,8 @@ FORMAT = 1  # of the JSON. Keys may be added under the same number
 
 
 class Report(msgspec.Struct, kw_only=True):
-    """`differs`: the cluster was not as the document says. `changed`: this run has changed it, also if it has failed afterwards. `settings`
-    and `difference`: what changes. `machine`: with --local."""
+    """The result of a run of `quorate apply`. `differs`: the cluster was not as the document says. `changed`: this run has changed it, also
+    if it has failed afterwards. `settings` and `difference`: what changes. `machine`: with --local."""
 
     format: int = FORMAT
     exit_code: int = 0

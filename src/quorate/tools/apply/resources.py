@@ -43,7 +43,8 @@ _LINE = re.compile(r"line (\d+): (.*)", re.DOTALL)
 
 
 class Change(msgspec.Struct, frozen=True, kw_only=True):
-    """`patch`: b"" for none. `result`: the document afterwards. `cleared`: (node, attribute) that hold until a reboot, and are to go."""
+    """A change of the CIB that a document asks for. `patch`: b"" for none. `result`: the document afterwards. `cleared`: (node, attribute)
+    that hold until a reboot, and are to go."""
 
     result: Cib
     patch: bytes = b""
@@ -71,7 +72,8 @@ class _Desk(Session):
 
 
 def change(call: Invocation, document: Document, present: Cib, nodes: Mapping[str, int], *, force: bool) -> Change:
-    """`nodes`: the ids of those that the cluster will have; some may not be in the configuration yet. Raises CommandFailed."""
+    """Work out the change of the CIB that a document asks for. `nodes`: the ids of those that the cluster will have; some may not be in the
+    configuration yet. Raises CommandFailed."""
     desk = _Desk(call, present)
     staged = desk.staged
     coming = _add_nodes(staged, nodes)
@@ -99,7 +101,7 @@ def change(call: Invocation, document: Document, present: Cib, nodes: Mapping[st
 
 
 def _add_nodes(staged: Staged, nodes: Mapping[str, int]) -> list[Element]:
-    """A new node gets its element when it joins. Lines may name it before."""
+    """Add the elements of new nodes, so that lines may name them. Otherwise a new node gets its element when it joins."""
     known, holder = staged.node_names(), section(staged.configuration, "nodes")
     added = [etree.SubElement(holder, "node", id=str(id), uname=name) for name, id in nodes.items() if name not in known]
     staged.cib.touch()
@@ -117,7 +119,7 @@ def _without(cib: Cib, coming: list[Element], named: list[Element]) -> bytes:
 
 
 def _placed(document: Document, text: str, line: int | None = None) -> str:
-    """With the file, and the line as it is counted there. `text` may begin with its line in the crm text."""
+    """A message with the file, and the line as it is counted there. `text` may begin with its line in the crm text."""
     if found := _LINE.fullmatch(text):
         line, text = int(found[1]), found[2]
     above = document.resources.lines_above
@@ -183,14 +185,15 @@ def _remove(staged: Staged, wanted: Resources, named: set[tuple[str, str]]) -> N
 
 
 def _goes(found: Object, wanted: Resources) -> bool:
-    """Properties and defaults are pruned pair by pair."""
+    """Whether the document removes an object. Properties and defaults are pruned pair by pair."""
     if found.id in wanted.absent or any(each.get("id") in wanted.absent for each in found.element.iterancestors(*CONTAINERS)):
         return True
     return wanted.prune and found.keyword not in _OPTIONS and not operator_state.is_move(found)
 
 
 def _release_members(staged: Staged, lines: list[LoadedLine], named: set[str]) -> None:
-    """A member may go from one group of the document to another one, in whichever order their lines stand."""
+    """Take members out of their former groups and clones. A member may go from one group of the document to another one, in whichever order
+    their lines stand."""
     for line in (each for each in lines if each.keyword in _HOLDERS):
         for inner in _inside_xml(staged, line):
             if (former := staged.cib.configured(inner.get("id") or "")) is not None:
@@ -250,7 +253,8 @@ def _is_new(staged: Staged, name: str, text: str) -> bool:
 
 
 def _running_and_removed(staged: Staged, now: int, force: bool) -> Iterator[str]:
-    """Without its definition a resource is stopped in any order, and in maintenance not at all."""
+    """Refuse to remove a running resource, or with `force` warn of it. Without its definition a resource is stopped in any order, and in
+    maintenance not at all."""
     removed = staged.removed_resources()
     ws = unpack(staged.original.copy().root, now) if removed else None
     running = [name for name in removed if ws is not None and resources.where(ws, name)]

@@ -11,7 +11,7 @@ from .operator_state import META, add_pair, pairs
 
 
 def set_roles(configuration: Element, wanted: Resources) -> None:
-    """As `crm resource stop` and `start`: the word is for all that is in the resource. Raises LanguageError."""
+    """Set the target roles as `crm resource stop` and `start` do: the word is for all that is in the resource. Raises LanguageError."""
     for key, name in (*(("stopped", each) for each in wanted.stopped), *(("started", each) for each in wanted.started)):
         found = find(configuration, name)
         if found is None or found.element.tag not in RESOURCE_TAGS:

@@ -23,7 +23,8 @@ Meaning = tuple[str, tuple[tuple[str, str], ...], tuple["Meaning", ...]]
 
 
 def keep_the_same(cib: Cib, objects: Iterable[tuple[Element, Element]]) -> None:
-    """`objects`: each as it was, and as it is in `cib`. Those that say the same become what they were, if their ids are still free."""
+    """Put back the objects whose meaning has not changed. `objects`: each as it was, and as it is in `cib`. Those that say the same become
+    what they were, if their ids are still free."""
     cib.touch()
     taken = set(cib.ids())
     referenced = {each.get("id-ref") or "" for each in cib.configuration.iterfind(".//*[@id-ref]")}
@@ -34,12 +35,13 @@ def keep_the_same(cib: Cib, objects: Iterable[tuple[Element, Element]]) -> None:
 
 
 def _says_the_same(old: Element, new: Element, referenced: Container[str]) -> bool:
-    """Of members only the names count: they are objects of their own. `referenced`: ids that something refers to; these count."""
+    """Whether two objects mean the same. Of members only the names count: they are objects of their own. `referenced`: ids that something
+    refers to; these count."""
     return _meaning(old, referenced) == _meaning(new, referenced)
 
 
 def _put_back(old: Element, new: Element) -> None:
-    """`new` says the same as `old`, and becomes a copy of it. Its members stay what they are."""
+    """Make `new`, which says the same as `old`, a copy of it. Its members stay what they are."""
     inside = iter(members(new))
     children = [next(inside) if child.tag in RESOURCE_TAGS else copy.deepcopy(child) for child in old]
     new.attrib.clear()
@@ -48,7 +50,7 @@ def _put_back(old: Element, new: Element) -> None:
 
 
 def _own_ids(element: Element) -> set[str]:
-    """Of what is in it, without its members."""
+    """The ids of what is in an object, without its members."""
     return {id for child in element.iterchildren(etree.Element) if child.tag not in RESOURCE_TAGS for id in taken_ids(child)}
 
 
@@ -65,7 +67,7 @@ def _meaning(element: Element, referenced: Container[str]) -> Meaning:
 
 
 def _place(child: Meaning) -> tuple[str, str, str]:
-    """Of two pairs with one name the first one counts, so these keep their order."""
+    """The key by which a child is sorted. Of two pairs with one name the first one counts, so these keep their order."""
     tag, attributes, _ = child
     values = dict(attributes) if tag in _UNORDERED else {}
     return tag, values.get("name", ""), f"{values.get('interval')} {values.get('role')}"

@@ -17,7 +17,8 @@ from ..failure import CommandFailed, Exit
 
 
 def following(present: Agreed, wanted: Settings, here: Collection[str]) -> Agreed | None:
-    """None: the cluster has these settings. `here`: the nodes that run. Raises CommandFailed with what a document cannot change."""
+    """The next settings of the cluster. None: the cluster has these settings. `here`: the nodes that run. Raises CommandFailed with what a
+    document cannot change."""
     agreed = msgspec.structs.replace(Agreed.of(wanted), epoch=present.epoch, identity=present.identity)
     if not wanted.watchdog.device:  # each machine may name its own
         agreed = msgspec.structs.replace(agreed, watchdog_ms=present.watchdog_ms)
@@ -34,7 +35,8 @@ def following(present: Agreed, wanted: Settings, here: Collection[str]) -> Agree
 
 
 def other_watchdog(present_ms: int, wanted_ms: int) -> Iterator[str]:
-    """Its device is a machine's own, and all nodes must have one at the same time."""
+    """The objection to a document with another watchdog than the cluster's. Its device is a machine's own, and all nodes must have one at
+    the same time."""
     if wanted_ms != present_ms:
         now = f"{present_ms} ms" if present_ms else "none"
         yield f"the document has a watchdog of {wanted_ms} ms, and the cluster {now}; edit quorate.toml on all nodes, and restart them"

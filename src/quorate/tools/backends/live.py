@@ -33,7 +33,8 @@ class LiveBackend:
         self, directory: str, *, client: str, user: str = "", groups: tuple[str, ...] = (), wire: Wire | None = None,
         words: Sequence[str] = (),
     ) -> None:  # fmt: skip
-        """`groups`: of the user. `words`: what was typed behind the command's name, for the history."""
+        """Make the backend for the manager of this node. `groups`: of the user. `words`: what was typed behind the command's name, for the
+        history."""
         self._connection: Wire = wire or Connection(directory, client=client, user=user)
         self._groups = groups
         self._typed = (client, words)

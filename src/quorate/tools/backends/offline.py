@@ -31,7 +31,7 @@ class OfflineBackend:
     live = False
 
     def __init__(self, call: Invocation, path: str, *, shadow: str = "") -> None:
-        """`shadow`: the name of the shadow configuration that the file holds."""
+        """Make the backend for a file. `shadow`: the name of the shadow configuration that the file holds."""
         self._call = call
         self.path = path
         self._shadow = shadow
@@ -45,7 +45,7 @@ class OfflineBackend:
         self._cib = None
 
     def local_node(self) -> str:
-        """As Pacemaker's tools do without a cluster: the name given for agents, else the host's."""
+        """The name of this node, as Pacemaker's tools do without a cluster: the name given for agents, else the host's."""
         return self._call.environ.get("OCF_RESKEY_CRM_meta_on_node") or socket.gethostname()
 
     def _document(self) -> Cib:
@@ -90,7 +90,7 @@ class OfflineBackend:
         return text
 
     def _parse(self, data: bytes) -> Cib:
-        """A damaged file may be looked at as far as it can be read, with a warning; it is never written over."""
+        """Parse the file's CIB. A damaged file may be looked at as far as it can be read, with a warning; it is never written over."""
         try:
             return Cib.parse(data)
         except CibError as error:
@@ -171,7 +171,7 @@ class OfflineBackend:
         os.unlink(spare)
 
     def status(self, *, cib: bool = True) -> protocol.StatusReply:
-        """Only what the document says."""
+        """A status that has only what the document says."""
         document = self._visible()
         return protocol.StatusReply(serial=0, cib=document.serialize() if cib else None, node=self.local_node())
 

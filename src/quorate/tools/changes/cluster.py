@@ -30,7 +30,8 @@ _PASSING_CODES = (Exit.DISCONNECT, Exit.PROTOCOL, Exit.UNAVAILABLE)  # no courie
 
 
 class Answers(msgspec.Struct, frozen=True, kw_only=True):
-    """`found`: by node; `problems`: why a node did not answer. They were asked from `began` to `ended` (wall milliseconds)."""
+    """What the nodes have answered about new settings. `found`: by node; `problems`: why a node did not answer. They were asked from
+    `began` to `ended` (wall milliseconds)."""
 
     found: Mapping[str, Fitness]
     problems: Mapping[str, str]
@@ -80,11 +81,11 @@ class Cluster:
         return Answers(found=found, problems=problems, began=began, ended=time.time() * 1000)
 
     def check_gone(self, name: str, force: bool) -> None:
-        """Another machine is to take the place of this node's: the manager says what is against it."""
+        """Check that another machine may take the place of this node's: the manager says what is against it."""
         self._ask_for(self.agreed, force, replaces=name)
 
     def change(self, agreed: Agreed, force: bool) -> settings_protocol.SettingsReply:
-        """When every member uses them."""
+        """Change the settings, and return when every member uses them."""
         return self._ask_for(agreed, force)
 
     def _ask_for(self, agreed: Agreed, force: bool, replaces: str = "") -> settings_protocol.SettingsReply:
@@ -117,7 +118,8 @@ class Cluster:
             raise CommandFailed(Exit.TIMEOUT, f"{name} has not left within {LEAVING_SECONDS:g} s; `crm_mon -1` shows what holds it")
 
     def await_managers(self) -> None:
-        """A busy node's manager may be absent for a moment. Until it is back, the settings cannot be changed."""
+        """Wait for the managers that are about to return. A busy node's manager may be absent for a moment. Until it is back, the settings
+        cannot be changed."""
         until = time.clock_gettime(time.CLOCK_BOOTTIME) + RETURN_SECONDS
         while any(each.presence in _RETURNING for each in self.status().nodes) and time.clock_gettime(time.CLOCK_BOOTTIME) < until:
             time.sleep(_POLL_SECONDS)

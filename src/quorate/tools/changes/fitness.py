@@ -58,7 +58,7 @@ def fitness(config: Path, agreed: Agreed) -> Fitness:
 
 
 def _ends(present: Settings, agreed: Agreed) -> Iterator[str]:
-    """This node's end of each link that is new or elsewhere."""
+    """The problems of this node's end of each link that is new or elsewhere."""
     name = agreed.name_of(present.node_id)
     if name is None:
         return
@@ -117,7 +117,8 @@ def _arbiters(config: Path, present: Settings, agreed: Agreed) -> dict[str, str]
 
 
 def _keys(present: Settings, engine: str, objections: list[str]) -> tuple[str, ...]:
-    """Of the embedded engine, or of Corosync where it is to come; its present one is compared by itself: with another it hears nobody."""
+    """The fingerprints of the keys of the embedded engine, or of Corosync where it is to come. A running Corosync's key needs no
+    comparison: with another it hears nobody."""
     if engine == "corosync":
         return () if present.engine == engine or objections else carried(msgspec.structs.replace(present, engine=engine)).marks
     try:
@@ -128,5 +129,5 @@ def _keys(present: Settings, engine: str, objections: list[str]) -> tuple[str, .
 
 
 def environment_of(settings: Settings) -> dict[str, str]:
-    """For the client's ways to this very node."""
+    """The environment in which a client reaches this very node."""
     return {**os.environ, "QUORATE_RUN": settings.run_dir}

@@ -62,7 +62,7 @@ def leave(cluster: Cluster, wishes: Wishes, forget: bool) -> int:
 
 
 def _tell_cost(cluster: Cluster, own: str, forced: bool) -> None:
-    """Raises CommandFailed where it is too much without --force."""
+    """Warn of what the node's leaving costs. Raises CommandFailed where it is too much without --force."""
     status = cluster.status()
     cib = Cib.parse(status.cib or b"")
     cost = cost_of_leaving(cib, status, cluster.settings, [own], int(time.time()))
@@ -76,7 +76,8 @@ def _tell_cost(cluster: Cluster, own: str, forced: bool) -> None:
 
 
 def _be_seen_out(cluster: Cluster, work: SeeOut, other: str) -> None:
-    """Until nothing of the cluster runs here. Raises CommandFailed with what the other node has against it."""
+    """Ask another node to remove this one, and wait until nothing of the cluster runs here. Raises CommandFailed with what the other node
+    has against it."""
     try:
         outcome = run_errand(environment_of(cluster.settings), work, (other,), seconds=LEAVING_SECONDS)
     except CommandFailed as failure:
@@ -95,7 +96,7 @@ def _be_seen_out(cluster: Cluster, work: SeeOut, other: str) -> None:
 
 
 def see_out(config: Path, name: str, force: bool = False) -> str:
-    """On the node that was asked: what is against it, "" when it is done."""
+    """Remove a leaving node, on the node that it has asked. Returns what is against it, "" when it is done."""
     try:
         cluster = Cluster(str(config))
         agreed = change.node_removed(cluster.agreed, name)

@@ -75,7 +75,7 @@ def add(cluster: Cluster, wishes: Wishes, name: str, addresses: str, votes: int,
 
 
 def _unfenced(cluster: Cluster, agreed: Agreed, name: str) -> Iterator[str]:
-    """No fence device knows the new node, and with which command one does."""
+    """The warning that no fence device knows the new node, with the command that mends it."""
     cib = _cib(cluster)
     nodes = cib.section("nodes")
     assert nodes is not None

@@ -51,7 +51,7 @@ def changing(command: Callable[Concatenate[Cluster, Wishes, _P], int]) -> Callab
 
 
 def told(work: Callable[[], int]) -> int:
-    """Whatever ends a command is said on standard error, a line for each reason."""
+    """Run a command's work, and say whatever ends it on standard error, a line for each reason."""
     try:
         return work()
     except SettingsError as error:
@@ -144,7 +144,7 @@ def _check_quorum(present: Agreed, agreed: Agreed, here: Sequence[str], force: b
 
 
 def _objections(answers: Answers, present: Agreed | None, engine: str) -> Iterator[str]:
-    """`present`: what the files should say; None: whatever they like."""
+    """What the nodes' answers have against a change. `present`: what the files should say; None: whatever they like."""
     yield from (f"{name}: {problem}" for name, problem in answers.problems.items())
     for name, each in answers.found.items():
         yield from (f"{name}: {objection}" for objection in each.objections)
@@ -184,7 +184,7 @@ def _warnings(answers: Answers) -> Iterator[str]:
 
 
 def _apart_ms(found: Fitness, answers: Answers) -> float:
-    """At least; between asking and answer nobody knows."""
+    """The least by which a node's clock differs from ours. When it was read between question and answer is not known."""
     return max(found.wall_ms - answers.ended, answers.began + found.took_ms - found.wall_ms, 0)
 
 
@@ -193,7 +193,7 @@ def _clock(name: str, apart_ms: float) -> str:
 
 
 def _strange_keys(keys: Mapping[str, Sequence[str]], engine: str) -> Iterator[str]:
-    """Each pair of nodes needs one in common."""
+    """The objections to nodes that have no key in common with the first. Each pair of nodes needs one in common."""
     known = {name: set(each) for name, each in keys.items() if each}
     first = next(iter(known), "")
     for name, each in known.items():

@@ -112,7 +112,7 @@ def is_local(name: str, args: list[str], stdout_tty: bool) -> bool:
 
 
 def writes_file(name: str, args: list[str]) -> bool:
-    """Perhaps, and with rights that follow from the caller's umask."""
+    """Whether a call may write a file, whose rights follow from the caller's umask."""
     if name == "crm":
         return "save" in args
     return _any_option(args, ("output-to", "as-html", "save-xml"), {"crm_mon": "h", "crm_verify": "S"}.get(name, ""))

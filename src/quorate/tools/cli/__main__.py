@@ -35,7 +35,7 @@ def main() -> int:
 
 
 def _end(number: int, _frame: object) -> None:
-    """By the way of an exception, so that what stands in the cluster for the time of the call is taken back."""
+    """End the process on a signal, by an exception, so that what stands in the cluster for the time of the call is taken back."""
     for each in ENDING:
         signal.signal(each, signal.SIG_IGN)
     raise SystemExit(128 + number)

@@ -21,7 +21,7 @@ _SPACE = "http://clusterlabs.org/ns/pacemaker/access/"
 
 
 def access_text(top: etree._Element, permissions: Permissions, form: str) -> str:
-    """`form`: color, text or namespace."""
+    """The CIB as a text that shows a user's access to each part. `form`: color, text or namespace."""
     if form == "namespace":
         marked = _in_namespaces(top, permissions, "")
         text: str = etree.tostring(marked, encoding="unicode", pretty_print=True)

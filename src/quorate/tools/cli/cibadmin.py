@@ -139,7 +139,7 @@ def searches_long(args: list[str]) -> bool:
 
 
 def _told(output: Output, parsed: Parsed, kind: str) -> int:
-    """With `--output-as=xml`, what the command prints is one text in the document."""
+    """Run the command. With `--output-as=xml`, what the command prints is one text in the document."""
     if not output.xml:
         return _run(output.call, parsed, kind)
     text = io.StringIO()

@@ -116,7 +116,7 @@ class _Session:
     # ---- the files ---------------------------------------------------------------------------------------------------
 
     def local(self) -> str:
-        """This node's value, checked. CommandFailed(105) when there is none, (104) when it is damaged."""
+        """The value that this node has, checked. CommandFailed(105) when there is none, (104) when it is damaged."""
         node = _this_node(self.call)
         answer = _ask(self.call, courier.ReadSecret(resource=self.resource, parameter=self.parameter), (node,)).answers[
             node
@@ -186,7 +186,7 @@ def _sync(call: Invocation) -> int:
 
 
 def _ask(call: Invocation, work: courier.Work, nodes: tuple[str, ...] | None) -> courier.Outcome:
-    """Not having a cluster has the peer's code."""
+    """Ask nodes for some work. Without a cluster, the exit code is that of Pacemaker's cibsecret."""
     try:
         return run_errand(call.environ, work, nodes)
     except CommandFailed as failure:
@@ -201,7 +201,7 @@ def _this_node(call: Invocation) -> str:
 
 
 def _spread(call: Invocation, secrets: list[Secret]) -> int:
-    """To all nodes that are up; who is not gets them later, and is named."""
+    """Send secrets to all nodes that are up. A node that is not up is named, and gets them later."""
     away: set[str] = set()
     failed: dict[str, str] = {}
     for secret in secrets:

@@ -116,7 +116,8 @@ def _run(call: Invocation, parsed: Parsed, output: Output) -> int:
 
 
 def _tell_odd_option(call: Invocation, backend: Backend, name: str, value: str, set_id: str | None) -> None:
-    """Scripts may set any value, as with Pacemaker; what it counts as is said at once. Other programs have sets of their own."""
+    """Warn of an odd name or value of a cluster option. Scripts may set any value, as with Pacemaker; what it counts as is said at once.
+    Other programs have sets of their own."""
     from quorate.model.cib.nvpairs import BOOTSTRAP
     from quorate.model.options import CLUSTER, check_cluster_option  # the tables are not needed by the agents' calls
     from quorate.model.options.half_read import half_read_value

@@ -268,7 +268,7 @@ def _once(call: Invocation, parsed: Parsed, shape: str, shown: Shown) -> int:
 
 
 def _unreachable(call: Invocation, shape: str, failure: CommandFailed) -> int:
-    """Without a cluster the XML formats still give a document, and monitoring systems their line."""
+    """Report that the cluster cannot be reached. The XML formats still give a document, and monitoring systems their line."""
     if shape == "xml":
         root = new_result(call)
         call.out.write(finish_result(root, failure.code, (f"{call.name}: {failure.message}",)))
@@ -293,7 +293,7 @@ def _replace(path: str, text: str) -> None:
 
 
 def _go_to_background(call: Invocation, parsed: Parsed) -> None:
-    """Returns in a process of its own that holds nothing of the caller; the caller's process ends here."""
+    """Become a daemon. Returns in a process of its own that holds nothing of the caller; the caller's process ends here."""
     if not (parsed.get("output-to") or parsed.get("as-html")):
         raise CommandFailed(Exit.USAGE, "--daemonize requires at least one of --output-to and --external-agent")
     if os.fork():

@@ -80,7 +80,7 @@ def _refused(output: Output, text: str, code: int) -> int:
 
 
 def _name_for_agents(call: Invocation) -> str | None:
-    """An agent is told where it runs; no question to the cluster is needed."""
+    """The name of the node in an agent's environment. An agent is told where it runs; no question to the cluster is needed."""
     return call.environ.get("OCF_RESKEY_CRM_meta_on_node") or call.environ.get("OCF_RESKEY_CRM_meta_physical_host")
 
 

@@ -141,12 +141,12 @@ def _details(entry: Ticket) -> str:
 
 
 def _line(entry: Ticket, told: str) -> str:
-    """In columns, as the peer has them."""
+    """The line of a ticket, in Pacemaker's columns."""
     return f"{entry.id}\t{'granted' if entry.granted else 'revoked'}{' [standby]' if entry.standby else '':10} {told}".rstrip()
 
 
 def _states(output: Output, found: list[etree._Element], ticket: str | None) -> int:
-    """As they are stored; in the result document, the elements have another name."""
+    """Print the states of tickets as they are stored; in the result document, the elements have another name."""
     if output.root is None:
         return _write(output, "State XML:", found[0] if ticket is not None else _held("tickets", found))
     holder = output.element("tickets")
@@ -162,7 +162,7 @@ def _held(tag: str, found: list[etree._Element]) -> etree._Element:
 
 
 def _write(output: Output, title: str, element: etree._Element) -> int:
-    """As a document below the title or inside the result."""
+    """Print an element, as a document below the title or inside the result."""
     if output.root is not None:
         output.root.append(element)
     else:

@@ -105,7 +105,7 @@ def date(call: Invocation, text: str) -> tuple[int, Zone]:
 
 
 def later(moment: int, zone: Zone, span: Duration) -> int:
-    """Days and months are those of the calendar in `zone`."""
+    """The moment that lies a duration later. Days and months are those of the calendar in `zone`."""
     try:
         end = add_duration(moment + zone.offset(moment), span)
         calendar_moment(end)  # raises where there is no such day
@@ -133,7 +133,7 @@ def _duration(text: str) -> Duration:
 
 
 def duration_text(span: Duration) -> str:
-    """As the peer prints it: years, months and days, then the time as seconds and in words."""
+    """A duration as Pacemaker prints it: years, months and days, then the time as seconds and in words."""
     days = span.weeks * 7 + span.days
     text = ""
     if span.years:
@@ -153,7 +153,7 @@ def duration_text(span: Duration) -> str:
 
 
 def show(call: Invocation, moment: int, parsed: Parsed, written: Zone = UTC) -> str:
-    """In UTC, the `written` zone, or with --local the caller's."""
+    """The text of a moment in UTC, the `written` zone, or with --local the caller's."""
     if "seconds" in parsed:
         return str(moment + YEAR_ZERO)
     if "epoch" in parsed:

@@ -26,7 +26,7 @@ class _List(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def by_each_name(options: Iterable[Option]) -> tuple[Option, ...]:
-    """With a row of its own for each newer name, so that shells accept it."""
+    """The options, with a row of its own for each newer name, so that shells accept it."""
     return tuple(
         row
         for option in options
@@ -53,7 +53,7 @@ _TYPES = {ValueKind.TIME: "duration"}
 
 
 def show(output: Output, kind: str, *, everything: bool) -> int:
-    """`kind`: a key of _LISTS."""
+    """Print a list of options. `kind`: a key of _LISTS."""
     chosen = _LISTS[kind]
     if output.xml:
         _show_xml(output, chosen)

@@ -166,7 +166,7 @@ def ban(context: Context) -> int:
 
 
 def clear_expired(call: Invocation, output: Output, node: str | None) -> int:
-    """Of all resources."""
+    """Remove the expired moves and bans of all resources."""
     backend = open_backend(call)
     try:
         ws = resources.look(backend, call.now())

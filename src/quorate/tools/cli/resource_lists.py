@@ -236,7 +236,7 @@ def show_property(output: Output, ws: WorkingSet, name: str, key: str) -> int:
 
 
 def show_locations(output: Output, ws: WorkingSet, name: str, *, quiet: bool) -> int:
-    """`quiet`: names of nodes and nothing else, for scripts."""
+    """Print where a resource runs. `quiet`: names of nodes and nothing else, for scripts."""
     rsc = resources.require(ws, name, anonymous=True)
     places = resources.locations(rsc, name)
     if output.xml:

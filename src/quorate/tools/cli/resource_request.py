@@ -228,7 +228,7 @@ class Context(msgspec.Struct, kw_only=True):
         return resources.look(self.backend, self.call.now())
 
     def look_where(self) -> WorkingSet:
-        """For what depends on where something runs."""
+        """The working set for what depends on where something runs."""
         return resources.require_state(self.backend, self.look())
 
     def look_at(self) -> WorkingSet:

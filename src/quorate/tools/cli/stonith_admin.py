@@ -166,7 +166,8 @@ def _run(call: Invocation, parsed: Parsed, output: Output) -> int:
 
 
 def _refuse_unclear(parsed: Parsed) -> None:
-    """Power is a matter of one clear word: nothing is fenced, nor held for off, when more was said than is understood."""
+    """Refuse a command line that is not clear about what to fence. Power is a matter of one clear word: nothing is fenced, nor held for
+    off, when more was said than is understood."""
     said = list(dict.fromkeys(f"--{key} {value}" for key, value in parsed.items if key in (*_ACTIONS, "confirm")))
     if said and parsed.words:
         raise CommandFailed(Exit.USAGE, f"{parsed.words[0]!r} belongs to no option; nothing was done")

@@ -18,6 +18,6 @@ def given_ms(parsed: Parsed, option: str, default: int = 0) -> int:
 
 
 def check_times(parsed: Parsed, *options: str) -> None:
-    """Also where the command does not need them this time."""
+    """Check the times that these options give, also where the command does not need them this time."""
     for option in options:
         given_ms(parsed, option)

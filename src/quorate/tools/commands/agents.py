@@ -32,8 +32,8 @@ def standards() -> list[str]:
 
 
 def folders(environ: Mapping[str, str]) -> Folders:
-    """Of ocf, the distribution's come first, and another OCF_ROOT stands alone; of fence agents the project's own, as the executor looks
-    for them."""
+    """The folders in which agents are looked for. Of ocf, the distribution's come first, and another OCF_ROOT stands alone; of fence agents
+    the project's own, as the executor looks for them."""
     root = ocf_root(environ)
     own = (_shipped("resource"),) if root == OCF_ROOT else ()
     return Folders(ocf=(f"{root}/resource.d", *own), fence=(_shipped("fence"), *FENCE_DIRECTORIES), lsb=INIT_DIRECTORY)
@@ -93,7 +93,7 @@ def _is_program(path: str) -> bool:
 
 
 def _systemd_units() -> list[str]:
-    """Of a machine that runs systemd, as Pacemaker names them: a service without its suffix."""
+    """The units of a machine that runs systemd, as Pacemaker names them: a service without its suffix."""
     if not os.path.isdir(SYSTEMD_RUNS):
         return []
     found = {name for directory in units.DIRECTORIES for name in _listing(directory) if name.endswith(units.LISTED)}

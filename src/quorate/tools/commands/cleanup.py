@@ -19,7 +19,7 @@ from .resources import clear_history
 
 
 def forget_all(backend: Backend, resource: str | None, node: str | None, operation: str | None, interval_ms: int | None) -> None:
-    """None stands for all."""
+    """Clear the history of operations, not only the failures. None stands for all."""
     clear_history(backend, resource=resource, node=node, operation=operation, interval_ms=interval_ms, failures_only=False)
 
 

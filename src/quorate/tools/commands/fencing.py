@@ -51,7 +51,7 @@ def fence(
     delay_ms: int = 0,
     tag: str = "",
 ) -> None:
-    """`action`: off, reboot or on. Returns when it is done. CommandFailed says why not. `tag`: for the logs."""
+    """Fence a node. `action`: off, reboot or on. Returns when it is done. CommandFailed says why not. `tag`: for the logs."""
     backend.request(
         "fence",
         timeout=timeout_ms / 1000 + max(0, delay_ms) / 1000 + MARGIN_SECONDS,
@@ -70,7 +70,8 @@ def confirm(backend: Backend, target: str, *, forced: bool = False) -> None:
 
 
 def cost_of_wrong_word(backend: Backend, target: str) -> str:
-    """Of the word that the node is off, by what it has won in the store of two nodes. "": nothing, or it is unknown: this is for advice."""
+    """What it costs to confirm wrongly that a node is off, by what it has won in the store of two nodes. "": nothing, or it is unknown:
+    this is for advice."""
     try:
         values = backend.attributes(won.ATTRIBUTE, node=target)
     except CommandFailed:
@@ -95,7 +96,8 @@ def history(backend: Backend, target: str | None) -> list[protocol.FenceRecord]:
 
 
 def newest_first(records: Iterable[protocol.FenceRecord]) -> list[protocol.FenceRecord]:
-    """`records`: oldest first, as the log has them; the times alone do not tell two of one second apart."""
+    """Sort fencing records, the newest first. `records`: oldest first, as the log has them; the times alone do not tell two of one second
+    apart."""
     return sorted(reversed(list(records)), key=lambda record: -(record.ended_at or record.began_at))
 
 
@@ -131,7 +133,8 @@ class Ran(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def run_agent(agent: str, action: str, parameters: Mapping[str, str], seconds: float) -> Ran:
-    """`parameters`: of the device, with those that are not for its agent. CommandFailed(105) when there is no such agent here."""
+    """Run a fence agent on this machine. `parameters`: of the device, with those that are not for its agent. CommandFailed(105) when there
+    is no such agent here."""
     path = agents.path_of({}, "stonith", None, agent)
     if path is None:
         raise NotFound(f"Agent {agent} not found")

@@ -47,7 +47,7 @@ def lifetime_end(text: str | None, now: float) -> int | None:
 
 
 def require_node(ws: WorkingSet, name: str) -> str:
-    """As the cluster spells it."""
+    """A node's name as the cluster spells it. Raises NotFound."""
     if name not in ws.node_by_name:
         raise NotFound(f"Node '{name}' not found")
     return ws.node_by_name[name].name
@@ -164,7 +164,7 @@ def clear(
 
 
 def _drop(backend: Backend, resource: str, *, prefer: bool, banned: tuple[str, ...], ws: WorkingSet) -> None:
-    """Before a new preference: an old one, and a ban of the node that is now wanted."""
+    """Delete what is in the way of a new preference: an old one, and a ban of the node that is now wanted."""
     present = {str(e.get("id")) for e in _constraints(backend).iterfind("rsc_location")}
     wanted = [f"cli-prefer-{resource}"] * prefer + [f"cli-ban-{resource}-on-{node}" for node in banned]
     for id in wanted:
@@ -183,7 +183,7 @@ def _names(location: etree._Element, node: str) -> bool:
 
 
 def _has_expired(location: etree._Element, now: int) -> bool:
-    """Its rules have an end, and that is past."""
+    """Whether a constraint's rules have an end, and that is past."""
     ends = [date.get("end") for date in location.iterfind("rule/date_expression") if date.get("operation") in ("lt", "in_range")]
     return bool(ends) and all(end is not None and _is_past(end, now) for end in ends)
 
@@ -202,8 +202,8 @@ def _location(id: str, resource: str, promoted: bool) -> etree._Element:
 
 
 def _rule(location: etree._Element, id: str, score: str, promoted: bool) -> etree._Element:
-    """The role of a location does not count for its rules. Pacemaker's command leaves theirs out, so that its ban for a time stops what it
-    was to demote."""
+    """Add a rule to a location. The role of a location does not count for its rules. Pacemaker's command leaves theirs out, so that its ban
+    for a time stops what it was to demote."""
     rule = etree.SubElement(location, "rule", id=id, score=score)
     rule.set("boolean-op", "and")
     if promoted:

@@ -12,7 +12,7 @@ from ..failure import CommandFailed, Exit, NoSuchNode
 
 
 class NodeEntry(msgspec.Struct, frozen=True, kw_only=True):
-    """`kind`: "cluster", "remote" or "guest". `configured`: it has an element in the nodes section."""
+    """A node in the list of nodes. `kind`: "cluster", "remote" or "guest". `configured`: it has an element in the nodes section."""
 
     id: str
     name: str

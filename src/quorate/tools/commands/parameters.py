@@ -55,7 +55,8 @@ def set_parameter(
     force: bool = False,
     recursive: bool = False,
 ) -> list[ParameterChange]:
-    """`force`, or a certain set or pair: of this resource alone. Nothing is changed when CommandFailed is raised."""
+    """Set a parameter or a meta attribute of a resource. `force`, or a certain set or pair: of this resource alone. Nothing is changed when
+    CommandFailed is raised."""
     names = [resource, *(_colocated(backend, resource) if recursive else ())]
     is_alone = force or set_id is not None or pair_id is not None
     changes = []
@@ -80,7 +81,8 @@ def delete_parameter(
     pair_id: str | None = None,
     force: bool = False,
 ) -> list[ParameterChange]:
-    """Empty when there was nothing to delete. `force`: of this resource alone."""
+    """Delete a parameter or a meta attribute of a resource, and return the changes. Empty when there was nothing to delete. `force`: of
+    this resource alone."""
     element = element_of(backend, resource)
     targets = [(element, "")] if force else _targets(element, name, kind, "delete")
     changes = []

@@ -53,8 +53,8 @@ def look(backend: Backend, now: int) -> WorkingSet:
 
 
 def require_state(backend: Backend, ws: WorkingSet) -> WorkingSet:
-    """For whoever asks what runs where: what a user may not see does not count as stopped. CommandFailed(4). A node that has not joined
-    the cluster yet has no states to hide."""
+    """Return `ws` if the user may see what runs where, else raise CommandFailed(4): what a user may not see does not count as stopped. A
+    node that has not joined the cluster yet has no states to hide."""
     if backend.live and ws.cib.find("status/node_state") is None:
         reply = backend.status()
         if reply.configuration_synced and b"<node_state" not in (reply.cib or b""):
@@ -67,7 +67,7 @@ def not_found(name: str) -> CommandFailed:
 
 
 def require(ws: WorkingSet, name: str, *, anonymous: bool = False) -> Resource:
-    """By id, or by the name that instances of a clone share (with `anonymous`: of an anonymous one). CommandFailed(105)."""
+    """Find a resource by id, or by the name that instances of a clone share (with `anonymous`: of an anonymous one). CommandFailed(105)."""
     found = find(ws, name, anonymous=anonymous)
     if found is None:
         raise not_found(name)
@@ -270,15 +270,15 @@ def fail(backend: Backend, resource: str, node: str) -> None:
 
 
 def wait(backend: Backend, timeout_ms: int) -> None:
-    """Until the cluster has nothing left to do. CommandFailed(124) after the time."""
+    """Wait until the cluster has nothing left to do. CommandFailed(124) after the time."""
     backend.request("wait-idle", timeout=timeout_ms / 1000 + 5, timeout_ms=timeout_ms)
 
 
 def wait_for(
     backend: Backend, reached: Callable[[WorkingSet, bool], bool], timeout_ms: int, wall: Callable[[], int]
 ) -> bool:
-    """Until `reached` (told also whether the cluster is idle) says so, whatever else the cluster does. False: the time is
-    over, or nothing is left to do and it has not come."""
+    """Wait until `reached` (told also whether the cluster is idle) says so, whatever else the cluster does. False: the time is over, or
+    nothing is left to do and it has not come."""
     until = time.clock_gettime_ns(time.CLOCK_BOOTTIME) + timeout_ms * MILLISECOND
     while True:
         left_ms = (until - time.clock_gettime_ns(time.CLOCK_BOOTTIME)) // MILLISECOND
@@ -306,7 +306,7 @@ def where(ws: WorkingSet, name: str) -> list[Node]:
 
 
 def is_back(now: WorkingSet, before: WorkingSet, name: str, *, is_idle: bool) -> bool:
-    """As much of it runs as `before`. Promotions are waited for while the cluster is at work: an agent may ask for its own
+    """Whether as much of a resource runs as `before`. Promotions are waited for while the cluster is at work: an agent may ask for its own
     only at a later monitor."""
     running, promoted = active(now, name)
     ran, were_promoted = active(before, name)

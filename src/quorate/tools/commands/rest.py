@@ -1,4 +1,4 @@
-"""Before nodes go into standby: which services would run nowhere then.
+"""Which services would run nowhere if some nodes went into standby.
 
 It is said on standard error and asked at a terminal. A script goes on as with Pacemaker, whose crm_standby knows no such question: what
 is in standby comes back with one command.

@@ -28,7 +28,7 @@ _MAJOR = lazy_pattern(r"pacemaker-(\d+)\.")
 
 
 class Retired(msgspec.Struct, frozen=True, kw_only=True):
-    """`element`: where it stands. `is_error`: it is not accepted at all."""
+    """An outdated spelling in a configuration. `element`: where it stands. `is_error`: it is not accepted at all."""
 
     element: etree._Element
     is_error: bool
@@ -36,7 +36,7 @@ class Retired(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def retired(cib: etree._Element) -> Iterator[Retired]:
-    """Of a `cib` element, in the order of the document's sections."""
+    """The outdated spellings in a `cib` element, in the order of the document's sections."""
     configuration = cib.find("configuration")
     if configuration is None:
         return

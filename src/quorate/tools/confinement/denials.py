@@ -23,7 +23,7 @@ _OF_SELINUX, _OF_APPARMOR = re.compile(r":quorate_([a-z]+)_t\b"), re.compile(r"\
 
 
 class Denial(msgspec.Struct, frozen=True):
-    """`at`: wall seconds. `what`: the access and its object, in the kernel's words."""
+    """An access that SELinux or AppArmor has denied. `at`: wall seconds. `what`: the access and its object, in the kernel's words."""
 
     role: str
     at: float
@@ -36,7 +36,7 @@ def recent(log: Path = AUDIT_LOG) -> list[Denial]:
 
 
 def parse(lines: Iterable[str]) -> Iterator[Denial]:
-    """Without what was only logged, and without the denials of trials."""
+    """The denials in lines of a log, without what was only logged, and without the denials of trials."""
     for line in lines:
         if "quorate" not in line:
             continue

@@ -31,7 +31,7 @@ class Refused(Exception):
 
 
 def install() -> list[str]:
-    """Returns for which of the two it was done. Raises Refused, OSError."""
+    """Install the policies for AppArmor and SELinux. Returns for which of the two it was done. Raises Refused, OSError."""
     done = []
     if _has_apparmor():
         for source, place in (("apparmor-abstraction", "abstractions/quorate"), ("apparmor", "quorate")):
@@ -74,7 +74,8 @@ def remove() -> bool:
 
 
 def _remove_profiles() -> None:
-    """By their names: the administrator's files may have a mistake. Their processes go on unconfined."""
+    """Unload and delete the AppArmor profiles. They are unloaded by their names: the administrator's files may have a mistake. Their
+    processes go on unconfined."""
     loaded = processes.text_of(str(LOADED)) if _is_live(APPARMOR) else ""
     if names := [name for role in confinement.ROLES if f"{(name := confinement.name_of(APPARMOR, role))} (" in loaded]:
         _run("apparmor_parser", "--remove", given="".join(f"profile {name} {{}}\n" for name in names))
@@ -91,7 +92,7 @@ def _has_apparmor() -> bool:
 
 
 def _has_selinux() -> bool:
-    """Also while it is switched off: the module is there when somebody switches it on."""
+    """Whether SELinux is installed, also while it is switched off: the module is there when somebody switches it on."""
     policies = SELINUX_CONFIG.parent.glob("*/policy/policy.*")
     return shutil.which("semodule", path=PROGRAMS) is not None and SELINUX_CONFIG.exists() and any(policies)
 
@@ -119,7 +120,7 @@ def _relabel() -> None:
 
 
 def _run(program: str, *words: str, given: str = "") -> str:
-    """Raises Refused."""
+    """Run a program, and return its output. Raises Refused."""
     argv = [shutil.which(program, path=PROGRAMS) or program, *words]
     done = subprocess.run(argv, input=given, capture_output=True, text=True, check=False)
     if done.returncode:

@@ -32,14 +32,15 @@ _SHOW = {
 
 
 def problems() -> list[Problem]:
-    """Of this machine. None where its kernel has neither SELinux nor AppArmor."""
+    """The problems with confinement on this machine. There are none where its kernel has neither SELinux nor AppArmor."""
     module = processes.module()
     running = processes.running(module) if module else []
     return list(judged(module, running, denials.recent() if any(each.is_confined for each in running) else ()))
 
 
 def judged(module: str, running: Sequence[Process], denied: Sequence[Denial]) -> Iterator[Problem]:
-    """A denial counts for a day, or until the process is replaced."""
+    """The problems of processes that are not confined, or were denied something. A denial counts for a day, or until the process is
+    replaced."""
     alike: dict[tuple[Said, Said, tuple[str, ...]], list[str]] = {}
     for process in running:
         if not process.is_confined and (told := _outside(module, process)) is not None:
@@ -90,7 +91,7 @@ def _for_apparmor(role: str, need: Need) -> tuple[str, ...]:
 
 
 def _for_selinux(role: str, need: Need) -> tuple[str, ...]:
-    """In its usual place a file has only lost its label."""
+    """The commands that give a file its SELinux label. In its usual place a file has only lost its label."""
     usual = {"run": "/run/quorate", "state": "/var/lib/quorate", "store": f"/var/lib/quorate-{role}"}.get(need.use)
     place = _place(need)
     relabel = f"restorecon -R {shlex.quote(place)}"
@@ -103,7 +104,7 @@ def _for_selinux(role: str, need: Need) -> tuple[str, ...]:
 
 
 def _place(need: Need) -> str:
-    """For a module, the folder that has all modules."""
+    """The path that needs a rule. For a module, that is the folder that has all modules."""
     if need.use != "code":
         return need.path
     path = Path(need.path)

@@ -17,7 +17,8 @@ _ROLES = {f"quorate-{role}": role for role in confinement.ROLES}
 
 
 class Process(msgspec.Struct, frozen=True, kw_only=True):
-    """`began`: wall seconds. `is_enforced`: denials are not only logged. `outside`: why it is not confined; None: it does not say."""
+    """A running process and its confinement. `began`: wall seconds. `is_enforced`: denials are not only logged. `outside`: why it is not
+    confined; None: it does not say."""
 
     role: str
     id: int
@@ -29,7 +30,7 @@ class Process(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def text_of(path: str, root: Path = ROOT) -> str:
-    """"" where it cannot be read."""
+    """The text of a file; "" where it cannot be read."""
     try:
         return (root / path.lstrip("/")).read_text(errors="replace")
     except OSError:
@@ -41,7 +42,7 @@ def module(root: Path = ROOT) -> str:
 
 
 def running(active: str, root: Path = ROOT) -> list[Process]:
-    """Of each role the oldest: the console has forks. Not those of containers and test clusters."""
+    """The running processes, of each role the oldest: the console has forks. Not those of containers and test clusters."""
     found = (_process(active, int(name), root) for name in os.listdir(root / "proc") if name.isdecimal())
     oldest = {each.role: each for each in sorted(filter(None, found), key=lambda each: (-each.began, -each.id))}
     return [oldest[role] for role in confinement.ROLES if role in oldest]
@@ -70,7 +71,7 @@ def _process(active: str, number: int, root: Path) -> Process | None:
 
 
 def _note(descriptors: Path) -> Unconfined | None:
-    """Only root may look."""
+    """The note in which a process says why it is not confined. Only root may look."""
     try:
         names = list(descriptors.iterdir())
     except OSError:

@@ -16,7 +16,7 @@ _SEVERAL = ("bond", "team")  # interfaces that are several cables
 
 
 def own_cards() -> dict[str, Card]:
-    """By address."""
+    """This machine's network cards, by address."""
     try:
         done = subprocess.run(
             ["ip", "-details", "-json", "address"],

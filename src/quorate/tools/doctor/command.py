@@ -70,5 +70,5 @@ def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, cod
 
 
 def _read(file: str) -> Cib:
-    """Raises OSError, CibError."""
+    """Read a CIB from a file. Raises OSError, CibError."""
     return Cib.parse(from_process("quorate", []).read_file(file))

@@ -44,8 +44,8 @@ TROUBLES_SECONDS = 5.0
 
 
 class Gathered(msgspec.Struct, frozen=True, kw_only=True):
-    """`looked`: what the findings rest on, for people. `unseen`: what could not be looked at, with the remedy. `is_stopped`: no
-    manager answers here."""
+    """The facts that were gathered for the doctor. `looked`: what the findings rest on, for people. `unseen`: what could not be looked at,
+    with the remedy. `is_stopped`: no manager answers here."""
 
     facts: Facts
     looked: str
@@ -54,7 +54,8 @@ class Gathered(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def gather(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> Gathered:
-    """`cib`: judged in place of the cluster's own configuration, which is not asked then. Raises SettingsError."""
+    """Gather the facts about this machine and the cluster. `cib`: judged in place of the cluster's own configuration, which is not asked
+    then. Raises SettingsError."""
     settings = read_settings(config)
     found = list(examine_machine(settings))
     problems = (*(each for each in found if not _is_refused(each)), *_room(settings), *storage_files.problems())
@@ -96,7 +97,7 @@ def _of_disk(facts: Facts, unseen: list[str]) -> tuple[Facts, str]:
 
 
 def _room(settings: Settings) -> Iterator[courier.Problem]:
-    """On the disk that holds the state; that may not exist yet."""
+    """The problem of too little room on the disk that holds the state. The state's directory may not exist yet."""
     place = next((path for path in (Path(settings.state_dir), *Path(settings.state_dir).parents) if path.exists()), Path("/"))
     found = os.statvfs(place)
     problem = problem_of_room(settings.state_dir, found.f_bfree * found.f_frsize, found.f_blocks * found.f_frsize)
@@ -105,7 +106,8 @@ def _room(settings: Settings) -> Iterator[courier.Problem]:
 
 
 def _is_refused(problem: courier.Problem) -> bool:
-    """It says nothing of the node, but of who has looked: monitoring as a rule, and not root."""
+    """Whether a problem is only a lack of rights. Then it says nothing of the node, but of who has looked: monitoring as a rule, and not
+    root."""
     return os.geteuid() != 0 and problem.is_refused
 
 

@@ -15,7 +15,7 @@ class ZoneFacts(TypedDict):
 
 
 def own_zone(variable: str | None) -> ZoneFacts:
-    """`variable`: TZ of the daemons, None where it is not set."""
+    """The facts about this machine's time zone. `variable`: TZ of the daemons, None where it is not set."""
     found, now = find_zone(variable, _read), int(time.time())
     name = os.path.realpath(LOCAL_FILE).partition(f"{DIRECTORY}/")[2] if variable is None else found.name
     return ZoneFacts(zone=name or _offset_text(found.offset(now)), offsets=found.offsets(now))

@@ -13,7 +13,7 @@ _MOUNTS = Path("/proc/self/mountinfo")
 
 
 def problems(mounts: Path = _MOUNTS) -> Iterator[Problem]:
-    """Of a node that runs. What cannot be read says nothing."""
+    """The problem of a running node that has no cgroups to write to. What cannot be read says nothing."""
     try:
         lines = mounts.read_text(errors="replace").splitlines()
     except OSError:

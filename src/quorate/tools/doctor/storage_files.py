@@ -47,12 +47,12 @@ def has_sets(state: Path) -> bool:
 
 
 def _problem(code: str, place: str, what: Said, remedy: Said, *lines: str) -> Problem:
-    """`lines`: to write or to type, as they are."""
+    """A problem that is not fatal, with its remedy. `lines`: to write or to type, as they are."""
     return Problem(code=code, place=place, said=with_remedy(what, remedy), fatal=False, lines=lines)
 
 
 def _text(path: Path) -> str | None:
-    """None: there is no such file. Raises OSError for one that may not be read."""
+    """The text of a file. None: there is no such file. Raises OSError for one that may not be read."""
     try:
         with path.open("rb") as file:
             return file.read(FILE_BYTES_MAX).decode(errors="replace")
@@ -83,7 +83,8 @@ def _lvm(root: Path) -> Iterator[Problem]:
 
 
 def is_admitted(patterns: list[str], device: str) -> bool:
-    """By the first pattern that fits: `a|REGEX|` or `r|REGEX|`, between any two equal signs. Source: lvm.conf(5)."""
+    """Whether an LVM filter admits a device, by the first pattern that fits: `a|REGEX|` or `r|REGEX|`, between any two equal signs. Source:
+    lvm.conf(5)."""
     for pattern in patterns:
         verdict, opening, rest = pattern[:1], pattern[1:2], pattern[2:]
         expression = rest.removesuffix(_CLOSING.get(opening, opening))

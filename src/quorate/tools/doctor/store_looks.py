@@ -20,7 +20,7 @@ PASSING = ("", "not-off", "no-right", "meeting", "starting", "leaving", "slow", 
 
 
 def problems(settings: Settings) -> Iterator[Problem]:
-    """Of a node that runs."""
+    """The problems with the store of a node that runs."""
     if settings.node not in settings.store.nodes:
         return
     try:

@@ -30,7 +30,7 @@ def read_configuration(directory: Path) -> Cib | None:
 
 
 def _records(directory: Path, first: int, position: Position, journals: list[int]) -> list[tuple[Position, bytes]]:
-    """As long as each journal follows from the one before it."""
+    """The records of the journals from `first` on, as long as each journal follows from the one before it."""
     records: list[tuple[Position, bytes]] = []
     for number in (number for number in journals if number >= first):
         journal = parse_journal(number, (directory / f"journal-{number}").read_bytes())

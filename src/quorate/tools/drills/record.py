@@ -17,7 +17,8 @@ _SECONDS = 20.0
 
 
 def read(state_dir: str | Path) -> Record:
-    """Empty where there is none or a damaged one: it only tells of the past. Raises OSError where it may not be read."""
+    """Read the record of drills. It is empty where there is no file or a damaged one: it only tells of the past. Raises OSError where it
+    may not be read."""
     try:
         with open(Path(state_dir, NAME), "rb") as file:
             return parse(file.read(BYTES_MAX)) or Record()
@@ -37,7 +38,7 @@ def keep(state_dir: str | Path, news: Record) -> None:
 
 
 def tell(environ: Mapping[str, str], news: Record, nodes: tuple[str, ...]) -> tuple[str, ...]:
-    """On all `nodes`. Answers with those that could not keep it."""
+    """Have all `nodes` keep news of drills. Returns those that could not keep it."""
     try:
         outcome = run_errand(environ, KeepDrills(news=news), nodes, seconds=_SECONDS)
     except CommandFailed:

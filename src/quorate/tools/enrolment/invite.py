@@ -31,8 +31,8 @@ TALKS_MAX = 8  # at once
 
 
 class Invitation(msgspec.Struct):
-    """`waiting`: nodes that may still fetch their files; `fetching`: that were sent the key just now; `unsure`: that have not
-    said that their files are written."""
+    """The state of an invitation. `waiting`: nodes that may still fetch their files; `fetching`: that were sent the key just now; `unsure`:
+    that have not said that their files are written."""
 
     waiting: list[str]
     fetching: list[str] = msgspec.field(default_factory=list)
@@ -92,7 +92,8 @@ class Listener:
         self._over = asyncio.Event()
 
     async def serve(self, addresses: Sequence[str], port: int, seconds: float, ready: Callable[[str], None]) -> None:
-        """Until the invitation is over or `seconds` are. `ready` gets an address that listens. Raises CommandFailed when none can."""
+        """Serve the invited nodes until the invitation is over or `seconds` are. `ready` gets an address that listens. Raises CommandFailed
+        when none can."""
         servers: list[asyncio.Server] = []
         troubles = []
         try:
@@ -132,7 +133,8 @@ class Listener:
         talk.add_done_callback(self._talks.pop)
 
     def _has_room(self) -> bool:
-        """For one more the oldest goes that is at no invited node's address: who connects and says nothing keeps nobody out."""
+        """Whether there is room for one more connection. To make room, the oldest goes that is at no invited node's address: who connects
+        and says nothing keeps nobody out."""
         if len(self._talks) < TALKS_MAX:
             return True
         expected = [address for guest in self._guests.values() for address in guest.addresses]
@@ -195,7 +197,7 @@ class Listener:
 
 
 def is_among(peer: str, addresses: Collection[str]) -> bool:
-    """Addresses may be written in several ways; the peer's can name its interface."""
+    """Whether a peer's address is one of these. Addresses may be written in several ways; the peer's can name its interface."""
     plain = ipaddress.ip_address(peer.partition("%")[0])
     return any(plain == ipaddress.ip_address(each.partition("%")[0]) for each in addresses)
 
@@ -235,7 +237,8 @@ def invite(nodes: tuple[str, ...], minutes: int, port: int, config: str | None) 
 
 
 def hold(settings: Settings, text: str, named: Sequence[str], minutes: int, port: int = enrolment.PORT) -> int:
-    """`text`: the file that the new nodes get, of `settings`. Raises CommandFailed."""
+    """Invite nodes, and wait until they have fetched their files. `text`: the file that the new nodes get, of `settings`. Raises
+    CommandFailed."""
     key = carried(settings)
     addresses = [link.addresses[settings.node] for link in settings.links if not isinstance(link, SerialLink)]
     if not addresses:

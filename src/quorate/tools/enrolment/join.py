@@ -50,7 +50,7 @@ class Wishes(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def judge(offered: enrolment.Configuration, wishes: Wishes, is_local: Callable[[str], bool], uname: str) -> Plan:
-    """Raises CommandFailed with what is against it."""
+    """Judge an offered configuration, and plan what to write. Raises CommandFailed with what is against it."""
     try:
         source = Settings.parse(offered.text, "quorate.toml of the other node")
         node = wishes.node or _node_here(source, offered.invited, is_local, uname)
@@ -82,7 +82,8 @@ def judge(offered: enrolment.Configuration, wishes: Wishes, is_local: Callable[[
 
 
 def check_clock(offered: enrolment.Configuration, wall_ms: int) -> None:
-    """Raises CommandFailed where the two clocks are so far apart that histories and certificates make no sense."""
+    """Compare this machine's clock with the cluster's. Raises CommandFailed where the two clocks are so far apart that histories and
+    certificates make no sense."""
     apart = abs(offered.wall_ms - wall_ms) if offered.wall_ms else 0
     if apart > CLOCK_MS_MAX:
         raise CommandFailed(
@@ -170,7 +171,7 @@ async def fetch(
 async def _visit(
     address: str, port: int, code: bytes, decide: Callable[[enrolment.Configuration], Plan], target: Path, own: str
 ) -> Plan:
-    """`own`: the address to come from; "": as the kernel chooses."""
+    """Connect to the inviting node, and fetch the files. `own`: the address to come from; "": as the kernel chooses."""
     place = f"{address} port {port}"
     try:
         async with asyncio.timeout(SECONDS):
@@ -234,7 +235,7 @@ async def _converse(
 
 
 def _refusal(why: str) -> enrolment.Refusal:
-    """As much of it as the other side takes."""
+    """A refusal with as much of the reason as the other side takes."""
     return enrolment.Refusal(why=why.encode()[: enrolment.REQUEST_BYTES_MAX // 2].decode(errors="ignore"))
 
 
@@ -313,7 +314,8 @@ def join(
 
 
 def _asked_for() -> str:
-    """From the terminal, which does not show it, or else the first line of standard input. Raises CommandFailed without any."""
+    """Read the code from the terminal, which does not show it, or else the first line of standard input. Raises CommandFailed without
+    any."""
     typed: str = click.prompt("Code", hide_input=True, err=True) if sys.stdin.isatty() else sys.stdin.readline(_LINE_MAX)
     if not typed.strip():
         raise CommandFailed(

@@ -25,7 +25,7 @@ from ..setup.files import read_keys
 
 
 class Carried(msgspec.Struct, frozen=True, kw_only=True):
-    """`marks`: by which a key that is there already is known again; they tell nothing of it."""
+    """A key as it travels to a new node. `marks`: by which a key that is there already is known again; they tell nothing of it."""
 
     text: str
     marks: tuple[str, ...]
@@ -35,7 +35,7 @@ class Carried(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def carried(settings: Settings) -> Carried:
-    """This node's. Raises AuthKeyError."""
+    """This node's key. Raises AuthKeyError."""
     return _corosyncs() if settings.engine == "corosync" else of_file(read_keys(Path(settings.key_file)))
 
 
@@ -62,7 +62,7 @@ def place_of(settings: Settings) -> Path:
 
 
 def marks_at(settings: Settings) -> tuple[str, ...]:
-    """Of the key that is there; none for one that cannot be used."""
+    """The fingerprints of the key that is there; none for one that cannot be used."""
     path = place_of(settings)
     try:
         if settings.engine == "corosync":

@@ -103,7 +103,7 @@ class Talk:
 
 
 async def _whole(reading: Coroutine[object, object, bytes]) -> bytes:
-    """Raises Broken."""
+    """Await a read from the connection. Raises Broken if it fails."""
     try:
         return await reading
     except asyncio.IncompleteReadError:

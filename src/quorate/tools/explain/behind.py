@@ -51,7 +51,7 @@ def _value(name: str, node: Node) -> str:
 
 
 def shortage(rsc: Resource, node: Node) -> str | None:
-    """Of which capacity the node has too little for the resource and what must be with it."""
+    """The capacities of which the node has too little for the resource and what must be with it. None if there are none."""
     needs: dict[str, int] = {}
     left = dict(node.capacity)
     for part in colocated_resources(rsc):

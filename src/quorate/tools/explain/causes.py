@@ -31,8 +31,8 @@ def find(ws: WorkingSet, name: str) -> Resource | None:
 
 
 def explain(done: Schedule, rsc: Resource, asked: frozenset[int] = frozenset()) -> Explanation:
-    """`done` was scheduled with `explained=True`; `rsc` is a primitive of its working set. `asked`: resources that depend on this one, and
-    for whose sake it is explained."""
+    """Explain where a primitive runs, and why. `done` was scheduled with `explained=True`; `rsc` is a primitive of its working set.
+    `asked`: resources that depend on this one, and for whose sake it is explained."""
     ws = done.working_set
     assert ws is not None
     chosen = rsc.assigned
@@ -64,7 +64,8 @@ def explain(done: Schedule, rsc: Resource, asked: frozenset[int] = frozenset()) 
 
 
 def _nodes_for(ws: WorkingSet, rsc: Resource) -> list[Node]:
-    """The container of a bundle is there for its own instance, and this runs nowhere else. That needs no reason."""
+    """The nodes for which a resource's place is explained. The container of a bundle is there for its own instance, and this runs nowhere
+    else. That needs no reason."""
     bundle = rsc.top_with_bundle.bundle
     own = [each.node for each in bundle.replicas if each.child is rsc and each.node is not None] if bundle is not None else []
     usual = own or [node for node in ws.ordered_nodes if not node.is_bundle_node]
@@ -94,7 +95,7 @@ def _needed(done: Schedule, rsc: Resource, view: Explanation, asked: frozenset[i
 
 
 def _around(rsc: Resource) -> list[str]:
-    """Of what runs inside a bundle: its container, and the connection into it."""
+    """What is around a resource that runs inside a bundle: its container, and the connection into it."""
     bundle = rsc.top_with_bundle.bundle
     replicas = [each for each in bundle.replicas if each.child is rsc] if bundle is not None and bundle.has_our_daemon else []
     return [part.id for each in replicas for part in (each.container, each.remote) if part is not None]

@@ -27,7 +27,7 @@ from . import causes, text, trials
 
 
 def read_cib(call: Invocation, file: str | None) -> etree._Element:
-    """From the file, or from the cluster. CommandFailed with Pacemaker's code."""
+    """Read the CIB from the file, or from the cluster. CommandFailed with Pacemaker's code."""
     if file is not None:
         try:
             data = call.read_file(file)

@@ -10,7 +10,8 @@ from quorate.model.words import in_words
 
 
 class Because(msgspec.Struct, frozen=True, kw_only=True):
-    """`kind` says what `subject` is: a constraint's id, an attribute, an option, an operation or a resource."""
+    """One cause in an explanation. `kind` says what `subject` is: a constraint's id, an attribute, an option, an operation or a
+    resource."""
 
     kind: str  # Cause in lower case with dashes: location, colocation, fail-count, standby, ...
     subject: str | None = None
@@ -24,7 +25,7 @@ class Because(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def of_fencing(kind: str, node: str, reason: Said | None) -> Because:
-    """That a node must be fenced, and why."""
+    """The cause that a node must be fenced, and why."""
     said = reason if isinstance(reason, Sentence) else msgspec.UNSET
     return Because(kind=kind, node=node, detail=None if reason is None else in_words(reason), said=said)
 
@@ -39,7 +40,7 @@ class NodeView(msgspec.Struct, kw_only=True):
 
 
 class Explanation(msgspec.Struct, kw_only=True):
-    """Of one primitive (an instance of a clone or a member of a group is one of its own)."""
+    """The explanation for one primitive. An instance of a clone or a member of a group has one of its own."""
 
     resource: str
     role: str  # now

@@ -28,8 +28,8 @@ _ORDER: tuple[State, ...] = ("failed", "stopped", "unknown", "blocked", "partly"
 
 
 class Line(msgspec.Struct, frozen=True, kw_only=True):
-    """`serves`: it does its work, perhaps not everywhere. `cause`: why not, or why not everywhere. `failed_on`: other nodes where it has
-    failed, so that it may not start there."""
+    """A resource's line in the overview. `serves`: it does its work, perhaps not everywhere. `cause`: why not, or why not everywhere.
+    `failed_on`: other nodes where it has failed, so that it may not start there."""
 
     resource: str
     state: State
@@ -51,12 +51,12 @@ def overview(root: etree._Element, now: int, reply: StatusReply | None, as_json:
 
 
 def _is_hidden(points: tuple[Point, ...]) -> bool:
-    """Whoever may not read the status would see everything stopped."""
+    """Whether the states of the nodes are hidden from this user. Whoever may not read the status would see everything stopped."""
     return any(point.code == "nodes-hidden" for point in points)
 
 
 def resources(done: Schedule) -> Iterator[Line]:
-    """Those that are configured, and what still runs of others; what is wrong first."""
+    """The lines of the resources that are configured, and of what still runs of others. What is wrong comes first."""
     ws = done.working_set
     assert ws is not None
     failures = with_failures(ws)
@@ -76,7 +76,7 @@ def _line(done: Schedule, rsc: Resource, state: State) -> Line:
 
 
 def _cause(done: Schedule, parts: list[Resource]) -> str:
-    """Of the first part that does not run or is not as it should be."""
+    """The cause, in words, for the first part that does not run or is not as it should be."""
     views = [causes.explain(done, part) for part in parts]
     for view in views:
         if view.running_on and not view.blocked and not view.failures and not view.not_running:

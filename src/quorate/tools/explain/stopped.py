@@ -35,7 +35,7 @@ def holders(rsc: Resource) -> Iterator[Resource]:
 
 
 def why_stopped(ws: WorkingSet, rsc: Resource, view: Explanation) -> Iterator[Because]:
-    """Nothing is to run: what asked for that, or that no node is left."""
+    """Why a resource is not to run: what asked for that, or that no node is left."""
     told = False
     held = held_stopped(rsc)
     if held is not None:
@@ -85,7 +85,7 @@ def _no_quorum(ws: WorkingSet) -> Because | None:
 
 
 def _stopped_by_failure(rsc: Resource) -> Because | None:
-    """By on-fail=stop, and for a while by the reconnect_interval of a remote node."""
+    """The cause of a resource that a failure keeps stopped: by on-fail=stop, and for a while by the reconnect_interval of a remote node."""
     for reason in rsc.reasons:
         if reason.cause is Cause.TARGET_ROLE and reason.subject in _STOPPED_BY_FAILURE:
             last = failures.newest(failures.kin(rsc), None)
@@ -95,7 +95,7 @@ def _stopped_by_failure(rsc: Resource) -> Because | None:
 
 
 def _ruled_out(rsc: Resource, view: Explanation) -> Because | None:
-    """By one kind of cause on all nodes that are available; None where each node has its own."""
+    """The one kind of cause that rules a resource out on all nodes that are available. None where each node has its own."""
     open_nodes = [node for node in view.nodes if node.verdict == "forbidden"]
     failed = [[each for each in node.because if each.kind == FAILURE] for node in open_nodes]
     if failed and all(failed):
@@ -137,7 +137,7 @@ def awaited(rsc: Resource) -> Iterator[Because]:
 
 
 def why_not_promoted(ws: WorkingSet, clone: Resource) -> Iterator[Because]:
-    """Nothing where an instance is promoted, or what is in the way has been told with the nodes."""
+    """Why no instance of a clone is promoted. Nothing where an instance is promoted, or what is in the way has been told with the nodes."""
     info = clone.clone
     if info is None or not clone.promotable or info.promoted_now or not info.promoted_max:
         return
@@ -154,13 +154,13 @@ def _ticket(constraint: TicketConstraint) -> Because:
 
 
 def _frozen(rsc: Resource) -> Because | None:
-    """By a ticket that this site has lost, with loss-policy=freeze."""
+    """The cause of a resource that is frozen by a ticket that this site has lost, with loss-policy=freeze."""
     tickets = (each for holder in holders(rsc) for each in holder.tickets)
     return next((_ticket(each) for each in tickets if each.loss_policy == "freeze" and not each.ticket.granted), None)
 
 
 def why_not_started(ws: WorkingSet, rsc: Resource) -> Iterator[Because]:
-    """It has a node, and something keeps its start from coming."""
+    """Why a resource that has a node does not start."""
     starts = find_actions(rsc, op_key(rsc.id, "start"))
     told = False
     if rsc.index in ws.refused:

@@ -161,7 +161,7 @@ def _after(made: Sequence[_Change], ws: WorkingSet, rsc: Resource, now: int) -> 
 
 
 def _together(made: list[_Change], ws: WorkingSet, rsc: Resource, now: int) -> Iterator[Trial]:
-    """It does not run for several causes: the fewest of these changes that bring it back, if all of them do."""
+    """The trial for a resource that does not run for several causes: the fewest of these changes that bring it back, if all of them do."""
     made = made[:TOGETHER_MAX]
     where = _after(made, ws, rsc, now).places if len(made) > 1 else ()
     if not where:
@@ -270,7 +270,8 @@ def _lifting(element: etree._Element, identifier: str) -> str:
 
 
 def _cleaned(ws: WorkingSet, rsc: Resource, because: Because, node: str) -> Iterator[_Change]:
-    """Only where the node can say what runs there. What has failed is `rsc`, a part of it, or what it needs."""
+    """The change that cleans up a failure on a node, only where the node can say what runs there. What has failed is `rsc`, a part of it,
+    or what it needs."""
     found = ws.node_by_name.get(node)
     if found is None or not found.online or found.unclean:
         return

@@ -14,7 +14,7 @@ _PLAIN = ("tcp", "udp", "multiport", "conntrack", "state", "comment", "addrtype"
 
 
 def is_closed(saved: str, packet: Packet) -> bool:
-    """Raises ValueError for what iptables has not written."""
+    """Whether the saved rules drop a packet for certain. Raises ValueError for what iptables has not written."""
     lines = saved.splitlines()
     policies = {words[0][1:]: words[1] for words in (line.split() for line in lines if line.startswith(":"))}
     chains: dict[str, list[Rule]] = {name: [] for name in policies}

@@ -36,7 +36,7 @@ def _all(ruleset: Sequence[Mapping[str, Json]], kind: str) -> Iterator[Json]:
 
 
 def _rules(statements: Sequence[Mapping[str, Json]], packet: Packet, sets: Mapping[str, Json]) -> Iterator[Rule]:
-    """A map of verdicts is a rule for each entry."""
+    """The rules that the statements of one nftables rule come to. A map of verdicts is a rule for each entry."""
     matches: list[Match] = []
     for statement in statements:
         ((kind, value),) = statement.items()

@@ -28,7 +28,7 @@ Ask = Callable[..., str]
 
 
 def output(program: str, *words: str) -> str:
-    """"" where it is not installed, or fails."""
+    """The output of a program; "" where it is not installed, or fails."""
     try:
         argv = [shutil.which(program, path=_PROGRAMS) or program, *words]
         return subprocess.run(argv, capture_output=True, text=True, errors="replace", timeout=_SECONDS, check=True).stdout
@@ -37,7 +37,7 @@ def output(program: str, *words: str) -> str:
 
 
 def problems(settings: Settings, cards: Mapping[str, Card], ask: Ask = output) -> Iterator[Problem]:
-    """`ask`: runs a program. One for each port."""
+    """The problems of ports that the firewall closes, one for each port. `ask` runs a program."""
     ask, told = cache(ask), set()
     for purpose, packet in _expected(settings, cards):
         if (packet.protocol, packet.port) in told:

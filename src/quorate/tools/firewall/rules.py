@@ -28,7 +28,7 @@ class Packet(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Rule(msgspec.Struct, frozen=True):
-    """`chain`: to which it jumps or goes."""
+    """A rule of a firewall, as it applies to one packet. `chain`: to which it jumps or goes."""
 
     matches: Match
     verdict: Verdict
@@ -64,7 +64,7 @@ def comes_by(packet: Packet, name: str, wildcard: str) -> Match:
 
 
 def drops(chains: Mapping[str, Sequence[Rule]], first: str, policy: str) -> bool:
-    """For certain. `policy`: of the chain `first`."""
+    """Whether the rules drop the packet for certain. `policy`: of the chain `first`."""
     ends = _ends(chains, first, 0, {})
     return "accept" not in ends and ("return" not in ends or policy.lower() == "drop")
 

@@ -34,8 +34,9 @@ FIRST = "the oldest configuration that is kept"
 
 
 class Entry(msgspec.Struct, kw_only=True):
-    """`number`: the epoch of the configuration, with ~ when a later one has the same; "" if it is not known. `note`: what there is to
-    say of one that nobody has typed here. `problem`: why there is no document. `is_by_agent`: perhaps, and then `user` says nothing."""
+    """One configuration in the history. `number`: the epoch of the configuration, with ~ when a later one has the same; "" if it is not
+    known. `note`: what there is to say of one that nobody has typed here. `problem`: why there is no document. `is_by_agent`: perhaps, and
+    then `user` says nothing."""
 
     at: int
     number: str = ""
@@ -62,7 +63,7 @@ class Entry(msgspec.Struct, kw_only=True):
 
 
 def unpacked(data: bytes) -> Cib:
-    """Of `packed`: it needs no checks."""
+    """The CIB that `packed` has made into bytes. It needs no checks."""
     return Cib(etree.fromstring(zlib.decompress(data)))
 
 
@@ -71,7 +72,7 @@ def packed(cib: Cib) -> bytes:
 
 
 class Book:
-    """`entries`: the oldest first, as far as it has been read."""
+    """The history of the configuration, as this node's files have it. `entries`: the oldest first, as far as it has been read."""
 
     def __init__(self, directory: Path) -> None:
         try:
@@ -145,7 +146,7 @@ class Book:
 
 
 def _entries(found: Iterator[history.Record | Unreadable]) -> Iterator[Entry]:
-    """Of one file. The first one has nothing before it yet."""
+    """The entries of one file. The first one has nothing before it yet."""
     cib: Cib | None = None
     before, last_at, why, was_lost = b"", 0, "there is no whole configuration before it", False
     for record in found:
@@ -245,7 +246,7 @@ def _first(found: list[Entry]) -> None:
 
 
 def _number(found: list[Entry]) -> None:
-    """By epoch, which all nodes share. After a fork an epoch may come again: the earlier one is marked."""
+    """Number the entries by epoch, which all nodes share. After a fork an epoch may come again: the earlier one is marked."""
     taken: set[str] = set()
     for entry in reversed(found):
         if not (number := entry.epoch):

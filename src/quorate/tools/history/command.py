@@ -53,7 +53,7 @@ class Place:
         self.book = Book(self.state / DIRECTORY)
 
     def present(self) -> Cib:
-        """Of the running cluster; without one the last that this node has had."""
+        """The CIB of the running cluster; without one the last that this node has had."""
         try:
             return self.live()
         except CommandFailed as failure:
@@ -72,7 +72,7 @@ class Place:
             backend.close()
 
     def entry(self, words: str) -> Entry:
-        """By number or time. CommandFailed with what there is."""
+        """Find an entry by number or time. CommandFailed with what there is."""
         number = _NUMBER.fullmatch(words)
         if number:
             found = self.book.numbered(words)
@@ -93,7 +93,7 @@ class Place:
         )
 
     def fork(self, name: str) -> Fork:
-        """From this node or another one. Each that has it hears that somebody has looked."""
+        """Fetch a fork from this node or another one. Each that has it hears that somebody has looked."""
         wanted = TakeFork(name=name, by=self.call.environ.get("SUDO_USER", "root"))
         found = take(self.state, wanted)
         others = self._holders(name)

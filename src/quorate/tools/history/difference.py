@@ -84,7 +84,7 @@ def _changed(before: Object | None, after: Object | None, how: Rendering) -> Ite
 
 
 def _lines(found: Object | None, how: Rendering) -> list[str]:
-    """Without the marks that a line goes on: they would make the line before a new one differ."""
+    """The lines of an object, without the marks that a line goes on: they would make the line before a new one differ."""
     return [line.rstrip(" \\") for line in Masks().text(_text(found, how)).expandtabs(4).splitlines()]
 
 

@@ -54,7 +54,7 @@ def forks_here(state: Path) -> list[Kept]:
 
 
 def take(state: Path, wanted: TakeFork) -> Fork | None:
-    """With what is needed to bring it back; None: there is no such fork here. Its note is settled: somebody has looked."""
+    """Read a fork, with what is needed to bring it back; None: there is no such fork here. Its note is settled: somebody has looked."""
     if not FORK_NAME.fullmatch(wanted.name):
         return None
     path = directory_of(state) / f"{wanted.name}.xml"

@@ -28,7 +28,8 @@ Element = etree._Element
 
 
 class Staged(msgspec.Struct, frozen=True, kw_only=True):
-    """`patch` is for the present version alone: a change that comes in between voids it. `result`: what the cluster will have."""
+    """A change that would restore a configuration. `patch` is for the present version alone: a change that comes in between voids it.
+    `result`: what the cluster will have."""
 
     patch: bytes
     lines: list[str]
@@ -79,7 +80,8 @@ def with_changes_of(present: Cib, base: Cib, fork: Cib) -> Cib:
 
 
 def staged(present: Cib, target: Cib, at: int, remedy: str = "give other sections with it, or fewer (--only)") -> Staged | None:
-    """None: nothing would change. CommandFailed, with `remedy`, when the cluster would refuse it."""
+    """Stage the change that makes `target` of `present`. None: nothing would change. CommandFailed, with `remedy`, when the cluster would
+    refuse it."""
     patch = etree.fromstring(diff(present, target))
     for source in patch.iterfind("version/source"):
         source.attrib.pop("num_updates", "")  # what happens to the status meanwhile does not matter

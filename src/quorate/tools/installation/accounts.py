@@ -21,7 +21,7 @@ GROUP, ADMINISTRATOR = "haclient", "hacluster"
 
 
 class Account(msgspec.Struct, frozen=True):
-    """`file`: where it stands. `command`: makes it."""
+    """A user or a group that quorate needs. `file`: where it stands. `command`: makes it."""
 
     name: str
     file: Path
@@ -43,7 +43,7 @@ ACCOUNTS = (
 
 
 def missing(root: Path = Path("/")) -> list[Account]:
-    """None in an image without accounts of its own."""
+    """The accounts that the system lacks. An image without accounts of its own lacks none."""
     return [each for each in ACCOUNTS if inside(root, each.file).exists() and not _is_known(each, root)]
 
 

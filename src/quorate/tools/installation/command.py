@@ -96,7 +96,7 @@ def _tell(done: Done, installed: Path, dry_run: bool, remove: bool) -> None:
 
 
 def _tell_foreign(done: Done, installed: Path, root: Path) -> None:
-    """By the package that has them, where dpkg or rpm knows."""
+    """Tell of the files of others that stand in quorate's places, by the package that has them, where dpkg or rpm knows."""
     owners: dict[str, list[str]] = {}
     for place, owner in _owners(done.foreign, root).items():
         owners.setdefault(owner, []).append(place.name)
@@ -122,7 +122,8 @@ def _owners(places: list[Path], root: Path) -> dict[Path, str]:
 
 
 def _owners_by_rpm(places: list[Path], root: Path) -> dict[Path, str]:
-    """It answers in one line for each file: the name, or a sentence. While rpm itself calls this, its database may be locked."""
+    """Ask rpm which packages have these files. It answers in one line for each file: the name, or a sentence. While rpm itself calls this,
+    its database may be locked."""
     asked = ["rpm", f"--root={root.absolute()}", "--query", "--queryformat", "%{NAME}\\n", "--file", *map(str, places)]
     try:
         lines = subprocess.run(asked, capture_output=True, text=True, check=False, timeout=10).stdout.splitlines()

@@ -33,8 +33,8 @@ _PROGRAM = re.compile(r"^(Exec\w+=)/usr/sbin/", re.MULTILINE)
 
 
 class Link(msgspec.Struct, frozen=True):
-    """`command`: which one it belongs to. Other packages have files of the same names for Pacemaker's and Corosync's, and for agents of
-    their providers."""
+    """A symbolic link that the installation makes. `command`: which one it belongs to. Other packages have files of the same names for
+    Pacemaker's and Corosync's, and for agents of their providers."""
 
     place: Path
     target: Path
@@ -57,7 +57,8 @@ def inside(root: Path, path: Path) -> Path:
 
 
 def links(installed: Path, root: Path = Path("/")) -> list[Link]:
-    """Without those that lie in their place by themselves, as pip puts them for the system's own Python."""
+    """The links that an installation needs, without those to files that lie in their place by themselves, as pip puts them for the system's
+    own Python."""
     found = (link for part in (_commands, _daemons, _shared, _agents, _restarts, _alias) for link in part(installed, root))
     return [link for link in found if link.place != link.target]
 
@@ -69,7 +70,7 @@ def _commands(installed: Path, root: Path) -> Iterator[Link]:
 
 
 def _daemons(installed: Path, root: Path) -> Iterator[Link]:
-    """The file of the short commands goes by the name under which it is called."""
+    """The links that stand for Pacemaker's daemons. The file of the short commands goes by the name under which it is called."""
     program = installed / "bin" / "crm_attribute"
     if inside(root, program).exists():
         directory = DAEMONS_OF_DEBIAN if _is_debian(root) else DAEMONS_ELSEWHERE

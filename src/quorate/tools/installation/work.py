@@ -76,7 +76,7 @@ class Work(msgspec.Struct, frozen=True):
 
 
 def _leads_to(at: Path, target: Path) -> bool:
-    """By its own text: where it ends may be a link again."""
+    """Whether `at` is a link to `target`, by its own text: where it ends may be a link again."""
     return at.is_symlink() and os.readlink(at) == str(target)
 
 

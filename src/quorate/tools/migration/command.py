@@ -118,7 +118,8 @@ def import_(
 
 
 def look_at(conf: Path, cib: str | None, node: str, given: dict[str, str], target: Path) -> Look:
-    """`given`: keys at the top of quorate.toml. Raises CommandFailed, CannotImport."""
+    """Read the files of Corosync and Pacemaker, and work out quorate's. `given`: keys at the top of quorate.toml. Raises CommandFailed,
+    CannotImport."""
     root = peer.read_conf(conf)
     source = peer.find_cib(from_process("quorate", []), cib)
     names = {each.get("id", ""): each.get("uname", "") for each in source.cib.configuration.iterfind("nodes/node[@uname]")}
@@ -143,7 +144,7 @@ def corosync_conf_of(conf: Path, found: Imported) -> list[corosync_conf.Problem]
 
 
 def _own_name(root: corosync_conf.Section, known: Known) -> str:
-    """By the name of this machine, else by an address that it has."""
+    """The name of this machine's node, found by the name of this machine, else by an address that it has."""
     from quorate.model.migration.members import members_of
 
     members, _ = members_of(root, known)
@@ -155,7 +156,7 @@ def _own_name(root: corosync_conf.Section, known: Known) -> str:
 
 
 def _missing_agents(cib: Cib) -> Iterator[Difference]:
-    """On this machine; each agent once."""
+    """A note for each agent that this machine lacks, each agent once."""
     missing: dict[str, list[str]] = {}
     for primitive in cib.configuration.iterfind("resources//primitive"):
         standard, provider, kind = (primitive.get(name, "") for name in ("class", "provider", "type"))
@@ -209,7 +210,7 @@ def shown(look: Look, target: Path) -> Sequence[str]:
 
 
 def write(look: Look, target: Path, forced: bool) -> Sequence[str]:
-    """Raises CommandFailed, and then nothing was written."""
+    """Write the imported files, and return the lines to print. Raises CommandFailed, and then nothing was written."""
     settings = look.found.settings
     files.check_place(settings, target)
     against = list(files.objections(settings, target, look.found.text, look.key))

@@ -29,7 +29,7 @@ _FORMER = "imported.xml"  # in the state directory: the CIB as it was read
 
 
 def key_text(root: Section, cluster: str) -> str | None:
-    """None: Corosync has no key, so nobody shares one."""
+    """The text of a key file that is derived from Corosync's key. None: Corosync has no key, so nobody shares one."""
     totem = root.merged("totem").values
     shared = totem.get("key", "").encode()
     path = Path(totem.get("keyfile") or corosync_conf.KEY_FILE_DEFAULT)
@@ -47,7 +47,7 @@ def key_text(root: Section, cluster: str) -> str | None:
 
 
 def former_cib(settings: Settings) -> Cib | None:
-    """As it was when it was read last; None: this node was not imported."""
+    """Pacemaker's CIB as it was when it was read last; None: this node was not imported."""
     try:
         return Cib.parse((Path(settings.state_dir) / _FORMER).read_bytes())
     except FileNotFoundError:
@@ -64,7 +64,7 @@ def objections(settings: Settings, target: Path, text: str, key: str | None) -> 
 
 
 def check_place(settings: Settings, target: Path) -> None:
-    """Before the first file is written. Raises CommandFailed."""
+    """Check that the files can be written, before the first file is written. Raises CommandFailed."""
     if is_running(settings):
         raise CommandFailed(Exit.EXISTS, "quorate runs on this node already; `quorate stop` it before you import")
     for path in (target, Path(settings.key_file), Path(settings.state_dir) / "cib" / "cib-1.xml"):
@@ -133,7 +133,7 @@ def _set_aside(state: Path) -> None:
 
 
 def _is_untouched(directory: Path) -> bool:
-    """Nothing is in it but, perhaps, what an import has written."""
+    """Whether a directory has no stored state but, perhaps, what an import has written."""
     names = [path.name for path in directory.iterdir()] if directory.exists() else []
     kept = [name for name in names if GENERATION_NAME.fullmatch(name) or JOURNAL_NAME.fullmatch(name) or name == "promise"]
     if kept != ["cib-1.xml"]:

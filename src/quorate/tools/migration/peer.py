@@ -29,7 +29,7 @@ COMMAND_SECONDS = 60
 
 
 class Source(msgspec.Struct, frozen=True, kw_only=True):
-    """`is_running`: `cib` is that of the running Pacemaker, with its status."""
+    """Pacemaker's CIB, and where it comes from. `is_running`: `cib` is that of the running Pacemaker, with its status."""
 
     cib: Cib
     name: str
@@ -37,7 +37,8 @@ class Source(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def read_conf(path: Path) -> Section:
-    """As people save it: with a byte order mark, with any ends of lines, comments in any encoding. Raises CommandFailed."""
+    """Read a corosync.conf as people save it: with a byte order mark, with any ends of lines, comments in any encoding. Raises
+    CommandFailed."""
     try:
         with open(path, "rb") as file:
             data = file.read(CONF_BYTES_MAX + 1)
@@ -81,7 +82,7 @@ def _parsed(data: bytes, source: str) -> Cib:
 
 
 def running_cib() -> Cib | None:
-    """None: Pacemaker does not run here, or is not installed."""
+    """The CIB of the running Pacemaker. None: Pacemaker does not run here, or is not installed."""
     if real_command("cibadmin") is None or not is_running("pacemakerd"):
         return None
     return _parsed(ask("cibadmin", "--query").encode(), "the running Pacemaker's answer")
@@ -96,7 +97,7 @@ def ask(name: str, *arguments: str, seconds: int = COMMAND_SECONDS) -> str:
 
 
 def run(command: Sequence[str], seconds: int) -> str:
-    """Raises CommandFailed."""
+    """Run a command, and return its output. Raises CommandFailed."""
     try:
         done = subprocess.run(command, capture_output=True, text=True, timeout=seconds, check=False, stdin=subprocess.DEVNULL)
     except (OSError, subprocess.TimeoutExpired) as error:

@@ -34,7 +34,7 @@ _OPTION = ("--type", "crm_config", "--name", "maintenance-mode")
 
 
 def own_settings(config: Path) -> Settings:
-    """Raises CommandFailed."""
+    """Read this node's settings. Raises CommandFailed."""
     try:
         return read_settings(config)
     except SettingsError as error:
@@ -45,7 +45,7 @@ def own_settings(config: Path) -> Settings:
 
 
 def hold(undo: bool) -> list[str]:
-    """Once, on any node."""
+    """Make Pacemaker leave the services alone, or undo that. It is run once, on any node."""
     cib = peer.running_cib()
     if cib is None:
         raise CommandFailed(Exit.DISCONNECT, "Pacemaker does not run on this node; run this on one where it does")
@@ -64,7 +64,7 @@ def hold(undo: bool) -> list[str]:
 
 
 def switch(config: Path, undo: bool) -> list[str]:
-    """On each node."""
+    """Stop the former stack and start quorate, or undo that. It is run on each node."""
     settings = own_settings(config)
     former = ["pacemaker"] if settings.engine == "corosync" else ["pacemaker", "corosync"]
     if undo:
@@ -91,8 +91,8 @@ def switch(config: Path, undo: bool) -> list[str]:
 
 
 def _check_no_dlm() -> None:
-    """Without Corosync the DLM ends, and without Pacemaker's fencer its locks wait for ever after the loss of a node. Raises
-    CommandFailed."""
+    """Check that the DLM does not run here. Without Corosync the DLM ends, and without Pacemaker's fencer its locks wait for ever after the
+    loss of a node. Raises CommandFailed."""
     if peer.is_running("dlm_controld"):
         raise CommandFailed(
             Exit.UNSAFE,
@@ -102,7 +102,7 @@ def _check_no_dlm() -> None:
 
 
 def _check_readiness(settings: Settings) -> None:
-    """Nothing is ended here before quorate can be started. Raises CommandFailed."""
+    """Check that quorate can be started, before anything is ended here. Raises CommandFailed."""
     for found in examine_machine(settings):
         if found.fatal and found.reason != PORT_IN_USE:  # Corosync still has it
             told = in_words(say("flaws.at", place=found.place, problem=found.whole))
@@ -126,7 +126,7 @@ def _members(settings: Settings, cib: Cib) -> tuple[Member, ...]:
 
 
 def _check_held(settings: Settings) -> None:
-    """Raises CommandFailed unless quorate leaves the services alone, or does not run."""
+    """Check that quorate leaves the services alone, or does not run. Raises CommandFailed."""
     if not is_running(settings):
         return
     backend = open_backend(_own_call(settings))
@@ -161,7 +161,7 @@ def _exchange(ended: Sequence[str], started: Sequence[str]) -> list[str]:
 
 
 def manage(config: Path, undo: bool, forced: bool) -> list[str]:
-    """Once, on any node, when all have switched."""
+    """Let quorate manage the services, or undo that. It is run once, on any node, when all have switched."""
     settings = own_settings(config)
     call = _own_call(settings)
     backend = open_backend(call)

@@ -16,7 +16,7 @@ _FENCE_LEVELS = 4
 
 
 class Key(msgspec.Struct, frozen=True):
-    """`letter` is also the short option for the same part."""
+    """A key that switches a part of the display. `letter` is also the short option for the same part."""
 
     letter: str
     is_on: Callable[[Shown], bool]
@@ -80,7 +80,7 @@ _BY_LETTER = {key.letter: key for key in KEYS}
 
 
 def press(shown: Shown, letter: str) -> bool:
-    """False for a key that switches nothing."""
+    """Switch what a key switches. False for a key that switches nothing."""
     key = _BY_LETTER.get(letter)
     if key is not None:
         key.press(shown)
@@ -88,7 +88,7 @@ def press(shown: Shown, letter: str) -> bool:
 
 
 def help_page(shown: Shown, texts: dict[str, str]) -> str:
-    """`texts`: what each short option is for."""
+    """The page that lists the keys. `texts`: what each short option is for."""
     lines = ["Display option change mode", ""]
     for key in KEYS:
         mark = str(shown.fence_level) if key.letter == "m" else "*" if key.is_on(shown) else " "

@@ -31,7 +31,8 @@ XML_DEFAULT = frozenset(SECTIONS)
 
 
 class Shown(msgspec.Struct, kw_only=True):
-    """`only_node`, `only_resource`: a name or tag. `fence_level`: 0 none, 1 failed and pending, 2 also successes, 3 all."""
+    """What `crm_mon` shows. `only_node`, `only_resource`: a name or tag. `fence_level`: 0 none, 1 failed and pending, 2 also successes, 3
+    all."""
 
     sections: set[str] = msgspec.field(default_factory=lambda: set(TEXT_DEFAULT))
     by_node: bool = False

@@ -70,7 +70,7 @@ class ResourceText:
         self.lines.end_section()
 
     def write_items(self) -> bool:
-        """Without a title; tells whether there was anything."""
+        """Write the resources without a title. Returns whether there was anything."""
         before = len(self.lines.lines)
         if self.shown.brief and not self.shown.by_node:
             self.brief([r for r in self.ws.resources if r.kind is Kind.PRIMITIVE and self._passes(r)])

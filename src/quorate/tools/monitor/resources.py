@@ -22,7 +22,7 @@ def display_id(rsc: Resource) -> str:
 
 
 def is_active(rsc: Resource, *, wholly: bool) -> bool:
-    """`wholly`: every part of a collective; else any part."""
+    """Whether a resource is active. `wholly`: every part of a collective; else any part."""
     if rsc.kind is Kind.PRIMITIVE:
         return any(node.unclean or node.online or not rsc.managed for node in rsc.running_on)
     if rsc.kind is Kind.BUNDLE:
@@ -48,7 +48,7 @@ def bundle_parts(rsc: Resource) -> Iterator[Resource]:
 
 
 def replica_parts(replica: BundleReplica) -> list[Resource]:
-    """In the order in which they are listed."""
+    """The parts of a replica, in the order in which they are listed."""
     return [part for part in (replica.ip, replica.child, replica.container, replica.remote) if part is not None]
 
 
@@ -87,7 +87,8 @@ def current_node(rsc: Resource) -> Node | None:
 
 
 def target_role_text(rsc: Resource) -> str | None:
-    """As written in the configuration (own, inherited, default, or of what a collective holds), None when nothing is set."""
+    """The target role as written in the configuration (own, inherited, default, or of what a collective holds), None when nothing is
+    set."""
     own = rsc.meta.get("target-role")
     return rsc.children[0].meta.get("target-role") if own is None and rsc.children else own
 

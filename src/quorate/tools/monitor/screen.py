@@ -36,14 +36,14 @@ class Screen:
                 termios.tcsetattr(self._input, termios.TCSADRAIN, self._former)
 
     def show(self, text: str) -> None:
-        """Over the former page, from its top: banners stand there."""
+        """Draw a page over the former page, from its top: banners stand there."""
         columns, rows = shutil.get_terminal_size()
         lines = fitting(text.rstrip("\n").split("\n"), columns, rows - 1)
         sys.stdout.write(_HOME + "".join(f"{line}{_END_OF_LINE}\n" for line in lines) + _REST)
         sys.stdout.flush()
 
     def key(self, seconds: float | None) -> str | None:
-        """None if none was pressed in time. In the background there are no keys."""
+        """The next key that is pressed. None if none was pressed in time. In the background there are no keys."""
         if not self._is_ours():
             time.sleep(1 if seconds is None else seconds)
             return None

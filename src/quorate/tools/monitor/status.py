@@ -36,8 +36,8 @@ HIDDEN_ATTRIBUTES = ("fail-count-", "last-failure-", "shutdown", "terminate", "s
 
 
 class ClusterStatus(msgspec.Struct, kw_only=True):
-    """`now`: wall seconds of the look. `reply`: None offline. `node_names`, `resource_names`: the filters' names, None
-    for all."""
+    """The state of a cluster, with what is to be shown of it. `now`: wall seconds of the look. `reply`: None offline. `node_names`,
+    `resource_names`: the filters' names, None for all."""
 
     ws: WorkingSet
     now: int
@@ -71,7 +71,7 @@ class ClusterStatus(msgspec.Struct, kw_only=True):
 
     @property
     def headlines(self) -> tuple[str, ...]:
-        """Of a running cluster: what is down, and what would be with the next loss."""
+        """The headlines of a running cluster: what is down, and what would be with the next loss."""
         return () if self.reply is None else headlines(self.cib, self.now, self.reply)
 
     @property
@@ -81,7 +81,7 @@ class ClusterStatus(msgspec.Struct, kw_only=True):
 
     @property
     def banners(self) -> tuple[str, ...]:
-        """Of a running cluster; what a file holds is crm_verify's business."""
+        """The banners of a running cluster; what a file holds is crm_verify's business."""
         if self.reply is None:
             return ()
         return (*self.reply.banners, *self._odd)
@@ -189,7 +189,7 @@ def _node_names(ws: WorkingSet, name: str | None) -> frozenset[str] | None:
 
 
 def name_key(name: str) -> tuple[tuple[int, int, str], ...]:
-    """For sorting: numbers in names count as numbers, case does not matter."""
+    """The key for sorting names: numbers in names count as numbers, case does not matter."""
     return tuple(
         (0, whole(part), "") if part.isdecimal() else (1, 0, part.lower()) for part in re.split(r"(\d+)", name) if part
     )
@@ -204,7 +204,7 @@ def shown_nodes(status: ClusterStatus) -> list[Node]:
 
 
 def host_of(node: Node) -> str:
-    """For a guest node: where its container runs ("" when nowhere)."""
+    """The node on which a guest node's container runs ("" when nowhere)."""
     connection = node.remote_resource
     if connection is None or connection.container is None or not connection.container.running_on:
         return ""
@@ -221,7 +221,7 @@ def display_name(node: Node, *, detail: bool) -> str:
 
 
 def feature_set_of(node: Node) -> str | None:
-    """None for remote and guest nodes; a cluster node that does not tell is older than the attribute."""
+    """A node's feature set. None for remote and guest nodes; a cluster node that does not tell is older than the attribute."""
     if node.is_remote_or_guest:
         return None
     return node.feature_set or "<3.15.1"
@@ -241,7 +241,7 @@ def attributes_of(node: Node) -> list[tuple[str, str]]:
 
 
 def expected_pingd(status: ClusterStatus, node: Node, name: str) -> int | None:
-    """For an attribute of a ping or pingd resource: the value that full connectivity has."""
+    """The value that an attribute of a ping or pingd resource has with full connectivity."""
     for rsc in status.ws.all_resources:
         if rsc.kind is not Kind.PRIMITIVE or rsc.agent_type not in ("ping", "pingd"):
             continue
@@ -268,8 +268,8 @@ def parameters_of(rsc: Resource) -> dict[str, str]:
 
 
 def histories(status: ClusterStatus, *, operations: bool) -> Iterator[tuple[Node, list[ResourceHistory]]]:
-    """By node in the order of the status section, nodes that are online (those without a history too). Without
-    `operations` only what has failed."""
+    """The histories of resources, by node in the order of the status section, for nodes that are online (those without a history too).
+    Without `operations` only what has failed."""
     for state in status.cib.iterfind("status/node_state"):
         node = status.ws.node_by_name.get(state.get("uname", "")) or status.ws.node_by_id.get(state.get("id", ""))
         if node is None or not node.online or not status.shows_node(node.name):
@@ -446,7 +446,7 @@ def bans(status: ClusterStatus) -> list[Ban]:
 
 
 def tickets(ws: WorkingSet) -> list[Ticket]:
-    """Those that have a state, then those that only constraints name: they are revoked."""
+    """The tickets that have a state, then those that only constraints name: they are revoked."""
     named = [str(each.get("ticket")) for each in ws.cib.iterfind("configuration/constraints/rsc_ticket") if each.get("ticket")]
     return [*ws.tickets.values(), *(Ticket(id=name) for name in dict.fromkeys(named) if name not in ws.tickets)]
 

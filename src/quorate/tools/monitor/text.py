@@ -365,8 +365,8 @@ def _explains(record: protocol.FenceRecord, now: int) -> bool:
 
 
 def fencing_line(record: protocol.FenceRecord, later: str = "") -> str:
-    """`later`: what has settled a failed one since. With the failure that led to it, if there was one, at the end: what stands before it is
-    as in crm_mon."""
+    """The line of a fencing. `later`: what has settled a failed one since. With the failure that led to it, if there was one, at the end:
+    what stands before it is as in crm_mon."""
     return _fencing_line(record) + later + (f": {record.cause}" if failed_resource(record.why) else "")
 
 

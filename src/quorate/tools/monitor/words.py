@@ -38,7 +38,7 @@ _STATUS = {
 
 
 def result(rc: int, status: int) -> Sentence:
-    """Of an operation that has failed: what its agent answered, or what became of it."""
+    """The result of an operation that has failed: what its agent answered, or what became of it."""
     return say(f"reasons.{_STATUS.get(status, 'unknown') if status else _RC.get(rc, 'unknown')}")
 
 

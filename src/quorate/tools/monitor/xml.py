@@ -209,8 +209,8 @@ def _passes(rsc: Resource, only: frozenset[str] | None) -> bool:
 def resource_element(
     parent: Element, rsc: Resource, only: frozenset[str] | None, nodes: frozenset[str] | None = None, *, described: bool = False
 ) -> None:
-    """`only`, `nodes`: the names that were asked for; what runs, and on none of the nodes, is left out of a clone or bundle.
-    `described`: with the text that the configuration has about it."""
+    """Add the element of a resource to `parent`. `only`, `nodes`: the names that were asked for; what runs, and on none of the nodes, is
+    left out of a clone or bundle. `described`: with the text that the configuration has about it."""
     if not _passes(rsc, only):
         return
     if rsc.kind is Kind.PRIMITIVE:

@@ -33,7 +33,7 @@ ENVIRONMENT = (
 
 
 class Page(msgspec.Struct, frozen=True, kw_only=True):
-    """`words`: what may be typed first; behind each of them, what may follow (name -> sentence)."""
+    """The reference page of a command. `words`: what may be typed first; behind each of them, what may follow (name -> sentence)."""
 
     name: str
     summary: str
@@ -46,7 +46,7 @@ class Page(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def pages() -> list[Page]:
-    """Of every command, in order of names."""
+    """The pages of all commands, in order of names."""
     return sorted([*(_page(name) for name in COMMANDS), _quorate()], key=lambda page: page.name)
 
 

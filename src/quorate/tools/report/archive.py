@@ -88,7 +88,7 @@ def _when(at: int) -> str:
 
 
 def write_directory(path: str, files: Files) -> None:
-    """Raises OSError (FileExistsError when there is such a directory)."""
+    """Write the files into a new directory. Raises OSError (FileExistsError when there is such a directory)."""
     os.mkdir(path, 0o700)
     for name, data in sorted(files.items()):
         place = os.path.join(path, name)

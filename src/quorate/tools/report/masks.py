@@ -49,8 +49,8 @@ class MaskError(ValueError):
 
 
 class Masks:
-    """`names`: regular expressions beside the usual ones; a name is hidden when one of them matches all of it. `counts`: how many
-    values were hidden, by name."""
+    """Hides the values of secrets in texts and documents. `names`: regular expressions beside the usual ones; a name is hidden when one of
+    them matches all of it. `counts`: how many values were hidden, by name."""
 
     def __init__(self, names: Sequence[str] = ()) -> None:
         patterns = []
@@ -137,8 +137,8 @@ class Masks:
 
 
 def _end_of_value(text: str, start: int) -> int:
-    """Without an end on its line a quoted value may go on for as long as a secret can be; without one there, too, it is the rest of
-    the line."""
+    """The index at which a value ends. Without an end on its line a quoted value may go on for as long as a secret can be; without one
+    there, too, it is the rest of the line."""
     longest = min(len(text), start + VALUE_BYTES_MAX)
     line = text.find("\n", start, longest)
     line = longest if line < 0 else line

@@ -73,7 +73,7 @@ def collect(config: str, asked: courier.Collect) -> dict[str, bytes]:
 
 
 def masked_names(parts: Mapping[str, bytes]) -> Counter[str] | None:
-    """Of what a node sent: how many values it has left out, by their names. None: it does not say."""
+    """How many values a node has left out of what it sent, by their names. None: it does not say."""
     if MASKED_NAMES not in parts:
         return None
     rows = [line.rpartition(" ") for line in parts[MASKED_NAMES].decode(errors="replace").splitlines()]
@@ -100,7 +100,7 @@ class _Node:
 
 
 def name_of(config: str) -> str:
-    """This node's, as its settings have it."""
+    """This node's name, as its settings have it."""
     return _Node(config).name
 
 
@@ -148,7 +148,7 @@ def _cib(node: _Node) -> str:
 
 
 def _changes(node: _Node, asked: courier.Collect) -> str:
-    """Of the configuration, with who made them."""
+    """The changes of the configuration, with who made them."""
     from ..history import book, text
 
     try:
@@ -213,7 +213,7 @@ def _inputs(node: _Node, asked: courier.Collect, masks: Masks) -> Iterator[tuple
 
 
 def _recordings(node: _Node, asked: courier.Collect, masks: Masks) -> dict[str, bytes]:
-    """By a process of its own: to take the secrets out may take long, and this one has others to serve."""
+    """Collect the recordings by a process of its own: to take the secrets out may take long, and this one has others to serve."""
     wanted = msgspec.msgpack.encode((node.state, asked.since, asked.until, asked.masks))
     try:
         done = subprocess.run(

@@ -37,8 +37,8 @@ _TELLING_CHARACTERS = 8  # a value as long as this is looked for in what leaves 
 
 
 class Marks(Masks):
-    """Each value has a mark of its own, so that a change of a password stays a change. The mark is as long as the value in XML: how long a
-    message is decides when a node cuts it in parts, or writes its journal anew."""
+    """Masks that give each value a mark of its own, so that a change of a password stays a change. The mark is as long as the value in XML:
+    how long a message is decides when a node cuts it in parts, or writes its journal anew."""
 
     def __init__(self, names: tuple[str, ...] = ()) -> None:
         super().__init__(names)
@@ -59,7 +59,7 @@ class Marks(Masks):
         return self._marks[value]
 
     def xml(self, data: bytes) -> bytes:
-        """As it is where nothing is hidden."""
+        """An XML document without its secrets. It stays as it is where nothing is hidden."""
         root = etree.fromstring(data, etree.XMLParser(resolve_entities=False, no_network=True, load_dtd=False, huge_tree=True))
         before = etree.tostring(root)
         for element in root.iter():
@@ -118,7 +118,7 @@ def recordings(state: Path, since: int, until: int, marks: Marks) -> Iterator[tu
 
 
 def _of_that_time(directory: Path, since: int, until: int) -> Iterator[tuple[Path, bytes, Opening]]:
-    """Each goes on until the next one begins."""
+    """The recordings that cover a span of time, the newest first. Each goes on until the next one begins."""
     files = sorted(directory.iterdir(), reverse=True) if directory.is_dir() else []
     ends = until
     for path in files:
@@ -136,7 +136,7 @@ def _of_that_time(directory: Path, since: int, until: int) -> Iterator[tuple[Pat
 
 
 def _without_secrets(data: bytes, opening: Opening, marks: Marks) -> tuple[bytes, int]:
-    """And how many events had to be played for it."""
+    """A recording without its secrets, and how many events had to be played for it."""
     heard, damage = _heard(data)
     found = masked(opening.checkpoint, heard, marks)
     if found is None:

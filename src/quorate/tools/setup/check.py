@@ -98,7 +98,8 @@ def _examine_rights(settings: Settings) -> Iterator[Problem]:
 
 
 def _examine_accounts(settings: Settings) -> Iterator[Problem]:
-    """Without them users cannot be given rights, and a process that faces a network has a user without a name."""
+    """The problem of missing users and groups. Without them users cannot be given rights, and a process that faces a network has a user
+    without a name."""
     needed = {accounts.GROUP, accounts.ADMINISTRATOR}
     needed |= {CONSOLE} if settings.console.is_on else set()
     needed |= {ANSWERS} if settings.alerts.listen else set()
@@ -159,7 +160,7 @@ def _examine_links(settings: Settings) -> Iterator[Problem]:
 
 
 def examine_link(settings: Settings, link: Link, is_own: IsOwn) -> Iterator[Problem]:
-    """This node's end of it. `is_own`: whether a port that is taken is taken by this very node."""
+    """The problems of this node's end of a link. `is_own`: whether a port that is taken is taken by this very node."""
     place = f"{settings.source}: link {link.name}"
     if isinstance(link, SerialLink):
         yield from _examine_device(place, link, settings.node)
@@ -196,7 +197,7 @@ def _bind_trouble(error: OSError, address: str, port: int) -> Said:
 
 
 def _examine_broadcast(place: str, link: BroadcastLink) -> Iterator[Problem]:
-    """Only a broadcast address of this machine's networks can be bound and sent to."""
+    """The problem of a link's broadcast address. Only a broadcast address of this machine's networks can be bound and sent to."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
         try:
@@ -277,7 +278,7 @@ def _examine_self_fence(settings: Settings) -> Iterator[Problem]:
 
 
 def _examine_watchdog(settings: Settings) -> Iterator[Problem]:
-    """It is not opened: that would arm it."""
+    """The problems of the watchdog device. It is not opened: that would arm it."""
     device = settings.watchdog.device
     if not device:
         return
@@ -296,7 +297,7 @@ def _examine_watchdog(settings: Settings) -> Iterator[Problem]:
 
 
 def examine_driver(settings: Settings, directory: Path) -> Iterator[Problem]:
-    """`directory`: where the kernel tells of the watchdog."""
+    """The problems of the watchdog's driver. `directory`: where the kernel tells of the watchdog."""
     files = {}
     for name in watchdog_driver.FILES:
         with contextlib.suppress(OSError), open(directory / name, errors="replace") as file:

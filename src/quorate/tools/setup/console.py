@@ -26,7 +26,7 @@ def examine(settings: Settings) -> Iterator[Problem]:
 
 
 def _trouble(address: str, port: int, *, is_own: bool) -> Said:
-    """`is_own`: who has the port may be this node."""
+    """Why the console cannot listen on an address and a port; "" if it can. `is_own`: who has the port may be this node."""
     with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_STREAM) as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:

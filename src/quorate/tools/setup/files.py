@@ -26,7 +26,7 @@ def config_path(given: str | None) -> Path:
 
 
 def read_settings(path: Path) -> Settings:
-    """Raises SettingsError, also when the file cannot be read. QUORATE_RUN overrides the run directory."""
+    """Read a quorate.toml. Raises SettingsError, also when the file cannot be read. QUORATE_RUN overrides the run directory."""
 
     def unreadable(what: Sentence, remedy: Sentence) -> SettingsError:
         return SettingsError([Mistake(source=str(path), line=0, key="", what=what, remedy=remedy)])
@@ -61,7 +61,7 @@ def read_keys(path: Path) -> tuple[authkey.AuthKey, ...]:
 
 
 def write_whole(target: Path, text: str | bytes, mode: int) -> None:
-    """With the directories above it that are missing. Raises OSError."""
+    """Write a file as a whole, and make the directories above it that are missing. Raises OSError."""
     directories.make(target.parent, 0o755)
     atomic_file.write(target, text.encode() if isinstance(text, str) else text, mode)
 
@@ -93,7 +93,7 @@ def has_left(settings: Settings) -> bool:
 
 
 def running_status(settings: Settings) -> protocol.StatusReply | None:
-    """None where no manager answers."""
+    """The status of this node's manager, without the CIB. None where no manager answers."""
     if not is_running(settings):
         return None
     try:

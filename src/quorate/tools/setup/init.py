@@ -129,7 +129,8 @@ def init(
 
 
 def _strange_addresses(settings: Settings) -> Iterator[str]:
-    """Those that this node has in the file and the machine has not: an error of typing, or a file that is written elsewhere."""
+    """Warnings of addresses that this node has in the file and the machine has not: an error of typing, or a file that is written
+    elsewhere."""
     for link in settings.links:
         if isinstance(link, UdpLink) and (address := link.addresses.get(settings.node)):
             for problem in examine_address(link.name, address, 0, lambda _address, _port: False):

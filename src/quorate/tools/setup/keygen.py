@@ -57,7 +57,7 @@ def keygen(path: str | None, force: bool, rotate: bool, finish: bool) -> int:
 
 
 def _change_key(target: Path, finish: bool) -> int:
-    """A file with one key gets the next beside it; at the end the older goes."""
+    """Begin or finish a change of the key. A file with one key gets the next beside it; at the end the older goes."""
     try:
         found = read_keys(target)
     except authkey.AuthKeyError as error:
@@ -103,8 +103,8 @@ def _write_keys(target: Path, keys: Sequence[authkey.AuthKey], done: str) -> int
 
 
 def _why_not_finish(target: Path, newest: int) -> str:
-    """The file with both keys is what the other nodes still need while they do not have the newer; nothing to say when this
-    node does not run, or has another key file."""
+    """Why the older key cannot go yet, or "". The file with both keys is what the other nodes still need while they do not have the newer;
+    nothing to say when this node does not run, or has another key file."""
     try:
         settings = read_settings(config_path(None))
     except SettingsError:
@@ -127,13 +127,14 @@ def _why_not_finish(target: Path, newest: int) -> str:
 
 
 def _is_corosync() -> bool:
-    """Raises SettingsError as `_key_path`."""
+    """Whether this node's engine is Corosync. Raises SettingsError as `_key_path`."""
     place = config_path(None)
     return place.exists() and read_settings(place).engine == "corosync"
 
 
 def _key_path() -> Path:
-    """Raises SettingsError for a configuration that is there and cannot be used: another file must not be changed instead."""
+    """The path of this node's key file. Raises SettingsError for a configuration that is there and cannot be used: another file must not be
+    changed instead."""
     place = config_path(None)
     return Path(read_settings(place).key_file) if place.exists() else Path("/etc/quorate/authkey")
 

@@ -40,7 +40,8 @@ def _file_of(link: Path) -> str:
 
 
 def _keeps(name: str) -> bool:
-    """By the file and its drop-ins, of which the last word counts. A drop-in hides those of its name in later directories."""
+    """Whether a network file says to keep the addresses of others. It is judged by the file and its drop-ins, of which the last word
+    counts. A drop-in hides those of its name in later directories."""
     main = next((path for each in _DIRECTORIES if (path := ROOT / each / name).exists()), None)
     drop_ins: dict[str, Path] = {}
     for each in _DIRECTORIES:

@@ -21,8 +21,8 @@ _ROOT = Path("/proc")
 
 
 def is_held_by_node(settings: Settings, address: str, port: int) -> bool:
-    """By a process of this node's supervisor, or by Corosync where that is the engine. True also when nobody holds it any more: the
-    former link has just been closed. False where it cannot be known."""
+    """Whether a port is held by a process of this node's supervisor, or by Corosync where that is the engine. True also when nobody holds
+    it any more: the former link has just been closed. False where it cannot be known."""
     wanted = _inodes(address, port)
     if not wanted:
         return True
@@ -36,7 +36,7 @@ def is_held_by_node(settings: Settings, address: str, port: int) -> bool:
 
 
 def _inodes(address: str, port: int) -> set[str]:
-    """Of the sockets that have this port at this address, or at all of them (one for IPv6 may have those of IPv4, too)."""
+    """The inodes of the sockets that have this port at this address, or at all of them (one for IPv6 may have those of IPv4, too)."""
     packed = socket.inet_pton(socket.AF_INET6 if ":" in address else socket.AF_INET, address)
     places = {f"{_as_listed(each)}:{port:04X}" for each in (packed, bytes(4), bytes(16))}
     found = set()
@@ -56,7 +56,7 @@ def _as_listed(packed: bytes) -> str:
 
 
 def _supervisor(settings: Settings) -> int:
-    """0: none has run."""
+    """The process id of this node's supervisor; 0 if none has run."""
     try:
         return int(Path(settings.run_dir, "supervisor.lock").read_text("ascii", "replace"))
     except (OSError, ValueError):

@@ -19,7 +19,8 @@ STANDARDS = ("ocf", "lsb", "systemd", "service", "stonith", "upstart", "nagios",
 
 
 class AgentBook:
-    """`environ`: where agents are (OCF_ROOT). `is_silent`: no agent is asked, so nothing is known of any."""
+    """The installed agents, with a cache of their metadata. `environ`: where agents are (OCF_ROOT). `is_silent`: no agent is asked, so
+    nothing is known of any."""
 
     def __init__(self, environ: Mapping[str, str], *, is_silent: bool = False) -> None:
         self.is_silent = is_silent
@@ -48,7 +49,7 @@ class AgentBook:
         return "ocf", provider, kind
 
     def metadata(self, spec: str) -> Metadata | None:
-        """None when there is no such agent, or it says nothing that makes sense."""
+        """An agent's metadata. None when there is no such agent, or it says nothing that makes sense."""
         if self.is_silent:
             return None
         if spec not in self._known:

@@ -318,7 +318,7 @@ def _unknown(found: Object, known: set[str]) -> Iterator[Remark]:
 
 
 def _shared_port(bundle: Element) -> Iterator[Remark]:
-    """The second container on a machine would not start."""
+    """The warnings of a control port that containers share. The second container on a machine would not start."""
     port, runtime, id = bundles.port_on_machine(bundle), bundles.runtime_of(bundle), bundle.get("id")
     if not port or runtime is None:
         return

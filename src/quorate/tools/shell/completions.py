@@ -55,7 +55,7 @@ def free_resources(session: Session, words: list[str]) -> list[str]:
 
 
 def first(source: Source) -> Source:
-    """Only in the first place."""
+    """A source of completions that applies only to the first word."""
     return lambda session, words: source(session, words) if len(words) <= 1 else ()
 
 
@@ -95,7 +95,7 @@ def modgroup(session: Session, words: list[str]) -> Iterable[str]:
 
 
 def agent_names(session: Session, words: list[str]) -> list[str]:
-    """As much of an agent's name as is useful: classes, then providers, then types."""
+    """The completions for an agent's name, as much of it as is useful: classes, then providers, then types."""
     typed = words[-1] if words else ""
     environ = session.call.environ
     parts = typed.split(":")

@@ -65,14 +65,14 @@ class Staged:
 
     @property
     def original(self) -> Cib:
-        """As it was read."""
+        """The CIB as it was read."""
         if self._original is None:
             self._original = self._session.cib()
         return self._original
 
     @property
     def cib(self) -> Cib:
-        """With the changes; whoever changes it by other means than here calls `touch`."""
+        """The CIB with the changes; whoever changes it by other means than here calls `touch`."""
         if self._working is None:
             self._working = self.original.copy()
         return self._working
@@ -97,7 +97,7 @@ class Staged:
         self.released.clear()
 
     def objects(self) -> list[Object]:
-        """In the order of a listing."""
+        """The objects, in the order of a listing."""
         return listed(objects(self.configuration))
 
     def changed_objects(self) -> list[Object]:
@@ -141,8 +141,8 @@ class Staged:
         self.cib.touch()
 
     def _line(self, change: Change, element: Element) -> tuple[Object, list[str]]:
-        """One object goes in, or leaves no trace. A script has many lines, so that the configuration is copied before the first of a
-        series only. To take one back, those before it go in again."""
+        """Put one object in, or leave no trace. A script has many lines, so that the configuration is copied before the first of a series
+        only. To take one back, those before it go in again."""
         if self._in_step:
             return self._changed(change, element)
         if self._series is None or self._series.changes != self.cib.configuration_changes:
@@ -188,7 +188,7 @@ class Staged:
         return found, notes
 
     def remember(self, found: Object, names: set[str], line: int) -> None:
-        """That the line has defined the object, and in it the options of these names."""
+        """Remember that the line has defined the object, and in it the options of these names."""
         self.origins[found.id] = line
         if found.keyword in MERGED:
             pairs = found.element.iter("nvpair")
@@ -232,7 +232,7 @@ class Staged:
         )
 
     def new_findings(self) -> list[Remark]:
-        """Without the notes that were true of the configuration before: `verify` repeats them, a commit does not."""
+        """The findings, without the notes that were true of the configuration before: `verify` repeats them, a commit does not."""
         found = self.findings()
         if not any(each.is_note for each in found):
             return found

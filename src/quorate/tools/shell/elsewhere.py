@@ -27,5 +27,5 @@ _OF_LEVEL = {
 
 
 def remedy(place: str) -> str | None:
-    """`place`: LEVEL.WORD, or the word alone at the top."""
+    """What to use instead of a command of crmsh that this shell lacks, or None. `place`: LEVEL.WORD, or the word alone at the top."""
     return _TOLD.get(place.replace("_", "-")) or _TOLD.get(place) or _OF_LEVEL.get(place.partition(".")[0] if "." in place else "")

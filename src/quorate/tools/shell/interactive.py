@@ -64,7 +64,7 @@ class Prompt:
 
 
 def place_of(session: Session) -> str:
-    """`live`, or what is worked on instead."""
+    """The name of what is worked on: `live`, a shadow configuration or a file."""
     environ = session.call.environ
     if environ.get("CIB_shadow"):
         return environ["CIB_shadow"]
@@ -157,7 +157,7 @@ def _history() -> History:
 
 
 def run(navigator: Navigator) -> int:
-    """Until `quit` or the end of the input; the last exit code."""
+    """Run the interactive shell until `quit` or the end of the input. Returns the last exit code."""
     session = navigator.session
     prompts: PromptSession[str] = PromptSession(
         Prompt(navigator),

@@ -33,7 +33,7 @@ Complete = Callable[[Session, list[str]], Iterable[str]]
 
 
 class Command(msgspec.Struct, frozen=True, kw_only=True):
-    """`usage`: the arguments, without the name. `example`: a whole line that works, as typed at the top level.
+    """A command of the shell. `usage`: the arguments, without the name. `example`: a whole line that works, as typed at the top level.
 
     `aliases` are today's other names (they are completed and listed in the help); `older` are spellings of former
     versions: they work, and a note names today's.
@@ -56,8 +56,8 @@ class Command(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Level(msgspec.Struct, frozen=True, kw_only=True):
-    """`sublevels`: names in the registry that can be entered from here. `enter` runs before the first command of a
-    visit, `leave` when the visit ends (the end of the input counts, too); both give an exit code."""
+    """A level of the shell with its commands. `sublevels`: names in the registry that can be entered from here. `enter` runs before the
+    first command of a visit, `leave` when the visit ends (the end of the input counts, too); both give an exit code."""
 
     name: str
     summary: str

@@ -156,7 +156,7 @@ def _words(navigator: Navigator, arguments: list[str]) -> int:
 
 
 def _input(navigator: Navigator) -> int:
-    """From the terminal, or all of standard input."""
+    """Run the commands from the terminal, or all of standard input."""
     session = navigator.session
     if session.call.interactive and session.call.stdin_is_tty:
         from .interactive import run
@@ -205,7 +205,7 @@ def _use_cib(session: Session, name: str) -> bool:
 
 
 def wait_if_wanted(session: Session) -> int:
-    """With `-w`: until nothing is left to do after a change."""
+    """Wait until nothing is left to do after a change, if `-w` was given."""
     if not (session.options.wait and session.wants_wait):
         return 0
     session.wants_wait = False

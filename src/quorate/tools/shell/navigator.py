@@ -22,7 +22,8 @@ BUILTIN = ("help", "?", "ls", "up", "back", "..", "cd", "quit", "bye", "exit", "
 
 
 class Navigator:
-    """`path`: the names of the levels that were entered, the outermost first; empty at the top."""
+    """Finds and runs the command of each line, and keeps track of the present level. `path`: the names of the levels that were entered, the
+    outermost first; empty at the top."""
 
     def __init__(self, session: Session) -> None:
         self.session = session

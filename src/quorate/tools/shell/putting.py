@@ -50,7 +50,7 @@ def named(cib: Cib, name: str) -> list[Object]:
 
 
 def _object_at(cib: Cib, element: Element) -> Object | None:
-    """As `objects` has it: an element that stands where objects of its kind do."""
+    """The object that an element is, as `objects` has it. None unless it stands where objects of its kind do."""
     found = object_of(element)
     if found is None or found.keyword == "node":
         return None
@@ -80,7 +80,7 @@ def existing(cib: Cib, kind: Kind, element: Element) -> Object | None:
 
 
 def _node(cib: Cib, name: str, id: str) -> Object | None:
-    """By its name, else by its id. A line of a saved configuration may have the ids of another cluster."""
+    """Find a node by its name, else by its id. A line of a saved configuration may have the ids of another cluster."""
     nodes = [each for node in cib.configuration.iterfind("nodes/node") if (each := object_of(node)) is not None]
     by_name = next((each for each in nodes if same(each.id, name)), None)
     by_id = next((each for each in nodes if each.element.get("id") == id), None)

@@ -6,8 +6,8 @@ import msgspec
 
 
 class Remark(msgspec.Struct, frozen=True, kw_only=True):
-    """`about`: the id by which the line to blame is known (`blamed`), where there is one. `is_note`: advice that crmsh does not give.
-    `is_misspelt`: a warning about a name that is unknown, and probably a typing error."""
+    """An error, a warning or a note about the configuration. `about`: the id by which the line to blame is known (`blamed`), where there is
+    one. `is_note`: advice that crmsh does not give. `is_misspelt`: a warning about a name that is unknown, and probably a typing error."""
 
     error: bool
     text: str
@@ -25,5 +25,6 @@ def warning(text: str) -> Remark:
 
 
 def unknown_name(text: str, hint: str) -> Remark:
-    """`hint`: which known name is similar, as it ends the sentence. Without one, it may be a name of the user's own."""
+    """The warning about an unknown name. `hint`: which known name is similar, as it ends the sentence. Without one, it may be a name of the
+    user's own."""
     return Remark(error=False, text=f"{text}{hint}", is_misspelt=bool(hint))

@@ -14,7 +14,8 @@ from .structure import refers_to, suggestion
 
 
 class Selection(msgspec.Struct, frozen=True, kw_only=True):
-    """`missing`: names for which there is no object. `hide`: patterns of attribute names to obscure."""
+    """The objects that a command's words select. `missing`: names for which there is no object. `hide`: patterns of attribute names to
+    obscure."""
 
     objects: list[Object]
     missing: list[str]
@@ -24,7 +25,8 @@ class Selection(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def select(staged: Staged, words: list[str], *, hide: tuple[str, ...] = HIDDEN_DEFAULT) -> Selection:
-    """Of a command's words. The word `xml` may stand first or behind `obscure:`, which adds to what is hidden anyway."""
+    """The objects that a command's words select. The word `xml` may stand first or behind `obscure:`, which adds to what is hidden
+    anyway."""
     xml = False
     hide += tuple(word[8:] for word in words if word.startswith("obscure:"))
     terms = [word for word in words if not word.startswith("obscure:")]

@@ -29,7 +29,7 @@ DISPLAYS = ("plain", "color", "uppercase", "color,uppercase")
 
 
 class Options(msgspec.Struct, kw_only=True):
-    """Of this session: command line, then `options`. `batch`: commands come from a file or a pipe."""
+    """The options of this session: command line, then `options`. `batch`: commands come from a file or a pipe."""
 
     force: bool = False
     wait: bool = False
@@ -41,7 +41,8 @@ class Options(msgspec.Struct, kw_only=True):
 
 
 class Session:
-    """`call` is whoever started the shell: streams, directory, environment."""
+    """One run of the shell, with its options and its staged configuration. `call` is whoever started the shell: streams, directory,
+    environment."""
 
     def __init__(self, call: Invocation, options: Options | None = None) -> None:
         self.call = call
@@ -71,17 +72,18 @@ class Session:
         return self.backend.cib()
 
     def read_text(self, name: str) -> str:
-        """Of a file in the caller's directory, or of standard input. Raises OSError, and CommandFailed for what is no text."""
+        """Read the text of a file in the caller's directory, or of standard input. Raises OSError, and CommandFailed for what is no
+        text."""
         return text_from(self.call.read_file(name), "standard input" if name == "-" else name)
 
     def reopen(self) -> None:
-        """The configuration in use is another one, or was changed by other means."""
+        """Close the backend, so that the next use opens it anew: the configuration in use is another one, or was changed by other means."""
         if self._backend is not None:
             self._backend.close()
         self._backend = None
 
     def use_shadow(self, name: str | None) -> None:
-        """From now on commands work on the shadow configuration `name`; None: on the cluster."""
+        """Make commands work on the shadow configuration `name` from now on; with None, on the cluster."""
         environ = {k: v for k, v in self._home.items() if k != "CIB_shadow"}
         if name is not None:
             environ["CIB_shadow"] = name
@@ -165,7 +167,7 @@ class Session:
             self.warn(f"{answer!r} is neither yes nor no")  # a command, perhaps: staged changes are not thrown away for it
 
     def usage(self, text: str) -> CommandFailed:
-        """To raise: the words behind a command make no sense."""
+        """The failure to raise when the words behind a command make no sense."""
         return CommandFailed(Exit.USAGE, f"usage: {text}")
 
     # ---- Pacemaker's own commands -------------------------------------------------------------------------------
@@ -196,7 +198,7 @@ class Session:
 
 
 def text_from(data: bytes, source: str) -> str:
-    """Raises CommandFailed. What is not UTF-8 may stand in a comment, so it is not refused here."""
+    """Decode the text of a file. Raises CommandFailed. What is not UTF-8 may stand in a comment, so it is not refused here."""
     try:
         return saved_text.decoded(data, errors="surrogateescape")
     except saved_text.NotText as error:
@@ -204,7 +206,7 @@ def text_from(data: bytes, source: str) -> str:
 
 
 def terminal_ask(question: str) -> str:
-    """For the shell in its own process: the answer of whoever sits there; "" at the end of input."""
+    """Ask at the terminal, for the shell in its own process. Returns the answer; "" at the end of input."""
     sys.stdout.write(question)
     sys.stdout.flush()
     return sys.stdin.readline()

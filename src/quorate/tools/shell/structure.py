@@ -114,7 +114,7 @@ def refers_to(constraint: Element, name: str) -> bool:
 
 
 def rename_references(named: Iterable[Element], old: str, new: str, *, sets: bool = True) -> list[str]:
-    """In these constraints; with `sets` also in resource sets."""
+    """Rename a resource in these constraints; with `sets` also in resource sets."""
     notes = []
     for constraint in named:
         found = False

@@ -135,7 +135,8 @@ def _read(call: Invocation, parsed: Parsed) -> etree._Element:
 
 
 def _check(root: etree._Element, name: str) -> None:
-    """Nothing is decided on a configuration that no cluster would take. What names no schema is not held against one."""
+    """Validate the input: nothing is decided on a configuration that no cluster would take. What names no schema is not held against
+    one."""
     if root.get("validate-with") is None:
         return
     for version in ("admin_epoch", "epoch", "num_updates"):

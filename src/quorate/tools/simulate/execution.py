@@ -18,7 +18,7 @@ UUID = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx"  # as simulated histories have it:
 
 
 class FailedAction(msgspec.Struct, frozen=True):
-    """From --op-fail: KEY@NODE=RC."""
+    """An action that is to fail, from --op-fail: KEY@NODE=RC."""
 
     key: str
     node: str
@@ -40,7 +40,7 @@ def history_name(action: Action) -> str:
 
 
 def _digest(action: Action, interval: int) -> str:
-    """As the executor records it: the agent's parameters, and for recurring operations the timeout."""
+    """The digest of an action, as the executor records it: the agent's parameters, and for recurring operations the timeout."""
     pairs = {name: value for name, value in action.attributes.items() if not name.startswith("CRM_meta_")}
     pairs.pop("pcmk_external_ip", None)
     if interval:
@@ -49,7 +49,7 @@ def _digest(action: Action, interval: int) -> str:
 
 
 class Execution:
-    """`root` is changed in place. `say` gets a line for each action."""
+    """Carries out a transition in a CIB, without running anything. `root` is changed in place. `say` gets a line for each action."""
 
     def __init__(self, root: etree._Element, ws: WorkingSet, say: Callable[[str], None],
                  failures: tuple[FailedAction, ...] = (), now: int = 0) -> None:

@@ -28,7 +28,8 @@ def add_elements(root: etree._Element, ws: WorkingSet, now: int, sections: set[s
 
 
 def lines(ws: WorkingSet, now: int, sections: set[str], title: str, *, with_notices: bool) -> Iterator[str]:
-    """`sections`: of "nodes", "resources", "attributes", "failcounts". `with_notices`: what is disabled, blocked or unmanaged."""
+    """The lines of the cluster's status. `sections`: of "nodes", "resources", "attributes", "failcounts". `with_notices`: what is disabled,
+    blocked or unmanaged."""
     if with_notices:
         yield from _notices(ws)
     status = ClusterStatus(ws=ws, now=now, reply=None, shown=_shown(sections))

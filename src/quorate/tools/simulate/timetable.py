@@ -15,7 +15,8 @@ FENCING_MS = 5_000
 
 
 class Timetable:
-    """In milliseconds from the beginning of the transition. The instances of an anonymous clone have one name."""
+    """When the operations of a transition begin and end, in milliseconds from its beginning. The instances of an anonymous clone have one
+    name."""
 
     def __init__(self, graph: Graph, ws: WorkingSet) -> None:
         self._runs: list[tuple[str, str, int, int]] = []  # resource, operation, beginning, end
@@ -33,7 +34,7 @@ class Timetable:
             waiting = [synapse for synapse in waiting if synapse.id not in passed]
 
     def first_beginnings(self, operations: Collection[str]) -> dict[str, int]:
-        """By resource: when the first of these operations begins."""
+        """The time at which the first of these operations begins, by resource."""
         found: dict[str, int] = {}
         for resource, operation, at, _ in self._runs:
             if operation in operations:
@@ -41,7 +42,7 @@ class Timetable:
         return found
 
     def last_ends(self, operations: Collection[str]) -> dict[str, int]:
-        """By resource: when the last of these operations is over."""
+        """The time at which the last of these operations is over, by resource."""
         found: dict[str, int] = {}
         for resource, operation, _, at in self._runs:
             if operation in operations:
@@ -50,7 +51,7 @@ class Timetable:
 
 
 def _durations(ws: WorkingSet) -> dict[tuple[str, str], int]:
-    """By resource and operation."""
+    """The longest recorded durations in milliseconds, by resource and operation."""
     found: dict[tuple[str, str], int] = {}
     for resource in ws.cib.iterfind("status/node_state/lrm/lrm_resources/lrm_resource"):
         for record in resource.iterchildren("lrm_rsc_op"):

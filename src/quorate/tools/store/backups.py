@@ -32,7 +32,7 @@ def taken(connection: Connection, at: float) -> tuple[bytes, int]:
 
 
 def write(file: Path, data: bytes) -> None:
-    """Only its owner may read it: Patroni's configuration may hold passwords."""
+    """Write a backup. Only its owner may read it: Patroni's configuration may hold passwords."""
     try:
         write_whole(file, data, 0o600)
     except OSError as error:  # it names a file that is written beside this one

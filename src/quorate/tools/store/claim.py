@@ -88,7 +88,7 @@ def _run(connection: Connection, name: str, holder: str, command: tuple[str, ...
 
 
 def _give_back(connection: Connection, name: str, holder: str) -> None:
-    """The exit code is the command's, whatever comes of this."""
+    """Give a claim back, and warn if that fails. The exit code is the command's, whatever comes of this."""
 
     def wait(why: CommandFailed) -> None:
         click.echo(f"The claim {name} cannot be given back yet: {why.message}. Trying for two minutes; Ctrl-C ends this", err=True)

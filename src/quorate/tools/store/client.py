@@ -21,7 +21,7 @@ ANSWER_SECONDS = 10.0
 
 
 class Absent(CommandFailed):
-    """No store answers on this node."""
+    """The failure that no store answers on this node."""
 
 
 class Connection:
@@ -54,7 +54,7 @@ class Connection:
     def ask(
         self, request: requests.Request | requests.Look | requests.Accept | requests.Part
     ) -> requests.Reply | requests.Looks:
-        """Raises Absent(102), CommandFailed(4) without permission."""
+        """Send a request to the store, and return its answer. Raises Absent(102), CommandFailed(4) without permission."""
         self._number += 1
         try:
             if self._socket is None:
@@ -87,7 +87,7 @@ def sentence(answer: requests.Unavailable | requests.Refused) -> str:
 
 
 def failure(answer: requests.Reply | requests.Looks) -> CommandFailed:
-    """Of an answer that is none to the question."""
+    """The failure for an answer that is none to the question."""
     if isinstance(answer, requests.Unavailable):
         return CommandFailed(Exit.TEMPFAIL, sentence(answer))
     if isinstance(answer, requests.Refused):

@@ -94,7 +94,8 @@ class Runner:
         self._process: subprocess.Popen[bytes] | None = None
 
     def run(self, command: Sequence[str]) -> int | None:
-        """Raises OSError where it cannot be started."""
+        """Run the command while the claim is held, and return its exit code. None if the claim was lost. Raises OSError where it cannot be
+        started."""
         former = {number: signal.signal(number, self._pass_on) for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)}
         terminal = Terminal()
         try:
@@ -115,7 +116,7 @@ class Runner:
                 signal.signal(number, handler)
 
     def _has_it(self) -> bool:
-        """While the store waits for the other node, the claim stays."""
+        """Whether this node still has the claim. While the store waits for the other node, the claim stays."""
         try:
             answer = self._connection.ask(requests.Claim(self._name, 0, self._holder))
         except CommandFailed:
@@ -128,7 +129,7 @@ class Runner:
         return not isinstance(answer, requests.Unavailable) or answer.code != "leaving"
 
     def _end(self) -> None:
-        """With all that it has started in its process group."""
+        """End the command, with all that it has started in its process group."""
         self._send(signal.SIGTERM)
         assert self._process is not None
         try:

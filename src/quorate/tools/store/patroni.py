@@ -37,7 +37,7 @@ watchdog:
 
 
 class Database(msgspec.Struct, frozen=True):
-    """Of what Patroni keeps in the key `config` of a cluster. With its default."""
+    """The part of Patroni's key `config` of a cluster that matters here, with its default."""
 
     retry_timeout: float = 10.0
 
@@ -76,7 +76,7 @@ def show() -> int:
 
 
 def lines(settings: Settings) -> str:
-    """Raises CommandFailed where the store is no etcd on this node."""
+    """The lines for Patroni's configuration. Raises CommandFailed where the store is no etcd on this node."""
     table = settings.store
     if settings.node not in table.nodes or table.listen is None:
         raise CommandFailed(Exit.CONFIG, in_words(say("store.no-listen", port=ETCD_PORT)))

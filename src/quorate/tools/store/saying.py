@@ -16,7 +16,7 @@ _P = ParamSpec("_P")
 
 
 def told(command: Callable[_P, int]) -> Callable[_P, int]:
-    """Whatever ends a command is said on standard error."""
+    """Make a command say whatever ends it on standard error."""
 
     @functools.wraps(command)
     def run(*given: _P.args, **named: _P.kwargs) -> int:

@@ -47,7 +47,7 @@ class Terminal:
                 signal.signal(signal.SIGTTOU, former)
 
     def _give(self, group: int, *, is_asked: bool = False) -> bool:
-        """`is_asked`: only if this process group has it."""
+        """Give the terminal to a process group, and return whether that was done. `is_asked`: only if this process group has it."""
         terminal = os.open(PATH, os.O_RDWR | os.O_CLOEXEC | os.O_NOCTTY)
         try:
             if is_asked and os.tcgetpgrp(terminal) != self._own:

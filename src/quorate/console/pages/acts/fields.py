@@ -13,7 +13,7 @@ _TYPED = ("fence", "confirm")  # acts that want a word typed; the address of the
 
 
 def read_act(kind: str, fields: Mapping[str, str]) -> Act:
-    """Raises Refused for what is no act."""
+    """The act that the fields of a form or an address describe. Raises Refused for what is no act."""
     given = {**({"confirm": ""} if kind in _TYPED else {}), **fields, "act": kind}
     try:
         act: Act = msgspec.convert(given, type=Act, strict=False)

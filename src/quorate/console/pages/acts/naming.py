@@ -23,7 +23,7 @@ _ANSWERS = {"now": "pages.about-now", "no": "pages.about-no", "off": "pages.abou
 
 
 def name_of(words: Words, act: Act, status: Status) -> Child:
-    """As it stands on the button."""
+    """The name of an act, as it stands on the button."""
     match act:
         case Standby(node=node, on=on):
             return words("pages.act-standby" if on else "pages.act-standby-off", node=node)

@@ -19,7 +19,7 @@ MINUTES = (0, 60, 480)  # how long a move may bind; 0: until somebody takes it b
 
 
 def ask(view: View, act: Act, found: Effects, refused: Refused | None = None) -> Element:
-    """`refused`: why the last attempt did nothing."""
+    """The page that shows the effects of an act and asks whether to do it. `refused`: why the last attempt did nothing."""
     words = view.words
     name = name_of(words, act, view.status)
     return document(

@@ -34,7 +34,7 @@ class Span(msgspec.Struct, frozen=True):
     end: float
 
     def place(self, at: float) -> float:
-        """In per cent of the width."""
+        """The place of a moment, in per cent of the width."""
         return round(100 * min(max((at - self.start) / (self.end - self.start), 0), 1), 2)
 
 
@@ -95,12 +95,12 @@ def _lane(words: Words, span: Span, node: str, bars: Sequence[Bar], marks: Seque
 
 
 def _row(height: int, content: Sequence[Element], label: str | None) -> Element:
-    """A row of numbers is a group of links; a bar is a picture whose title says it in words."""
+    """One row of the drawing. A row of numbers is a group of links; a bar is a picture whose title says it in words."""
     return element("svg", content, width="100%", height=height, role="group" if label else None, aria_label=label)
 
 
 def _away(span: Span, node: str, marks: Sequence[Mark]) -> Iterator[Element]:
-    """From the loss of the node to its return."""
+    """The blocks that show when a node was away, each from its loss to its return."""
     began: int | None = None
     for mark in (mark for mark in marks if mark.node == node):
         if mark.kind in AWAY and began is None:

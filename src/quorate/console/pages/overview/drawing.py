@@ -87,7 +87,7 @@ def _links(peer: Node, links: Sequence[Link], start: float, end: float) -> list[
 
 
 def cut(text: str, letters: int) -> str:
-    """So much of it as there is room for; a Chinese sign takes the room of two letters."""
+    """As much of a text as there is room for. A Chinese sign takes the room of two letters."""
     room = letters
     for number, letter in enumerate(text):
         room -= 2 if unicodedata.east_asian_width(letter) in "WF" else 1

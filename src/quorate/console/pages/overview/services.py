@@ -32,7 +32,7 @@ def fence_devices(view: View) -> Element | None:
 
 
 def _list(view: View, found: Sequence[Resource]) -> Child:
-    """Those that are not well are all shown."""
+    """The list of services, whose end is folded away if it is long. Those that are not well are all shown."""
     first = max(SHOWN_MAX, sum(of_resource(each) != "ok" for each in found))
     if len(found) <= first + 1:
         return element("ul", [service(view, each) for each in found], class_="rows")

@@ -69,7 +69,7 @@ class Incident(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def incidents(facts: Iterable[Fact]) -> list[Incident]:
-    """In the order in which they begin."""
+    """The incidents that the facts tell of, in the order in which they begin."""
     teller = _Teller()
     for fact in facts:
         teller.hear(fact)
@@ -77,7 +77,7 @@ def incidents(facts: Iterable[Fact]) -> list[Incident]:
 
 
 def chosen(found: Sequence[Incident], at: int | None) -> Incident | None:
-    """Of a moment: the one next to it. Without a moment: the last one that is not over, else the last one."""
+    """The incident that is nearest to a moment. Without a moment: the last one that is not over, else the last one."""
     if not found:
         return None
     if at is None:
@@ -150,7 +150,7 @@ class _Story:
 
     @property
     def is_wish(self) -> bool:
-        """Nothing has come of it yet."""
+        """Whether it has only facts that make a healthy cluster act: nothing has come of them yet."""
         return all(is_wish(fact) for fact in self.facts)
 
 
@@ -213,7 +213,7 @@ def _both(nodes: Sequence[str]) -> str:
 
 
 def _is_origin(fact: Fact) -> bool:
-    """It comes by itself, and from nothing that the cluster does."""
+    """Whether a fact comes by itself, and from nothing that the cluster does."""
     return fact.kind in _ORIGINS or (fact.kind is Kind.FAILED and bool(fact.interval))
 
 
@@ -221,7 +221,7 @@ def _is_origin(fact: Fact) -> bool:
 
 
 def _told(story: _Story, now: int) -> Incident | None:
-    """None: nothing went wrong, and nothing has moved."""
+    """The incident that a story tells. None if nothing went wrong, and nothing has moved."""
     facts = story.facts
     gaps = [gap.told for gap in story.gaps if not gap.is_void]
     if not (any(map(is_trouble, facts)) or _has_moved(facts) or any(gap.until is None for gap in gaps)):
@@ -247,7 +247,7 @@ def _has_moved(facts: Sequence[Fact]) -> bool:
 
 
 def _ends(facts: Sequence[Fact], interruptions: Iterable[Interruption]) -> int:
-    """When the last thing was done. What a node gets that has booted since is no part of it."""
+    """The time at which an incident ends: when the last thing was done. What a node gets that has booted since is no part of it."""
     ends, booted, off = facts[0].at, set(), set()
     for fact in facts:
         if fact.kind is Kind.BACK:

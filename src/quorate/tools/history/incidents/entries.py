@@ -56,8 +56,9 @@ class Kind(enum.Enum):
 
 
 class Fact(msgspec.Struct, frozen=True, kw_only=True):
-    """`at`: wall ns of the recording node. `took`: ns, of an action. `why`: in words, of the cluster or the agent. `key`: what a beginning
-    and its end have in common. `well_at`: when the service or the node was known to be well for the last time; 0: not known."""
+    """One thing that happened in the cluster. `at`: wall ns of the recording node. `took`: ns, of an action. `why`: in words, of the
+    cluster or the agent. `key`: what a beginning and its end have in common. `well_at`: when the service or the node was known to be well
+    for the last time; 0: not known."""
 
     at: int
     kind: Kind
@@ -88,7 +89,7 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def facts_of(at: int, message: entries.Message, names: Mapping[str, str] | None = None) -> Iterator[Fact]:
-    """`names`: of the nodes, by their ids."""
+    """The facts in an entry of the log. `names`: of the nodes, by their ids."""
     match message:
         case entries.ActionRequest():
             if not message.interval_ms and message.operation in CHANGES:
@@ -193,11 +194,12 @@ def _noted(xml: bytes | None) -> list[tuple[str, str, str | None]] | None:
 
 
 def _is_order(name: str) -> bool:
-    """`name`: of an attribute or option; of one that is deleted, its id, which ends with the name."""
+    """Whether an attribute or option is one by which people give orders. `name` is its name; of one that is deleted, its id, which ends
+    with the name."""
     return any(name == known or name.endswith(f"-{known}") for known in (*_OF_PEOPLE, *CLUSTER))
 
 
 def _node_of(pair: etree._Element) -> str:
-    """Its name, else its id: a change need not have both."""
+    """The name of the node that a pair belongs to, else its id: a change need not have both."""
     node = next(pair.iterancestors("node"), None)
     return "" if node is None else node.get("uname") or node.get("id") or ""

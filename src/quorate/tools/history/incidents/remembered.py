@@ -31,7 +31,7 @@ _ORDER = (Kind.LOST, Kind.FENCING, Kind.BACK, Kind.TWICE, Kind.FAILED, Kind.BEGU
 
 
 def facts(reply: StatusReply, ws: WorkingSet) -> list[Fact]:
-    """In order, the configuration first. `key` of a lost node: its boot."""
+    """The facts that the status still holds, in order, the configuration first. `key` of a lost node: its boot."""
     actions = list(_of_actions(ws.cib))
     found = [*actions, *_of_copies(ws.cib), *_of_fences(reply.fences), *_of_nodes(reply), *_returns(reply, actions)]
     latest = max((fact.at for fact in found), default=0)
@@ -45,7 +45,8 @@ def facts(reply: StatusReply, ws: WorkingSet) -> list[Fact]:
 
 
 def _order(fact: Fact, lost: set[int]) -> tuple[int, bool, int, int]:
-    """Times are to the second. `lost`: those in which a node was lost, and nothing was taken over yet: what was done then came before."""
+    """The key by which facts are sorted. Times are to the second. `lost`: those in which a node was lost, and nothing was taken over yet:
+    what was done then came before."""
     second = fact.at // SECOND
     is_later = not (second in lost and fact.resource)
     return second, is_later, fact.at, _ORDER.index(fact.kind) if fact.kind in _ORDER else len(_ORDER)
@@ -137,7 +138,7 @@ def _of_nodes(reply: StatusReply) -> Iterator[Fact]:
 
 
 def _returns(reply: StatusReply, actions: list[Fact]) -> Iterator[Fact]:
-    """Of nodes that were fenced: nobody remembers them but what was done there since."""
+    """The returns of nodes that were fenced: nobody remembers them but what was done there since."""
     known = {(loss.node, loss.boot_id) for loss in reply.losses if loss.back_at}
     for fence in reply.fences:
         if fence.action != "on" and fence.state == "success" and (fence.target, fence.boot_id) not in known:
@@ -166,7 +167,8 @@ def _of_loss(loss: Loss, *, is_booted: bool) -> Iterator[Fact]:
 
 
 def _before(found: list[Fact], lonely: frozenset[str]) -> Iterator[Place]:
-    """Whatever was stopped, or has failed, ran there. So did what was started elsewhere after a node was lost, and stopped nowhere."""
+    """Where resources ran before the first fact. Whatever was stopped, or has failed, ran there. So did what was started elsewhere after a
+    node was lost, and stopped nowhere."""
     first: dict[tuple[str, str], Fact] = {}
     for fact in found:
         if fact.resource and not fact.is_device:

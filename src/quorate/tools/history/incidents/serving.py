@@ -20,8 +20,8 @@ Service = tuple[str, bool]
 
 
 class Interruption(msgspec.Struct, frozen=True, kw_only=True):
-    """No instance of `resource` served, or none that was promoted. `since`: its last answer; `noticed`: the first sign that it serves no
-    more. `until` None: it does not serve since. `node`: where it runs then; "" when it was not to run any more."""
+    """A time in which no instance of `resource` served, or none that was promoted. `since`: its last answer; `noticed`: the first sign that
+    it serves no more. `until` None: it does not serve since. `node`: where it runs then; "" when it was not to run any more."""
 
     resource: str
     is_promoted: bool = False
@@ -72,7 +72,8 @@ def stays(facts: Iterable[Fact]) -> list[Stay]:
 
 
 def in_order(found: Iterable[Interruption]) -> list[Interruption]:
-    """Of a database that was promoted only the times without a promoted instance: they hold those without any."""
+    """The interruptions in order of their beginnings. Of a database that was promoted only the times without a promoted instance: they hold
+    those without any."""
     known = list(found)
     promoted = {each.resource for each in known if each.is_promoted}
     told = [each for each in known if each.is_promoted or each.resource not in promoted]
@@ -80,7 +81,8 @@ def in_order(found: Iterable[Interruption]) -> list[Interruption]:
 
 
 class Serving:
-    """`heard` takes the facts in their order, and returns the gaps that each of them opens."""
+    """Follows where services run, and when they are interrupted. `heard` takes the facts in their order, and returns the gaps that each of
+    them opens."""
 
     def __init__(self) -> None:
         self._configured: Configured | None = None
@@ -145,7 +147,7 @@ class Serving:
                     self._stays(service, _plain(place), None)
 
     def _back(self, fact: Fact) -> None:
-        """As it was, or started anew."""
+        """Note that a node is back, as it was, or started anew."""
         silent = self._silent.pop(fact.node, [])
         if fact.is_booted:
             self._leave(self._on(fact.node), fact.well_at, fact.at)
@@ -206,7 +208,7 @@ class Serving:
                 return
 
     def _arrived(self, fact: Fact) -> None:
-        """It has left the other node when it was sent from there."""
+        """Note that a migrated resource has arrived. It has left the other node when it was sent from there."""
         left = self._migrates.pop(fact.resource, fact.at)
         for place in [place for place in self._runs.get((plain(fact.resource), False), ()) if place.node != fact.node]:
             self._ends((plain(fact.resource), False), place, left, fact.at)
@@ -230,7 +232,7 @@ class Serving:
         self.stays.append(stay)
 
     def _ends(self, service: Service, place: Place, last: int, noticed: int, key: str = "") -> None:
-        """`last`: its last answer, as far as that is known."""
+        """Note that a service has ended in a place. `last`: its last answer, as far as that is known."""
         places = self._runs.get(service, {})
         if place not in places:
             return
@@ -248,7 +250,7 @@ class Serving:
             self._opened.append(gap)
 
     def _correct(self, service: Service, fact: Fact) -> None:
-        """An action may have waited before it began."""
+        """Move the beginning of a gap to when its action really began: an action may have waited before it began."""
         gap = self._gaps.get(service)
         if gap is not None and fact.key and gap.ended_by == fact.key:
             began = max(gap.told.since, fact.at - fact.took)

@@ -49,7 +49,7 @@ class Taken:
 
 
 def unique(base: str, taken: Container[str]) -> str:
-    """`base`, or with the first number that makes it new."""
+    """An id that is not taken: `base`, or `base` with the first number that makes it new."""
     if base not in taken:
         return base
     number = 0

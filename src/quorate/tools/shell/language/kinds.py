@@ -67,7 +67,7 @@ class Object(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def kind_of(element: Element) -> Kind | None:
-    """None for an element that is no object of its own."""
+    """The kind of object that an element is. None for an element that is no object of its own."""
     parent = element.getparent()
     if element.tag == "meta_attributes":
         return BY_KEYWORD.get(str(parent.tag)) if parent is not None else None
@@ -109,7 +109,7 @@ def objects(configuration: Element) -> Iterator[Object]:
 
 
 def listed(found: Iterator[Object] | list[Object]) -> list[Object]:
-    """In the order of `show`: by kind, then id."""
+    """The objects in the order of `show`: by kind, then id."""
     return sorted(found, key=lambda each: (each.kind.rank, each.element.get("id", "") if each.keyword == "node" else each.id))
 
 

@@ -131,7 +131,7 @@ def node(words: Words, context: Context) -> Element:
 
 
 def fencing_topology(words: Words, nodes: Sequence[str]) -> Element:
-    """Levels without a target are for all of `nodes`."""
+    """Parse a fencing topology. Levels without a target are for all of `nodes`."""
     element = etree.Element("fencing-topology")
     target: dict[str, str] | None = None
     counts: dict[str, int] = {}

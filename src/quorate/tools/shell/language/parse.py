@@ -54,7 +54,8 @@ def keyword_of(word: str) -> str | None:
 
 
 def parse(words: Sequence[str], context: Context, *, nodes: Sequence[str] = ()) -> Element:
-    """LanguageError says what is wrong and at which word. `nodes`: names for a topology without targets."""
+    """Parse the words of a line into an element. LanguageError says what is wrong and at which word. `nodes`: names for a topology without
+    targets."""
     if not words:
         raise LanguageError("the line is empty")
     name = keyword_of(words[0])

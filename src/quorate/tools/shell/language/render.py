@@ -28,8 +28,8 @@ HIDDEN_VALUE = "******"
 
 
 class Rendering(msgspec.Struct, frozen=True, kw_only=True):
-    """`hidden`: whether the value of an attribute is obscured. `referenced`: ids that something refers to. `nodes`:
-    names of the nodes, so that a topology that is the same for all can be shown once."""
+    """How objects are written as text. `hidden`: whether the value of an attribute is obscured. `referenced`: ids that something refers to.
+    `nodes`: names of the nodes, so that a topology that is the same for all can be shown once."""
 
     hidden: Callable[[str], bool] = lambda name: False
     referenced: Collection[str] = ()

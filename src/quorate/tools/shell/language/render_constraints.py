@@ -41,7 +41,7 @@ def _score(element: Element, how: Rendering) -> str:
 
 
 def _sets(sets: list[Element], attribute: str, how: Rendering) -> list[str]:
-    """Plain sets side by side would read as one: such a one stands in brackets, `( a b sequential=true )`."""
+    """The words of resource sets. Plain sets side by side would read as one: such a one stands in brackets, `( a b sequential=true )`."""
     words: list[str] = []
     before: str | None = None
     for place, each in enumerate(sets):

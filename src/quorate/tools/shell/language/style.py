@@ -12,7 +12,7 @@ class Style(msgspec.Struct, frozen=True, kw_only=True):
     uppercase: bool = False
 
     def dress(self, part: str, text: str) -> str:
-        """`part`: keyword, id, name, value, score or right."""
+        """A text in the style of its part. `part`: keyword, id, name, value, score or right."""
         if self.uppercase and part == "keyword":
             text = text.upper()
         return f"\x1b[{_CODES[part]}m{text}\x1b[0m" if self.color and text else text

@@ -9,7 +9,7 @@ from .lexer import LanguageError
 
 
 class Words:
-    """`command` is the first word and names the line in messages."""
+    """The words of a line, which a parser takes one by one. `command` is the first word and names the line in messages."""
 
     def __init__(self, words: Sequence[str]) -> None:
         self.command = words[0] if words else ""
@@ -67,7 +67,7 @@ class Words:
         return True
 
     def _closing(self) -> int | None:
-        """Of the brace that comes next. A word with blanks or quotes was quoted: its braces are text."""
+        """The index of the word that closes the brace that comes next. A word with blanks or quotes was quoted: its braces are text."""
         for place in range(self._place, len(self._words)):
             text = self._words[place][1:] if place == self._place else self._words[place]
             if text.endswith("}") and text.count("}") > text.count("{") and not any(c.isspace() or c in "\"'" for c in text):
@@ -103,6 +103,7 @@ class Words:
 
 
 def did_you_mean(name: str, known: Iterable[str]) -> str:
-    """Never the word itself: what is wrong with it is something else than its spelling."""
+    """The end of a sentence that suggests the nearest known word, or "". It is never the word itself: what is wrong with it is something
+    else than its spelling."""
     close = difflib.get_close_matches(name, [each for each in known if each != name], n=1, cutoff=0.6)
     return f"; did you mean {close[0]}?" if close else ""

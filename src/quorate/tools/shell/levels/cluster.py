@@ -103,7 +103,7 @@ def _failures(session: Session) -> tuple[str, bool, str]:
 
 
 def _start(session: Session, words: list[str]) -> int:
-    """On this node: by systemd where it runs. Another node is told to be started on itself."""
+    """Start the cluster on this node, by systemd where that runs. For another node, the user is told to start it there."""
     if words:
         return session.error(f"{', '.join(words)} cannot be reached before the program runs there; "
                              "run `crm cluster start` (or `quorate run`) on it")  # fmt: skip
@@ -126,8 +126,8 @@ def _start_here(session: Session) -> int:
 
 
 def _stop(session: Session, words: list[str]) -> int:
-    """Each node is emptied and leaves; its program ends with it, and then the command. What that costs is said before, and has to be
-    wanted."""
+    """Stop the cluster on nodes. Each node is emptied and leaves; its program ends with it, and then the command. What that costs is said
+    before, and has to be wanted."""
     forced = session.options.force or "--force" in words
     words = [word for word in words if word != "--force"]
     facts = _facts(session)
@@ -149,14 +149,14 @@ def _stop(session: Session, words: list[str]) -> int:
 
 
 def _see_out(session: Session, here: str, leaving: set[str]) -> int:
-    """Until they have left, so that what is typed next finds them stopped."""
+    """Wait until the nodes have left, so that what is typed next finds them stopped."""
     if staying := who_stays(leaving, lambda: _present(session, here)):
         return session.error(f"{' '.join(staying)}: not left within {LEAVING_SECONDS:g} s; `crm_mon -1` shows what holds it")
     return 0
 
 
 def _present(session: Session, here: str) -> set[str]:
-    """As this node sees them, while it can be asked."""
+    """The nodes that are present, as this node sees them, while it can be asked."""
     try:
         settings = read_settings(_config(session))
     except SettingsError:  # this user may not read it
@@ -219,7 +219,8 @@ _REMOVAL_OPTIONS = ("-c", "--cluster-node", "-y", "--yes", "-F", "--force", "-q"
 
 
 def _remove(session: Session, words: list[str]) -> int:
-    """As crmsh's: the nodes are emptied, stopped, and out of the settings of all. Ends at the first that is not."""
+    """Remove nodes as crmsh does: they are emptied, stopped, and taken out of the settings of all. Ends at the first for which that
+    fails."""
     if "--qdevice" in words:
         return session.error("`quorate arbiters` shows who is asked beside the nodes, and `quorate arbiter remove NAME` takes one out")
     names = [word for word in words if not word.startswith("-")]  # also the one after -c
@@ -242,7 +243,7 @@ def _remove(session: Session, words: list[str]) -> int:
 
 
 def _may_go(session: Session, name: str, is_up: bool) -> bool:
-    """Whoever can be asked is asked; a script may forget a node that has left, as ever."""
+    """Whether a node may be removed. Whoever can be asked is asked; a script may forget a node that has left, as ever."""
     if session.ask is None:
         if is_up:
             session.error(f"{name} is up; to stop and remove it: crm cluster remove {name} --yes")
@@ -254,7 +255,7 @@ def _may_go(session: Session, name: str, is_up: bool) -> bool:
 
 
 def _take_out(session: Session, name: str, forced: bool) -> int:
-    """By `quorate node remove`; what that says, as this shell says it."""
+    """Remove a node by `quorate node remove`, and say what that says as this shell says it."""
     session.info(f"removing {name}")
     words = ["remove", name, "--stop", "--yes", *(["--force"] if forced else [])]
     done = subprocess.run(_program("node", words), cwd=session.call.cwd, text=True, capture_output=True, check=False,
@@ -307,7 +308,7 @@ def _program(subcommand: str, words: list[str]) -> list[str]:
 
 
 def _elsewhere(remedy: str) -> Run:
-    """For what crmsh does over ssh: who does it here instead. Nothing is done, and the exit code says so."""
+    """A command for what crmsh does over ssh. It says who does it here instead. Nothing is done, and the exit code says so."""
 
     def run(session: Session, words: list[str]) -> int:
         return session.error(remedy)

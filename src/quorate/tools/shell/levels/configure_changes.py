@@ -132,7 +132,8 @@ def _default_timeouts(session: Session, words: list[str]) -> int:
 
 
 def _advised_timeouts(session: Session, found: Object) -> None:
-    """Fence devices stay as they are: the cluster has timeouts of its own for them."""
+    """Give a primitive's operations the timeouts that its agent advises. Fence devices stay as they are: the cluster has timeouts of its
+    own for them."""
     if found.element.get("class") == "stonith":
         return
     template = find(session.staged.configuration, found.element.get("template") or "")

@@ -147,7 +147,7 @@ def put_lines(session: Session, lines: list[LoadedLine], *, whole: bool) -> None
 
 
 def _check_resources(session: Session, keyword: str, element: Element) -> None:
-    """A constraint of a file must find its resources."""
+    """Check that the resources of a file's constraint exist."""
     if keyword not in ("location", "colocation", "order", "rsc_ticket"):
         return
     names = [element.get(a) for a in ("rsc", "with-rsc", "first", "then")]
@@ -249,7 +249,7 @@ def load(session: Session, method: str, text: str, *, xml: bool) -> None:
 
 
 def _plain_nodes(session: Session, lines: list[LoadedLine]) -> None:
-    """With replace and push a node that is named has exactly what its line says."""
+    """Stage the lines of nodes as a whole: with replace and push a node that is named has exactly what its line says."""
     for line in lines:
         if line.keyword == "node" and line.words[0] != "xml":
             session.staged.put(line.words, line.comments, line=line.number, whole=True)

@@ -35,7 +35,7 @@ SHOWN_DEFAULT = 20
 
 
 class Happening(msgspec.Struct, frozen=True, order=True):
-    """`at`: seconds of wall time, as the node that it happened on had it."""
+    """An event in the history. `at`: seconds of wall time, as the node that it happened on had it."""
 
     at: int
     node: str

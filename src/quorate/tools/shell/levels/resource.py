@@ -44,7 +44,7 @@ def _ok(code: int) -> int:
 
 
 def set_meta(session: Session, names: list[str], attribute: str, value: str) -> int:
-    """For all of them, once it is known that all are there."""
+    """Set a meta attribute of all these resources, once it is known that all are there."""
     for name in names:
         resource(session, name)
     for name in names:
