@@ -21,6 +21,8 @@ import msgspec
 from quorate.model.sentences import say
 from quorate.model.words.errors import SaidError
 
+from .former_names import CLASSES
+
 ROOMS = ("quorate.core.", "quorate.model.")
 BYTES_MAX = 256 * 1024 * 1024
 _CONTAINERS = {
@@ -239,6 +241,7 @@ def _found(module: object, name: object) -> type:
     plain = _CONTAINERS.get((module, name))
     if plain is not None:
         return plain
+    module, _, name = CLASSES.get(f"{module}.{name}", f"{module}.{name}").rpartition(".")
     found = vars(sys.modules[module]).get(name) if module.startswith(ROOMS) and module in sys.modules else None
     if not isinstance(found, type) or found.__module__ != module or issubclass(found, BaseException):
         raise CheckpointError(say("recordings.unknown-class", name=f"{module[:80]}.{name[:80]}"))
