@@ -110,7 +110,7 @@ def environment(prefix: Path, again: str) -> None:
     (prefix / "bin").mkdir()
     (prefix / "bin/python3").symlink_to("/usr/bin/python3")
     shutil.copy(TOP / "scripts/quorate-command", prefix / "bin")
-    modules = ("quorate.command", "quorate.outside.command", "quorate.outside.witness.command")
+    modules = ("quorate.command", "quorate.third_party.lock_service.command", "quorate.third_party.witness.command")
     for name, module in zip(OWN_COMMANDS, modules, strict=True):
         text = LAUNCHER.format(prefix=PREFIX, module=module, first=PYTHONS[0], last=PYTHONS[-1], again=again)
         (prefix / "bin" / name).write_text(text)

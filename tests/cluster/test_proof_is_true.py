@@ -19,10 +19,10 @@ from laboratory import LaboratoryError
 from laboratory.kernel import boottime_ns
 from laboratory.stacks import FLOATING, StackError
 from laboratory.stacks.configuration import WEB_RESOURCES
-from quorate.foresight.proof import recorded
-from quorate.foresight.proof.faults import faults
-from quorate.foresight.proof.proof import formed, prove
-from quorate.foresight.proof.verdicts import Verdict, Word
+from quorate.analysis.proof import recorded
+from quorate.analysis.proof.faults import faults
+from quorate.analysis.proof.proof import formed, prove
+from quorate.analysis.proof.verdicts import Verdict, Word
 from quorate.model.cib import Cib
 from quorate.model.settings import Settings
 

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from laboratory.kernel import boottime_ns
-from quorate.foresight.replay import command
-from quorate.foresight.replay.player import Player
-from quorate.foresight.replay.sources import find
+from quorate.analysis.replay import command
+from quorate.analysis.replay.player import Player
+from quorate.analysis.replay.sources import find
 
 from .web_cluster import NODES, Cluster
 

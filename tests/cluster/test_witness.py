@@ -24,7 +24,7 @@ def cluster() -> Iterator[ThirdPartyCluster]:
     made = ThirdPartyCluster(
         WITNESS,
         with_witness_switches(),
-        f"{BIN}/python -m quorate.outside.witness.command run",
+        f"{BIN}/python -m quorate.third_party.witness.command run",
         files=shared,
         node_files=own,
     )

@@ -16,7 +16,7 @@ from laboratory.kernel import boottime_ns
 from laboratory.stacks import FLOATING, Configuration, QuorateStack, StackError, web_server_files
 from laboratory.stacks.configuration import address, power, primitive, server
 from laboratory.stacks.quorate import BIN, ROOT
-from quorate.outside.access import new_token, token_hash
+from quorate.third_party.lock_service.access import new_token, token_hash
 from tests.waiting import until
 
 NODES = ("n1", "n2")

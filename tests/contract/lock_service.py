@@ -20,7 +20,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 from quorate.host import clock
-from quorate.outside.access import new_token, token_hash
+from quorate.third_party.lock_service.access import new_token, token_hash
 from tests.waiting import PATIENCE_SECONDS, make_punctual, until
 
 SOURCE = Path(__file__).resolve().parents[2] / "src"
@@ -121,10 +121,10 @@ class LockServiceProcess:
         """`before`: words in front of the command (unshare). Returns when it answers."""
         state = self.directory / "state"
         if is_first and not state.exists():
-            from quorate.outside.sqlite_store import SqliteStore
+            from quorate.third_party.lock_service.sqlite_store import SqliteStore
 
             SqliteStore(state, is_first=True).close()
-        program = ["-c", self.program] if self.program else ["-m", "quorate.outside.command"]
+        program = ["-c", self.program] if self.program else ["-m", "quorate.third_party.lock_service.command"]
         argv = [*before, sys.executable, *program, "run", "--config", str(self.config)]
         self.run.mkdir(exist_ok=True)
         with open(self.log, "ab") as log:

@@ -16,9 +16,9 @@ from pathlib import Path
 import pytest
 
 from quorate.core.locks.table import Lock
-from quorate.outside.config import Etcd
-from quorate.outside.etcd_store import EtcdStore
-from quorate.outside.store import Batch, Contents, StoreError
+from quorate.third_party.lock_service.config import Etcd
+from quorate.third_party.lock_service.etcd_store import EtcdStore
+from quorate.third_party.lock_service.store import Batch, Contents, StoreError
 from tests.waiting import PATIENCE_SECONDS, until
 
 from .lock_history import double_belief, first_impossible

@@ -445,7 +445,7 @@ def test_options_that_cannot_be_used_are_named(
 
 
 def _command(*arguments: str) -> subprocess.CompletedProcess[str]:
-    argv = [sys.executable, "-m", "quorate.outside.command", *arguments]
+    argv = [sys.executable, "-m", "quorate.third_party.lock_service.command", *arguments]
     return subprocess.run(
         argv, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False, env={"PYTHONPATH": str(SOURCE)}
     )

@@ -19,9 +19,9 @@ from quorate.host.arbiters.http import HttpClient, HttpError
 from quorate.host.arbiters.lock import told_in, verdict_of
 from quorate.model.arbiters import Operation, Question, Verdict
 from quorate.model.settings import SettingsError
-from quorate.outside import api
-from quorate.outside.access import Refused, Tokens, plain_client
-from quorate.outside.config import Client, PlainClient, example, parse
+from quorate.third_party.lock_service import api
+from quorate.third_party.lock_service.access import Refused, Tokens, plain_client
+from quorate.third_party.lock_service.config import Client, PlainClient, example, parse
 from tests.waiting import PATIENCE_SECONDS
 
 AGENT = Path(__file__).resolve().parents[2] / "agents/resource/quorate/lock"

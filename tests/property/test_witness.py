@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from quorate.core.witness.choice import NodeState, Side
 from quorate.core.witness.machine import Witness
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.outside.witness.api import Ask, PowerAsk, State
+from quorate.third_party.witness.api import Ask, PowerAsk, State
 
 NODES = ("n1", "n2", "n3")
 names = st.sampled_from(NODES)

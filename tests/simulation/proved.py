@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.foresight.proof.inputs import Inputs
+from quorate.analysis.proof.inputs import Inputs
 from quorate.model.cib import Cib
 from quorate.model.settings import Settings
 

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from quorate.foresight.planted import BUGS
-from quorate.foresight.proof.proof import prove
-from quorate.foresight.proof.verdicts import Word
-from quorate.foresight.shell import crm
+from quorate.analysis.planted import BUGS
+from quorate.analysis.proof.proof import prove
+from quorate.analysis.proof.verdicts import Word
+from quorate.analysis.shell import crm
 from quorate.simulation.daily.campaign import hunt, run_seed
 
 from .proved import cib, device, service, settings

@@ -8,8 +8,8 @@ import sys
 
 import pytest
 
-from quorate.foresight.planted import BUGS
-from quorate.foresight.shell import crm
+from quorate.analysis.planted import BUGS
+from quorate.analysis.shell import crm
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
 from quorate.simulation.daily import configuration
@@ -21,7 +21,7 @@ from quorate.simulation.stage import Stage
 from quorate.simulation.world import World
 
 ONE_DAY = """
-from quorate.foresight.shell import crm
+from quorate.analysis.shell import crm
 from quorate.simulation.daily.playbook import play
 from quorate.simulation.daily.run import Day
 print([(seed, outcome.digest, outcome.steps) for seed in (3, 8, 117) for outcome in [play(Day(seed, crm))]])

@@ -9,8 +9,8 @@ import msgspec
 import pytest
 from lxml import etree
 
+from quorate.analysis.shell import crm
 from quorate.core import effects as fx
-from quorate.foresight.shell import crm
 from quorate.model.ids import SECOND
 from quorate.simulation.daily import rest
 from quorate.simulation.daily.acts import cut_off

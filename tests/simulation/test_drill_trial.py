@@ -7,12 +7,12 @@ from collections.abc import Callable
 
 import pytest
 
+from quorate.analysis.drill import trial
+from quorate.analysis.drill.objections import objections
+from quorate.analysis.drill.services import Service, services
+from quorate.analysis.drill.trial import Plan, Trial
+from quorate.analysis.shell import StageWire, crm
 from quorate.core.effects import RunFenceAgent
-from quorate.foresight.drill import trial
-from quorate.foresight.drill.objections import objections
-from quorate.foresight.drill.services import Service, services
-from quorate.foresight.drill.trial import Plan, Trial
-from quorate.foresight.shell import StageWire, crm
 from quorate.model.ids import SECOND
 from quorate.model.state.drills import Drill
 from quorate.simulation import stage

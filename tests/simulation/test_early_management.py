@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.foresight.shell import crm
+from quorate.analysis.shell import crm
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.daily.acts import returns
 from quorate.simulation.daily.configuration import Piece, document, primitive

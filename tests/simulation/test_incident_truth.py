@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from quorate.foresight.incidents.command import of_incident
-from quorate.foresight.incidents.facts import Reader
-from quorate.foresight.replay.sources import find
+from quorate.analysis.incidents.command import of_incident
+from quorate.analysis.incidents.facts import Reader
+from quorate.analysis.replay.sources import find
 from quorate.model.ids import SECOND
 from quorate.tools.history.incidents.account import Incident, incidents
 from quorate.tools.history.incidents.causes import Cause

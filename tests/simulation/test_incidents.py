@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from quorate.analysis.incidents.command import of_incident
+from quorate.analysis.replay.times import day
 from quorate.command import quorate
-from quorate.foresight.incidents.command import of_incident
-from quorate.foresight.replay.times import day
 from quorate.model.ids import SECOND
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.machine import WALL_EPOCH

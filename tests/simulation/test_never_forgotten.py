@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.foresight.shell import crm
+from quorate.analysis.shell import crm
 from quorate.model.cib.holdings import held
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.daily import rest

@@ -6,8 +6,8 @@ import json
 
 import pytest
 
-from quorate.foresight.planted import BUGS
-from quorate.foresight.shell import crm
+from quorate.analysis.planted import BUGS
+from quorate.analysis.shell import crm
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.simulation.daily import untold

@@ -6,7 +6,7 @@ import inspect
 
 import pytest
 
-from quorate.foresight.planted import BUGS as DAILY
+from quorate.analysis.planted import BUGS as DAILY
 from quorate.simulation.life.planted import BUGS as LIFE
 from quorate.simulation.mutants import MUTANTS
 from quorate.simulation.storage.planted import BUGS as STORAGE

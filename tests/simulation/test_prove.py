@@ -7,16 +7,16 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from quorate.foresight.incidents.facts import Fact, Kind
-from quorate.foresight.proof import against, store
-from quorate.foresight.proof.inputs import Inputs
-from quorate.foresight.proof.plain import as_json
-from quorate.foresight.proof.proof import NO_FAULT, Proof, prove
-from quorate.foresight.proof.recorded import longest
-from quorate.foresight.proof.remedies import remedies
-from quorate.foresight.proof.runs import Run
-from quorate.foresight.proof.text import lines
-from quorate.foresight.proof.verdicts import Word, judged
+from quorate.analysis.incidents.facts import Fact, Kind
+from quorate.analysis.proof import against, store
+from quorate.analysis.proof.inputs import Inputs
+from quorate.analysis.proof.plain import as_json
+from quorate.analysis.proof.proof import NO_FAULT, Proof, prove
+from quorate.analysis.proof.recorded import longest
+from quorate.analysis.proof.remedies import remedies
+from quorate.analysis.proof.runs import Run
+from quorate.analysis.proof.text import lines
+from quorate.analysis.proof.verdicts import Word, judged
 from quorate.model.ids import SECOND
 from quorate.model.sentences import say
 from quorate.model.settings import UdpLink
@@ -291,7 +291,7 @@ def test_a_sound_cluster_survives_or_takes_over() -> None:
 
 
 SAME = """
-from quorate.foresight.proof.proof import prove
+from quorate.analysis.proof.proof import prove
 from tests.simulation.proved import cib, devices, service
 from tests.simulation.proved import settings
 proof = prove(settings(), cib(devices(), service("web")), jobs=1, chosen=lambda fault: fault.text in ("db1 hangs", "web dies"))

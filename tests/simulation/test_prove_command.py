@@ -9,10 +9,10 @@ import pytest
 from click.testing import CliRunner, Result
 from lxml import etree
 
+from quorate.analysis.proof.inputs import read_other
+from quorate.analysis.proof.pictures import table
+from quorate.analysis.proof.proof import Proof
 from quorate.command import quorate
-from quorate.foresight.proof.inputs import read_other
-from quorate.foresight.proof.pictures import table
-from quorate.foresight.proof.proof import Proof
 from quorate.model.cib import Cib
 
 from .proved import cib, devices, given, service

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from quorate.analysis.proof.proof import prove
+from quorate.analysis.proof.verdicts import Word
 from quorate.core.arbitration import disk_timing
-from quorate.foresight.proof.proof import prove
-from quorate.foresight.proof.verdicts import Word
 
 from .proved import cib, device, service, settings
 

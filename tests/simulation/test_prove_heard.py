@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.foresight.proof.proof import prove
-from quorate.foresight.proof.text import remark
+from quorate.analysis.proof.proof import prove
+from quorate.analysis.proof.text import remark
 from quorate.model.words import in_words
 
 from .proved import cib, devices, given, service

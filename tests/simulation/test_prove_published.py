@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.foresight.proof.inputs import Inputs
-from quorate.foresight.proof.inputs import given as read
-from quorate.foresight.proof.proof import NO_FAULT, Proof, prove
-from quorate.foresight.proof.remedies import remedies
-from quorate.foresight.proof.text import lines, remark
-from quorate.foresight.proof.verdicts import Verdict, Word
+from quorate.analysis.proof.inputs import Inputs
+from quorate.analysis.proof.inputs import given as read
+from quorate.analysis.proof.proof import NO_FAULT, Proof, prove
+from quorate.analysis.proof.remedies import remedies
+from quorate.analysis.proof.text import lines, remark
+from quorate.analysis.proof.verdicts import Verdict, Word
 from quorate.model.cib import Cib
 from quorate.model.words import in_words
 

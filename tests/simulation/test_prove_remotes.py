@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from quorate.foresight.proof.proof import Proof, prove
-from quorate.foresight.proof.remedies import remedies
-from quorate.foresight.proof.verdicts import Word
+from quorate.analysis.proof.proof import Proof, prove
+from quorate.analysis.proof.remedies import remedies
+from quorate.analysis.proof.verdicts import Word
 from quorate.model.cib import Cib
 
 from .proved import cib, device, given, service, settings

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.foresight.proof.proof import Proof, prove
+from quorate.analysis.proof.proof import Proof, prove
 
 from .proved import cib, clone, devices, service, settings
 

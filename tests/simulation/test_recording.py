@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.foresight.shell import crm
+from quorate.analysis.shell import crm
 from quorate.simulation.campaign import plan_for
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.daily.playbook import BOOK

@@ -11,11 +11,11 @@ import msgspec
 import pytest
 from lxml import etree
 
+from quorate.analysis.replay.player import Player
+from quorate.analysis.replay.sources import find
 from quorate.core import events as ev
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.recording import moments
-from quorate.foresight.replay.player import Player
-from quorate.foresight.replay.sources import find
 from quorate.host.manager.recorder import Recorder
 from quorate.model.engine import group
 from quorate.model.ids import SECOND

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.foresight.shell import crm
+from quorate.analysis.shell import crm
 from quorate.simulation.daily.run import Day
 
 

@@ -12,10 +12,10 @@ import msgspec
 import pytest
 from click.testing import CliRunner
 
-from quorate.foresight.replay import command
-from quorate.foresight.replay.sources import find
-from quorate.foresight.replay.terminal import say
-from quorate.foresight.replay.times import day
+from quorate.analysis.replay import command
+from quorate.analysis.replay.sources import find
+from quorate.analysis.replay.terminal import say
+from quorate.analysis.replay.times import day
 from quorate.model.ids import SECOND
 from quorate.model.state.recording import Frames, opened
 from quorate.simulation.cluster import SimulatedCluster
@@ -164,7 +164,7 @@ def test_a_mistake_gets_one_sentence(report: Path, tmp_path: Path, arguments: li
 def test_an_archive_that_grows_without_end_is_left(report: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     files = {str(path.relative_to(report)): path.read_bytes() for path in report.rglob("*.rec")}
     write_archive(str(tmp_path / "r.tar.bz2"), files, 0)
-    monkeypatch.setattr("quorate.foresight.replay.sources.UNPACKED_MAX", len(files["n1/recording/00000001.rec"]) + 1)
+    monkeypatch.setattr("quorate.analysis.replay.sources.UNPACKED_MAX", len(files["n1/recording/00000001.rec"]) + 1)
     found = find(tmp_path / "r.tar.bz2")
     assert list(found.films) == ["n1"] and "is too large" in found.problems[0]
 

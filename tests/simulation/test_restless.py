@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.foresight.shell import crm
+from quorate.analysis.shell import crm
 from quorate.model.ids import SECOND
 from quorate.simulation.daily.configuration import Piece, document, primitive
 from quorate.simulation.daily.run import Day

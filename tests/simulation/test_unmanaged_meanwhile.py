@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 
-from quorate.foresight.shell import crm
+from quorate.analysis.shell import crm
 from quorate.model.ids import SECOND
 from quorate.simulation.daily.configuration import database, document
 from quorate.simulation.daily.run import Day

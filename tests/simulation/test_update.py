@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.foresight.planted import BUGS
-from quorate.foresight.shell import crm
+from quorate.analysis.planted import BUGS
+from quorate.analysis.shell import crm
 from quorate.simulation.daily import update_acts
 from quorate.simulation.daily.campaign import run_seed
 from quorate.simulation.daily.playbook import BOOK

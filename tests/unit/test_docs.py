@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.foresight.planted import BUGS
+from quorate.analysis.planted import BUGS
 from quorate.simulation import mutants_arbitration  # registers its own
 from quorate.simulation.life.planted import BUGS as LIFE_BUGS
 from quorate.simulation.mutants import MUTANTS

@@ -14,12 +14,12 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from lxml import etree
 
+from quorate.analysis.drill import client, command, trial
+from quorate.analysis.drill.check import pieces
+from quorate.analysis.drill.objections import against_power_cut, objections
+from quorate.analysis.drill.services import Service
+from quorate.analysis.drill.trial import Plan, Trial
 from quorate.core.readiness import comparison, lacks, questions
-from quorate.foresight.drill import client, command, trial
-from quorate.foresight.drill.check import pieces
-from quorate.foresight.drill.objections import against_power_cut, objections
-from quorate.foresight.drill.services import Service
-from quorate.foresight.drill.trial import Plan, Trial
 from quorate.host.readiness import machine, paths
 from quorate.host.readiness.reach import Reach, Reached
 from quorate.model.cib import Cib

@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 from lxml import etree
 
+from quorate.analysis.drill import command
+from quorate.analysis.drill.prospects import able, hindrances
+from quorate.analysis.drill.services import services
+from quorate.analysis.drill.trial import Plan
 from quorate.core.doctor.departure import give
-from quorate.foresight.drill import command
-from quorate.foresight.drill.prospects import able, hindrances
-from quorate.foresight.drill.services import services
-from quorate.foresight.drill.trial import Plan
 from quorate.model.cib import Cib
 from quorate.model.settings import Settings
 from tests.unit.doctor.clusters import NOW, SETTINGS

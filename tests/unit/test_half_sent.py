@@ -17,7 +17,6 @@ from starlette.applications import Starlette
 from uvicorn.server import ServerState
 
 from quorate import frames
-from quorate.courier import service as courier
 from quorate.host import clock, places, sockets
 from quorate.host.log import Log
 from quorate.host.scheduler import worker
@@ -26,6 +25,7 @@ from quorate.host.web import protocol as arbiter
 from quorate.model.graph import Graph
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
+from quorate.peer_requests import service as courier
 from quorate.tools import server as tools
 from tests.unit.first_settings import first_settings
 from tests.waiting import PATIENCE_SECONDS

@@ -38,7 +38,7 @@ JOBS = {
             **dict.fromkeys(
                 (
                     "host/engine/corosync_process.py", "host/manager/storage.py", "host/remote/container.py", "host/update/programs.py",
-                    "outside/witness/record.py", "store/files.py", "tools/changes/leave.py", "tools/enrolment/join.py",
+                    "third_party/witness/record.py", "store/files.py", "tools/changes/leave.py", "tools/enrolment/join.py",
                     "tools/migration/files.py", "tools/store/forgetting.py",
                 ),
                 "gives another name to what was there before",
@@ -54,7 +54,7 @@ JOBS = {
             "tools/backends/offline.py": "writes a user's CIB_file in place, so that it keeps its owner and its links",
             **dict.fromkeys(
                 (
-                    "host/alerts/journal.py", "host/manager/recorder.py", "host/manager/storage.py", "outside/witness/record.py",
+                    "host/alerts/journal.py", "host/manager/recorder.py", "host/manager/storage.py", "third_party/witness/record.py",
                     "store/files.py",
                 ),
                 "a journal, which grows at its end",
@@ -67,7 +67,7 @@ JOBS = {
         'connection.sendall(len(data).to_bytes(4, "big") + data)',
         {
             "frames.py": "the way",
-            "courier/visitors/porter.py": "decides by `frames.read_length` whether to read on",
+            "peer_requests/visitors/porter.py": "decides by `frames.read_length` whether to read on",
             "host/remote/link.py": "the greeting before the frames has a fixed length",
             "tools/enrolment/talk.py": "the greeting before the frames has a fixed length",
             "tools/server.py": "speaks to scripts/quorate-command, which imports nothing of quorate; a letter stands before each length",
@@ -81,7 +81,7 @@ JOBS = {
             "host/manager_client.py": "the way",
             "tools/client.py": "the way",
             "console/live/connection.py": "asks the courier, for many visitors at once on one connection",
-            "courier/visitors/porter.py": "reads some of the answers that `manager_client` passes on",
+            "peer_requests/visitors/porter.py": "reads some of the answers that `manager_client` passes on",
             "host/alerts/receiver.py": "loads the decoder before it gives up its rights",
             "store/facts.py": "asks on the connection of its subscription, so that answers and news come in one order",
         },

@@ -6,7 +6,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from quorate.foresight import planted as daily
+from quorate.analysis import planted as daily
 from quorate.simulation.life import planted as life
 from quorate.simulation.mutants import MUTANTS
 from quorate.simulation.storage import planted as storage

@@ -13,10 +13,10 @@ from pathlib import Path
 import click
 import pytest
 
-from quorate.outside import command as arbiter_command
-from quorate.outside import config, server
-from quorate.outside.witness import command as witness_command
-from quorate.outside.witness import config as witness_config
+from quorate.third_party.lock_service import command as arbiter_command
+from quorate.third_party.lock_service import config, server
+from quorate.third_party.witness import command as witness_command
+from quorate.third_party.witness import config as witness_config
 
 UNITS = sorted((Path(__file__).parents[2] / "systemd").glob("*.service"))
 

@@ -7,12 +7,12 @@ import re
 import pytest
 from click.testing import CliRunner
 
+from quorate.analysis.proof.inputs import Inputs
+from quorate.analysis.update import text
+from quorate.analysis.update.command import update
+from quorate.analysis.update.plan import planned
+from quorate.analysis.update.predicted import predicted
 from quorate.core.update.objections import against_leaving
-from quorate.foresight.proof.inputs import Inputs
-from quorate.foresight.update import text
-from quorate.foresight.update.command import update
-from quorate.foresight.update.plan import planned
-from quorate.foresight.update.predicted import predicted
 from quorate.model.cib import Cib
 from quorate.model.messages.protocol import NodeFacts, StatusReply
 from quorate.model.settings import Settings

@@ -18,13 +18,13 @@ from functools import partial
 from pathlib import Path
 
 import quorate.command
-import quorate.outside.command
-import quorate.outside.witness.command
-import quorate.outside.witness.server
+import quorate.third_party.lock_service.command
+import quorate.third_party.witness.command
+import quorate.third_party.witness.server
 from quorate.host import confinement, realtime
 from quorate.model.confinement import ROLES, TRIAL_NAME
 from quorate.model.words import in_words
-from quorate.outside import certificate
+from quorate.third_party.lock_service import certificate
 from quorate.tools.confinement import denials, problems, processes
 
 SHARED, ETC, NODE = Path("/mnt"), Path("/etc/quorate"), os.environ["node"]
@@ -170,8 +170,8 @@ def set_up() -> None:
 
 def start() -> None:
     started["node"] = fork("quorate", lambda: quorate.command.main(["run"]))
-    started["arbiter"] = fork("quorate-arbiter", lambda: quorate.outside.command.main(["run"]))
-    started["witness"] = fork("quorate-witness", lambda: quorate.outside.witness.command.main(["run"]))
+    started["arbiter"] = fork("quorate-arbiter", lambda: quorate.third_party.lock_service.command.main(["run"]))
+    started["witness"] = fork("quorate-witness", lambda: quorate.third_party.witness.command.main(["run"]))
 
 
 def third_parties() -> None:

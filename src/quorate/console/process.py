@@ -1,7 +1,8 @@
 """The console's process: gives up the rights of root, then serves pages, API and metrics to those whom the door lets in.
 
 The supervisor forks it where `[console]` of quorate.toml says so, and gives it the listening sockets, which outlive it. No other process
-waits for it. Its certificate comes from the courier (`courier/console`), and it waits for that. The courier also says who its visitors are.
+waits for it. Its certificate comes from the courier (`peer_requests/console`), and it waits for that. The courier also says who its
+visitors are.
 """
 
 from __future__ import annotations

@@ -22,7 +22,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from cryptography.x509.oid import NameOID
 
 from quorate.host.arbiters import tls
-from quorate.outside.command import arbiter
+from quorate.third_party.lock_service.command import arbiter
 
 ROOT = Path(__file__).parents[3]
 BEGIN, END = datetime.datetime(2020, 1, 1), datetime.datetime(2120, 1, 1)

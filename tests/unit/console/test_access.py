@@ -13,15 +13,15 @@ from starlette.routing import Route
 
 from quorate.console.access.entry import form_token
 from quorate.console.process import Console
-from quorate.courier.visitors import sessions
-from quorate.courier.visitors.judge import LEFT, Refused
-from quorate.courier.visitors.left import Left
 from quorate.host import places
 from quorate.host.listening import name_place
 from quorate.host.log import Log
 from quorate.host.web.access import token_hash
 from quorate.model.settings import Settings
 from quorate.model.state.console import BOOK, Book, Scope, Token
+from quorate.peer_requests.visitors import sessions
+from quorate.peer_requests.visitors.judge import LEFT, Refused
+from quorate.peer_requests.visitors.left import Left
 from tests.unit.first_settings import first_settings
 
 from .asking import Answer, ask

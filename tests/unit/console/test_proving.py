@@ -26,7 +26,7 @@ FOUND = """found = b'{"faults": [{"id": "c1", "text": "%d", "kind": "node", "ver
 # The worker itself, with one fault and its ordinary priority: on a busy machine it would wait for long.
 REAL = """
 import os, runpy
-from quorate.foresight.proof import proof
+from quorate.analysis.proof import proof
 os.sched_setscheduler = lambda *given: None
 prove = proof.prove
 proof.prove = lambda *given, **how: prove(*given, **{"chosen": lambda fault: fault.text == "n1 loses power", "seeds": 1, **how})

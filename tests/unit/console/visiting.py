@@ -10,14 +10,14 @@ from pathlib import Path
 import msgspec
 
 from quorate.console.access.entry import Entry
-from quorate.courier.visitors.accounts import Accounts
-from quorate.courier.visitors.judge import Judge
-from quorate.courier.visitors.porter import Porter
 from quorate.frames import frame
 from quorate.host.accounts import Gone
 from quorate.host.places import Places
 from quorate.model.messages import protocol, visits
 from quorate.model.state.console import BOOK, Book, Scope
+from quorate.peer_requests.visitors.accounts import Accounts
+from quorate.peer_requests.visitors.judge import Judge
+from quorate.peer_requests.visitors.porter import Porter
 
 
 class Courier:

@@ -80,8 +80,8 @@ def test_what_the_new_version_cannot_use_is_told_and_nothing_changes(config: Pat
 
 
 def test_a_part_of_the_installation_that_is_missing_is_named(config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(sys.modules, "quorate.courier.service", None)
-    assert "quorate is only partly installed (quorate.courier.service: " in said(config)
+    monkeypatch.setitem(sys.modules, "quorate.peer_requests.service", None)
+    assert "quorate is only partly installed (quorate.peer_requests.service: " in said(config)
 
 
 def test_a_supervisor_that_hands_over_something_else_is_not_replaced(config: Path) -> None:

@@ -18,7 +18,7 @@ from quorate.host.stamp import StampReader, StampWriter
 from quorate.model.files import authkey
 from quorate.model.words.english.reports import SENTENCES
 from quorate.model.words.reports import sentence
-from quorate.outside.server import say
+from quorate.third_party.lock_service.server import say
 from tests.waiting import PATIENCE_SECONDS
 
 KEY = authkey.AuthKey(epoch=3, secret=bytes(range(32)))

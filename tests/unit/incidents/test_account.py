@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.foresight.incidents.text import lines
+from quorate.analysis.incidents.text import lines
 from quorate.model.ids import SECOND
 from quorate.tools.history.incidents.account import QUIET_NS, Incident, chosen, incidents
 from quorate.tools.history.incidents.causes import Cause

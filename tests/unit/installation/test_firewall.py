@@ -11,8 +11,8 @@ from lxml import etree
 from quorate.laboratory.relay import CONSOLE_PORT
 from quorate.model.messages import enrolment, remote
 from quorate.model.settings.options import OPTIONS
-from quorate.outside import config as arbiter
-from quorate.outside.witness import config as witness
+from quorate.third_party.lock_service import config as arbiter
+from quorate.third_party.witness import config as witness
 
 FILES = Path(__file__).parents[3] / "packages/firewall"
 PORTS = {

@@ -16,9 +16,9 @@ import pytest
 from quorate.host.arbiters.lock import read_token
 from quorate.model.files.invisible import unseen, visible
 from quorate.model.files.saved_text import secret_in, text_of
-from quorate.outside import etcd_gateway
-from quorate.outside.witness.config import Power
-from quorate.outside.witness.power import parameters
+from quorate.third_party.lock_service import etcd_gateway
+from quorate.third_party.witness.config import Power
+from quorate.third_party.witness.power import parameters
 
 ROOT = Path(__file__).parents[3]
 

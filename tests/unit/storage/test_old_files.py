@@ -15,7 +15,7 @@ from quorate.host import keys
 from quorate.host.alerts.journal import Journal
 from quorate.host.disk.access import open_disk
 from quorate.model import alerts
-from quorate.outside.sqlite_store import SqliteStore
+from quorate.third_party.lock_service.sqlite_store import SqliteStore
 
 SAMPLES = {
     "authkey": (

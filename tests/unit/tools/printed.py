@@ -26,7 +26,7 @@ from quorate.tools.shell.main import parse_line
 from quorate.tools.shell.navigator import BUILTIN
 
 SOURCE = Path(__file__).parents[3] / "src" / "quorate"
-OTHERS = {"quorate-arbiter": "quorate.outside.command:main", "quorate-witness": "quorate.outside.witness.command:main"}
+OTHERS = {"quorate-arbiter": "quorate.third_party.lock_service.command:main", "quorate-witness": "quorate.third_party.witness.command:main"}
 PROGRAMS = sorted([*cli.COMMANDS, *OTHERS, "quorate"], key=len, reverse=True)
 _PROGRAM = rf"(?:{'|'.join(PROGRAMS)})(?![\w-])"
 _IN_TICKS = re.compile(rf"`({_PROGRAM}[^`]*)`")

@@ -15,9 +15,9 @@ from quorate.host.agents.settings import AgentSettings
 from quorate.host.arbiters import open_driver
 from quorate.host.arbiters.witness import active_in
 from quorate.model.settings import SettingsError
-from quorate.outside.server import say
-from quorate.outside.witness import command, config, power, record
-from quorate.outside.witness.command import load
+from quorate.third_party.lock_service.server import say
+from quorate.third_party.witness import command, config, power, record
+from quorate.third_party.witness.command import load
 from tests.unit.arbiters.surroundings import arbiter, surroundings
 from tests.waiting import PATIENCE_SECONDS
 

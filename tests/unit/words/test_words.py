@@ -32,7 +32,7 @@ PARTS = {
     "disk": ("core/arbitration",),
     "doctor": ("core/doctor",),
     "drill": ("core/readiness", "host/readiness"),
-    "entry": ("console/access", "console/web", "console/process.py", "courier/visitors", "host/alerts/answering.py"),
+    "entry": ("console/access", "console/web", "console/process.py", "peer_requests/visitors", "host/alerts/answering.py"),
     "enrolment": ("model/messages/enrolment.py",),
     "errands": ("courier", "model/messages/courier.py"),
     "flaws": ("model/reports.py", "model/sentences.py", "model/cib", "model/settings", "core/arbitration"),

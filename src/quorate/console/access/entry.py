@@ -1,4 +1,4 @@
-"""Who a request comes from: what its browser or program has sent is handed to the courier, which knows (`courier/visitors`)."""
+"""Who a request comes from: what its browser or program has sent is handed to the courier, which knows (`peer_requests/visitors`)."""
 
 from __future__ import annotations
 

@@ -12,12 +12,12 @@ import sys
 
 import msgspec
 
-from quorate.foresight.proof.against import differences
-from quorate.foresight.proof.inputs import Inputs, NothingToProve, given
-from quorate.foresight.proof.proof import NO_FAULT, Proof, prove
-from quorate.foresight.proof.remedies import remedies
-from quorate.foresight.proof.text import remark, short
-from quorate.foresight.proof.verdicts import Verdict
+from quorate.analysis.proof.against import differences
+from quorate.analysis.proof.inputs import Inputs, NothingToProve, given
+from quorate.analysis.proof.proof import NO_FAULT, Proof, prove
+from quorate.analysis.proof.remedies import remedies
+from quorate.analysis.proof.text import remark, short
+from quorate.analysis.proof.verdicts import Verdict
 from quorate.host import realtime
 from quorate.model.cib import Cib
 from quorate.model.sentences import Sentence, say

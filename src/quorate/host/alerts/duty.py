@@ -1,6 +1,6 @@
 """The link of an alert to its incident in the console: for who is on duty, without a session, to read only.
 
-The courier keeps the key and the console's address in a file (`courier/console`). Without a console that others can reach there is no
+The courier keeps the key and the console's address in a file (`peer_requests/console`). Without a console that others can reach there is no
 link. Which incident it is, the console finds when the link is opened: the alert is sent before all has happened.
 """
 

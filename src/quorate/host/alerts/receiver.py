@@ -1,8 +1,8 @@
 """The receiver of answers: a small HTTP server, a process of its own, that turns a link in an alert into a request to the
 manager.
 
-It holds no key, decides nothing and has no rights: the courier takes the token to the manager (`courier/answers`), and this shows what that
-says. `answering` decides what a request does.
+It holds no key, decides nothing and has no rights: the courier takes the token to the manager (`peer_requests/answers`), and this shows
+what that says. `answering` decides what a request does.
 
 Bounds: 128 connections (for one more the oldest ends), 10 s for a request; more in `requests`, which reads them.
 """

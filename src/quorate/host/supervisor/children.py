@@ -148,7 +148,7 @@ def _serve_tools(config: Path) -> int:
 
 def _carry(chosen: settings.Settings, config: Path) -> int:
     os.environ["QUORATE_CONFIG"] = str(config)
-    return int(importlib.import_module("quorate.courier.service").run(chosen, config))
+    return int(importlib.import_module("quorate.peer_requests.service").run(chosen, config))
 
 
 def _store(chosen: settings.Settings, config: Path) -> int:

@@ -34,7 +34,7 @@ _SHARED = (
     "quorate.core.scheduler.facts.status",
     "quorate.core.scheduler.graph.futility",
     "quorate.core.scheduler.pipeline",
-    "quorate.courier.service",
+    "quorate.peer_requests.service",
     "quorate.host.agents",
     "quorate.host.manager.daemon",
     "quorate.host.scheduler.scheduling",
@@ -62,7 +62,10 @@ _SHARED = (
     "zoneinfo",
 )
 CONSOLE = (
-    "quorate.courier.console", "quorate.courier.visitors.desk", "quorate.courier.visitors.porter", "quorate.console.preloaded",
+    "quorate.peer_requests.console",
+    "quorate.peer_requests.visitors.desk",
+    "quorate.peer_requests.visitors.porter",
+    "quorate.console.preloaded",
 )  # late: nothing waits for it, and it is large
 
 STORE = ("quorate.store.service",)

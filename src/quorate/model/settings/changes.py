@@ -2,7 +2,7 @@
 
 Decided here: what a change brings with it (a third node ends `two_node`, an arbiter that votes takes its place), which ids and numbers
 are given, and the sentences for what cannot be. Whatever else is wrong says `settings_raw.examined`, by the rules of the file.
-Not decided here: whether the machines fit it (`courier`), and when it holds (`core`).
+Not decided here: whether the machines fit it (`peer_requests`), and when it holds (`core`).
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The files of a recording: frames, each with a checksum, of one compressed stream.
 
 The first frame of a file is its `Opening`, each other one holds what the manager heard in about a second. `host/manager/recorder` writes
-them, `foresight/replay` and the report read them; nothing is opened here. What is in the frames, `core/recording` knows.
+them, `analysis/replay` and the report read them; nothing is opened here. What is in the frames, `core/recording` knows.
 """
 
 from __future__ import annotations

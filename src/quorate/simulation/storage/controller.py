@@ -11,11 +11,11 @@ from collections.abc import Callable
 
 import msgspec
 
-from quorate.core.storage import effects, events
-from quorate.core.storage.clients import Clients
-from quorate.core.storage.facts import Facts, State, Table
-from quorate.core.storage.machine import Front
-from quorate.core.storage.notices import Notice
+from quorate.core.volume_export import effects, events
+from quorate.core.volume_export.clients import Clients
+from quorate.core.volume_export.facts import Facts, State, Table
+from quorate.core.volume_export.machine import Front
+from quorate.core.volume_export.notices import Notice
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.ground import Violation
 from quorate.simulation.world import Computer, World

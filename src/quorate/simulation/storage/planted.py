@@ -8,10 +8,10 @@ from unittest import mock
 
 import msgspec
 
-from quorate.core.storage import machine, steps
-from quorate.core.storage.effects import CloseSessions
-from quorate.core.storage.facts import Facts
-from quorate.core.storage.machine import Front
+from quorate.core.volume_export import machine, steps
+from quorate.core.volume_export.effects import CloseSessions
+from quorate.core.volume_export.facts import Facts
+from quorate.core.volume_export.machine import Front
 from quorate.model.ids import SECOND
 from quorate.simulation.daily.campaign import Bug
 

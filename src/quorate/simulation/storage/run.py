@@ -8,8 +8,8 @@ from collections.abc import Callable, Mapping
 
 import msgspec
 
-from quorate.core.storage.facts import State
-from quorate.core.storage.machine import HOLD_LIMIT_NS
+from quorate.core.volume_export.facts import State
+from quorate.core.volume_export.machine import HOLD_LIMIT_NS
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.ground import Violation, violation_of
 from quorate.simulation.world import World

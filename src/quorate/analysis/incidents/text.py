@@ -1,0 +1,272 @@
+"""An incident in words: whether it is over, a line for each step with its time, what was not served, and the whole chain in short."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+
+from msgspec.structs import replace
+
+from quorate.analysis.replay.times import clock, day
+from quorate.core.replication.refuted import RAN_ON
+from quorate.model.ids import MILLISECOND, SECOND
+from quorate.tools.history.incidents.account import Incident
+from quorate.tools.history.incidents.causes import Cause
+from quorate.tools.history.incidents.configured import plain
+from quorate.tools.history.incidents.entries import Fact, Kind, is_order
+from quorate.tools.history.incidents.serving import Interruption
+
+SAID_LINES = 8
+COMMAND_CHARACTERS = 100
+REPEATS_MAX = 3  # more attempts of the same are told once, with their number
+EXACT_NS = 200 * MILLISECOND  # two ends of an interruption that are so near are one
+_ENDED = {
+    "start": "started", "stop": "stopped", "promote": "promoted", "demote": "demoted", "migrate_to": "left by migration",
+    "migrate_from": "came by migration",
+}  # fmt: skip
+_COMES = frozenset({"start", "promote", "migrate_from"})
+
+
+def lines(incident: Incident, teller: str) -> Iterator[str]:
+    """The account of an incident, line by line. `teller`: the node that has recorded it, whose clock counts."""
+    begins = incident.begins
+    yield f"Incident of {day(begins)}, {_state(incident)}, as {teller} has recorded it"
+    yield ""
+    if begins < incident.facts[0].at and incident.cause is Cause.NODE:
+        yield _line(begins, begins, f"{incident.first.node} was heard for the last time")
+    aimed: set[str] = set()  # nodes that are to be fenced; membership only
+    last = ""
+    for fact, count in _without_repeats(incident.facts):
+        if fact.kind is Kind.FENCING:
+            aimed.add(fact.node)
+        step = _step(_as_waited(fact, incident), is_aimed=fact.node in aimed, is_cause=fact is incident.first)
+        if step and step != last:  # one command may change several things
+            yield _line(fact.at, begins, f"{step} ({count} times until now)" if count else step)
+            yield from (f"{'':27}it said: {line}" for line in _said(fact))
+            last = step
+    if incident.interruptions:
+        yield ""
+        yield "Not served: " + "; ".join(_away(incident.interruptions))
+        if any(_is_vague(each) for each in incident.interruptions):
+            yield "Two times: the service ended between two runs of its monitor, and nobody knows when."
+    yield ""
+    yield "In short: " + ", then ".join(_short(incident))
+
+
+def _line(at: int, begins: int, what: str) -> str:
+    return f"  {clock(at)}  {'+' + _seconds(at - begins):>9}  {what}"
+
+
+def _seconds(ns: int) -> str:
+    return f"{ns / SECOND:.1f} s"
+
+
+def _names(names: Sequence[str]) -> str:
+    return f"{', '.join(names)} {'is' if len(names) == 1 else 'are'}"
+
+
+# ---- whether it is over -------------------------------------------------------------------------------------------------
+
+
+def _state(incident: Incident) -> str:
+    if incident.cause is Cause.UNRECORDED:
+        return f"while {incident.first.node} was off"
+    if incident.ends is not None:
+        return f"over after {_seconds(incident.ends - incident.begins)}"
+    if incident.is_cut:
+        return "whose end is not known"
+    return "NOT OVER: " + "; ".join(_reasons(incident))
+
+
+def _reasons(incident: Incident) -> Iterator[str]:
+    down = incident.down
+    if down:
+        names = list(dict.fromkeys(_service(each) for each in down))
+        yield f"{_names(names)} down since {clock(min(each.noticed for each in down))}"
+    if incident.owed:
+        yield f"{_names(incident.owed)} lost and not fenced"
+    if incident.works and not down:
+        yield "the cluster is still at work"
+    if not (down or incident.owed or incident.works):
+        yield "a fence device does not work"
+
+
+# ---- steps --------------------------------------------------------------------------------------------------------------
+
+
+def _without_repeats(facts: Sequence[Fact]) -> Iterator[tuple[Fact, int]]:
+    """The facts without repeats: of many attempts of the same only the first and the last one, which has their number."""
+    total = Counter(map(_attempt, facts))
+    seen: Counter[tuple[Kind, str, str, str]] = Counter()
+    for fact in facts:
+        attempt = _attempt(fact)
+        seen[attempt] += 1
+        if total[attempt] <= REPEATS_MAX or seen[attempt] == 1:
+            yield fact, 0
+        elif seen[attempt] == total[attempt]:
+            yield fact, total[attempt]
+
+
+def _as_waited(fact: Fact, incident: Incident) -> Fact:
+    """A fencing without its delay, if the node was fenced before that was over: a wait that did not take place explains nothing."""
+    if fact.kind is not Kind.FENCING:
+        return fact
+    fenced = (each.at for each in incident.facts if each.kind is Kind.FENCED and each.node == fact.node)
+    return replace(fact, delay=0) if any(fact.at <= at < fact.at + fact.delay for at in fenced) else fact
+
+
+def _attempt(fact: Fact) -> tuple[Kind, str, str, str]:
+    return fact.kind, fact.node, fact.resource, fact.operation or fact.why
+
+
+def _step(fact: Fact, *, is_aimed: bool, is_cause: bool) -> str:
+    """One fact in words. Empty: it goes without saying. `is_aimed`: the node is to be fenced, so that it falls silent."""
+    match fact.kind:
+        case Kind.UNHEARD:
+            return "" if is_aimed else f"{fact.node} is not heard on {fact.why}"
+        case Kind.LOST if fact.is_alive:
+            return f"quorate has ended on {fact.node}, and the machine runs"
+        case Kind.LOST:
+            return f"{fact.node} is silent" if is_aimed else f"{fact.node} IS LOST"
+        case Kind.BACK:
+            return f"{fact.node} is a member again" + (", after a boot" if fact.is_booted else "")
+        case Kind.FAILED:
+            return f"{fact.operation} of {fact.resource} on {fact.node} FAILED after {_seconds(fact.took)}: {fact.why}"
+        case Kind.DONE:
+            return "" if fact.is_device else f"{fact.resource} {_ENDED[fact.operation]} on {fact.node} (it took {_seconds(fact.took)})"
+        case Kind.TWICE:
+            return f"{fact.resource} WAS FOUND RUNNING on {fact.why} at once"
+        case Kind.FENCING:
+            first = f". {fact.by} waits up to {_seconds(fact.delay)} first, unless it finds {fact.node} off: they must not fence each other"
+            waits = first if fact.delay > 0 else ""
+            return f"{fact.node} is to be fenced ({fact.operation}) by {fact.by}, because {fact.why}{waits}"
+        case Kind.FENCED if fact.why == RAN_ON:
+            return f"the device {fact.by} SAID THAT {fact.node} IS OFF, AND {fact.node} RAN ON"
+        case Kind.FENCED:
+            return f"{fact.node} IS FENCED ({fact.operation}{f', by the device {fact.by}' if fact.by else ''})"
+        case Kind.NOT_FENCED:
+            return f"fencing of {fact.node}{f' with {fact.by}' if fact.by else ''} FAILED: {fact.why or 'no reason was given'}"
+        case Kind.CONFIRMED:
+            return f"a person has confirmed that {fact.node} is off"
+        case Kind.WORD:
+            return _word(fact)
+        case Kind.LAPSED:
+            return f"{fact.node} counts as lost: {fact.why}"
+        case Kind.LEAVES:
+            return f"{fact.node} is to be stopped by a person"
+        case Kind.COMMAND:
+            return f"{fact.by} typed: {_shortened(fact.why)}"
+        case Kind.ATTRIBUTE if is_cause or is_order(fact):
+            return _attribute(fact) + (f", by {fact.by}" if fact.by else "")
+        case Kind.UNRECORDED:
+            more = f". To see what happened, run this command on {fact.by}" if fact.by else ""
+            return f"{fact.node} has booted. It has no record of the last {_seconds(fact.took)}{more}"
+        case _:
+            return ""
+
+
+def _word(fact: Fact) -> str:
+    said = "allowed the takeover of" if fact.why == "now" else "said no to the takeover of"
+    return f"{fact.by or 'a person'} {said} {fact.node}"
+
+
+def _attribute(fact: Fact) -> str:
+    return f"attribute {fact.why}" + (f" on {fact.node}" if fact.node else "")
+
+
+def _shortened(command: str) -> str:
+    return command if len(command) <= COMMAND_CHARACTERS else f"{command[: COMMAND_CHARACTERS - 3]}..."
+
+
+def _said(fact: Fact) -> list[str]:
+    """The last lines, which tell the most."""
+    return [line.strip() for line in fact.said.splitlines() if line.strip()][-SAID_LINES:] if fact.kind is Kind.FAILED else []
+
+
+# ---- what was not served ------------------------------------------------------------------------------------------------
+
+
+def _service(gone: Interruption) -> str:
+    return f"{gone.resource} (promoted)" if gone.is_promoted else gone.resource
+
+
+def _is_vague(gone: Interruption) -> bool:
+    return gone.noticed - gone.since > EXACT_NS
+
+
+def _away(interruptions: Sequence[Interruption]) -> Iterator[str]:
+    """How long the services were away: each service once, with the sum of its interruptions."""
+    for service in dict.fromkeys(map(_service, interruptions)):
+        of_it = [each for each in interruptions if _service(each) == service]
+        ended = [(each.until - each.noticed, each.until - each.since) for each in of_it if each.until is not None]
+        parts = []
+        if ended:
+            least, most = (sum(lengths) for lengths in zip(*ended, strict=True))
+            time = _seconds(most) if most - least <= EXACT_NS * len(ended) else f"{least / SECOND:.1f} to {_seconds(most)}"
+            parts.append(f"for {time}" + (f" in {len(ended)} parts" if len(ended) > 1 else ""))
+        parts += [f"since {clock(each.noticed)}" for each in of_it if each.until is None]
+        yield f"{service} {', and '.join(parts)}"
+
+
+# ---- in short -----------------------------------------------------------------------------------------------------------
+
+
+def _short(incident: Incident) -> Iterator[str]:
+    """The chain of causes in short, each link of the chain once."""
+    told: dict[str, None] = {}
+    aimed: set[str] = set()  # whose loss follows from this
+    for fact in incident.facts:
+        if fact.kind is Kind.FENCING:
+            aimed.add(fact.node)
+        if link := _link(fact, is_aimed=fact.node in aimed, is_cause=fact is incident.first):
+            told[link] = None
+    yield from told
+    places: dict[str, list[str]] = {}
+    for name, node in _ends_on(incident).items():
+        places.setdefault(node, []).append(name)
+    for node, resources in places.items():
+        if node:
+            yield f"{', '.join(resources)} {'runs' if len(resources) == 1 else 'run'} on {node}"
+        else:
+            yield f"{_names(resources)} down"
+
+
+def _link(fact: Fact, *, is_aimed: bool, is_cause: bool) -> str:
+    match fact.kind:
+        case Kind.COMMAND:
+            return f"{fact.by} typed `{_shortened(fact.why)}`"
+        case Kind.LEAVES:
+            return f"{fact.node} was stopped"
+        case Kind.ATTRIBUTE if is_cause or is_order(fact):
+            return _attribute(fact)
+        case Kind.BACK if not is_aimed:
+            return f"{fact.node} came back"
+        case Kind.FAILED:
+            return f"{fact.operation} of {fact.resource} failed on {fact.node}"
+        case Kind.TWICE:
+            return f"{fact.resource} was found running on {fact.why} at once"
+        case Kind.LOST if not is_aimed:
+            return f"{fact.node} was lost"
+        case Kind.FENCED if fact.why == RAN_ON:
+            return f"the device {fact.by} said that {fact.node} was off, but it ran on"
+        case Kind.FENCED:
+            return f"{fact.node} was fenced"
+        case Kind.NOT_FENCED:
+            return f"{fact.node} could not be fenced"
+        case Kind.CONFIRMED:
+            return f"a person confirmed that {fact.node} is off"
+        case Kind.WORD:
+            return _word(fact)
+        case Kind.UNRECORDED:
+            return f"{fact.node} had booted"
+        case _:
+            return ""
+
+
+def _ends_on(incident: Incident) -> dict[str, str]:
+    """Where the services run now that were away, "" for those that are down. If none was away, what was started."""
+    found = {each.resource: each.node if each.until is not None else "" for each in incident.interruptions}
+    if found:
+        return {name: node for name, node in found.items() if node or any(each.resource == name for each in incident.down)}
+    started = (fact for fact in incident.facts if fact.kind is Kind.DONE and fact.operation in _COMES and not fact.is_device)
+    return {plain(fact.resource): fact.node for fact in started}

@@ -1,0 +1,117 @@
+"""The plan of an update: the order of the nodes, the services that are tried, what is unprotected meanwhile, and what is against it."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator, Mapping
+
+import msgspec
+from msgspec.structs import replace
+
+from quorate.analysis.drill.check import check
+from quorate.analysis.drill.prospects import able
+from quorate.analysis.drill.services import Service, services
+from quorate.core.doctor.departure import quorum_without
+from quorate.core.scheduler import unpack
+from quorate.core.scheduler.outcome import primitives
+from quorate.core.update.objections import against_leaving
+from quorate.model.cib import Cib
+from quorate.model.messages.protocol import StatusReply
+from quorate.model.settings import Settings
+from quorate.model.update import Run, Survey, Turn
+from quorate.model.words import in_words
+from quorate.tools.setup.check import faulty_arbiters
+
+TRIES, AGAIN_SECONDS = 3, 5.0
+
+
+class Risk(msgspec.Struct, frozen=True, kw_only=True):
+    """What is at risk while a node is out. `needed`: the loss of one of these costs the quorum. `alone`: services with one place left."""
+
+    needed: tuple[str, ...] = ()
+    alone: tuple[str, ...] = ()
+
+
+class Plan(msgspec.Struct, frozen=True, kw_only=True):
+    """The plan of an update. `turns`: in their order. `objections`: each with its remedy. `guests`: guest nodes, which are left out."""
+
+    run: Run
+    turns: tuple[Turn, ...]
+    surveys: Mapping[str, Survey]
+    risks: Mapping[str, Risk]
+    objections: tuple[str, ...]
+    guests: tuple[str, ...] = ()
+
+    @property
+    def working(self) -> tuple[Turn, ...]:
+        return tuple(turn for turn in self.turns if turn.has_work)
+
+
+def planned(run: Run, surveys: Mapping[str, Survey], status: StatusReply, cib: Cib, settings: Settings, now: int) -> Plan:
+    found = services(cib, now)
+    turns = _with_trials(_ordered(run.turns, found, status.dc or ""), found, cib, now)
+    working = [turn.node for turn in turns if turn.has_work]
+    silent = tuple(faulty_arbiters(settings)) if working else ()
+    against = (against_leaving(cib, status, settings, node, now, run.options.may_stop, silent) for node in working)
+    return Plan(
+        run=run,
+        turns=turns,
+        surveys=surveys,
+        risks={node: _risk(node, found, status, cib, settings, now, silent) for node in working},
+        objections=tuple(dict.fromkeys(in_words(said) for said in against if said)),
+        guests=tuple(node.name for node in unpack(cib.root, now).ordered_nodes if node.is_guest),
+    )
+
+
+def _ordered(turns: tuple[Turn, ...], found: tuple[Service, ...], dc: str) -> tuple[Turn, ...]:
+    """Put the nodes' turns in order. Those that serve least come first: a bad package is then met where it harms least. Of equals the DC is
+    the last."""
+    single = [service for service in found if service.is_promotable or not service.is_clone]
+    return tuple(sorted(turns, key=lambda turn: (sum(turn.node in service.active for service in single), turn.node == dc)))
+
+
+def _with_trials(turns: tuple[Turn, ...], found: tuple[Service, ...], cib: Cib, now: int) -> tuple[Turn, ...]:
+    """One service of each kind runs on the first patched node that can take it. Otherwise a package that breaks it would reach every node
+    that serves nothing before anybody noticed. A kind is a set of agents. Instances of clones start there by themselves."""
+    agents = {
+        top.id: frozenset((part.agent_class, part.agent_provider, part.agent_type) for part in primitives(top))
+        for top in unpack(cib.root, now).resources
+    }
+    untried = [service for service in found if not service.is_clone and len(service.active) == 1]
+    made = []
+    for turn in turns:
+        trials: dict[frozenset[object], str] = {}
+        for service in sorted(untried, key=lambda each: turn.node not in each.active) if turn.has_work else ():
+            if agents[service.id] not in trials and _can_run(service, turn.node, cib, now):
+                trials[agents[service.id]] = service.id
+        untried = [service for service in untried if agents[service.id] not in trials]
+        made.append(replace(turn, trials=tuple(trials.values())))
+    return tuple(made)
+
+
+def _can_run(service: Service, node: str, cib: Cib, now: int) -> bool:
+    return node in service.active or bool(able(replace(service, nodes=(node,)), service.active[0], cib, now))
+
+
+def _risk(
+    node: str, found: tuple[Service, ...], status: StatusReply, cib: Cib, settings: Settings, now: int, silent: tuple[str, ...]
+) -> Risk:
+    others = [each.name for each in status.nodes if each.name != node]
+    is_member = len(others) < len(status.nodes)
+    needed = [other for other in others if is_member and not quorum_without(cib, status, settings, (node, other), now, silent)[0]]
+    alone = [service.id for service in found if service.active and node in service.nodes and len(service.nodes) == 2]
+    return Risk(needed=tuple(needed), alone=tuple(alone))
+
+
+def lacks(environ: Mapping[str, str], status: StatusReply, cib: Cib, node: str | None = None) -> Iterator[str]:
+    """What `quorate drill --check` finds that would keep a service from starting: on `node`, or on any. Raises CommandFailed."""
+    checked = check(environ, status, cib)
+    for _ in range(TRIES if node is not None and checked.services else 0):
+        if node not in checked.nodes:  # it has just joined, and its courier may not have yet
+            time.sleep(AGAIN_SECONDS)
+            checked = check(environ, status, cib)
+    if node is not None and checked.services and node not in checked.nodes:
+        yield f"{node} could not be checked: {'; '.join(each for each in checked.unseen if each.startswith(node))}"
+    for lack in checked.lacks:
+        if lack.severity == "error" and node in (None, lack.node):
+            yield f"{' '.join(lack.services)} would not start on {lack.node}: {in_words(lack.said)}"

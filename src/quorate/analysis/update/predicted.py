@@ -1,0 +1,158 @@
+"""What an update will do to the services: the simulator plays the very run, with the recorded times of the agents."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+import msgspec
+from lxml import etree
+
+from quorate.analysis.drill.services import services
+from quorate.analysis.proof.configured import Manner, timeout_ms
+from quorate.analysis.proof.inputs import Inputs
+from quorate.analysis.proof.proof import formed
+from quorate.analysis.proof.scene import FORM_NS, STEP_NS, Scene
+from quorate.core.update.telling import cause_of
+from quorate.core.update.updater import Job, Result, Task
+from quorate.model.cib import Cib
+from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.messages import protocol
+from quorate.model.update import Options, Run, Step, Survey, Turn
+from quorate.model.words import in_words
+from quorate.simulation.updaters import Doings, SimulatedUpdater, updates_of
+
+from .plan import Plan
+
+_RUN = "predicted"
+_PLACED = "update-placed"
+_MOVING = (Step.EMPTYING, Step.INSTALLING, Step.RETURNING, Step.FINISHING)
+
+
+class Move(msgspec.Struct, frozen=True, kw_only=True):
+    """A predicted move of a service, in `step` of the turn of `node`; "" at the end of the run. `origin` and `target`: where it serves
+    before and after. `allowed_ms`: what the time-outs of its agents allow for the move."""
+
+    node: str
+    step: Step
+    service: str
+    origin: tuple[str, ...]
+    target: tuple[str, ...]
+    away_ms: int
+    allowed_ms: int
+
+
+class Prediction(msgspec.Struct, frozen=True, kw_only=True):
+    """The moves that the simulator predicts for an update. `problem`: why it is not complete."""
+
+    moves: tuple[Move, ...] = ()
+    problem: str = ""
+
+
+class _AsPlanned(Doings):
+    def __init__(self, plan: Plan) -> None:
+        self._working = {turn.node for turn in plan.working}
+
+    def takes_ns(self, node: str, task: Task) -> int:
+        return SECOND if task is Task.INSTALL else STEP_NS
+
+    def result(self, node: str, task: Task, job: Job) -> Result:
+        return Result(survey=Survey(manager="simulated", count=int(node in self._working))) if task is Task.SURVEY else Result()
+
+
+def predicted(inputs: Inputs, plan: Plan, now: int) -> Prediction:
+    scene, is_formed = formed(inputs.settings, inputs.cib, inputs.recorded)
+    if not is_formed or not _placed(scene, inputs, now):
+        return Prediction(problem="the simulated cluster does not come to rest")
+    for name, place in scene.places.items():
+        if name not in scene.guest_names:
+            SimulatedUpdater(scene, place, _AsPlanned(plan))
+    scene.watch.begin()
+    options = Options(reboot="never", watch_s=0, may_stop=plan.run.options.may_stop, timeout_s=plan.run.options.timeout_s)
+    if refused := _wish(scene, "plan", plan.turns, options):
+        return Prediction(problem=refused)
+    moves: list[Move] = []
+    last, before, allowed = ("", Step.SURVEYING), _places(scene), _allowed_ms(scene, inputs.cib)
+    end = scene.world.now + (len(plan.turns) + 1) * (FORM_NS + 3 * scene.starts_ns)
+    while scene.world.now < end:
+        scene.world.run_until(scene.world.now + STEP_NS)
+        if (run := _run(scene)) is None:
+            continue
+        if run.step is Step.PLANNED and (refused := _wish(scene, "begin", plan.turns, options)):
+            return Prediction(problem=refused)
+        if (run.node, run.step) != last and last[1] in _MOVING:
+            after = _places(scene)
+            moves += _moves(*last, before, after, allowed)
+            before = after
+        last = (run.node, run.step)
+        if run.step in (Step.DONE, Step.STOPPED):
+            return Prediction(moves=tuple(moves), problem="" if run.step is Step.DONE else f"it stops: {in_words(cause_of(run))}")
+    return Prediction(moves=tuple(moves), problem="it does not end")
+
+
+def _run(scene: Scene) -> Run | None:
+    updates = updates_of(scene)
+    return None if updates is None else updates.run or next(reversed(updates.earlier), None)
+
+
+def _asked(scene: Scene, request: protocol.Request) -> str:
+    """Why it is refused; "" when it is done."""
+    answers: list[protocol.Answer] = []
+    scene.ask(next(iter(scene.nodes)), request, answers.append)
+    end = scene.world.now + FORM_NS
+    while not answers and scene.world.now < end:
+        scene.world.run_until(scene.world.now + STEP_NS)
+    return getattr(answers[0], "message", "") if answers else "the simulated cluster does not answer"
+
+
+def _wish(scene: Scene, verb: str, turns: tuple[Turn, ...], options: Options) -> str:
+    serial, key = scene.new_request("update")
+    wish = protocol.UpdateChange(serial=serial, request=key, verb="plan", run=_RUN, turns=turns, options=options)
+    return _asked(scene, msgspec.structs.replace(wish, verb=verb))
+
+
+def _placed(scene: Scene, inputs: Inputs, now: int) -> bool:
+    """A simulated cluster starts its services anywhere. They are brought to where they really are."""
+    constraints = etree.Element("constraints")
+    for service in services(inputs.cib, now):
+        if len(service.active) == 1 and (service.is_promotable or not service.is_clone):
+            role = {"role": "Promoted"} if service.is_promotable else {}
+            where = {"id": f"{_PLACED}-{service.id}", "rsc": service.id, "node": service.active[0], "score": "INFINITY"}
+            etree.SubElement(constraints, "rsc_location", where | role)
+    changes = [("modify", constraints), *(("delete", each) for each in constraints)] if len(constraints) else []
+    for number, (kind, xml) in enumerate(changes):
+        serial, key = scene.new_request("placed")
+        data = etree.tostring(xml)
+        _asked(scene, protocol.CibChange(serial=serial, request=key, kind=kind, section="constraints", xml=data, allow_create=True))
+        if number in (0, len(changes) - 1) and not scene.rests(FORM_NS + scene.starts_ns):
+            return False
+    return True
+
+
+_Places = dict[str, tuple[tuple[str, ...], dict[str, int]]]  # by group or clone: where it serves, and how long each part was away so far
+
+
+def _places(scene: Scene) -> _Places:
+    found: _Places = {}
+    for name, service in scene.services.items():
+        nodes, away = found.get(service.top, ((), {}))
+        found[service.top] = (tuple(sorted({*nodes, *scene.watch.where(name)})), {**away, name: scene.watch.away_ns(name)})
+    return found
+
+
+def _allowed_ms(scene: Scene, cib: Cib) -> Counter[str]:
+    """What the time-outs allow for a move of each group or clone: all its parts stop and start, one after the other."""
+    found: Counter[str] = Counter()
+    for name, service in scene.services.items():
+        operations = ("stop", "start", *(("demote", "promote") if service.manner is Manner.PROMOTED else ()))
+        found[service.top] += sum(timeout_ms(cib, name, operation) for operation in operations)
+    return found
+
+
+def _moves(node: str, step: Step, before: _Places, after: _Places, allowed_ms: Counter[str]) -> list[Move]:
+    found = []
+    for top, (target, away) in after.items():
+        origin, former = before[top]
+        away_ms = max(away[part] - former[part] for part in away) // MILLISECOND
+        if origin != target or away_ms:
+            found.append(Move(node=node, step=step, service=top, origin=origin, target=target, away_ms=away_ms, allowed_ms=allowed_ms[top]))
+    return found

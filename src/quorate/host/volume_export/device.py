@@ -1,0 +1,163 @@
+"""The device-mapper side of a front: what is behind the device that clients have.
+
+The target `multipath` in its mode `bio` lies on any block device. Without a path it keeps what it is sent (`queue_if_no_path`), or fails
+it. A table is changed with --noflush, so that what cannot be finished is sent to the next one.
+
+udev must not read such a device: a worker that reads a held one waits for ever, and with it all who wait for udev. So nothing here waits
+for udev, and a rule keeps it away.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+
+from quorate.core.volume_export.facts import Table
+
+from .system import StepFailed, System
+
+SECTORS_AT_FIRST = 2_048  # until a volume is seen: nobody is let in before
+SECTOR_BYTES = 512
+_APART = (
+    'SUBSYSTEM=="block", KERNEL=="dm-*", ENV{DM_NAME}=="front-*", ENV{DM_UDEV_DISABLE_DISK_RULES_FLAG}="1", '
+    'ENV{DM_UDEV_DISABLE_OTHER_RULES_FLAG}="1", OPTIONS+="nowatch"\n'
+)
+# The device mapper's own rules start dmsetup twice for each event that has a cookie, while clients wait. Nobody waits for such an event of
+# ours, nor for one of a volume that makeRAID changes (its cookie is 4390912: flags alone). A disk without a right to write is left alone.
+_QUIET = 'SUBSYSTEM=="block", KERNEL=="dm-*", {}, ENV{{DM_COOKIE}}="", ENV{{DISK_RO}}="1"\n'
+# Before the device mapper's own rules; then behind them and before those that read devices: 10 and 13 as LVM numbers them, 55 and 60 in
+# Debian.
+RULES = {
+    "/run/udev/rules.d/09-quorate-front.rules": _QUIET.format('ATTR{dm/name}=="front-*"') + _QUIET.format('ENV{DM_COOKIE}=="4390912"'),
+    "/run/udev/rules.d/12-quorate-front.rules": _APART,
+    "/run/udev/rules.d/56-quorate-front.rules": _APART,
+}
+_PATH = re.compile(r" (\d+:\d+) ([AF]) ")
+_ALONE = ("--noudevrules", "--noudevsync")
+
+
+def kernel_name(system: System, name: str) -> str:
+    """dm-N of a device-mapper device, "" if there is none."""
+    for each in system.list("/sys/block"):
+        if each.startswith("dm-") and system.read(f"/sys/block/{each}/dm/name") == name:
+            return each
+    return ""
+
+
+def table_of(target: str | None, sectors: int, *, waits: bool) -> str:
+    """`target`: the device behind it, None for nothing. A lost path lets requests wait."""
+    features = "3 queue_if_no_path queue_mode bio" if waits else "2 queue_mode bio"
+    paths = f"1 1 round-robin 0 1 1 {target} 1" if target else "0 0"
+    return f"0 {sectors} multipath {features} 0 {paths}\n"
+
+
+class Device:
+    """`name`: front-...; `volume`: the logical volume, as device-mapper calls it."""
+
+    def __init__(self, system: System, name: str, volume: str) -> None:
+        self._system, self._name, self._volume = system, name, volume
+
+    @property
+    def path(self) -> str:
+        return f"/dev/mapper/{self._name}"
+
+    def exists(self) -> bool:
+        return bool(kernel_name(self._system, self._name))
+
+    def create(self) -> None:
+        if self.exists():
+            return
+        if any(self._system.read(file) != rules.strip() for file, rules in RULES.items()):
+            for file, rules in RULES.items():
+                self._system.make(file.rpartition("/")[0])
+                self._system.write(file, rules)
+            self._system.run("udevadm", "control", "--reload")
+        self._system.run("dmsetup", "create", *_ALONE, self._name, data=table_of(None, SECTORS_AT_FIRST, waits=False))
+        self._system.run("dmsetup", "mknodes", self._name)
+
+    def recover(self) -> None:
+        """A keeper that died within `put` leaves a device that stands still, perhaps with a table that nobody has approved."""
+        if self.exists():
+            self._system.mapper("clear", self._name)
+            self._system.mapper("resume", self._name)
+
+    def remove(self) -> None:
+        if self.exists():
+            self._system.run("dmsetup", "remove", *_ALONE, self._name)
+
+    def put(self, table: Table, remote: str, may_go_on: Callable[[], bool]) -> bool:
+        """Whether it was done. `remote`: the disk that the peer lends, sdX. `may_go_on` is asked last, before what waits is sent on."""
+        name, mapper = self._name, self._system.mapper
+        text = self._text(table, remote)
+        mapper("suspend", name)
+        is_loaded = is_wanted = False
+        try:
+            mapper("load", name, text)
+            is_loaded = True
+            is_wanted = may_go_on()
+        finally:
+            if is_loaded and not is_wanted:
+                mapper("clear", name)
+            mapper("resume", name)
+        return is_wanted
+
+    def _text(self, table: Table, remote: str) -> str:
+        if table is Table.REAL:
+            own = kernel_name(self._system, self._volume)
+            if not own:
+                raise StepFailed(f"the volume {self._volume} is not active on this node")
+            self._check_sectors(own)
+            return table_of(f"/dev/mapper/{self._volume}", self._sectors(own), waits=True)
+        if table is Table.REMOTE:
+            if not remote:
+                raise StepFailed("the other controller lends no disk")
+            # The kernel has asked for its size and cache at the login, perhaps before the other front had its volume. With a wrong answer,
+            # what clients flush would stay in the cache of the disks.
+            self.look_again(remote)
+            return table_of(f"/dev/{remote}", self._sectors(remote), waits=True)
+        return table_of(None, self._sectors(kernel_name(self._system, self._name)), waits=table is Table.WAIT)
+
+    def _check_sectors(self, block: str) -> None:
+        """LIO tells clients the sector size that the front has without a volume. Smaller requests than its disks take would make md
+        throw them out."""
+        size = self._system.read(f"/sys/class/block/{block}/queue/logical_block_size")
+        if size not in ("", str(SECTOR_BYTES)):
+            raise StepFailed(f"the disks of {self._volume} have sectors of {size} bytes, and clients can be given {SECTOR_BYTES} only")
+
+    def _sectors(self, block: str) -> int:
+        text = self._system.read(f"/sys/class/block/{block}/size")
+        if not text.isdigit() or text == "0":
+            raise StepFailed(f"the size of {block} is not known")
+        return int(text)
+
+    def look_again(self, remote: str) -> None:
+        self._system.write(f"/sys/class/block/{remote}/device/rescan", "1")
+
+    def is_sized(self, table: Table, remote: str) -> bool:
+        """As the volume behind it, or, while there is none, as one that was."""
+        own = self._sectors(kernel_name(self._system, self._name))
+        behind = {Table.REAL: kernel_name(self._system, self._volume), Table.REMOTE: remote}.get(table)
+        return own == self._sectors(behind) if behind else own != SECTORS_AT_FIRST
+
+    def state(self) -> tuple[Table, bool]:
+        """What is behind it, and whether that works."""
+        text = self._system.mapper("table", self._name)
+        match = re.search(r" 1 (\d+:\d+) 1\s*$", text)
+        if match is None:
+            return (Table.WAIT if "queue_if_no_path" in text else Table.FAIL), True
+        is_real = self._system.read(f"/sys/dev/block/{match[1]}/dm/name") == self._volume
+        return (Table.REAL if is_real else Table.REMOTE), _flows(self._system.mapper("status", self._name)) is not False
+
+
+def flowing(system: System) -> dict[str, bool]:
+    """Whether the path of each front works; those without one are left out."""
+    blocks = [each for each in system.list("/sys/block") if each.startswith("dm-")]
+    names = [name for each in blocks if (name := system.read(f"/sys/block/{each}/dm/name")).startswith("front-")]
+    found = {name: _flows(system.mapper("status", name)) for name in names}
+    return {name: flows for name, flows in found.items() if flows is not None}
+
+
+def _flows(status: str) -> bool | None:
+    """None: there is no path."""
+    states = [state for _, state in _PATH.findall(f"{status} ")]
+    return "A" in states if states else None

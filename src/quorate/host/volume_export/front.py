@@ -1,0 +1,151 @@
+"""One front in the keeper: its machine, and a thread for each step, so that a kernel that hangs holds up this front alone."""
+
+from __future__ import annotations
+
+import contextlib
+import syslog
+import threading
+from collections.abc import Callable
+
+import msgspec
+
+from quorate.core.volume_export import effects, events
+from quorate.core.volume_export.facts import Facts, State
+from quorate.core.volume_export.machine import Front
+from quorate.host import clock
+from quorate.model.ids import MILLISECOND, SECOND
+
+from .operations import Kernel
+from .requests import Access, Reply, Volume
+from .system import StepFailed
+from .watch import Callers
+
+MEASURE_NS = 10 * SECOND  # between looks at the size of the volume: somebody may have extended it
+_PRIORITIES = {"error": syslog.LOG_ERR, "warning": syslog.LOG_WARNING}
+Post = Callable[[Callable[[], None]], None]
+
+
+class KeptFront:
+    """All but the steps themselves runs in the keeper's main thread; `post` brings something there. `access`: who may log in; None as
+    long as the kernel has not taken it."""
+
+    def __init__(self, volume: Volume, node: str, kernel: Kernel, callers: Callers, post: Post, access: Access) -> None:
+        self.volume, self._kernel, self.callers, self._post = volume, kernel, callers, post
+        peers = [each for each in volume.nodes if each != node]
+        kernel.recover()
+        kernel.admit(access)
+        self.access: Access | None = access
+        self._facts = kernel.facts()
+        self._machine = Front(node, peers, self._facts, clock.now(), hold_limit_ns=volume.hold_limit_ms * MILLISECOND)
+        self._timers: dict[str, int] = {}
+        self._replies: dict[int, Callable[[Reply], None]] = {}
+        self._number = 0
+        self._measures_at, self._is_measuring = clock.now() + MEASURE_NS, False
+        self.changes = 0  # grows with each step that begins or ends: what was seen across one may be of either side
+
+    @property
+    def is_gone(self) -> bool:
+        return not self._machine.facts.exists and self._machine.step is None and not self._replies
+
+    @property
+    def flows(self) -> bool:
+        return self._machine.state in (State.REAL, State.REMOTE)
+
+    @property
+    def state(self) -> str:
+        return self._machine.state.value if self._machine.facts.exists else "stopped"
+
+    def ask(self, event: events.Asked, reply: Callable[[Reply], None]) -> None:
+        self._number += 1
+        self._replies[self._number] = reply
+        self._tell(msgspec.structs.replace(event, number=self._number))
+
+    def looked(self, changes: int, flows: bool | None, client_lost: bool, borrower_silent: bool) -> None:
+        """`changes`: as they were when the look began."""
+        seen = flows if changes == self.changes and self._machine.step is None else None
+        copies = self._kernel.copies()
+        self._tell(events.Looked(flows=seen, client_lost=client_lost, borrower_silent=borrower_silent, copies=copies))
+
+    def _measure(self) -> None:
+        """In a thread: the other controller is asked, too. A failure is found by others."""
+        with contextlib.suppress(StepFailed):
+            if self._kernel.is_resized():
+                self._post(lambda: self._tell(events.Resized()))
+        self._is_measuring = False
+
+    def admit(self, access: Access) -> None:
+        """In a thread: the kernel waits for the requests of those that it sends away. After a failure, the agent's next call tries anew."""
+
+        def work() -> None:
+            try:
+                self._kernel.admit(access)
+            except StepFailed as failure:
+                syslog.syslog(syslog.LOG_ERR, f"{self.volume.name}: the list of clients is not in force: {failure}")
+                self._post(lambda: setattr(self, "access", None))
+
+        self.access = access
+        threading.Thread(target=work, daemon=True, name=f"{self.volume.name} clients").start()
+
+    def tick(self, now: int) -> None:
+        """Once a second, and when a timer is due."""
+        if now >= self._measures_at and self.flows and not self._is_measuring and self._machine.step is None:
+            self._measures_at, self._is_measuring = now + MEASURE_NS, True
+            threading.Thread(target=self._measure, daemon=True, name=f"{self.volume.name} size").start()
+        due = [name for name, at in self._timers.items() if at <= now]
+        for name in due:
+            del self._timers[name]
+        for name in due or ["tick"]:
+            self._tell(events.TimerFired(name=name))
+
+    @property
+    def next_timer(self) -> int | None:
+        return min(self._timers.values(), default=None)
+
+    def _tell(self, event: events.Event) -> None:
+        for effect in self._machine.handle(event, clock.now()):
+            match effect:
+                case effects.AgentAnswer(number=number, code=code, reason=reason):
+                    self._replies.pop(number)(Reply(code=int(code), reason=reason))
+                case effects.SetTimer(name=name, at=at):
+                    self._timers[name] = at
+                case effects.LogLine(severity=severity, text=text):
+                    syslog.syslog(_PRIORITIES.get(severity, syslog.LOG_NOTICE), f"{self.volume.name}: {text}")
+                case _:
+                    self.changes += 1
+                    threading.Thread(target=self._take, args=(effect,), daemon=True, name=self.volume.name).start()
+
+    def _take(self, step: effects.Step) -> None:
+        """In a thread of its own. Clients may wait for it, so the log says how long it took."""
+        why, is_done, facts, began = "", True, None, clock.now()
+        try:
+            is_done = self._kernel.carry_out(step, self._has_lost_client)
+        except StepFailed as failure:
+            why = str(failure)
+        except Exception as error:  # our own mistake: the front must hear of the end of its step all the same
+            why = f"an error of the program itself in {type(step).__name__}: {type(error).__name__}: {error}"
+        try:
+            facts = self._kernel.facts()
+        except StepFailed as failure:
+            why = why or str(failure)
+        took = (clock.now() - began) // MILLISECOND
+        if not isinstance(step, effects.Find):  # which is repeated until the other controller lends
+            syslog.syslog(syslog.LOG_INFO, f"{self.volume.name}: {_name(step)} took {took} ms")
+        self._post(lambda: self._taken(facts, why, client_lost=not is_done))
+
+    def _taken(self, facts: Facts | None, why: str, *, client_lost: bool) -> None:
+        self.changes += 1
+        self._facts = facts or self._facts
+        if self._facts.is_closed:
+            self.callers.forget()
+        self._tell(events.Done(facts=self._facts, why=why, client_lost=client_lost))
+
+    def _has_lost_client(self) -> bool:
+        try:
+            return self.callers.look(clock.now(), flows=False)[0]
+        except OSError:
+            return True  # not known: nothing old is sent on
+
+
+def _name(step: effects.Step) -> str:
+    table = f" {step.table.value}" if isinstance(step, effects.Put) else ""
+    return f"{type(step).__name__}{table}"

@@ -1,0 +1,205 @@
+"""The process that keeps all fronts of a node: it answers their agents, looks at the kernel once a second, and ends with the last front.
+
+Which fronts there are stands in files beside its socket; what state they are in, the kernel knows. So a keeper that is started after
+another has died goes on at once. Only root can use the socket.
+
+Bounds: 64 agents at a time, 256 KiB for a request, 15 s for it to arrive.
+"""
+
+from __future__ import annotations
+
+import queue
+import socket
+import threading
+from collections.abc import Callable, Mapping
+from pathlib import Path
+
+import msgspec
+
+from quorate import atomic_file
+from quorate.core.volume_export import events
+from quorate.core.volume_export.notices import notice_in, owner_in, successor_in
+from quorate.host import clock
+from quorate.host.sockets import listen
+from quorate.model.files.names import is_name
+from quorate.model.ids import SECOND
+from quorate.model.reports import ExitCode
+
+from .front import KeptFront
+from .operations import Kernel
+from .requests import LINE_BYTES_MAX, UNKNOWN, Access, Reply, Request, Volume, decode, encode
+from .system import StepFailed
+from .watch import Callers, Sight
+
+AGENTS_MAX = 64
+REQUEST_SECONDS = 15
+IDLE_NS = 3 * SECOND  # after the last front
+FIRST_NS = 60 * SECOND  # until an agent has come: the one that has started the keeper may be slow
+LOOK_NS = SECOND
+KernelOf = Callable[[Volume, str], Kernel]
+Completed = Callable[[Volume, str], Volume]
+
+
+class Keeper:
+    """`directory`: for the socket and the fronts' files, private. `completed`: with what the agent leaves to the cluster's settings."""
+
+    def __init__(self, directory: Path, kernel_of: KernelOf, sight: Sight, completed: Completed) -> None:
+        self._directory, self._kernel_of, self._sight, self._completed = directory, kernel_of, sight, completed
+        self._fronts: dict[str, KeptFront] = {}
+        self._inbox: queue.Queue[Callable[[], None]] = queue.Queue()
+        self._agents = threading.Semaphore(AGENTS_MAX)
+        self._ends_at = 0  # without a front
+        self._waiting = 0  # agents that have no answer yet
+        self._is_looking = False
+
+    def open(self) -> socket.socket:
+        """The listener, and the fronts that a former keeper has left."""
+        listener = listen(self._directory / "socket", 0o600, backlog=16)
+        listener.setblocking(True)
+        for file in sorted(self._directory.glob("*.front")):
+            try:
+                request = decode(file.read_bytes())
+                self._front_of(request)
+            except (OSError, msgspec.MsgspecError, StepFailed):
+                continue  # its agent says it again, with what is wrong
+        return listener
+
+    def run(self, listener: socket.socket) -> None:
+        threading.Thread(target=self._accept, args=(listener,), daemon=True, name="accept").start()
+        next_look = clock.now()
+        self._ends_at = max(self._ends_at, next_look + FIRST_NS)
+        while self._fronts or self._waiting or clock.now() < self._ends_at:
+            now = clock.now()
+            if now >= next_look:
+                next_look = now + LOOK_NS
+                self._look()
+            timers = [at for front in self._fronts.values() if (at := front.next_timer) is not None]
+            wait = max(0, min([next_look, *timers]) - now) / SECOND
+            try:
+                self._inbox.get(timeout=wait)()
+            except queue.Empty:
+                pass
+            now = clock.now()
+            for front in list(self._fronts.values()):
+                if (at := front.next_timer) is not None and at <= now:
+                    front.tick(now)
+            self._forget_gone()
+        (self._directory / "socket").unlink(missing_ok=True)
+        listener.close()
+
+    # ---- agents -----------------------------------------------------------------------------------------------------
+
+    def _accept(self, listener: socket.socket) -> None:
+        while True:
+            try:
+                connection, _ = listener.accept()
+            except OSError:
+                return  # it is closed: this process ends
+            if self._agents.acquire(timeout=REQUEST_SECONDS):
+                threading.Thread(target=self._serve, args=(connection,), daemon=True, name="agent").start()
+            else:
+                connection.close()
+
+    def _serve(self, connection: socket.socket) -> None:
+        """One agent: it has gone when it was killed, and its action goes on."""
+        try:
+            with connection:
+                connection.settimeout(REQUEST_SECONDS)
+                answers: queue.Queue[Reply] = queue.Queue()
+                with connection.makefile("rb") as file:
+                    line = file.readline(LINE_BYTES_MAX)
+                self._inbox.put(lambda: self._answer(line, answers.put))
+                try:
+                    connection.sendall(encode(answers.get()))
+                finally:
+                    self._inbox.put(self._answered)
+        except OSError:
+            pass  # nobody waits for the answer any more
+        finally:
+            self._agents.release()
+
+    def _answer(self, line: bytes, reply: Callable[[Reply], None]) -> None:
+        self._waiting += 1
+        try:
+            request = decode(line)
+            if request.is_known and request.volume.name not in self._fronts:
+                reply(Reply(code=UNKNOWN))
+                return
+            if request.access is not None:
+                reply = _admitting(reply)
+            front = self._front_of(request)
+        except msgspec.MsgspecError as error:
+            reply(Reply(code=ExitCode.INVALID_PARAM, reason=f"the keeper does not understand its agent: {error}"))
+            return
+        except StepFailed as failure:
+            reply(Reply(code=ExitCode.ERROR, reason=str(failure)))
+            return
+        notice = notice_in(request.environment) if request.action == "notify" else None
+        owner = owner_in(request.environment, request.node)
+        successor = successor_in(request.environment)
+        front.ask(events.Asked(number=0, action=request.action, owner=owner, successor=successor, notice=notice), reply)
+
+    def _answered(self) -> None:
+        self._waiting -= 1
+        self._ends_at = clock.now() + IDLE_NS
+
+    def _front_of(self, request: Request) -> KeptFront:
+        """Raises StepFailed. A front keeps the parameters of its start, but for who may log in."""
+        name = request.volume.name
+        if name in self._fronts:
+            if request.access is not None and request.access != self._fronts[name].access:
+                self._fronts[name].admit(request.access)
+                self._keep(request)
+        else:
+            volume = self._completed(request.volume, request.node)
+            if (astray := next((each for each in volume.file_names if not is_name(each)), None)) is not None:
+                raise StepFailed(f"{astray!r} is no name that the kernel could give to a volume, a node or a target")
+            callers, kernel = Callers(self._sight, volume, request.node), self._kernel_of(volume, request.node)
+            access = request.access or Access()
+            self._fronts[name] = KeptFront(volume, request.node, kernel, callers, self._inbox.put, access)
+            self._keep(request)
+        return self._fronts[name]
+
+    def _keep(self, request: Request) -> None:
+        """For a keeper that comes after this one."""
+        kept = msgspec.structs.replace(request, action="monitor", environment={})
+        atomic_file.write(self._directory / f"{request.volume.name}.front", encode(kept), 0o600, durable=False)
+
+    def _forget_gone(self) -> None:
+        for name in [name for name, front in self._fronts.items() if front.is_gone]:
+            del self._fronts[name]
+            (self._directory / f"{name}.front").unlink(missing_ok=True)
+
+    # ---- looking ----------------------------------------------------------------------------------------------------
+
+    def _look(self) -> None:
+        """In a thread, because a command may hang. Each front hears something every second all the same."""
+        now = clock.now()
+        for front in self._fronts.values():
+            front.tick(now)
+        if self._fronts and not self._is_looking:
+            self._is_looking = True
+            begun = {name: (front.changes, front.flows) for name, front in self._fronts.items()}
+            threading.Thread(target=self._see, args=(begun, dict(self._fronts)), daemon=True, name="look").start()
+
+    def _see(self, begun: Mapping[str, tuple[int, bool]], fronts: Mapping[str, KeptFront]) -> None:
+        try:
+            paths = self._sight.paths()
+        except StepFailed:
+            paths = None
+        for name, front in fronts.items():
+            changes, did_flow = begun[name]
+            flows = None if paths is None else paths.get(front.volume.device, True)
+            try:
+                client_lost, borrower_silent = front.callers.look(clock.now(), flows=did_flow and flows is True)
+            except OSError:
+                client_lost, borrower_silent = True, False  # not known: nothing old is sent on
+            self._inbox.put(lambda each=(front, changes, flows, client_lost, borrower_silent): each[0].looked(*each[1:]))  # type: ignore[misc]
+        self._inbox.put(self._looked)
+
+    def _looked(self) -> None:
+        self._is_looking = False
+
+
+def _admitting(reply: Callable[[Reply], None]) -> Callable[[Reply], None]:
+    return lambda answer: reply(msgspec.structs.replace(answer, admits=True))

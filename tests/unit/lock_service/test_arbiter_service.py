@@ -1,0 +1,274 @@
+"""The one queue: answers leave after the write, a failed write grants nothing, a failed disk ends the service."""
+
+from __future__ import annotations
+
+import asyncio
+import shutil
+from collections.abc import Callable, Coroutine
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import pytest
+
+from quorate.core.locks.plain import Wish
+from quorate.core.locks.table import Lock, Outcome, Request
+from quorate.model.arbiters import Operation
+from quorate.third_party.lock_service.config import Client, Configuration
+from quorate.third_party.lock_service.metrics import Metrics
+from quorate.third_party.lock_service.service import LockService, Unavailable
+from quorate.third_party.lock_service.sqlite_store import SqliteStore
+from quorate.third_party.lock_service.store import Batch, Contents, StoreError
+from tests.waiting import PATIENCE_SECONDS
+
+CONFIGURATION = Configuration(clients=(Client(name="n1", token_sha256="a" * 64),))
+
+
+class FakeStore:
+    def __init__(self, *, is_new: bool = False) -> None:
+        self.batches: list[Batch] = []
+        self.error: StoreError | None = None
+        self.is_new = is_new
+        self.troubles: list[tuple[str, ...]] = []
+
+    def load(self) -> Contents:
+        return Contents(locks=(), plain_locks=(), last_token=10, is_new=self.is_new)
+
+    def write(self, batch: Batch) -> None:
+        if self.error:
+            raise self.error
+        self.batches.append(batch)
+
+    def tend(self) -> tuple[str, ...]:
+        return self.troubles.pop(0) if self.troubles else ()
+
+    def close(self) -> None:
+        self.batches.append(Batch(locks=(), plain_locks=(), last_token=0, is_settled=False))
+
+
+def acquire(lock: str = "web", owner: str = "n1") -> Request:
+    return Request(lock=lock, operation=Operation.ACQUIRE, owner=owner, ttl_ms=5_000)
+
+
+def with_service(
+    store: Any,
+    work: Callable[[LockService], Coroutine[Any, Any, None]],
+    *,
+    configuration: Configuration = CONFIGURATION,
+    **options: Any,
+) -> None:
+    async def all_of_it() -> None:
+        service = LockService(store, configuration, Metrics(), **options)
+        running = asyncio.create_task(service.run())
+        try:
+            await work(service)
+        finally:
+            running.cancel()
+
+    asyncio.run(all_of_it())
+
+
+def test_requests_that_come_together_are_written_together():
+    store = FakeStore()
+
+    async def work(service: LockService) -> None:
+        replies = await asyncio.gather(*(service.ask(acquire(f"lock-{number}")) for number in range(20)))
+        assert {reply.outcome for reply in replies} == {Outcome.GRANTED}
+        assert sorted(reply.lock.token for reply in replies) == list(range(11, 31))
+
+    with_service(store, work)
+    assert len(store.batches) == 1
+    assert (len(store.batches[0].locks), store.batches[0].last_token) == (20, 30)
+
+
+def test_of_two_who_ask_together_one_gets_it():
+    async def work(service: LockService) -> None:
+        replies = await asyncio.gather(service.ask(acquire()), service.ask(acquire(owner="n2")))
+        assert [reply.outcome for reply in replies] == [Outcome.GRANTED, Outcome.HELD]
+
+    with_service(FakeStore(), work)
+
+
+def test_what_changes_nothing_is_not_written():
+    store = FakeStore()
+
+    async def work(service: LockService) -> None:
+        look = Request(lock="web", operation=Operation.LOOK, owner="n1")
+        assert (await service.ask(look)).outcome is Outcome.FREE
+
+    with_service(store, work)
+    assert store.batches == []
+
+
+def test_a_full_disk_grants_nothing_and_the_next_may():
+    store = FakeStore()
+
+    async def work(service: LockService) -> None:
+        store.error = StoreError("the disk is full", is_final=False)
+        with pytest.raises(Unavailable, match="nothing was granted"):
+            await service.ask(acquire())
+        with pytest.raises(Unavailable):
+            await service.ask_plain("default", Wish.LOCK, "a")
+        store.error = None
+        assert (await service.ask(acquire(owner="n2"))).lock.token == 12  # the first one's is not given again
+        assert (await service.ask_plain("default", Wish.LOCK, "b")).text == "ok"
+        assert not service.failed.done()
+
+    with_service(store, work)
+
+
+def test_a_disk_in_doubt_ends_the_service():
+    store = FakeStore()
+
+    async def work(service: LockService) -> None:
+        store.error = StoreError("fsync failed", is_final=True)
+        with pytest.raises(Unavailable):
+            await service.ask(acquire())
+        assert await asyncio.wait_for(service.failed, PATIENCE_SECONDS) is store.error
+        with pytest.raises(Unavailable, match="fsync failed"):
+            await service.ask(acquire())
+
+    with_service(store, work)
+
+
+def test_a_new_store_grants_nothing_until_the_longest_lease_may_have_run_out():
+    store = FakeStore(is_new=True)
+    clock = [0]
+
+    async def work(service: LockService) -> None:
+        assert (await service.ask(acquire())).outcome is Outcome.SETTLING
+        clock[0] = 60_000_000_000
+        assert (await service.ask(acquire())).outcome is Outcome.GRANTED
+        assert (await service.ask(acquire("db"))).outcome is Outcome.GRANTED
+
+    with_service(store, work, now=lambda: clock[0])
+    assert [batch.is_settled for batch in store.batches] == [True, False]
+
+
+# ---- the file --------------------------------------------------------------------------------------------------------------
+
+
+def test_what_was_written_is_read_again(tmp_path: Path):
+    lock = Lock(name="web", owner="n1", token=77, lease_ms=8_000, epoch=3, lineage=2)
+    store = SqliteStore(tmp_path, is_first=True)
+    token = store.load().last_token
+    assert token > 1_600_000_000_000  # milliseconds of the wall clock: a lost file does not make tokens go back
+    store.write(
+        Batch(
+            locks=[lock],
+            plain_locks=[Lock(name="web", owner="a", token=5, lease_ms=9)],
+            last_token=token + 9,
+            is_settled=False,
+        )
+    )
+    store.close()
+    again = SqliteStore(tmp_path)
+    found = again.load()
+    assert found.locks == (lock,)
+    assert [(each.owner, each.lease_ms) for each in found.plain_locks] == [("a", 9)]
+    assert found.last_token >= token + 9
+    again.close()
+
+
+def test_what_is_forgotten_for_another_is_forgotten_on_the_disk(tmp_path: Path):
+    async def work(service: LockService) -> None:
+        for name in ("first", "second"):
+            given = (await service.ask(acquire(name))).lock
+            await service.ask(msgspec.structs.replace(acquire(name), operation=Operation.RELEASE, token=given.token))
+        assert (await service.ask(acquire("third"))).outcome is Outcome.GRANTED
+        assert (await service.ask_plain("plain", Wish.LOCK, "a")).text == "ok"
+        await service.close()
+
+    SqliteStore(tmp_path, is_first=True).close()
+    few = msgspec.structs.replace(CONFIGURATION, locks_max=1)
+    with_service(SqliteStore(tmp_path, run_directory=tmp_path), work, configuration=few)
+    store = SqliteStore(tmp_path)
+    found = store.load()
+    store.close()
+    assert [lock.name for lock in (*found.locks, *found.plain_locks)] == ["third", "plain"]
+
+
+def run_of(state: Path, run: Path | None, *, settled: bool = True, copy_to: Path | None = None) -> Contents:
+    """What a service finds there when it starts. It writes twice; in between the directory may be copied."""
+    store = SqliteStore(state, run_directory=run)
+    found = store.load()
+    for number in range(2):
+        lock = Lock(name="x", owner="n1", token=found.last_token + 1 + number, lease_ms=9)
+        store.write(Batch(locks=[lock], plain_locks=[], last_token=lock.token, is_settled=settled))
+        if copy_to is not None and not number:
+            shutil.copytree(state, copy_to)
+    store.close()
+    return found
+
+
+def test_a_file_made_in_place_of_a_lost_one_stays_new_until_it_has_settled(tmp_path: Path):
+    for settled, is_new in ((False, True), (True, True), (False, False)):
+        assert run_of(tmp_path, tmp_path, settled=settled).is_new is is_new
+
+
+def test_a_copy_made_while_the_service_ran_counts_as_new_and_its_tokens_go_on(tmp_path: Path):
+    state, run, copy = tmp_path / "state", tmp_path / "run", tmp_path / "copy"
+    run.mkdir()
+    SqliteStore(state, is_first=True).close()
+    first = run_of(state, run, copy_to=copy)
+    assert not first.is_new
+    shutil.rmtree(state)
+    copy.rename(state)
+    found = run_of(state, run, settled=False)
+    assert found.is_new and found.last_token > first.last_token + 2
+    assert run_of(state, run).is_new  # it had not settled
+    assert not run_of(state, run).is_new
+
+
+def test_a_write_of_which_nobody_heard_does_no_harm(tmp_path: Path):
+    """The service was killed when the batch was on the disk, and the mark not yet."""
+    run_of(tmp_path, tmp_path)
+    store = SqliteStore(tmp_path, run_directory=tmp_path)
+    mark = (tmp_path / "store-mark").read_bytes()
+    store.write(Batch(locks=[], plain_locks=[], last_token=1, is_settled=True))
+    store.close()
+    assert (tmp_path / "store-mark").read_bytes() != mark
+    (tmp_path / "store-mark").write_bytes(mark)
+    assert not run_of(tmp_path, tmp_path).is_new
+
+
+def test_after_a_boot_and_without_a_directory_for_the_mark_every_file_counts_as_new(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+):
+    state, run = tmp_path / "state", tmp_path / "run"
+    run.mkdir()
+    SqliteStore(state, is_first=True).close()
+    shutil.copytree(state, tmp_path / "unused")
+    assert not run_of(state, run).is_new
+    (run / "store-mark").unlink()
+    assert run_of(state, run).is_new
+    assert run_of(state, None).is_new
+    assert run_of(state, None).is_new
+    monkeypatch.setenv("QUORATE_BOOT_ID", "the next")
+    (run / "store-mark").unlink()
+    assert run_of(tmp_path / "unused", run).is_new  # others may have run since it was made
+
+
+def test_only_one_may_have_the_file(tmp_path: Path):
+    store = SqliteStore(tmp_path)
+    with pytest.raises(StoreError, match="another process uses it") as caught:
+        SqliteStore(tmp_path)
+    assert caught.value.is_final
+    store.close()
+
+
+def test_what_threatens_the_store_is_said_when_it_begins(monkeypatch: pytest.MonkeyPatch):
+    monkeypatch.setattr("quorate.third_party.lock_service.service.TEND_SECONDS", 0)
+    store = FakeStore()
+    store.troubles = [(), ("full",), ("full", "slow"), (), ("full",)]
+    said: list[str] = []
+
+    async def work(service: LockService) -> None:
+        tending = asyncio.create_task(service.tend(said.append))
+        async with asyncio.timeout(PATIENCE_SECONDS):
+            while len(said) < 3:
+                await asyncio.sleep(0)
+        tending.cancel()
+
+    with_service(store, work)
+    assert said == ["full", "slow", "full"]

@@ -1,0 +1,91 @@
+"""A user who is gone has no rights, and one of whom nobody can say anything at present keeps those that he had."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from typing import NoReturn
+
+import pytest
+
+from quorate.host.accounts import Gone, Silent, groups_of, name_of
+from quorate.peer_requests.visitors import accounts
+from quorate.peer_requests.visitors.accounts import KEPT_NS, YOUNG_NS, Accounts
+
+
+class Directory:
+    """`says`: what it does when it is asked."""
+
+    def __init__(self) -> None:
+        self.asked = 0
+        self.now = KEPT_NS
+        self.says: Callable[[], tuple[str, ...]] = lambda: ("ops",)
+        self.accounts = Accounts(self._find, lambda: self.now)
+
+    def _find(self, user: str) -> tuple[str, ...]:
+        self.asked += 1
+        return self.says()
+
+    def groups(self, user: str = "anna") -> tuple[str, ...]:
+        return asyncio.run(self.accounts.groups_of(user))
+
+
+def gone() -> NoReturn:
+    raise Gone
+
+
+def silent() -> NoReturn:
+    raise Silent
+
+
+def test_who_is_gone_has_no_rights_until_he_is_there_again() -> None:
+    directory = Directory()
+    assert directory.groups() == directory.groups() == ("ops",) and directory.asked == 1
+    directory.now += YOUNG_NS
+    directory.says = gone
+    for _ in range(2):
+        with pytest.raises(Gone):
+            directory.groups()
+    directory.says = lambda: ()
+    assert directory.groups() == ()
+
+
+def test_a_silent_directory_takes_nothing_from_who_was_known_lately() -> None:
+    directory = Directory()
+    assert directory.groups() == ("ops",)
+    directory.says = silent
+    directory.now += KEPT_NS - 1
+    assert directory.groups() == ("ops",)
+    directory.now += 1
+    with pytest.raises(Silent):
+        directory.groups()
+    with pytest.raises(Silent):
+        directory.groups("berta")
+
+
+def test_a_directory_that_hangs_is_asked_once_and_holds_up_nobody_else(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(accounts, "DIRECTORY_SECONDS", 0.05)
+    directory = Directory()
+
+    async def run() -> None:
+        never = asyncio.Event()
+        loop = asyncio.get_running_loop()
+        directory.says = lambda: asyncio.run_coroutine_threadsafe(never.wait(), loop).result() and ("ops",)
+        asked = [directory.accounts.groups_of("anna") for _ in range(40)]
+        assert {type(each) for each in await asyncio.gather(*asked, return_exceptions=True)} == {Silent} and directory.asked == 1
+        assert await directory.accounts.groups_of("root") == () and await directory.accounts.groups_of("12345") == ()
+        never.set()
+        while directory.accounts._asking:
+            await asyncio.sleep(0.001)
+        assert await directory.accounts.groups_of("anna") == ("ops",) and directory.asked == 1
+
+    asyncio.run(run())
+
+
+def test_this_machine_knows_who_has_an_account() -> None:
+    assert "root" in groups_of("root") and name_of(0) == "root"
+    for name in ("no-such-user", "a\0b"):
+        with pytest.raises(Gone):
+            groups_of(name)
+    with pytest.raises(Gone):
+        name_of(4_200_000_000)

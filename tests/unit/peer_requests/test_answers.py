@@ -1,0 +1,61 @@
+"""What the receiver of answers can get to the manager: a token, and nothing that it could use for itself."""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+
+import pytest
+
+from quorate.frames import HEADER_BYTES, frame
+from quorate.host.alerts.answering import QUESTION_BYTES_MAX, SOCKET
+from quorate.host.sockets import listen
+from quorate.model.messages import protocol
+from quorate.peer_requests.answers import Hatch
+from tests import hostile
+from tests.waiting import PATIENCE_SECONDS
+
+
+def passed(run: Path, question: bytes) -> tuple[list[protocol.Request], bytes]:
+    """What the manager heard, and what the receiver got."""
+    heard: list[protocol.Request] = []
+
+    async def manager(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        length = int.from_bytes(await reader.readexactly(HEADER_BYTES), "big")
+        heard.append(protocol.decode_request(await reader.readexactly(length)))
+        writer.write(frame(protocol.encode(protocol.Reply(serial=heard[-1].serial, rc=7))))
+        writer.close()
+
+    async def main() -> bytes:
+        path = run / "manager.sock"
+        async with await asyncio.start_unix_server(manager, sock=listen(path)), await Hatch(path).open(run):
+            reader, writer = await asyncio.open_unix_connection(run / SOCKET)
+            writer.write(question)
+            said = await asyncio.wait_for(reader.read(), PATIENCE_SECONDS)
+            writer.close()
+            return said
+
+    return heard, asyncio.run(main())
+
+
+@pytest.mark.parametrize("kind", [protocol.AnswerGiven, protocol.AnswerQuery])
+def test_a_token_gets_there_without_the_name_of_a_user(tmp_path: Path, kind: type[protocol.AnswerGiven | protocol.AnswerQuery]) -> None:
+    asked = kind(serial=3, token="t", user="root", groups=("haclient",), client="x")
+    heard, said = passed(tmp_path, frame(protocol.encode(asked)))
+    assert heard == [kind(serial=3, token="t", client="answers")]
+    answer = protocol.decode_answer(said[HEADER_BYTES:])
+    assert isinstance(answer, protocol.Reply) and answer.rc == 7
+
+
+@pytest.mark.parametrize(
+    "question",
+    [
+        frame(protocol.encode(protocol.CibQuery(serial=1))),
+        frame(protocol.encode(protocol.TakeoverAsked(serial=1, request="r", node="n2", word="now"))),
+        frame(b"x" * (QUESTION_BYTES_MAX + 1)),
+        frame(b"nonsense"),
+        frame(hostile.no_text(protocol.encode(protocol.AnswerGiven(serial=1, token="t")), "token")),
+    ],
+)
+def test_nothing_else_does(tmp_path: Path, question: bytes) -> None:
+    assert passed(tmp_path, question) == ([], b"")

@@ -1,0 +1,101 @@
+"""What the courier gives to the console: certificates of one authority, and who may enter."""
+
+from __future__ import annotations
+
+import ssl
+import stat
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from quorate.host import clock, places
+from quorate.host.arbiters.tls import TlsError
+from quorate.host.secrets import SecretStore
+from quorate.host.web.certificate import make
+from quorate.model.settings import Settings
+from quorate.model.state.console import AUTHORITY_FILE, BOOK, CERTIFICATE, Book, Closed, Token
+from quorate.peer_requests import console as courier_console
+from quorate.peer_requests.console import ConsoleFiles
+from tests.unit.first_settings import first_settings
+
+
+class Node:
+    def __init__(self, directory: Path, table: str = 'listen = "0.0.0.0:7480"\n') -> None:
+        head = f'state_dir = "{directory}"\nrun_dir = "{directory}"\n[console]\n{table}'
+        self.chosen = Settings.parse(first_settings(head), "quorate.toml")
+        directory.mkdir(exist_ok=True)
+        self.store = SecretStore(directory / "secrets")
+        self.place = directory / "console"
+        self.files = ConsoleFiles(self.chosen, places.places(self.chosen), self.store)
+
+    def read(self, name: str) -> str:
+        return (self.place / name).read_text()
+
+    def book(self) -> Book:
+        return msgspec.json.decode(self.read(BOOK), type=Book)
+
+
+def test_all_nodes_have_certificates_of_one_authority(tmp_path: Path) -> None:
+    first, second = Node(tmp_path / "1"), Node(tmp_path / "2")
+    assert not first.files.refresh(), "nobody has made the keys yet"
+    keys = first.files.make_keys()
+    assert first.files.refresh()
+    second.store.keep(keys)
+    assert second.files.refresh()
+    assert first.read(AUTHORITY_FILE) == second.read(AUTHORITY_FILE)
+    assert "PRIVATE" not in first.read(AUTHORITY_FILE) and first.read(CERTIFICATE) != second.read(CERTIFICATE)
+    assert first.book().key == second.book().key
+    assert stat.S_IMODE((first.place / CERTIFICATE).stat().st_mode) == 0o640
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(first.place / CERTIFICATE)
+
+
+def test_a_certificate_stays_until_it_is_due(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    node = Node(tmp_path)
+    node.files.make_keys()
+    node.files.refresh()
+    former = node.read(CERTIFICATE)
+    (node.place / CERTIFICATE).unlink()  # the machine has booted
+    node.files.refresh()
+    assert node.read(CERTIFICATE) == former
+    now = clock.wall()
+    monkeypatch.setattr(clock, "wall", lambda: now + 370 * 86_400)
+    node.files.refresh()
+    renewed = node.read(CERTIFICATE)
+    assert renewed != former
+    named = Node(tmp_path, 'listen = "0.0.0.0:7480"\nnames = ["db1.example.org"]\n')
+    named.files.refresh()
+    assert named.read(CERTIFICATE) != renewed
+    authority = node.read(AUTHORITY_FILE)
+    monkeypatch.setattr(clock, "wall", lambda: now + (courier_console.AUTHORITY_DAYS - 100) * 86_400)
+    assert not node.files.refresh(), "the authority itself ends"
+    node.files.make_keys()
+    assert node.files.refresh() and node.read(AUTHORITY_FILE) != authority
+
+
+def test_the_book_has_tokens_and_closings_and_no_key_of_the_authority(tmp_path: Path) -> None:
+    node = Node(tmp_path)
+    node.files.make_keys()
+    token = Token(name="watch", user="anna", scope="read", sha256="00", created_at=1, ends_at=2)
+    node.store.keep((token.secret(5), Closed(user="DOMAIN\\berta", at=7).secret(5)))
+    node.files.refresh()
+    assert (node.book().tokens, node.book().closed) == ((token,), {"DOMAIN\\berta": 7})
+    assert "PRIVATE" not in node.read(BOOK)
+
+
+def test_the_administrators_certificate_takes_its_place(tmp_path: Path) -> None:
+    own, key = tmp_path / "own.pem", tmp_path / "own.key"
+    node = Node(tmp_path, f'listen = "0.0.0.0:7480"\ncertificate = "{own}"\ncertificate_key = "{key}"\n')
+    node.files.make_keys()
+    with pytest.raises(TlsError, match="cannot be read"):
+        node.files.refresh()
+    assert node.book().key
+    made, other = (make("db1", 30, clock.wall(), names=("db1",), signs_others=True) for _ in range(2))
+    own.write_text(made.certificate)
+    key.write_text(other.key)
+    with pytest.raises(TlsError, match="is not the key of"):
+        node.files.refresh()
+    key.write_text(made.key)
+    assert node.files.refresh() and made.certificate in node.read(CERTIFICATE)
+    assert not (node.place / AUTHORITY_FILE).exists()

@@ -1,0 +1,112 @@
+"""A node answers what it could start: by the cluster's configuration, with its own agents, and without touching the machine."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import pytest
+
+from quorate.analysis.drill import check as checking
+from quorate.analysis.drill.services import services
+from quorate.host.secrets import SecretStore
+from quorate.model.messages import courier
+from quorate.model.messages.courier import Outcome
+from quorate.model.messages.protocol import NodeFacts, StatusReply
+from quorate.model.readiness import CouldStart, Look, Readiness, decode_readiness
+from quorate.peer_requests import readiness
+from quorate.peer_requests.work import Worker
+from quorate.tools.failure import CommandFailed
+from tests.unit.doctor.clusters import NOW, POWER, cib, started
+from tests.unit.peer_requests.test_work import FILE
+
+pytestmark = pytest.mark.namespaces
+
+DUMMY = """<group id="shop"><primitive id="goods" class="ocf" provider="heartbeat" type="Dummy"><instance_attributes id="a">
+<nvpair id="a-s" name="state" value="/run/goods.state"/></instance_attributes></primitive>
+<primitive id="gone" class="ocf" provider="heartbeat" type="NoSuchAgent"/></group>"""
+
+
+def told() -> StatusReply:
+    nodes = tuple(
+        NodeFacts(id=n, name=f"n{n}", in_view=True, manager=True, synced=True, boot_id="", feature_set="", votes=1, knows_drills=n < 3)
+        for n in (1, 2, 3)
+    )
+    return StatusReply(serial=1, cib=cib(POWER, DUMMY, status=started("power")).serialize(), nodes=nodes, quorate=True)
+
+
+class Manager:
+    def __init__(self, *_: object, **__: object) -> None:
+        pass
+
+    def __enter__(self) -> Manager:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        pass
+
+    def next_serial(self) -> int:
+        return 1
+
+    def ask(self, *_: object) -> StatusReply:
+        return told()
+
+
+@pytest.fixture
+def worker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Worker:
+    monkeypatch.setattr(readiness, "Connection", Manager)
+    config = tmp_path / "quorate.toml"
+    config.write_text(FILE.format(home=tmp_path))
+    return Worker(config, SecretStore(tmp_path / "secrets"))
+
+
+def test_a_node_tells_its_facts(worker: Worker) -> None:
+    answer = worker.do(CouldStart(services=("goods", "gone"), salt=b"salt"))
+    assert answer.problem == ""
+    found = decode_readiness(answer.data).services
+    assert found["goods"].is_active and found["goods"].unseen == ()  # by the status, n2 has it
+    says = {(fact.kind, fact.name): fact.value for fact in found["goods"].facts}
+    assert says["agent", "ocf:Dummy"] == "present" and says["agent-says", "Dummy"] == "0"
+    assert {fact.name: fact.value for fact in found["gone"].facts if fact.kind == "agent"} == {"ocf:NoSuchAgent": ""}
+
+
+def test_the_names_of_a_node_differ_by_nature_although_a_fence_device_has_them(worker: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Both questions must take out the same."""
+    looks: list[Look] = []
+
+    def looked(look: Look) -> Readiness:
+        looks.append(look)
+        return Readiness(node="n1")
+
+    monkeypatch.setattr(readiness, "_looked", looked)
+    device = '<primitive id="power-1" class="stonith" type="fence_ipmilan"><instance_attributes id="p">' + "".join(
+        f'<nvpair id="p-{name}" name="{name}" value="{value}"/>' for name, value in (("pcmk_host_list", "n2"), ("ip", "127.0.0.2"))
+    ) + "</instance_attributes></primitive>"  # fmt: skip
+    reply = msgspec.structs.replace(told(), cib=cib(device, DUMMY, status=started("power")).serialize())
+    monkeypatch.setattr(Manager, "ask", lambda *_: reply)
+    for asked in (CouldStart(services=("goods",), salt=b"s"), CouldStart(services=(), salt=b"s", also={"goods": (("path", "/etc/x"),)})):
+        assert worker.do(asked).problem == ""
+    first, second = (look.marks for look in looks)
+    assert first == second and "n2" in first and "127.0.0.2" not in first
+
+
+def test_the_command_compares_the_nodes_that_can_answer(worker: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
+    def run_errand(environ: object, work: courier.Work, nodes: tuple[str, ...], **_: Any) -> Outcome:  # noqa: ANN401
+        return Outcome(node="n1", answers={name: worker.do(work) for name in nodes})
+
+    monkeypatch.setattr(checking, "run_errand", run_errand)
+    status = told()
+    checked = checking.check({}, status, cib(POWER, DUMMY, status=started("power")))
+    assert [service.id for service in checked.services] == ["shop"]
+    found = [(lack.node, lack.services, lack.said.code) for lack in checked.lacks]
+    assert found == [(name, ("gone",), "drill.no-agent") for name in ("n1", "n2")]
+    assert checked.unseen == ("n3: its release is too old to answer; upgrade it",)
+
+
+def test_services_are_named_by_their_parts() -> None:
+    configuration = cib(POWER, DUMMY, status=started("power"))
+    (found,) = services(configuration, NOW, ("goods",))
+    assert (found.id, found.parts, found.active) == ("shop", ("goods", "gone"), ("n2",))
+    with pytest.raises(CommandFailed, match="There is no service x; there are: shop"):
+        services(configuration, NOW, ("x",))

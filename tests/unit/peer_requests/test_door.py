@@ -1,0 +1,173 @@
+"""Who gets a link from `quorate console open`, what its command says, and what ends a console that hangs."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import signal
+import ssl
+import subprocess
+import sys
+import threading
+from pathlib import Path
+
+import msgspec
+import pytest
+from click.testing import CliRunner, Result
+
+from quorate.console.access import command
+from quorate.frames import frame
+from quorate.host.listening import forget_place, name_place
+from quorate.host.places import Places
+from quorate.model.settings import Settings
+from quorate.model.state.console import AUTHORITY_FILE, BOOK, CERTIFICATE, Book
+from quorate.peer_requests.visitors import desk
+from quorate.peer_requests.visitors.desk import Desk
+from quorate.peer_requests.visitors.judge import Judge, Refused
+from tests.unit.first_settings import first_settings
+from tests.waiting import PATIENCE_SECONDS
+
+PEM = ssl.DER_cert_to_PEM_cert(b"abc")
+TABLE = '[console]\nlisten = "10.0.0.1:7480"\n'
+
+# Older versions of click mix both streams when they are not told otherwise; newer ones do not know the word.
+RUNNER = CliRunner(**{word: False for word in inspect.signature(CliRunner).parameters if word == "mix_stderr"})
+
+
+def house(directory: Path, table: str = TABLE) -> Desk:
+    """The desk of a node whose console listens."""
+    chosen = Settings.parse(first_settings(table), "quorate.toml")
+    where = Places(run=directory, state=directory)
+    where.console.mkdir(exist_ok=True)
+    (where.console / CERTIFICATE).write_text(PEM)
+    (where.console / AUTHORITY_FILE).write_text(PEM)
+    (where.console / BOOK).write_bytes(msgspec.json.encode(Book(key="k")))
+    name_place(directory)
+    return Desk(Judge(where, is_plain=False), chosen, where)
+
+
+def opened(directory: Path, *words: str, made: Desk | None = None) -> Result:
+    """The command, and the desk that answers it."""
+
+    async def run() -> Result:
+        async with await asyncio.start_unix_server((made or house(directory)).connected, directory / "door.sock"):
+            return await asyncio.to_thread(RUNNER.invoke, command.console, ["open", *words], standalone_mode=False)
+
+    return asyncio.run(asyncio.wait_for(run(), PATIENCE_SECONDS))
+
+
+@pytest.fixture
+def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    monkeypatch.setenv("QUORATE_RUN", str(tmp_path))
+    return tmp_path
+
+
+def be(monkeypatch: pytest.MonkeyPatch, uid: int, *, member: bool) -> None:
+    monkeypatch.setattr(desk, "peer_of", lambda connection: (1, uid, uid))
+    monkeypatch.setattr(desk, "is_in_group", lambda *given: member)
+    monkeypatch.setattr(desk, "_name_of", lambda uid: "anna")
+
+
+def test_root_gets_a_link_for_everybody(node: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    be(monkeypatch, 0, member=False)
+    done = opened(node, "--user", "nobody")
+    assert done.return_value == 0 and done.stdout.startswith("https://10.0.0.1:7480/enter?code=") and done.stdout.count("\n") == 1
+    assert opened(node, "--user", "no-such-user").stderr == "There is no user no-such-user on this node\n"
+    assert "for nobody" in done.stderr and "BA:78:16:BF" in done.stderr and "/authority.pem" in done.stderr
+
+
+def test_a_member_gets_one_for_himself_and_a_stranger_none(node: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    be(monkeypatch, 4242, member=True)
+    assert "for anna" in opened(node).stderr
+    done = opened(node, "--user", "root")
+    assert (done.return_value, done.stdout) == (4, "") and "for himself only" in done.stderr
+    be(monkeypatch, 4242, member=False)
+    assert opened(node).return_value == 4
+
+
+def test_what_is_not_ready_says_so(node: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    made = house(node)
+    (node / "console" / BOOK).unlink()
+    assert "has not given this console its keys yet" in opened(node, made=made).stderr
+    assert "listen is not set" in opened(node, made=house(node, '[console]\nmetrics_listen = "0.0.0.0:9664"\n')).stderr
+    made = house(node)
+    forget_place(node)
+    assert "it is being started" in opened(node, made=made).stderr
+    (node / "door.sock").unlink()
+    done = RUNNER.invoke(command.console, ["open"], standalone_mode=False)
+    assert done.return_value != 0 and "under [console]" in done.stderr
+    (node / "quorate.toml").write_text(first_settings() + '[console]\nlisten = "127.0.0.1:7480"\n')
+    monkeypatch.setenv("QUORATE_CONFIG", str(node / "quorate.toml"))
+    done = RUNNER.invoke(command.console, ["open"], standalone_mode=False)
+    assert done.return_value != 0 and "does not run yet" in done.stderr
+
+
+def test_many_links_of_one_make_none_of_another_void(node: Path) -> None:
+    judge = Judge(Places(run=node, state=node), is_plain=False)
+    code = judge.invite("root", "configure", "root")
+    for _ in range(300):
+        judge.invite("rita", "read", "rita")
+    assert judge.enter(code)
+    with pytest.raises(Refused):
+        judge.look(code)  # it opens once
+
+
+def test_half_questions_of_one_keep_no_other_out(node: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    be(monkeypatch, 4242, member=True)
+    made = house(node)
+
+    async def run() -> tuple[int, Result]:
+        async with await asyncio.start_unix_server(made.connected, node / "door.sock"):
+            half = [await asyncio.open_unix_connection(node / "door.sock") for _ in range(2 * desk.CONNECTIONS_MAX)]
+            for reader, _ in half[desk.CONNECTIONS_MAX :]:
+                assert await reader.read() == b"", "one too many of the same user"
+            be(monkeypatch, 0, member=False)
+            done = await asyncio.to_thread(RUNNER.invoke, command.console, ["open"], standalone_mode=False)
+            for _, writer in half:
+                writer.close()
+            return len(half), done
+
+    _, done = asyncio.run(asyncio.wait_for(run(), PATIENCE_SECONDS))
+    assert done.return_value == 0 and "for root" in done.stderr
+
+
+def test_a_directory_that_hangs_holds_up_no_work_of_the_courier(node: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Any member can ask for many links meanwhile."""
+    be(monkeypatch, 4242, member=True)
+    answers = threading.Event()
+    monkeypatch.setattr(desk, "_name_of", lambda uid: "anna" if answers.wait(PATIENCE_SECONDS) else "")
+    made = house(node)
+
+    async def run() -> None:
+        async with await asyncio.start_unix_server(made.connected, node / "door.sock"):
+            asking = [await asyncio.open_unix_connection(node / "door.sock") for _ in range(desk.CONNECTIONS_MAX)]
+            for _, writer in asking:
+                writer.write(frame(b"{}"))
+            await asyncio.sleep(0.1)
+            try:
+                await asyncio.wait_for(asyncio.to_thread(int), 5)
+            finally:
+                answers.set()
+            for reader, writer in asking:
+                assert b"anna" in await reader.read()
+                writer.close()
+
+    asyncio.run(asyncio.wait_for(run(), PATIENCE_SECONDS))
+
+
+PROGRAM = """
+import asyncio, time
+from quorate.console import process
+process.HANG_SECONDS = 1
+async def hang():
+    asyncio.create_task(process.live())
+    await asyncio.sleep(2)  # longer than that while it lives
+    print("lives", flush=True)
+    time.sleep(600)
+asyncio.run(hang())
+"""
+
+
+def test_a_console_that_hangs_is_ended() -> None:
+    done = subprocess.run([sys.executable, "-c", PROGRAM], capture_output=True, text=True, timeout=PATIENCE_SECONDS)
+    assert (done.returncode, done.stdout) == (-signal.SIGALRM, "lives\n")

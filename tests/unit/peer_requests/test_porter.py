@@ -1,0 +1,241 @@
+"""What the console gets for its visitors: no more than each of them may do, whatever it says. Behind the courier stands the real core."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import pytest
+
+from quorate.console.cluster import Refused, Scope, Visitor
+from quorate.console.live.lookout import seconds
+from quorate.console.manager import LiveCluster
+from quorate.console.values import Act, Answer, Cleanup, Clear, Maintenance, Move, Run, Standby
+from quorate.host.alerts.duty import link
+from quorate.host.web.access import token_hash
+from quorate.model.alerts import AlertEvent
+from quorate.model.messages import protocol, visits
+from quorate.model.state.console import Book, Token
+from tests.unit.console.standing import BEGAN, Standing, cluster
+from tests.unit.console.visiting import Courier
+from tests.unit.manager.test_judging import PERSON
+
+NEW = b'<primitive id="new" class="ocf" provider="heartbeat" type="anything"/>'
+ADDED = protocol.CibChange(
+    serial=1, request="x", kind="modify", section="resources", xml=b"<resources>%s</resources>" % NEW, allow_create=True, user="root"
+)
+
+
+def token(user: str, scope: Scope) -> Token:
+    return Token(name=f"{user}-{scope}", user=user, scope=scope, sha256=token_hash(f"{user}-{scope}"), created_at=0, ends_at=9**12)
+
+
+BOOK = Book(key="k" * 64, url="https://n1:7480", tokens=tuple(token(*each) for each in (
+    ("root", "read"), ("root", "operate"), ("root", "configure"), ("guest", "configure"), ("mover", "operate"),
+)))  # fmt: skip
+
+
+def proof(user: str, scope: Scope) -> str:
+    return f"token {user}-{scope}"
+
+
+def visitor(user: str, scope: Scope) -> Visitor:
+    return Visitor(user, scope, proof=proof(user, scope))
+
+
+@asynccontextmanager
+async def live(standing: Standing, directory: Path) -> AsyncIterator[tuple[Courier, LiveCluster]]:
+    courier = Courier(directory, lambda: BEGAN)
+    courier.say(BOOK)
+    manager = await asyncio.start_unix_server(standing.client, str(courier.where.manager_socket))
+    door = await asyncio.start_unix_server(courier.porter.connected, str(courier.where.console_socket))
+    found = LiveCluster(courier.where.console_socket)
+    try:
+        yield courier, found
+    finally:
+        await found.close()
+        for server in (door, manager):
+            server.close()
+        standing.hang_up()
+    assert courier.complaints == []
+
+
+def run(standing: Standing, directory: Path, work: Callable[[Courier, LiveCluster], Awaitable[Any]]) -> None:
+    async def inner() -> None:
+        async with live(standing, directory) as (courier, found):
+            await work(courier, found)
+
+    asyncio.run(inner())
+
+
+def test_the_console_itself_may_look_and_is_shown_no_secrets(tmp_path: Path) -> None:
+    standing = cluster(2)
+
+    async def work(courier: Courier, found: LiveCluster) -> None:
+        for request in (ADDED, protocol.FenceAsked(serial=1, request="f", target="n2", action="off", user="root"),
+                        protocol.CibQuery(serial=1, user="root"), protocol.SettingsQuery(serial=1, user="root")):  # fmt: skip
+            answer = await courier.ask(request)
+            assert isinstance(answer, protocol.Reply) and answer.rc == 4, request
+        answer = await courier.ask(protocol.StatusQuery(serial=7))
+        assert isinstance(answer, protocol.StatusReply) and answer.cib is not None and answer.serial == 7
+        assert b"s3cret" not in answer.cib and b'id="db"' in answer.cib
+
+    run(standing, tmp_path, work)
+    assert {type(request) for request in standing.asked} == {protocol.StatusQuery}
+
+
+def test_a_request_has_the_rights_of_who_has_proved_who_he_is(tmp_path: Path) -> None:
+    standing = cluster(2)
+    patch = b'<diff format="2"><version><source admin_epoch="0" epoch="%d"/><target admin_epoch="0" epoch="%d"/></version>%s</diff>'
+
+    async def work(courier: Courier, found: LiveCluster) -> None:
+        async def rc(whose: str, request: protocol.Request) -> int:
+            answer = await courier.ask(visits.For(serial=3, proof=whose, request=request))
+            assert getattr(answer, "serial", 3) == 3
+            return int(getattr(answer, "rc", 0))
+
+        epoch = standing.nodes.managers["n1"].state.cib.version.epoch
+        change = b'<change operation="create" path="/cib/configuration/resources" position="2">%s</change>' % NEW
+        adding = protocol.CibChange(serial=1, request="p", kind="patch", xml=patch % (epoch, epoch + 1, change), user="root")
+        for whose in ("", "token nobody", "session x.y", proof("root", "read"), proof("root", "operate"), proof("guest", "configure")):
+            assert await rc(whose, adding) == 4, whose
+        every = protocol.AttributeSet(serial=1, request="a", name="standby", value=None, pattern=True)
+        assert await rc(proof("root", "operate"), every) == 4
+        assert await rc(proof("root", "configure"), ADDED) == 4, "the console sends patches"
+        assert await rc(proof("root", "configure"), msgspec.structs.replace(adding, forced=True)) == 4
+        assert await rc(proof("root", "configure"), protocol.Shutdown(serial=1, request="s")) == 4
+        assert await rc(proof("root", "configure"), adding) == 0
+
+    run(standing, tmp_path, work)
+    assert standing.nodes.managers["n1"].state.cib.find_id("new") is not None
+
+
+ACTS: tuple[Act, ...] = (
+    Standby(node="n2"), Standby(node="n2", on=False), Maintenance(), Maintenance(on=False), Maintenance(node="n2"),
+    Maintenance(node="n2", on=False), Maintenance(resource="web"), Maintenance(resource="web", on=False), Move(resource="web", node="n2"),
+    Clear(resource="web"), Move(resource="web", node="n2", minutes=5), Clear(resource="web"), Move(resource="web"), Clear(resource="web"),
+    Run(resource="web", on=False), Run(resource="web"), Cleanup(resource="db"), Cleanup(),
+)  # fmt: skip
+
+
+def test_the_scope_operate_permits_each_act_and_nothing_else(tmp_path: Path) -> None:
+    standing = cluster(2)
+    standing.ran("db", "n1", "monitor", rc=1, at=BEGAN + 100, interval_ms=10_000)
+
+    async def work(courier: Courier, found: LiveCluster) -> None:
+        for act in ACTS:
+            assert (await found.do(visitor("root", "operate"), act)).request, act
+        assert (await found.do(visitor("mover", "operate"), Move(resource="web", node="n2"))).request
+        given = await found.configuration(visitor("root", "configure"))
+        operator = Visitor("root", "configure", proof=proof("root", "operate"))  # the console claims more than was proved
+        for old, new in (
+            (b'name="stonith-enabled" value="false"', b'name="stonith-enabled" value="true"'),
+            (b'<acl_target id="guest">', b'<acl_target id="other">'),
+            (b'type="Dummy"', b'type="anything"'),
+        ):
+            assert old in given
+            change = await found.stage(operator, given.replace(old, new))
+            with pytest.raises(Refused, match="more of the configuration"):
+                await found.commit(operator, change.id)
+
+    run(standing, tmp_path, work)
+
+
+def test_the_link_of_an_alert_gives_the_one_answer(tmp_path: Path) -> None:
+    standing = cluster(3, PERSON)
+    standing.nodes.views((1, 2), (3,))
+    alert = AlertEvent(sequence=1, id="1", kind="node", at=0, wall=BEGAN, values={"node": "n3"})
+
+    async def work(courier: Courier, found: LiveCluster) -> None:
+        given = link(BOOK, alert, BEGAN).partition("t=")[2]
+        (incident,) = await found.incidents()
+        (question,) = (await found.status(visitor("root", "read"))).questions
+        who = Visitor("", incident=incident.id, proof=f"session {courier.judge.begin_duty(given, incident.id).cookie}")
+        other = Visitor("", incident=incident.id, proof=f"session {courier.judge.begin_duty(given, 'another').cookie}")
+        assert (await found.incident(who, incident.id)).questions
+        for request in (protocol.TakeoverAsked(serial=1, request="t", node="n2", word="now"), ADDED, protocol.StatusQuery(serial=1)):
+            answer = await courier.ask(visits.For(proof=who.proof, request=request))
+            assert isinstance(answer, protocol.Reply) and answer.rc == 4
+        assert (await found.do(other, Answer(question=question.id, word="no"))).request, "it is about the node of the alert"
+
+    run(standing, tmp_path, work)
+
+
+def test_requests_of_one_user_take_no_places_of_another(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    standing = cluster(2)
+    standing.ran("db", "n2", "start")  # there is something to do: who waits for its end waits
+    monkeypatch.setattr("quorate.peer_requests.visitors.porter.REQUESTS_MAX", 2)
+
+    async def work(courier: Courier, found: LiveCluster) -> None:
+        wait = protocol.WaitIdle(serial=1, timeout_ms=600_000)
+        waiting = [asyncio.create_task(courier.ask(visits.For(proof=proof("guest", "configure"), request=wait))) for _ in range(2)]
+        while courier.porter._under_way["guest", protocol.WaitIdle] < 2:
+            await asyncio.sleep(0.001)
+        refused = await courier.ask(visits.For(proof=proof("guest", "configure"), request=wait))
+        assert isinstance(refused, protocol.Reply) and refused.rc == 11
+        looking = visits.For(proof=proof("guest", "configure"), request=protocol.StatusQuery(serial=1))
+        assert isinstance(await courier.ask(looking), protocol.StatusReply), "who waits can still look, and fence"
+        root = visits.For(proof=proof("root", "read"), request=protocol.StatusQuery(serial=1))
+        assert isinstance(await courier.ask(root), protocol.StatusReply)
+        for task in waiting:
+            task.cancel()
+
+    run(standing, tmp_path, work)
+
+
+@pytest.mark.parametrize(("pair", "are_there"), [
+    (b'<nvpair id="e" name="enable-acl" value="true"/>', True), (b'<nvpair id="e" name="enable-acl" value="Yes"/>', True),
+    (b'<nvpair id="e" name="enable-acl" value="false"/>', False), (b'<nvpair id="e" name="enable-acl" value="maybe"/>', False),
+])  # fmt: skip
+def test_who_has_access_lists_is_known_without_the_other_options(pair: bytes, are_there: bool, tmp_path: Path) -> None:
+    """A limited operator may have filled them with megabytes, and each request of a visitor asks for this."""
+    standing = cluster(2)
+    many = b"".join(b'<nvpair id="l-%d" name="batch-limit" value="1"/>' % number for number in range(500))
+    standing.flush()
+    standing.change(b'<crm_config><cluster_property_set id="o">%s%s</cluster_property_set></crm_config>' % (pair, many), "crm_config")
+
+    async def work(courier: Courier, found: LiveCluster) -> None:
+        told = await courier.ask(visits.Judge(proof=proof("guest", "configure")))
+        assert isinstance(told, protocol.Reply) and told.data["is_restricted"] is are_there
+        (question,) = [each for each in standing.asked if isinstance(each, protocol.CibQuery)]
+        assert question.xpath is not None and "enable-acl" in question.xpath
+
+    run(standing, tmp_path, work)
+
+
+def test_the_end_of_a_session_is_not_told_to_others(tmp_path: Path) -> None:
+    """All who see the same share a look, in the name of one of them."""
+
+    async def work(courier: Courier, found: LiveCluster) -> None:
+        gone = Visitor("root", "read", proof="token that was revoked")
+        for _ in range(3):
+            looks = (found._eyes.shown(who, seconds()) for who in (gone, visitor("root", "read"), gone))
+            told = await asyncio.gather(*looks, return_exceptions=True)
+            assert [type(each) for each in told] == [Refused, protocol.StatusReply, Refused]
+
+    run(cluster(2), tmp_path, work)
+
+
+def test_what_the_console_sends_does_not_fill_the_memory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """One that was taken over could have the machine end other processes."""
+    standing = cluster(2)
+    monkeypatch.setattr("quorate.peer_requests.visitors.porter.HELD_BYTES_MAX", 3_000_000)
+
+    async def work(courier: Courier, found: LiveCluster) -> None:
+        half = (1_000_000).to_bytes(4, "big") + b"x" * 70_000
+        connections = [await asyncio.open_unix_connection(courier.where.console_socket) for _ in range(5)]
+        for _, writer in connections:
+            writer.write(half)
+        ended = await asyncio.wait([asyncio.create_task(reader.read(1)) for reader, _ in connections], timeout=0.5)
+        assert [len(each) for each in ended] == [2, 3], "there is room for three"
+        assert isinstance(await courier.ask(protocol.StatusQuery(serial=1)), protocol.StatusReply)
+        for _, writer in connections:
+            writer.close()
+        while courier.porter._held:
+            await asyncio.sleep(0.001)
+
+    run(standing, tmp_path, work)

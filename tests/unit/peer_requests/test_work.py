@@ -1,0 +1,44 @@
+"""What the courier answers for its node."""
+
+from __future__ import annotations
+
+from quorate.host import kept_settings
+from quorate.host.secrets import SecretStore
+from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.changes import options_set
+from quorate.model.settings.fitness import Fit
+from quorate.peer_requests.work import Worker
+from quorate.tools.setup.files import read_settings
+
+FILE = """
+cluster = "demo"
+node = "n2"
+key_file = "{home}/authkey"
+state_dir = "{home}/state"
+run_dir = "{home}/run"
+[quorum]
+two_node = true
+[[nodes]]
+name = "n1"
+id = 1
+[[nodes]]
+name = "n2"
+id = 2
+[[links]]
+name = "net0"
+kind = "udp"
+addresses = {{ n1 = "127.0.0.1", n2 = "127.0.0.2" }}
+"""
+
+
+def test_a_file_is_edited_only_if_it_says_something_else_than_it_was_written_from(tmp_path):
+    config, state = tmp_path / "quorate.toml", tmp_path / "state"
+    config.write_text(FILE.format(home=tmp_path))
+    state.mkdir()
+    written = Agreed.of(read_settings(config))
+    following = options_set(written, {"token_ms": "2000"})
+    worker = Worker(config, SecretStore(tmp_path / "secrets"))
+    kept_settings.keep(state, written)
+    assert worker._do(Fit(agreed=following)).is_behind
+    config.write_text(FILE.format(home=tmp_path).replace("two_node", "wait_for_all = false\ntwo_node"))
+    assert not worker._do(Fit(agreed=following)).is_behind

@@ -1,0 +1,101 @@
+"""A front's machine with a kernel that does at once what it is asked, and remembers it."""
+
+from __future__ import annotations
+
+import msgspec
+
+from quorate.core.volume_export import effects, events
+from quorate.core.volume_export.facts import Facts, Table
+from quorate.core.volume_export.machine import Front
+from quorate.core.volume_export.notices import Notice
+from quorate.model.ids import SECOND
+
+
+class Driven:
+    """`fails`: names of steps that do not succeed. `steps`: the names of those that were taken."""
+
+    def __init__(self, facts: Facts | None = None, me: str = "n1", peer: str = "n2") -> None:
+        self.now = 0
+        self.front = Front(me, (peer,), facts or Facts(), self.now)
+        self.steps: list[str] = []
+        self.answers: dict[int, int] = {}
+        self.reasons: dict[int, str] = {}
+        self.reports: list[str] = []
+        self.fails: dict[str, str] = {}
+        self.client_lost = False
+        self._number = 0
+
+    def ask(self, action: str, owner: str = "", notice: Notice | None = None, successor: str = "") -> int | None:
+        """The agent's code; None while it waits."""
+        self._number += 1
+        self.tell(events.Asked(number=self._number, action=action, owner=owner, successor=successor, notice=notice))
+        return self.answers.get(self._number)
+
+    def notify(self, kind: str, operation: str, node: str, successor: str = "") -> int | None:
+        return self.ask("notify", notice=Notice(is_before=kind == "pre", operation=operation, nodes=(node,)), successor=successor)
+
+    def look(self, **seen: object) -> None:
+        self.tell(events.Looked(**{"flows": self.front.facts.flows, **seen}))  # type: ignore[arg-type]
+
+    def wait(self, seconds: int) -> None:
+        for _ in range(seconds):
+            self.now += SECOND
+            self.look()
+            self.tell(events.TimerFired(name="some"))
+
+    def tell(self, event: events.Event) -> None:
+        for effect in self.front.handle(event, self.now):
+            match effect:
+                case effects.AgentAnswer():
+                    self.answers[effect.number] = effect.code
+                    self.reasons[effect.number] = effect.reason
+                case effects.LogLine():
+                    self.reports.append(effect.text)
+                case effects.SetTimer():
+                    pass
+                case _:
+                    self._take(effect)
+
+    def _take(self, step: effects.Step) -> None:
+        name = type(step).__name__ + (f" {step.table.value}" if isinstance(step, effects.Put) else "")
+        self.steps.append(name)
+        facts = self.front.facts
+        if self.client_lost and isinstance(step, effects.Put) and step.checked:
+            self.client_lost = False
+            self.tell(events.Done(facts=facts, client_lost=True))
+        elif name in self.fails:
+            self.tell(events.Done(facts=facts, why=self.fails[name]))
+        else:
+            self.tell(events.Done(facts=_after(step, facts)))
+
+
+def _after(step: effects.Step, facts: Facts) -> Facts:
+    changes: dict[str, object] = {}
+    match step:
+        case effects.Create():
+            changes = {"exists": True}
+        case effects.Remove():
+            return Facts()
+        case effects.Put(table=table):
+            changes = {"table": table, "flows": True, "is_sized": facts.is_sized or table in (Table.REAL, Table.REMOTE)}
+        case effects.OpenSessions():
+            changes = {"is_open": True}
+        case effects.CloseSessions():
+            changes = {"is_open": False}
+        case effects.Lend():
+            changes = {"lends": True}
+        case effects.TakeBack():
+            changes = {"lends": False}
+        case effects.LogIn(owner=owner):
+            changes = {"session": owner, "session_works": True}
+        case effects.LogOut():
+            changes = {"session": "", "session_works": False}
+        case effects.Prefer(node=node):
+            changes = {"best": node}
+        case effects.SetWriteBack(on=on):
+            changes = {"write_back": on}
+    return msgspec.structs.replace(facts, **changes)
+
+
+REAL = Facts(exists=True, table=Table.REAL, is_open=True, lends=True, best="n1", is_sized=True)
+REMOTE = Facts(exists=True, table=Table.REMOTE, is_open=True, session="n2", session_works=True, best="n2", is_sized=True)

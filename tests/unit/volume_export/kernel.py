@@ -1,0 +1,107 @@
+"""Two controllers' kernels in folders: configfs and sysfs as files, dmsetup and iscsiadm as far as the fronts use them."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Sequence
+from pathlib import Path
+
+from quorate.host.sockets.connections import Connection
+from quorate.host.volume_export.system import StepFailed, System
+
+SECTORS = "1048576"
+
+
+class FakeSystem(System):
+    """`peer`: the other controller. `log`: the commands that were run. `broken`: beginnings of those that fail."""
+
+    def __init__(self, root: Path) -> None:
+        super().__init__(root)
+        self.peer: FakeSystem | None = None
+        self.log: list[str] = []
+        self.broken: tuple[str, ...] = ()
+        self.tables: dict[str, str] = {}
+        self.loaded: dict[str, str] = {}
+
+    def add_block(self, name: str, size: str = SECTORS, mapped: str = "") -> None:
+        for folder in ("sys/class/block", "sys/block"):
+            (self.root / folder / name).mkdir(parents=True, exist_ok=True)
+            (self.root / folder / name / "size").write_text(size)
+        if mapped:
+            for folder in (f"sys/block/{name}/dm", f"sys/dev/block/{name}/dm"):
+                (self.root / folder).mkdir(parents=True, exist_ok=True)
+                (self.root / folder / "name").write_text(mapped)
+
+    def run(self, *command: str, data: str = "", seconds: float = 0) -> str:
+        line = " ".join(command)
+        self.log.append(line)
+        if line.startswith(self.broken) and self.broken:
+            raise StepFailed(f"`{line}` ended with 1")
+        words = [word for word in command[2:] if not word.startswith("--")]
+        match command[0], command[1]:
+            case "dmsetup", "create":
+                self.add_block("dm-7", "2048", words[0])
+                self.tables[words[0]] = data
+            case "dmsetup", "remove":
+                shutil.rmtree(self.root / "sys/block/dm-7")
+                del self.tables[words[0]]
+            case "iscsiadm", "-m":
+                return self._iscsi(command)
+        return ""
+
+    def mapper(self, action: str, name: str, table: str = "") -> str:
+        line = f"{action} {name}"
+        self.log.append(line)
+        if line.startswith(self.broken) and self.broken:
+            raise StepFailed(f"device-mapper refuses {line}")
+        match action:
+            case "load":
+                self.loaded[name] = table
+            case "clear":
+                self.loaded.pop(name, None)
+            case "resume":
+                self.tables[name] = self.loaded.pop(name, self.tables[name])
+                for folder in ("sys/block", "sys/class/block"):
+                    (self.root / folder / "dm-7/size").write_text(self.tables[name].split()[1])
+            case "table":
+                return self.tables[name].replace("/dev/mapper/vmd11-lun", "253:5").replace("/dev/sdz", "8:16").strip()
+        return ""
+
+    def _iscsi(self, command: Sequence[str]) -> str:
+        assert self.peer is not None
+        lent = [name for name in self.peer.list("/sys/kernel/config/target/iscsi") if ":lent-" in name]
+        session = self.root / "sys/class/iscsi_session/session1"
+        record = self.path(f"/etc/iscsi/nodes/{command[4]}/{command[6].replace(':', ',')}") if command[2] == "node" else None
+        if record and command[-1] == "new":
+            record.parent.mkdir(parents=True)
+            record.write_text(f"# BEGIN\nnode.name = {command[4]}\n# END\n")
+        if "--login" in command:
+            assert record and command[4] in record.read_text()
+            if command[4] not in lent:
+                raise StepFailed("no such target")
+            (session / "device/target3:0:0/3:0:0:0/block/sdz").mkdir(parents=True)
+            (session / "targetname").write_text(command[4])
+            (session / "state").write_text("LOGGED_IN")
+            self.add_block("sdz")
+        elif "--logout" in command:
+            shutil.rmtree(session)
+        return ""
+
+    def targets(self, address: str, port: int, initiator: str, reach_seconds: float, seconds: float) -> list[str] | None:
+        return None if self.peer is None else self.peer.list("/sys/kernel/config/target/iscsi")
+
+    def write(self, name: str, value: str) -> None:
+        """The kernel has made the folders of an object."""
+        self.make(name.rpartition("/")[0])
+        super().write(name, value)
+
+    def remove(self, name: str) -> None:
+        shutil.rmtree(self.path(name), ignore_errors=True)
+
+
+class FakeSight:
+    def paths(self) -> dict[str, bool]:
+        return {}
+
+    def connections(self, ports: frozenset[int]) -> list[Connection]:
+        return []

@@ -1,0 +1,266 @@
+"""What the steps do to the kernel: tables, targets, sessions, on two controllers made of folders."""
+
+from __future__ import annotations
+
+import socket
+import threading
+from pathlib import Path
+
+import pytest
+
+from quorate.core.volume_export import effects
+from quorate.core.volume_export.facts import Table
+from quorate.host.sockets.connections import connections
+from quorate.host.volume_export.device import flowing
+from quorate.host.volume_export.journal import Journal
+from quorate.host.volume_export.operations import Operations
+from quorate.host.volume_export.requests import Volume
+from quorate.host.volume_export.system import StepFailed, System
+
+from .kernel import FakeSystem
+
+LIO = "/sys/kernel/config/target"
+VOLUME = Volume(
+    set="md11", volume="lun", serial="5e711000", inner={"c1": "10.1.0.1:3261", "c2": "10.1.0.2:3261"},
+    portals={"c1": ("10.0.0.1:3260",), "c2": ("10.0.0.2:3260",)},
+)  # fmt: skip
+
+
+@pytest.fixture
+def pair(tmp_path: Path) -> tuple[FakeSystem, FakeSystem]:
+    one, other = FakeSystem(tmp_path / "c1"), FakeSystem(tmp_path / "c2")
+    one.peer, other.peer = other, one
+    return one, other
+
+
+def take(operations: Operations, *steps: effects.Step) -> None:
+    for step in steps:
+        assert operations.carry_out(step, lambda: False)
+
+
+def test_a_volume_is_served_and_lent_and_borrowed(pair: tuple[FakeSystem, FakeSystem]) -> None:
+    one, other = pair
+    first, second = Operations(one, VOLUME, "c1"), Operations(other, VOLUME, "c2")
+    one.add_block("dm-5", mapped="vmd11-lun")
+    one.add_block("253:5", mapped="vmd11-lun")
+    real = effects.Put(table=Table.REAL)
+    take(first, effects.Create(), real, effects.Prefer(node="c1"), effects.OpenSessions(), effects.Lend())
+    facts = first.facts()
+    assert (facts.table, facts.is_open, facts.lends, facts.best) == (Table.REAL, True, True, "c1")
+    assert one.tables["front-md11-lun"].startswith("0 1048576 multipath 3 queue_if_no_path queue_mode bio 0 1 1 round-robin")
+    core = f"{LIO}/core/iblock_0/md11-lun"
+    assert one.read(f"{core}/wwn/vpd_unit_serial") == "5e711000" and one.read(f"{core}/attrib/emulate_caw") == "0"
+    assert one.exists("/var/target/pr")
+    assert all("DISABLE_DISK_RULES" in one.read(f"/run/udev/rules.d/{number}-quorate-front.rules") for number in (12, 56))
+
+    take(second, effects.Create(), effects.Find(owner="c1"), effects.LogIn(owner="c1"), effects.Put(table=Table.REMOTE))
+    facts = second.facts()
+    assert (facts.table, facts.session, facts.session_works, facts.is_open) == (Table.REMOTE, "c1", True, False)
+
+    (lent,) = (name for name in one.list(f"{LIO}/iscsi") if "lent" in name)
+    assert one.list(f"{LIO}/iscsi/{lent}/tpgt_1/acls") == ["iqn.2003-01.org.linux-iscsi:borrower.c2"]
+    assert one.read(f"{LIO}/iscsi/{lent}/tpgt_1/attrib/demo_mode_discovery") == "0"
+    assert any(line.endswith("iface.initiatorname -v iqn.2003-01.org.linux-iscsi:borrower.c2") for line in other.log)
+    assert any(" -o update -n node.startup -v manual " in line for line in other.log)
+
+    take(first, effects.TakeBack(), effects.Put(table=Table.WAIT))
+    assert not first.facts().lends and first.facts().table is Table.WAIT
+    with pytest.raises(StepFailed, match="does not lend"):
+        second.carry_out(effects.Find(owner="c1"), lambda: False)
+    take(second, effects.CloseSessions(), effects.Put(table=Table.FAIL), effects.LogOut(), effects.Remove())
+    assert not second.facts().exists and other.list(f"{LIO}/iscsi") == []
+
+
+def test_what_the_other_controller_lends_is_looked_at_again_when_it_has_its_volume(pair: tuple[FakeSystem, FakeSystem]) -> None:
+    """Size and cache are read at the login, and the lender may not have its volume then. It lends nothing before it knows the size."""
+    one, other = pair
+    first, second = Operations(one, VOLUME, "c1"), Operations(other, VOLUME, "c2")
+    take(first, effects.Create())
+    assert not first.facts().is_sized
+    one.add_block("dm-5", mapped="vmd11-lun")
+    one.add_block("253:5", mapped="vmd11-lun")
+    take(first, effects.Put(table=Table.REAL), effects.Lend())
+    assert first.facts().is_sized
+    take(second, effects.Create(), effects.Find(owner="c1"), effects.LogIn(owner="c1"))
+    assert other.read("/sys/class/block/sdz/device/rescan") == ""
+    take(second, effects.Put(table=Table.REMOTE))
+    assert other.read("/sys/class/block/sdz/device/rescan") == "1"
+
+
+@pytest.mark.parametrize("more", ["../../../../evil", "1/../../evil", "1\nnode.startup = automatic", "", "1 -x"])
+def test_what_another_machine_calls_its_target_is_no_path(
+    pair: tuple[FakeSystem, FakeSystem], monkeypatch: pytest.MonkeyPatch, more: str
+) -> None:
+    """Anybody in the network between the controllers may answer, and iscsiadm's records are called as the target."""
+    _, other = pair
+    told = [VOLUME.lending_of("c1") + more]
+    monkeypatch.setattr(other, "targets", lambda *asked: told)
+    with pytest.raises(StepFailed, match="does not lend"):
+        Operations(other, VOLUME, "c2").carry_out(effects.Find(owner="c1"), lambda: False)
+
+
+def test_a_login_takes_one_command(pair: tuple[FakeSystem, FakeSystem]) -> None:
+    """Clients wait for it."""
+    one, other = pair
+    first, second = Operations(one, VOLUME, "c1"), Operations(other, VOLUME, "c2")
+    take(first, effects.Create(), effects.Lend())
+    take(second, effects.Create())
+    for _ in range(2):
+        other.log.clear()
+        take(second, effects.Find(owner="c1"), effects.LogIn(owner="c1"))
+        assert second.facts().session == "c1"
+        assert [line.rpartition(" ")[2] for line in other.log if line.startswith("iscsiadm")] == ["--login"]
+        take(second, effects.LogOut())
+        take(first, effects.TakeBack(), effects.Lend())
+    take(second, effects.Find(owner="c1"), effects.LogIn(owner="c1"))
+    take(second, effects.LogOut(), effects.Find(owner="c1"))
+    other.broken = ("iscsiadm -m node",)
+    for _ in range(2):  # the second time all is written anew
+        with pytest.raises(StepFailed):
+            second.carry_out(effects.LogIn(owner="c1"), lambda: False)
+    assert other.log[-1].endswith("-o new")
+
+
+def test_a_node_with_capital_letters_may_borrow(pair: tuple[FakeSystem, FakeSystem]) -> None:
+    """LIO makes an initiator's name lower case before it looks for it."""
+    one, _ = pair
+    names = {"C1": "10.1.0.1:3261", "Controller-B": "10.1.0.2:3261"}
+    volume = Volume(set="md11", volume="lun", serial="5e711000", inner=names, portals={"C1": ("10.0.0.1:3260",)})
+    take(Operations(one, volume, "C1"), effects.Create(), effects.Lend())
+    (lent,) = (name for name in one.list(f"{LIO}/iscsi") if "lent" in name)
+    assert one.list(f"{LIO}/iscsi/{lent}/tpgt_1/acls") == ["iqn.2003-01.org.linux-iscsi:borrower.controller-b"]
+
+
+def test_each_lending_has_a_name_of_its_own(pair: tuple[FakeSystem, FakeSystem]) -> None:
+    one, _ = pair
+    first = Operations(one, VOLUME, "c1")
+    names = set()
+    for _ in range(3):
+        take(first, effects.Create(), effects.Lend())
+        names |= {name for name in one.list(f"{LIO}/iscsi") if "lent" in name}
+        take(first, effects.TakeBack())
+    assert len(names) == 3
+
+
+def test_what_waits_stays_where_a_client_was_lost(pair: tuple[FakeSystem, FakeSystem]) -> None:
+    one, _ = pair
+    first = Operations(one, VOLUME, "c1")
+    one.add_block("dm-5", mapped="vmd11-lun")
+    take(first, effects.Create(), effects.Put(table=Table.WAIT))
+    assert not first.carry_out(effects.Put(table=Table.REAL, checked=True), lambda: True)
+    assert first.facts().table is Table.WAIT and one.log[-3].startswith("clear")
+
+
+def test_a_table_that_cannot_be_loaded_leaves_the_device_running(pair: tuple[FakeSystem, FakeSystem]) -> None:
+    one, _ = pair
+    first = Operations(one, VOLUME, "c1")
+    take(first, effects.Create())
+    with pytest.raises(StepFailed, match="volume vmd11-lun is not active"):
+        first.carry_out(effects.Put(table=Table.REAL), lambda: False)
+    assert not any(line.startswith("suspend") for line in one.log)
+    one.broken = ("load",)
+    with pytest.raises(StepFailed):
+        first.carry_out(effects.Put(table=Table.WAIT), lambda: False)
+    assert one.log[-1].startswith("resume")
+
+
+def test_disks_with_large_sectors_are_not_served(pair: tuple[FakeSystem, FakeSystem]) -> None:
+    one, _ = pair
+    first = Operations(one, VOLUME, "c1")
+    one.add_block("dm-5", mapped="vmd11-lun")
+    take(first, effects.Create())
+    one.write("/sys/class/block/dm-5/queue/logical_block_size", "4096\n")
+    with pytest.raises(StepFailed, match="vmd11-lun have sectors of 4096 bytes, and clients can be given 512 only"):
+        first.carry_out(effects.Put(table=Table.REAL), lambda: False)
+    one.write("/sys/class/block/dm-5/queue/logical_block_size", "512\n")
+    take(first, effects.Put(table=Table.REAL))
+
+
+def test_a_keeper_that_died_within_a_change_leaves_no_table_that_nobody_approved(pair: tuple[FakeSystem, FakeSystem]) -> None:
+    one, _ = pair
+    first = Operations(one, VOLUME, "c1")
+    take(first, effects.Create(), effects.Put(table=Table.WAIT))
+    one.loaded["front-md11-lun"] = "0 2048 multipath 3 queue_if_no_path queue_mode bio 0 1 1 round-robin 0 1 1 253:5 1"
+    Operations(one, VOLUME, "c1").recover()
+    assert first.facts().table is Table.WAIT and one.log[-2].startswith("resume")
+
+
+def test_sessions_that_end_late_count_as_closed(pair: tuple[FakeSystem, FakeSystem], monkeypatch: pytest.MonkeyPatch) -> None:
+    """The kernel says that the target is enabled while requests wait, and they wait until the next step."""
+    one, _ = pair
+    first, released = Operations(one, VOLUME, "c1"), threading.Event()
+    take(first, effects.Create(), effects.OpenSessions())
+    original = one.write
+
+    def write(name: str, value: str) -> None:
+        if name.endswith("tpgt_1/enable") and value == "0":
+            released.wait(60)
+        original(name, value)
+
+    monkeypatch.setattr(one, "write", write)
+    take(first, effects.CloseSessions())
+    assert not first.facts().is_open
+    released.set()
+    take(first, effects.OpenSessions())
+    assert first.facts().is_open
+
+
+def test_a_front_that_cannot_be_made_whole_leaves_nothing(pair: tuple[FakeSystem, FakeSystem]) -> None:
+    one, _ = pair
+    for broken in ("dmsetup mknodes", "modprobe"):
+        one.broken, one.log = (broken,), []
+        with pytest.raises(StepFailed, match=broken):
+            Operations(one, VOLUME, "c1").carry_out(effects.Create(), lambda: False)
+        assert one.tables == {}
+    assert not any(line.startswith("dmsetup") for line in one.log)  # a kernel without a module is told first
+
+
+def test_the_state_of_a_path(pair: tuple[FakeSystem, FakeSystem], monkeypatch: pytest.MonkeyPatch) -> None:
+    one, said = pair[0], {"front-a": "1 A 0 1 0 253:5 F 1", "front-b": "1 A 0 1 0 8:16 A 0", "front-c": "0", "other": "1 A 0 1 0 8:32 F 0"}
+    for number, name in enumerate(said):
+        one.add_block(f"dm-{number}", mapped=name)
+    monkeypatch.setattr(one, "mapper", lambda action, name: f"0 2048 multipath 2 0 0 0 1 {said[name]}")
+    assert flowing(one) == {"front-a": False, "front-b": True}
+
+
+@pytest.mark.parametrize(
+    ("said", "copies"),
+    [("UpToDate/UpToDate", 2), ("UpToDate/DUnknown", 1), ("Inconsistent/UpToDate", 1), ("", None)],
+)
+def test_good_copies_of_a_journal(tmp_path: Path, said: str, copies: int | None) -> None:
+    system = System(tmp_path)
+    journal = Journal(system, "md11")
+    assert journal.copies() is None
+    system.make("/sys/block/md11/md")
+    system.make("/sys/block/md11/slaves/drbd11")
+    system.make("/proc")
+    system.write("/sys/block/md11/md/journal_mode", "[write-through] write-back\n")
+    states = f"version: 8.4.11\n 11: cs:Connected ro:Primary/Secondary ds:{said} C r-----\n"
+    system.write("/proc/drbd", states if said else "version: 9.2.8\n")
+    assert journal.copies() == copies and not journal.is_write_back()
+    system.write("/sys/block/md11/md/degraded", "1\n")
+    assert journal.copies() == 1
+
+
+def test_a_command_that_is_missing_or_fails_is_one_sentence() -> None:
+    with pytest.raises(StepFailed, match="there-is-none is not installed"):
+        System().run("there-is-none")
+    with pytest.raises(StepFailed, match=r"`ls /there/is/none` ended with 2: ls: cannot access"):
+        System().run("ls", "/there/is/none")
+
+
+def test_connections_of_this_machine() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        port = server.getsockname()[1]
+        with socket.create_connection(("127.0.0.1", port)) as client:
+            accepted, _ = server.accept()
+            with accepted:
+                found = connections({port})
+                assert [each.peer for each in found] == [f"127.0.0.1 {client.getsockname()[1]}"]
+                assert found[0].silent_ns < 60 * 10**9
+        assert connections({port}) == []
+
+
+def test_strict_names_are_those_of_the_standard_and_others_stay() -> None:
+    assert Volume(set="md11", volume="Data_1", strict_names=True).target_of("C1").endswith(":md11-data-1.c1")
+    assert Volume(set="md11", volume="Data_1").target_of("C1").endswith(":md11-Data_1.C1")
