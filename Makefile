@@ -1,7 +1,7 @@
 # Every target does its own set-up: a virtual environment in .venv from the locked versions and, for what needs a
 # laboratory of network namespaces, the distribution's packages (installed when missing and the user is root).
 
-PYTHON3 ?= $(shell sh laboratory/python.sh)
+PYTHON3 ?= $(shell sh tests/machines/python.sh)
 BIN := .venv/bin
 PYTHON := $(BIN)/python
 # One process for each processor computes, the others have live clusters, which mostly wait (tests/sharing.py).
@@ -67,10 +67,10 @@ help:
 
 .venv/.ready: pyproject.toml requirements-dev.lock $(wildcard scripts scripts/* agents/*/* agents/*/*/*)
 	@test -n "$(PYTHON3)" || { echo "quorate needs Python 3.11 or later: install it (Debian, Ubuntu: apt-get install python3 python3-venv) or name it with PYTHON3=..." >&2; exit 1; }
-	@test -x $(PYTHON) && $(PYTHON) -Pm pip --version >/dev/null 2>&1 || sh laboratory/environment.sh $(PYTHON3) .venv
+	@test -x $(PYTHON) && $(PYTHON) -Pm pip --version >/dev/null 2>&1 || sh tests/machines/environment.sh $(PYTHON3) .venv
 	@echo "Installing Python packages into .venv, which takes a minute or two"
-	@sh laboratory/install.sh $(PYTHON)
-	@$(PYTHON) -Pm compileall -q src/quorate laboratory bench  # all starts twice as fast when nothing has to be compiled
+	@sh tests/machines/install.sh $(PYTHON)
+	@$(PYTHON) -Pm compileall -q src/quorate tests/machines bench  # all starts twice as fast when nothing has to be compiled
 	@touch $@
 
 # The tests' modules, compiled by two processes before the first run: each worker would do it for itself. What changes later is little.
@@ -79,7 +79,7 @@ help:
 	@touch $@
 
 packages:
-	@sh laboratory/packages.sh $(ENGINE)
+	@sh tests/machines/packages.sh $(ENGINE)
 
 setup: .venv/.ready packages
 	@echo "quorate is in $(BIN). To use it in this shell, type: export PATH=\$$PWD/$(BIN):\$$PATH"
@@ -92,23 +92,23 @@ demo-machines soak-update demo-storage soak-storage: export QUORATE_SHARED := $(
 demo-storage soak-storage: export KEEP := $(KEEP)
 demo-storage soak-storage: export RATE := $(RATE)
 demo-machines: deb
-	@$(PYTHON) -m laboratory.installation
+	@$(PYTHON) -m tests.machines.installation
 
 .PHONY: demo-ansible
 demo-ansible: .venv/.ready packages
-	@$(PYTHON) -m laboratory.plays --ansible $(or $(ANSIBLE),debian) $(if $(ALL),--all)
+	@$(PYTHON) -m tests.machines.plays --ansible $(or $(ANSIBLE),debian) $(if $(ALL),--all)
 
 soak-update: deb
-	@$(PYTHON) -m laboratory.installation.update $(ONLY)
+	@$(PYTHON) -m tests.machines.installation.update $(ONLY)
 
 demo-storage: .venv/.ready
-	@$(PYTHON) -m laboratory.storage demo
+	@$(PYTHON) -m tests.machines.storage demo
 
 soak-storage: .venv/.ready
-	@$(PYTHON) -m laboratory.storage soak $(or $(ROUNDS),20) $(CASES)
+	@$(PYTHON) -m tests.machines.storage soak $(or $(ROUNDS),20) $(CASES)
 
 bundles-podman: deb packages
-	@mkdir -p build && sh laboratory/bundle_image.sh "$$(ls -t dist/quorate_*.deb | head -1)" build/bundle-image.tar
+	@mkdir -p build && sh tests/machines/bundle_image.sh "$$(ls -t dist/quorate_*.deb | head -1)" build/bundle-image.tar
 	@QUORATE_BUNDLE_IMAGE=$(CURDIR)/build/bundle-image.tar $(BIN)/pytest tests/cluster/test_bundles.py
 
 booth: .venv/.ready packages
@@ -116,7 +116,7 @@ booth: .venv/.ready packages
 	@QUORATE_BOOTH=$(CURDIR)/build/booth $(BIN)/pytest -s tests/cluster/test_booth.py
 
 soak-store: .venv/.ready packages
-	@$(PYTHON) -m laboratory.patroni --rounds $(or $(ROUNDS),5) $(WITH)
+	@$(PYTHON) -m tests.machines.patroni --rounds $(or $(ROUNDS),5) $(WITH)
 
 soak-claims: .venv/.ready packages
 	@$(BIN)/pytest -s -m "soak or not soak" tests/contract/test_store_history.py $(wildcard tests/cluster/test_store*.py)
@@ -132,7 +132,7 @@ deb: .venv/.ready
 	@$(PYTHON) -m packages.debian.build
 
 rpm: .venv/.ready
-	@sh laboratory/packages.sh rpm
+	@sh tests/machines/packages.sh rpm
 	@$(PYTHON) -m packages.rpm.build
 
 demo-rpm: packages rpm
@@ -140,12 +140,12 @@ demo-rpm: packages rpm
 
 .PHONY: demo-confinement
 demo-confinement: deb
-	@sh laboratory/packages.sh machines
-	@$(PYTHON) -m laboratory.confinement
+	@sh tests/machines/packages.sh machines
+	@$(PYTHON) -m tests.machines.confinement
 
 test: CHOSEN := -m "not soak and not long"
 test test-all: .venv/.ready .venv/.compiled
-	@sh laboratory/packages.sh --optional
+	@sh tests/machines/packages.sh --optional
 	@env -u PYTHONDONTWRITEBYTECODE $(BIN)/pytest -n $(PARALLEL) --dist loadfile $(CHOSEN) tests
 
 # A test that fails only beside others has a race or a limit, in itself or in the product.
@@ -155,7 +155,7 @@ test-again: .venv/.ready
 # In an environment of its own. The other tests would tell nothing new: they meet these packages only behind the same modules.
 # The stored description of the API is written by the locked msgspec; others put the same things into another order.
 lowest: .venv/.ready
-	@sh laboratory/lowest.sh $(PYTHON) .venv-lowest
+	@sh tests/machines/lowest.sh $(PYTHON) .venv-lowest
 	@env -u PYTHONDONTWRITEBYTECODE .venv-lowest/bin/python -Pm pytest -p no:cacheprovider -n $(shell nproc) --dist loadfile $(LOWEST) \
 		--deselect tests/unit/console/test_description.py::test_the_stored_description_is_current
 
@@ -196,7 +196,7 @@ bench-growth: .venv/.ready
 
 .PHONY: bench-services bench-idle drills defects
 bench-services: .venv/.ready
-	@sh laboratory/packages.sh services
+	@sh tests/machines/packages.sh services
 	@$(PYTHON) -m bench.services $(if $(REPEAT),--repeat $(REPEAT)) $(WITH)
 
 bench-idle: .venv/.ready packages
@@ -263,7 +263,7 @@ pictures: .venv/.ready
 
 # From what pyproject.toml allows to exact versions: a fresh environment, newest allowed, frozen.
 lock:
-	@sh laboratory/lock.sh $(PYTHON3)
+	@sh tests/machines/lock.sh $(PYTHON3)
 
 clean:
 	rm -rf .venv .venv-lowest .pytest_cache .mypy_cache .ruff_cache .import_linter_cache .hypothesis

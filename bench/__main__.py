@@ -10,8 +10,9 @@ import traceback
 
 from bench.figures import NotHere
 from bench.measures import LONG, MEASURES
-from laboratory import LaboratoryError, needs
-from laboratory.stacks import PeerStack, QuorateStack, Stack, StackError
+from quorate.lab import LaboratoryError, needs
+from quorate.lab.stacks import QuorateStack, Stack, StackError
+from tests.machines.peer_stack import PeerStack
 
 
 def main() -> int:

@@ -18,11 +18,11 @@ import time
 
 from bench.nodes import THREE, cluster
 from bench.outages import serving
-from laboratory import Laboratory, needs
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import FLOATING, Stack
-from laboratory.stacks.configuration import web
-from quorate.laboratory.demonstration import STACKS
+from quorate.lab import Laboratory, needs
+from quorate.lab.demonstration import STACKS
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import FLOATING, Stack
+from quorate.lab.stacks.configuration import web
 
 LOSSES = ("; lost:", "Members left:", "manager-gone", "fencing-requested")
 INTERRUPTIONS = ("wire-paused", "view-changed", "A new membership", " is down")  # the last two: of Corosync's ring, and of one of its links

@@ -22,10 +22,11 @@ import msgspec
 from bench.figures import Figure
 from bench.measures import INSIDE, dummies_running
 from bench.nodes import THREE, cluster
-from laboratory import LaboratoryError, needs
-from laboratory.lab import PATH
-from laboratory.stacks import PeerStack, QuorateStack, Stack, StackError
-from laboratory.stacks.configuration import dummies
+from quorate.lab import LaboratoryError, needs
+from quorate.lab.lab import PATH
+from quorate.lab.stacks import QuorateStack, Stack, StackError
+from quorate.lab.stacks.configuration import dummies
+from tests.machines.peer_stack import PeerStack
 
 RESOURCES = 100
 HELPER_MS, OTHER_MS = 60, 250

@@ -10,10 +10,11 @@ import time
 
 from bench.figures import Figure, NotHere
 from bench.nodes import THREE, cluster, usage
-from laboratory import ROOT, Laboratory
-from laboratory.stacks import Stack
-from laboratory.stacks.configuration import dummies
-from laboratory.stacks.quorate import BIN, QuorateStack
+from quorate.lab import Laboratory
+from quorate.lab.stacks import Stack
+from quorate.lab.stacks.configuration import dummies
+from quorate.lab.stacks.quorate import BIN, QuorateStack
+from tests.machines import ROOT
 
 ADDRESS = "10.77.0.1:7480"
 STREAMS = 100  # from both other nodes; one token has 16 at most, one address 64 connections

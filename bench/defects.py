@@ -21,9 +21,9 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from bench.nodes import TWO
-from laboratory import Laboratory, needs
-from laboratory.stacks import FLOATING, Configuration, QuorateStack
-from laboratory.stacks.configuration import address, power, primitive, properties, server
+from quorate.lab import Laboratory, needs
+from quorate.lab.stacks import FLOATING, Configuration, QuorateStack
+from quorate.lab.stacks.configuration import address, power, primitive, properties, server
 
 HOME, STANDBY = TWO
 PARTS = ("pages", "address", "server")

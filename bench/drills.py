@@ -16,10 +16,10 @@ import time
 from collections.abc import Iterator
 
 from bench.nodes import TWO, cluster
-from laboratory import Laboratory, needs
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import FLOATING, QuorateStack
-from laboratory.stacks.configuration import WEB_RESOURCES, web
+from quorate.lab import Laboratory, needs
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import FLOATING, QuorateStack
+from quorate.lab.stacks.configuration import WEB_RESOURCES, web
 from quorate.model.state import drills
 
 HEAD = ("Drill", "There: predicted", "measured", "Back: predicted", "measured", "Longest from outside", "Load")

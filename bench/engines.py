@@ -23,9 +23,11 @@ import msgspec
 from bench.figures import Figure, NotHere
 from bench.nodes import THREE, usage
 from bench.outages import killed_node
-from laboratory import ROOT, Laboratory
-from laboratory.lab import PATH
-from laboratory.stacks import PeerStack, QuorateCorosyncStack, QuorateStack, Stack, StackError
+from quorate.lab import Laboratory
+from quorate.lab.lab import PATH
+from quorate.lab.stacks import QuorateCorosyncStack, QuorateStack, Stack, StackError
+from tests.machines import ROOT
+from tests.machines.peer_stack import PeerStack
 
 SIZES = ((200, "200 B"), (1024, "1 KiB"), (65_536, "64 KiB"))
 SECONDS = 4

@@ -17,14 +17,15 @@ from pathlib import Path
 import msgspec
 
 from bench.nodes import THREE, usage
-from laboratory import Laboratory, Plan, needs
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import QuorateStack
-from laboratory.stacks.configuration import dummies
+from quorate.lab import Laboratory, Plan, needs
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import QuorateStack
+from quorate.lab.stacks.configuration import dummies
 
 RESOURCES = 30
 SETTLED_S = 30
 GOAL = 1.05
+# By the former name of `quorate.lab`, which the other checkout has too
 PLAN = f"from quorate.laboratory.stacks import QuorateStack; print(QuorateStack().plan({THREE!r}).to_json())"
 
 

@@ -21,9 +21,9 @@ from pathlib import Path
 
 import msgspec
 
-from laboratory.kernel import boottime_ns
 from quorate.host.arbiters import tls
 from quorate.host.arbiters.http import HttpClient
+from quorate.lab.kernel import boottime_ns
 from quorate.model import python
 from quorate.third_party.lock_service import access
 

@@ -17,10 +17,11 @@ from bench.nodes import THREE, cluster, usage
 from bench.ordinary import ordinary_work
 from bench.outages import cut_links, killed_node, killed_steady, planned_move
 from bench.store import busy_store
-from laboratory import ROOT, Laboratory
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import Configuration, QuorateStack, Stack, StackError
-from laboratory.stacks.configuration import dummies
+from quorate.lab import Laboratory
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import Configuration, QuorateStack, Stack, StackError
+from quorate.lab.stacks.configuration import dummies
+from tests.machines import ROOT
 
 INSIDE = f"{ROOT}/bench/inside.py"
 IDLE_SECONDS = 60

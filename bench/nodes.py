@@ -7,8 +7,8 @@ import dataclasses
 import os
 from collections.abc import Iterator, Sequence
 
-from laboratory import Laboratory
-from laboratory.stacks import FLOATING, Configuration, Stack, web_server_files
+from quorate.lab import Laboratory
+from quorate.lab.stacks import FLOATING, Configuration, Stack, web_server_files
 
 THREE = ("n1", "n2", "n3")
 TWO = ("n1", "n2")
@@ -36,7 +36,7 @@ def usage(lab: Laboratory, node: str) -> dict[int, tuple[float, int]]:
     for pid in lab.pids(node):
         try:
             with open(f"/proc/{pid}/cmdline") as file:
-                if "/laboratory/" in file.read():
+                if "/quorate/lab/" in file.read():
                     continue
             with open(f"/proc/{pid}/stat") as file:
                 fields = file.read().rpartition(")")[2].split()

@@ -13,10 +13,10 @@ import time
 from bench.figures import Figure
 from bench.nodes import cluster, usage
 from bench.stock_services import NODE, PROPERTIES, SERVICES, Service
-from laboratory import Laboratory, LaboratoryError
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import Configuration, Stack, StackError
-from laboratory.stacks.configuration import primitive
+from quorate.lab import Laboratory, LaboratoryError
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import Configuration, Stack, StackError
+from quorate.lab.stacks.configuration import primitive
 
 SECONDS = int(os.environ.get("QUORATE_SECONDS", "3600"))
 EVERY_S = 20

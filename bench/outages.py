@@ -10,10 +10,10 @@ import msgspec
 
 from bench.figures import Figure, NotHere
 from bench.nodes import THREE, TWO, cluster
-from laboratory import Laboratory
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import FLOATING, Stack, StackError
-from laboratory.stacks.configuration import WEB_RESOURCES, address_on_servers, web
+from quorate.lab import Laboratory
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import FLOATING, Stack, StackError
+from quorate.lab.stacks.configuration import WEB_RESOURCES, address_on_servers, web
 
 SHORTEST_MS = 200  # the least that `token_min_ms` takes
 

@@ -21,9 +21,11 @@ import msgspec
 
 from bench.nodes import cluster
 from bench.stock_services import NODE, PROPERTIES, SERVICES, Service
-from laboratory import ROOT, Laboratory, LaboratoryError, needs
-from laboratory.stacks import Configuration, PeerStack, QuorateStack, Stack, StackError
-from laboratory.stacks.configuration import primitive
+from quorate.lab import Laboratory, LaboratoryError, needs
+from quorate.lab.stacks import Configuration, QuorateStack, Stack, StackError
+from quorate.lab.stacks.configuration import primitive
+from tests.machines import ROOT
+from tests.machines.peer_stack import PeerStack
 
 DEATH = f"{ROOT}/bench/death.py"
 INTERVALS_S = (10, 60)

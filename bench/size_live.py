@@ -16,9 +16,9 @@ import time
 from bench import pages, size_cibs
 from bench.figures import Figure
 from bench.nodes import THREE, usage
-from laboratory import Laboratory, needs
-from laboratory.stacks import QuorateStack
-from quorate.laboratory.stacks.configuration import power
+from quorate.lab import Laboratory, needs
+from quorate.lab.stacks import QuorateStack
+from quorate.lab.stacks.configuration import power
 
 LOST = "n2"
 STANDSTILL_S = 300  # without another resource that runs

@@ -12,9 +12,10 @@ import time
 
 from bench.figures import Figure, NotHere
 from bench.nodes import TWO
-from laboratory import ROOT, Laboratory
-from laboratory.stacks import QuorateStack, Stack, StackError
-from laboratory.stacks.configuration import dummies
+from quorate.lab import Laboratory
+from quorate.lab.stacks import QuorateStack, Stack, StackError
+from quorate.lab.stacks.configuration import dummies
+from tests.machines import ROOT
 
 SETTINGS = "/etc/quorate/quorate.toml"
 TABLE = '\n[store]\nnodes = ["n1", "n2"]\n'

@@ -11,7 +11,7 @@ from typing import Any
 import hypothesis
 import pytest
 
-from laboratory import needs
+from quorate.lab import needs
 from quorate.tools.monitor import output_schema
 from tests.long import is_long
 from tests.sharing import Sharing

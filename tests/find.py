@@ -79,7 +79,7 @@ def is_test(path: str) -> bool:
 @cache
 def sources() -> dict[str, str]:
     """The text of every Python file, by its path."""
-    folders = ("src", "tests", "laboratory", "demo", "bench", "agents")
+    folders = ("src", "tests", "demo", "bench", "agents")
     files = (file for folder in folders for file in sorted((ROOT / folder).rglob("*.py")))
     return {relative(file): file.read_text() for file in files}
 

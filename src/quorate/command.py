@@ -61,8 +61,8 @@ SUBCOMMANDS: dict[str, tuple[str, str, str]] = {
     "store": ("quorate.tools.store.administration", "store", "Show the store of two nodes, or open it after the loss of a disk."),
     "fronts": ("quorate.host.volume_export.command", "fronts", "Serve the volumes that two controllers export (an agent starts this)."),
     "disk": ("quorate.host.disk.command", "disk", "Create, show and check a quorum disk."),
-    "demo": ("quorate.laboratory.command", "demo", "Show a takeover on this machine: start three nodes, kill the active one."),
-    "lab": ("quorate.laboratory.command", "lab", "Run test clusters on this machine, to rehearse failures."),
+    "demo": ("quorate.lab.command", "demo", "Show a takeover on this machine: start three nodes, kill the active one."),
+    "lab": ("quorate.lab.command", "lab", "Run test clusters on this machine, to rehearse failures."),
     "replay": ("quorate.analysis.replay.command", "replay", "Show what each node knew at a moment, from its recording."),
     "what-if": ("quorate.analysis.whatif.command", "what_if", "Show what another setting would have changed in an incident."),
     "simulate": (

@@ -10,10 +10,11 @@ from xml.etree import ElementTree
 
 import pytest
 
-from laboratory import Laboratory, podman
-from laboratory.stacks import FLOATING, QuorateStack
-from laboratory.stacks.quorate import BIN
+from quorate.lab import Laboratory
+from quorate.lab.stacks import FLOATING, QuorateStack
+from quorate.lab.stacks.quorate import BIN
 from quorate.model import python
+from tests.machines import podman
 
 from .remote_cluster import with_remote
 

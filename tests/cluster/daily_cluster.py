@@ -12,10 +12,10 @@ from contextlib import contextmanager
 
 import pytest
 
-from laboratory import Laboratory, LaboratoryError
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import FLOATING, QuorateCorosyncStack, QuorateStack, StackError
-from laboratory.stacks.quorate import BIN
+from quorate.lab import Laboratory, LaboratoryError
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import FLOATING, QuorateCorosyncStack, QuorateStack, StackError
+from quorate.lab.stacks.quorate import BIN
 
 NODES = ("n1", "n2", "n3")
 SETTINGS = "/etc/quorate/quorate.toml"

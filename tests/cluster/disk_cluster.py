@@ -20,14 +20,15 @@ from pathlib import Path
 
 import pytest
 
-from laboratory import Laboratory, LaboratoryError
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import FLOATING, Configuration, QuorateStack, StackError, web_server_files
-from laboratory.stacks.configuration import address, primitive, server
-from laboratory.stacks.quorate import BIN, ROOT
 from quorate.core.arbitration import disk_format as form
 from quorate.host.disk import setup as disk_setup
+from quorate.lab import Laboratory, LaboratoryError
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import FLOATING, Configuration, QuorateStack, StackError, web_server_files
+from quorate.lab.stacks.configuration import address, primitive, server
+from quorate.lab.stacks.quorate import BIN
 from quorate.model.files import authkey
+from tests.machines import ROOT
 
 NODES = ("n1", "n2")
 WEB = ("address", "server")

@@ -16,12 +16,13 @@ from pathlib import Path
 
 import pytest
 
-from laboratory import Laboratory
-from laboratory.lab import PATIENCE_SECONDS, ROOT
-from laboratory.stacks import QuorateStack
-from laboratory.stacks.configuration import primitive
-from laboratory.stacks.quorate import BIN
+from quorate.lab import Laboratory
+from quorate.lab.lab import PATIENCE_SECONDS
+from quorate.lab.stacks import QuorateStack
+from quorate.lab.stacks.configuration import primitive
+from quorate.lab.stacks.quorate import BIN
 from quorate.model.messages import protocol
+from tests.machines import ROOT
 
 ASKING = f"{ROOT}/tests/cluster/asking.py"
 GROUP = "haclient"

@@ -6,8 +6,8 @@ import os
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from laboratory import Laboratory
-from laboratory.kernel import boottime_ns
+from quorate.lab import Laboratory
+from quorate.lab.kernel import boottime_ns
 
 IS_SOAK = "QUORATE_RELOADS" in os.environ
 ROUNDS = int(os.environ.get("QUORATE_RELOADS", "3"))

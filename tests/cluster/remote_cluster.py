@@ -7,11 +7,11 @@ from collections.abc import Callable, Sequence
 
 import pytest
 
-from laboratory import Laboratory, LaboratoryError
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import FLOATING, QuorateStack
-from laboratory.stacks.quorate import BIN
-from quorate.laboratory.plan import Plan
+from quorate.lab import Laboratory, LaboratoryError
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.plan import Plan
+from quorate.lab.stacks import FLOATING, QuorateStack
+from quorate.lab.stacks.quorate import BIN
 from quorate.model.files import authkey, remote_key
 
 MEMBERS = ("n1", "n2")

@@ -11,7 +11,7 @@ import statistics
 
 import pytest
 
-from laboratory import Laboratory
+from quorate.lab import Laboratory
 
 SOAK = "QUORATE_SOAK_ROUNDS" in os.environ
 _times: dict[str, list[float]] = {}

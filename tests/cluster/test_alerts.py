@@ -14,11 +14,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from laboratory import Laboratory
-from laboratory.stacks import QuorateStack
-from laboratory.stacks.configuration import Configuration, power, primitive, properties
-from laboratory.stacks.peer import PeerStack
-from laboratory.stacks.stack import Stack
+from quorate.lab import Laboratory
+from quorate.lab.stacks import QuorateStack
+from quorate.lab.stacks.configuration import Configuration, power, primitive, properties
+from quorate.lab.stacks.stack import Stack
+from tests.machines.peer_stack import PeerStack
 
 pytestmark = pytest.mark.namespaces
 

@@ -12,11 +12,11 @@ from collections.abc import Iterator
 
 import pytest
 
-from laboratory import Laboratory, LaboratoryError
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import FLOATING, QuorateStack, StackError
-from laboratory.stacks.quorate import BIN, new_key
-from quorate.laboratory.plan import Plan
+from quorate.lab import Laboratory, LaboratoryError
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.plan import Plan
+from quorate.lab.stacks import FLOATING, QuorateStack, StackError
+from quorate.lab.stacks.quorate import BIN, new_key
 
 BOOTH = os.environ.get("QUORATE_BOOTH", "")  # where its packages are unpacked
 pytestmark = [pytest.mark.namespaces, pytest.mark.skipif(not BOOTH, reason="needs booth: make booth")]

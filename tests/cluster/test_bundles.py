@@ -10,9 +10,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from laboratory import LaboratoryError
-from laboratory.podman import IMAGE
-from laboratory.stacks import FLOATING, StackError
+from quorate.lab import LaboratoryError
+from quorate.lab.stacks import FLOATING, StackError
+from tests.machines.podman import IMAGE
 
 from .bundle_cluster import MEMBERS, BundleCluster
 

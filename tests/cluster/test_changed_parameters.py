@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from laboratory import Laboratory
-from laboratory.stacks import QuorateStack, web_server_files
-from laboratory.stacks.configuration import Configuration, power, primitive, properties, server
+from quorate.lab import Laboratory
+from quorate.lab.stacks import QuorateStack, web_server_files
+from quorate.lab.stacks.configuration import Configuration, power, primitive, properties, server
 
 pytestmark = pytest.mark.namespaces
 

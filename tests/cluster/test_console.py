@@ -15,9 +15,9 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from laboratory import Laboratory
-from laboratory.stacks import QuorateStack
-from laboratory.stacks.quorate import BIN
+from quorate.lab import Laboratory
+from quorate.lab.stacks import QuorateStack
+from quorate.lab.stacks.quorate import BIN
 from tests.waiting import PATIENCE_SECONDS
 
 pytestmark = pytest.mark.namespaces
@@ -141,7 +141,7 @@ def test_prometheus_reads_the_metrics_without_a_token(live: Live) -> None:
 
 
 def test_this_machines_browser_reaches_it_through_a_relay(live: Live) -> None:
-    argv = [sys.executable, "-m", "quorate.laboratory.relay", live.lab.directory, "n1=0", "n2=0"]
+    argv = [sys.executable, "-m", "quorate.lab.relay", live.lab.directory, "n1=0", "n2=0"]
     with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True) as relay:
         try:
             assert relay.stdout is not None

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from laboratory.stacks.quorate import BIN
+from quorate.lab.stacks.quorate import BIN
 
 from .web_cluster import NODES, Cluster, explained
 

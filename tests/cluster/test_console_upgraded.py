@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from laboratory import Laboratory
-from laboratory.stacks import QuorateStack
-from laboratory.stacks.quorate import BIN
+from quorate.lab import Laboratory
+from quorate.lab.stacks import QuorateStack
+from quorate.lab.stacks.quorate import BIN
 
 pytestmark = pytest.mark.namespaces
 OLD = "8512d10f"

@@ -10,8 +10,9 @@ from collections.abc import Callable
 
 import pytest
 
-from laboratory import Laboratory
-from laboratory.stacks import PeerStack, QuorateStack
+from quorate.lab import Laboratory
+from quorate.lab.stacks import QuorateStack
+from tests.machines.peer_stack import PeerStack
 from tests.waiting import PATIENCE_SECONDS
 from tests.waiting import until as come_true
 

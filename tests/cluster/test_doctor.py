@@ -9,9 +9,9 @@ from collections.abc import Iterator
 import msgspec
 import pytest
 
-from laboratory import Laboratory
-from laboratory.stacks import QuorateStack, web_server_files
-from laboratory.stacks.configuration import web
+from quorate.lab import Laboratory
+from quorate.lab.stacks import QuorateStack, web_server_files
+from quorate.lab.stacks.configuration import web
 from tests.waiting import PATIENCE_SECONDS
 
 pytestmark = pytest.mark.namespaces

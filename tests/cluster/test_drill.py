@@ -8,9 +8,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from laboratory import Laboratory
-from laboratory.stacks import FLOATING, QuorateStack, web_server_files
-from laboratory.stacks.configuration import WEB_RESOURCES, web
+from quorate.lab import Laboratory
+from quorate.lab.stacks import FLOATING, QuorateStack, web_server_files
+from quorate.lab.stacks.configuration import WEB_RESOURCES, web
 from tests.waiting import until
 
 pytestmark = pytest.mark.namespaces

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import FLOATING, QuorateCorosyncStack, QuorateStack
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import FLOATING, QuorateCorosyncStack, QuorateStack
 
 from .daily_cluster import ADDRESS, Daily, told
 from .web_cluster import NODES, Cluster, explained, interruptions, movements

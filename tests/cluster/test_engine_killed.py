@@ -11,8 +11,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import FLOATING
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import FLOATING
 
 from .web_cluster import ENGINES, NODES, Cluster, explained
 

@@ -8,8 +8,8 @@ from collections.abc import Iterator
 import pytest
 from lxml import etree
 
-from laboratory import Laboratory
-from laboratory.stacks import QuorateStack
+from quorate.lab import Laboratory
+from quorate.lab.stacks import QuorateStack
 
 pytestmark = pytest.mark.namespaces
 

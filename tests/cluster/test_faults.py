@@ -12,9 +12,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import FLOATING
-from laboratory.stacks.configuration import WEB_RESOURCES
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import FLOATING
+from quorate.lab.stacks.configuration import WEB_RESOURCES
 
 from .web_cluster import ENGINES, NODES, Cluster, explained, faults_of_takeover, movements
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from laboratory.stacks.quorate import BIN
+from quorate.lab.stacks.quorate import BIN
 from quorate.model.alerts import answers
 
 from .people import PeopleCluster

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from laboratory.stacks.quorate import BIN
+from quorate.lab.stacks.quorate import BIN
 
 from .daily_cluster import PATIENCE, SETTINGS, Daily, told
 

@@ -13,8 +13,8 @@ from typing import TypeVar
 
 import pytest
 
-from laboratory import Laboratory
-from laboratory.stacks import QuorateStack, StackError
+from quorate.lab import Laboratory
+from quorate.lab.stacks import QuorateStack, StackError
 
 pytestmark = pytest.mark.namespaces
 

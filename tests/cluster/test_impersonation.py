@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from laboratory.stacks.quorate import BIN
+from quorate.lab.stacks.quorate import BIN
 from quorate.model.messages import protocol, visits
 from tests.waiting import PATIENCE_SECONDS
 

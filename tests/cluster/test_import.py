@@ -7,11 +7,12 @@ import signal
 
 import pytest
 
-from laboratory import Laboratory
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import FLOATING, PeerStack, QuorateStack, web_server_files
-from laboratory.stacks.configuration import WEB_RESOURCES, web
-from laboratory.stacks.quorate import BIN
+from quorate.lab import Laboratory
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import FLOATING, QuorateStack, web_server_files
+from quorate.lab.stacks.configuration import WEB_RESOURCES, web
+from quorate.lab.stacks.quorate import BIN
+from tests.machines.peer_stack import PeerStack
 
 from .web_cluster import interruptions
 

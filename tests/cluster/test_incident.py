@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from laboratory import Laboratory
-from laboratory.stacks import QuorateStack
-from laboratory.stacks.configuration import Configuration, power, primitive, properties
+from quorate.lab import Laboratory
+from quorate.lab.stacks import QuorateStack
+from quorate.lab.stacks.configuration import Configuration, power, primitive, properties
 
 pytestmark = pytest.mark.namespaces
 

@@ -11,12 +11,12 @@ from pathlib import Path
 
 import pytest
 
-from laboratory.installation import remote
-from laboratory.installation.containers import Containers
-from laboratory.installation.packages import built, prepare
-from laboratory.installation.pair import Pair
-from laboratory.installation.rounds import Rounds
-from laboratory.storage.machines import needs
+from tests.machines.installation import remote
+from tests.machines.installation.containers import Containers
+from tests.machines.installation.packages import built, prepare
+from tests.machines.installation.pair import Pair
+from tests.machines.installation.rounds import Rounds
+from tests.machines.storage.machines import needs
 
 pytestmark = pytest.mark.namespaces
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from laboratory.stacks import QuorateCorosyncStack
+from quorate.lab.stacks import QuorateCorosyncStack
 
 pytestmark = pytest.mark.namespaces
 CIB = """<cib><configuration><crm_config><cluster_property_set id="o"><nvpair id="o1" name="stonith-action" value="off"/>

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from laboratory import needs
+from quorate.lab import needs
 from tests.waiting import PATIENCE_SECONDS, until
 
 pytestmark = pytest.mark.namespaces

@@ -13,8 +13,9 @@ from pathlib import Path
 
 import pytest
 
-from laboratory import ROOT, Cable, Laboratory, LaboratoryError, Plan
-from laboratory.kernel import boottime_ns
+from quorate.lab import Cable, Laboratory, LaboratoryError, Plan
+from quorate.lab.kernel import boottime_ns
+from tests.machines import ROOT
 from tests.waiting import PATIENCE_SECONDS, until
 
 pytestmark = pytest.mark.namespaces
@@ -255,7 +256,7 @@ def test_the_client_measures_an_outage_and_the_observers_see_the_holders(lab: La
 def test_nothing_is_left_when_the_run_is_killed(tmp_path: Path) -> None:
     program = (
         "import os, sys; sys.path.insert(0, sys.argv[1])\n"
-        "from laboratory import *\n"
+        "from quorate.lab import Laboratory, Plan; from tests.machines import ROOT\n"
         "lab = Laboratory(Plan(nodes=('k1',), keep_paths=(ROOT,)))\n"
         "lab.power_on(); lab.popen('k1', ['sleep', '4712'])\n"
         "print(lab.directory, lab.state('k1')['pid'], flush=True); sys.stdin.read()\n"

@@ -13,9 +13,9 @@ from pathlib import Path
 
 import pytest
 
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import FLOATING
-from laboratory.stacks.configuration import Configuration, address, server
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import FLOATING
+from quorate.lab.stacks.configuration import Configuration, address, server
 
 from .lock_cluster import ARBITER, NODES, LockCluster, explained
 

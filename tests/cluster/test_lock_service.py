@@ -14,8 +14,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import FLOATING
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import FLOATING
 
 from .lock_cluster import (
     ARBITER,

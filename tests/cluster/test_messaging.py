@@ -7,8 +7,8 @@ import re
 
 import pytest
 
-from laboratory import Laboratory
-from laboratory.stacks import QuorateStack
+from quorate.lab import Laboratory
+from quorate.lab.stacks import QuorateStack
 
 pytestmark = pytest.mark.namespaces
 

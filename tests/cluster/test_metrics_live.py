@@ -10,9 +10,9 @@ from contextlib import ExitStack
 
 import pytest
 
-from laboratory import Laboratory
-from laboratory.stacks import FLOATING, QuorateStack, StackError, web_server_files
-from laboratory.stacks.configuration import WEB_RESOURCES, web
+from quorate.lab import Laboratory
+from quorate.lab.stacks import FLOATING, QuorateStack, StackError, web_server_files
+from quorate.lab.stacks.configuration import WEB_RESOURCES, web
 from tests.contract import prometheus
 from tests.contract.prometheus import Prometheus
 

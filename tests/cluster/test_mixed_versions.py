@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from laboratory import Laboratory
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import FLOATING, QuorateStack
-from laboratory.stacks.quorate import BIN
+from quorate.lab import Laboratory
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import FLOATING, QuorateStack
+from quorate.lab.stacks.quorate import BIN
 
 from .daily_cluster import ADDRESS, BASE, NODES, SETTINGS, Daily, told
 

@@ -20,9 +20,9 @@ from pathlib import Path
 
 import pytest
 
-from laboratory import Laboratory, LaboratoryError
-from laboratory.stacks import FLOATING, QuorateStack, StackError
-from laboratory.stacks.quorate import BIN
+from quorate.lab import Laboratory, LaboratoryError
+from quorate.lab.stacks import FLOATING, QuorateStack, StackError
+from quorate.lab.stacks.quorate import BIN
 from quorate.third_party.lock_service.access import new_token, token_hash
 from tests.contract.lock_service import write_certificate
 

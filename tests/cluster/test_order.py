@@ -12,9 +12,9 @@ from collections.abc import Iterator
 import msgspec
 import pytest
 
-from laboratory import Laboratory
-from laboratory.stacks import QuorateStack
-from laboratory.stacks.configuration import Configuration, power, primitive
+from quorate.lab import Laboratory
+from quorate.lab.stacks import QuorateStack
+from quorate.lab.stacks.configuration import Configuration, power, primitive
 
 pytestmark = pytest.mark.namespaces
 

@@ -13,8 +13,8 @@ from pathlib import Path
 
 import pytest
 
-from laboratory import Laboratory
-from laboratory.stacks import QuorateStack
+from quorate.lab import Laboratory
+from quorate.lab.stacks import QuorateStack
 from tests.waiting import until
 
 pytestmark = pytest.mark.namespaces

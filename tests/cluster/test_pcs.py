@@ -11,10 +11,10 @@ from collections.abc import Iterator
 
 import pytest
 
-from laboratory import Laboratory
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import QuorateStack
-from laboratory.stacks.quorate import BIN
+from quorate.lab import Laboratory
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import QuorateStack
+from quorate.lab.stacks.quorate import BIN
 from quorate.tools.cli import DAEMONS
 
 pytestmark = pytest.mark.namespaces

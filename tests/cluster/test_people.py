@@ -12,9 +12,9 @@ from typing import Any
 
 import pytest
 
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import FLOATING
-from laboratory.stacks.quorate import BIN
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import FLOATING
+from quorate.lab.stacks.quorate import BIN
 
 from .third_party import NODES, THIRD, ThirdPartyCluster, explained, with_switch
 

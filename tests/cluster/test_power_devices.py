@@ -15,12 +15,12 @@ from contextlib import contextmanager
 
 import pytest
 
-from laboratory import Cable, Laboratory, LaboratoryError
-from laboratory.bmc import COMMANDS, LAN
-from laboratory.kernel import boottime_ns
-from laboratory.lab import ROOT
-from laboratory.stacks import FLOATING, QuorateStack, StackError, web_server_files
-from laboratory.stacks.configuration import Configuration, address, primitive, server
+from quorate.lab import Cable, Laboratory, LaboratoryError
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import FLOATING, QuorateStack, StackError, web_server_files
+from quorate.lab.stacks.configuration import Configuration, address, primitive, server
+from tests.machines import ROOT
+from tests.machines.bmc import COMMANDS, LAN
 
 from .rounds import cuts, note
 
@@ -89,7 +89,7 @@ class Pair:
         for n, node in enumerate(NODES, 1):
             text = LAN.format(
                 node=node, address=plan.address(BOX), port=16230 + n, guid=uuid.UUID(int=n).hex, user="admin",  # type: ignore[attr-defined]
-                password="secret", program=f"{ROOT}/laboratory/bmc.py {SOCKET} {node}",
+                password="secret", program=f"{ROOT}/tests/machines/bmc.py {SOCKET} {node}",
             )  # fmt: skip
             files[f"/etc/bmc/{node}"] = (text, 0o644)
         return files
@@ -99,7 +99,7 @@ class Pair:
         log = open(f"{self.lab.directory}/devices.log", "wb")  # noqa: SIM115 - open as long as they run
         outlets = [f"{n}={node}" for n, node in enumerate(NODES, 1)]
         self.lab.popen(
-            BOX, [f"{ROOT}/laboratory/serial_switch.py", SOCKET, *devices, "--", *outlets], stdout=log, stderr=log
+            BOX, [f"{ROOT}/tests/machines/serial_switch.py", SOCKET, *devices, "--", *outlets], stdout=log, stderr=log
         )
         if ipmi_missing() is None:
             for node in NODES:
@@ -293,4 +293,4 @@ def test_s4_a_device_that_fails_takes_nothing_over_until_a_person_confirms(pair:
 
 
 def test_the_box_has_what_the_tests_need() -> None:
-    assert os.access(f"{ROOT}/laboratory/bmc.py", os.X_OK) and os.access(f"{ROOT}/laboratory/serial_switch.py", os.X_OK)
+    assert os.access(f"{ROOT}/tests/machines/bmc.py", os.X_OK) and os.access(f"{ROOT}/tests/machines/serial_switch.py", os.X_OK)

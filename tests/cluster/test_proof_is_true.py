@@ -15,14 +15,14 @@ from typing import Any
 
 import pytest
 
-from laboratory import LaboratoryError
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import FLOATING, StackError
-from laboratory.stacks.configuration import WEB_RESOURCES
 from quorate.analysis.proof import recorded
 from quorate.analysis.proof.faults import faults
 from quorate.analysis.proof.proof import formed, prove
 from quorate.analysis.proof.verdicts import Verdict, Word
+from quorate.lab import LaboratoryError
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import FLOATING, StackError
+from quorate.lab.stacks.configuration import WEB_RESOURCES
 from quorate.model.cib import Cib
 from quorate.model.settings import Settings
 

@@ -12,8 +12,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import FLOATING
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import FLOATING
 
 from .disk_cluster import LEASE_MS, NODES, WATCHDOG_MS, DiskCluster, configuration, explained
 from .rounds import cuts, note

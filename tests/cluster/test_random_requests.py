@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from laboratory.stacks.quorate import BIN
+from quorate.lab.stacks.quorate import BIN
 
 from .people import ASKING, PeopleCluster
 

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import FLOATING
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import FLOATING
 
 from .third_party import ThirdPartyCluster, explained, reference, with_switch
 

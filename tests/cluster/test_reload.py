@@ -10,10 +10,10 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from laboratory import Laboratory
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import QuorateStack
-from laboratory.stacks.configuration import dummies
+from quorate.lab import Laboratory
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import QuorateStack
+from quorate.lab.stacks.configuration import dummies
 
 from .reloads import IS_SOAK, QUIET_S, ROUNDS, noticed, told, verdict
 from .web_cluster import ENGINES, NODES, Cluster, explained, movements

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from laboratory.kernel import boottime_ns
+from quorate.lab.kernel import boottime_ns
 
 from .disk_cluster import DiskCluster, configuration, explained
 from .web_cluster import interruptions

@@ -7,9 +7,9 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from laboratory import LaboratoryError
-from laboratory.stacks import FLOATING, StackError
-from laboratory.stacks.quorate import BIN
+from quorate.lab import LaboratoryError
+from quorate.lab.stacks import FLOATING, StackError
+from quorate.lab.stacks.quorate import BIN
 
 from .remote_cluster import FAR, MEMBERS, RemoteCluster
 

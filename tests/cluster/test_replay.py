@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from laboratory.kernel import boottime_ns
 from quorate.analysis.replay import command
 from quorate.analysis.replay.player import Player
 from quorate.analysis.replay.sources import find
+from quorate.lab.kernel import boottime_ns
 
 from .web_cluster import NODES, Cluster
 

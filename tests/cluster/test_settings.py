@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from laboratory.stacks.quorate import BIN
+from quorate.lab.stacks.quorate import BIN
 from quorate.model.settings import Settings
 
 from .daily_cluster import ADDRESS, PATIENCE, SETTINGS, Daily, told

@@ -14,10 +14,10 @@ from typing import TypeVar
 import msgspec
 import pytest
 
-from laboratory import Laboratory
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import FLOATING, QuorateStack, StackError, web_server_files
-from laboratory.timeline import Request
+from quorate.lab import Laboratory
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import FLOATING, QuorateStack, StackError, web_server_files
+from quorate.lab.timeline import Request
 
 pytestmark = pytest.mark.namespaces
 

@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from laboratory import LaboratoryError
-from laboratory.stacks import FLOATING, StackError
+from quorate.lab import LaboratoryError
+from quorate.lab.stacks import FLOATING, StackError
 
 from .daily_cluster import ADDRESS, PATIENCE, SETTINGS, Daily
 

@@ -10,10 +10,10 @@ from collections.abc import Iterator
 
 import pytest
 
-from laboratory import Laboratory
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import FLOATING, QuorateStack, web_server_files
-from laboratory.stacks.configuration import WEB_RESOURCES, web
+from quorate.lab import Laboratory
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import FLOATING, QuorateStack, web_server_files
+from quorate.lab.stacks.configuration import WEB_RESOURCES, web
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.soak]
 

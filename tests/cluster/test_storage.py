@@ -10,10 +10,10 @@ from collections.abc import Iterator
 
 import pytest
 
-from laboratory.storage import cases
-from laboratory.storage.machines import Machines, needs
-from laboratory.storage.rounds import Rounds
-from laboratory.storage.stack import Stack
+from tests.machines.storage import cases
+from tests.machines.storage.machines import Machines, needs
+from tests.machines.storage.rounds import Rounds
+from tests.machines.storage.stack import Stack
 
 pytestmark = pytest.mark.namespaces
 

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from laboratory import needs
+from quorate.lab import needs
 from tests.waiting import until
 
 pytestmark = pytest.mark.namespaces

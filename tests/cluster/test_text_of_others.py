@@ -11,7 +11,7 @@ from xml.sax.saxutils import quoteattr
 
 import pytest
 
-from laboratory.stacks.quorate import BIN
+from quorate.lab.stacks.quorate import BIN
 from quorate.model.harmless import UNSEEN
 from quorate.model.messages import protocol
 

@@ -12,10 +12,10 @@ from collections.abc import Iterator
 
 import pytest
 
-from laboratory import Laboratory, LaboratoryError
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import FLOATING, QuorateCorosyncStack, QuorateStack, StackError, web_server_files
-from laboratory.stacks.configuration import WEB_RESOURCES, Configuration, address, power, server
+from quorate.lab import Laboratory, LaboratoryError
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import FLOATING, QuorateCorosyncStack, QuorateStack, StackError, web_server_files
+from quorate.lab.stacks.configuration import WEB_RESOURCES, Configuration, address, power, server
 
 from .rounds import cuts, tell
 

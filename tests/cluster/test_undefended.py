@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from laboratory import Laboratory
-from laboratory.stacks import FLOATING, QuorateStack
-from laboratory.stacks.configuration import Configuration, address
+from quorate.lab import Laboratory
+from quorate.lab.stacks import FLOATING, QuorateStack
+from quorate.lab.stacks.configuration import Configuration, address
 
 pytestmark = pytest.mark.namespaces
 

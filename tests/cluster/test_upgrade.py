@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from laboratory.stacks import FLOATING
+from quorate.lab.stacks import FLOATING
 
 from .daily_cluster import Daily, told
 

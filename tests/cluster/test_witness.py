@@ -7,9 +7,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import FLOATING
-from laboratory.stacks.quorate import BIN
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import FLOATING
+from quorate.lab.stacks.quorate import BIN
 
 from .third_party import THIRD, WITNESS, ThirdPartyCluster, explained, with_witness_switches, witness_files
 

@@ -11,12 +11,13 @@ from contextlib import contextmanager
 
 import pytest
 
-from laboratory import Laboratory, LaboratoryError
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import FLOATING, Configuration, QuorateStack, StackError, web_server_files
-from laboratory.stacks.configuration import address, power, primitive, server
-from laboratory.stacks.quorate import BIN, ROOT
+from quorate.lab import Laboratory, LaboratoryError
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import FLOATING, Configuration, QuorateStack, StackError, web_server_files
+from quorate.lab.stacks.configuration import address, power, primitive, server
+from quorate.lab.stacks.quorate import BIN
 from quorate.third_party.lock_service.access import new_token, token_hash
+from tests.machines import ROOT
 from tests.waiting import until
 
 NODES = ("n1", "n2")

@@ -11,10 +11,10 @@ from typing import Any
 import msgspec
 import pytest
 
-from laboratory import Laboratory
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import FLOATING, QuorateStack, web_server_files
-from laboratory.stacks.configuration import WEB_RESOURCES, Configuration, address, nvpairs, power, primitive, server
+from quorate.lab import Laboratory
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import FLOATING, QuorateStack, web_server_files
+from quorate.lab.stacks.configuration import WEB_RESOURCES, Configuration, address, nvpairs, power, primitive, server
 
 from . import truth_faults as faults
 from .disk_cluster import DiskCluster

@@ -12,7 +12,7 @@ from typing import Any
 
 import msgspec
 
-from laboratory.stacks import FLOATING, QuorateStack
+from quorate.lab.stacks import FLOATING, QuorateStack
 
 AGENTS = "/usr/lib/ocf/resource.d/heartbeat"
 NOT_PLAYED = ("the disk of ", "the clock of ")  # nodes of a laboratory share them

@@ -10,10 +10,10 @@ from contextlib import contextmanager
 
 import pytest
 
-from laboratory import Cable, Laboratory, LaboratoryError
-from laboratory.kernel import boottime_ns
-from laboratory.stacks import FLOATING, QuorateCorosyncStack, QuorateStack, StackError, web_server_files
-from laboratory.stacks.configuration import WEB_RESOURCES, web
+from quorate.lab import Cable, Laboratory, LaboratoryError
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import FLOATING, QuorateCorosyncStack, QuorateStack, StackError, web_server_files
+from quorate.lab.stacks.configuration import WEB_RESOURCES, web
 
 NODES = ("n1", "n2", "n3")
 ENGINES = ("heartbeat", "corosync")

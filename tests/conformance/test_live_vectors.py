@@ -13,8 +13,8 @@ import re
 import pytest
 from lxml import etree
 
-from laboratory import Laboratory
-from laboratory.stacks import QuorateStack
+from quorate.lab import Laboratory
+from quorate.lab.stacks import QuorateStack
 from tests.conformance.shared import recorded
 from tests.waiting import PATIENCE_SECONDS
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from laboratory.plays.controller import EXAMPLE, Controller, installed
+from tests.machines.plays.controller import EXAMPLE, Controller, installed
 from tests.unit.apply.desk import Desk, document
 
 MODULES = ("cluster", "facts", "machine", "node", "resource")

@@ -67,7 +67,7 @@ class Rig:
         self._pump.start()
         argv = [
             sys.executable,
-            str(ROOT / "laboratory/serial_switch.py"),
+            str(ROOT / "tests/machines/serial_switch.py"),
             str(place / "power"),
             os.ttyname(self._ends[1][1]),
         ]

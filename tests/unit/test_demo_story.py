@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.laboratory.story import Step, first_of_each, log_steps, switch_steps, told
+from quorate.lab.story import Step, first_of_each, log_steps, switch_steps, told
 
 LOG = """\
 1970-01-01T00:00:01.000Z n2 manager notice view-changed: old

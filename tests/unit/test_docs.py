@@ -17,7 +17,7 @@ from quorate.simulation.mutants_group import MUTANTS as GROUP_MUTANTS
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = ("docs/rules.md", "docs/scenarios.md", "docs/SECURITY.md", "docs/extending.md")
-PATH = re.compile(r"`((?:src|tests|docs|agents|demo|laboratory|bench)/[\w./-]+)(?:::(\w+))?`")
+PATH = re.compile(r"`((?:src|tests|docs|agents|demo|bench)/[\w./-]+)(?:::(\w+))?`")
 BUG = re.compile(r"`([a-z]+(?:-[a-z]+)+)`")
 
 

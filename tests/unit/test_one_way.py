@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 SOURCE = Path(__file__).resolve().parents[2] / "src/quorate"
-LEFT_OUT = ("core", "model", "simulation", "laboratory")  # the first three touch no file or socket; the last makes machines for tests
+LEFT_OUT = ("core", "model", "simulation", "lab")  # the first three touch no file or socket; the last makes machines for tests
 NAMES = re.compile(r"\.(replace|rename|link|move|fsync|fdatasync|readexactly|to_bytes|decode_answer|AnswerGiven|AnswerQuery)\(")
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from laboratory.patroni.commits import Commit, Notes, doubles, pause
+from tests.machines.patroni.commits import Commit, Notes, doubles, pause
 
 
 def commit(node: str, timeline: int, began: int) -> Commit:

@@ -20,8 +20,8 @@ from tests.waiting import PATIENCE_SECONDS
 
 TOP = Path(__file__).resolve().parents[2]
 BIN = Path(sys.executable).parent
-ROOMS = ("src", "agents", "scripts", "packages", "systemd", "laboratory", "bench", "examples")  # tests start what they test
-OF_THE_CHECKOUT = ("bench", "laboratory", "packages", "tests")  # these modules are not installed: `make` takes them from where it stands
+ROOMS = ("src", "agents", "scripts", "packages", "systemd", "tests/machines", "bench", "examples")  # tests start what they test
+OF_THE_CHECKOUT = ("bench", "packages", "tests")  # these modules are not installed: `make` takes them from where it stands
 START = re.compile(r"""python[0-9.]*[)}"']*\s+(-\w+)\s+([\w.$({]*)""", re.IGNORECASE)  # in the text of a shell, a unit or a Makefile
 LEAVES_OUT = re.compile(r"-\w*[IP]")
 
@@ -106,7 +106,7 @@ def test_nothing_of_the_present_directory_runs(shared: Path, path: str | None, w
 
 
 def test_nor_of_what_the_crm_shell_and_the_laboratory_start(shared: Path) -> None:
-    for command in (cluster._program("--version", []), python.module("quorate.laboratory.keeper")):
+    for command in (cluster._program("--version", []), python.module("quorate.lab.keeper")):
         subprocess.run(command, cwd=shared, capture_output=True, timeout=PATIENCE_SECONDS)
         assert not (shared / "ran").exists(), command
 

@@ -6,10 +6,10 @@ from dataclasses import replace
 
 import pytest
 
-from laboratory.storage.machines import Trouble
-from laboratory.storage.rounds import Round, summary, totals
-from laboratory.storage.witness import SIZE, fault_of, stamp
-from laboratory.storage.writes import parse
+from tests.machines.storage.machines import Trouble
+from tests.machines.storage.rounds import Round, summary, totals
+from tests.machines.storage.witness import SIZE, fault_of, stamp
+from tests.machines.storage.writes import parse
 
 GOOD = """8921 writes acknowledged in 62.1 s (144/s), 0 errors
 pause 3.41 s from 08:21:03.350 to 08:21:06.760, writer 3

@@ -1,8 +1,8 @@
-"""laboratory/timeline.py: outages and holders from written records."""
+"""lab/timeline.py: outages and holders from written records."""
 
 from __future__ import annotations
 
-from laboratory.timeline import Holding, holdings, longest_outage, overlaps, parse_requests
+from quorate.lab.timeline import Holding, holdings, longest_outage, overlaps, parse_requests
 
 
 def test_the_longest_outage_lies_between_two_good_answers() -> None:

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from quorate.laboratory.relay import CONSOLE_PORT
+from quorate.lab.relay import CONSOLE_PORT
 from quorate.model.messages import enrolment, remote
 from quorate.model.settings.options import OPTIONS
 from quorate.third_party.lock_service import config as arbiter

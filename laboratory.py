@@ -1,0 +1,37 @@
+"""The former name of `tests.machines` and `quorate.lab`, for scripts outside the repository.
+
+`python -m laboratory WORDS`, as released versions printed it, is `quorate lab WORDS` for the laboratory that was left up.
+"""
+
+import sys
+
+import quorate.lab
+from quorate.laboratory import FormerNames
+from tests.machines import ROOT as ROOT
+
+MACHINES = ("bmc", "confinement", "installation", "patroni", "plays", "podman", "serial_switch", "storage")
+MOVED = {
+    **{f"laboratory.{name}": f"tests.machines.{name}" for name in MACHINES},
+    "laboratory": "quorate.lab",
+}
+
+
+def __getattr__(name: str) -> object:
+    return getattr(quorate.lab, name)
+
+
+def arguments(words: list[str], up: list[str]) -> list[str]:
+    from quorate.lab.command import NAME_DEFAULT
+
+    return words if not words or words[0] == "list" else [words[0], "--name", up[-1] if up else NAME_DEFAULT, *words[1:]]
+
+
+if __name__ == "__main__":
+    from quorate.host.console import carry_out
+    from quorate.lab.command import lab
+    from quorate.lab.lab import left_up
+
+    carry_out(lab, arguments(sys.argv[1:], left_up()))
+else:
+    __path__: list[str] = []  # so Python looks for modules below this one
+    sys.meta_path.insert(0, FormerNames(MOVED))

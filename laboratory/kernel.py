@@ -1,1 +1,0 @@
-from quorate.laboratory.kernel import *  # noqa: F403

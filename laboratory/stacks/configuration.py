@@ -1,1 +1,0 @@
-from quorate.laboratory.stacks.configuration import *  # noqa: F403

@@ -1,1 +1,0 @@
-from quorate.laboratory.stacks.stack import *  # noqa: F403

@@ -1,1 +1,0 @@
-from quorate.laboratory.timeline import *  # noqa: F403

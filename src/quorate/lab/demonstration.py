@@ -1,0 +1,197 @@
+"""`quorate demo`: three nodes, a web server behind a floating address, the active node is killed.
+
+Prints what happens and ends with `outage: N.NN s (...)` and exit code 0, or with what went wrong and 1.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+import time
+
+from quorate.model import python
+
+from .kernel import boottime_ns
+from .lab import PATH, Laboratory, left_up, needs, typed
+from .machine import LaboratoryError
+from .relay import CONSOLE_PORT
+from .stacks import FLOATING, QuorateCorosyncStack, QuorateStack, StackError, web_server_files
+from .stacks.configuration import WEB_RESOURCES, plain_server, plain_server_files, web
+from .stacks.quorate import BIN
+from .story import Step, address_steps, client_steps, first_of_each, log_steps, switch_steps, told
+
+NAME = "demo"
+IP_AGENT = "/usr/lib/ocf/resource.d/heartbeat/IPaddr2"
+NODES = ("n1", "n2", "n3")
+SETTINGS = "/etc/quorate/quorate.toml"
+BUSY_LOAD = 2  # for each processor
+STACKS: dict[str, type[QuorateStack]] = {"heartbeat": QuorateStack, "corosync": QuorateCorosyncStack}
+
+
+class DemoError(Exception):
+    """The demonstration did not show what it should; the text says what was seen."""
+
+
+def say(text: str) -> None:
+    print(text, flush=True)
+
+
+def has_nginx() -> bool:
+    return shutil.which("nginx", path=PATH) is not None
+
+
+def bring_up(stack: QuorateStack, lab: Laboratory) -> str:
+    """Start the cluster and the service; the node that serves."""
+    say(f"Starting three nodes ({', '.join(NODES)}), each with its own network, processes, /etc, /var/lib and boot id")
+    began = boottime_ns()
+    lab.power_on()
+    stack.all_online(lab)
+    say(f"  {(boottime_ns() - began) / 1e9:.1f} s: all three are online (two heartbeat links, encrypted)")
+    server = None if has_nginx() else plain_server()
+    agent = "nginx" if server is None else "anything (Python's web server)"
+    say(f"Configuring: power fencing, and a group of ocf:heartbeat:IPaddr2 and ocf:heartbeat:{agent}")
+    stack.configure(lab, NODES[0], web(NODES, server))
+    stack.runs(lab, NODES[0], ["power", *WEB_RESOURCES])
+    lab.client_start(FLOATING, every_ms=5)
+    answer = lab.await_answer(boottime_ns(), 15).answer
+    if answer not in NODES:
+        raise DemoError(f"the page says {answer!r}, not a node's name")
+    say(
+        f"  {(boottime_ns() - began) / 1e9:.1f} s: a client outside reads http://{FLOATING}/ every 5 ms; {answer} answers"
+    )
+    say("")
+    say(lab.run(NODES[0], ["crm_mon", "-1"]).stdout.rstrip())
+    return answer
+
+
+def strike(stack: QuorateStack, lab: Laboratory, victim: str) -> str:
+    """Cut the active node's power and tell what followed; the line about the outage."""
+    time.sleep(1)
+    survivors = [node for node in NODES if node != victim]
+    say("")
+    say(f"Cutting the power of {victim}, the active node")
+    wall_minus_boottime = time.time_ns() - boottime_ns()
+    struck = boottime_ns()
+    lab.power_off(victim)
+    lab.await_answer(struck, 60, survivors)
+    time.sleep(0.3)
+    outage = lab.outage(struck)
+    if outage is None:
+        raise DemoError("the client's records show no outage")
+    steps = [Step(struck, "-", f"the power of {victim} is cut")]
+    logged = [step for node in survivors for step in log_steps(stack.logs(lab, node), struck, wall_minus_boottime)]
+    steps += first_of_each(logged)
+    steps += switch_steps(lab.events(), struck)
+    steps += address_steps(lab.holdings(FLOATING), FLOATING, struck)
+    steps += client_steps(outage)
+    say(told([step for step in steps if step.at <= outage.first_good.ended], struck))
+    judge(lab, victim, struck)
+    say("")
+    say(lab.run(survivors[0], ["crm_mon", "-1"]).stdout.rstrip())
+    say("")
+    load, processors = os.getloadavg()[0], os.cpu_count() or 1
+    if load > BUSY_LOAD * processors:
+        say(f"This machine is busy (load {load:.0f} on {processors} processors). That makes the outage longer than usual.")
+    return (
+        f"outage: {outage.duration_ns / 1e9:.2f} s (client outside: last answer from {outage.last_good.answer}, "
+        f"first from {outage.first_good.answer}; {victim} killed, fenced, then taken over; never two holders of {FLOATING})"
+    )
+
+
+def judge(lab: Laboratory, victim: str, struck: int) -> None:
+    """What must be true besides the client's being served again."""
+    confirmed = [
+        event["t"] for event in lab.events()
+        if event["event"] == "switch-confirmed" and event["plug"] == victim and event["t"] >= struck
+    ]  # fmt: skip
+    if not confirmed:
+        raise DemoError(f"{victim} was not fenced")
+    taken = [each.begin for held in lab.holdings(FLOATING).values() for each in held if each.begin >= struck]
+    if taken and min(taken) < min(confirmed):
+        raise DemoError(
+            f"the address was taken over {(min(confirmed) - min(taken)) / 1e6:.0f} ms before the fencing was confirmed"
+        )
+    doubles = lab.double_holders(FLOATING)
+    if doubles:
+        raise DemoError(f"two nodes held {FLOATING} at once: {doubles}")
+
+
+def explain_failure(stack: QuorateStack, lab: Laboratory) -> None:
+    for node in NODES:
+        try:
+            lines = [line for line in stack.logs(lab, node).splitlines() if " info " not in line]
+        except OSError:
+            continue
+        say(f"--- the end of {node}'s log")
+        say("\n".join(lines[-15:]))
+
+
+def console_link(stack: QuorateStack, lab: Laboratory, node: str) -> str:
+    """A login link to a node's console, through a relay process that ends with the laboratory."""
+    ports = [f"{name}={CONSOLE_PORT + number}" for number, name in enumerate(lab.plan.nodes, 1)]
+    relay = subprocess.Popen(
+        python.module("quorate.lab.relay", lab.directory, *ports),
+        stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True, start_new_session=True,
+    )  # fmt: skip
+    assert relay.stdout is not None
+    found = dict(each.split("=") for each in relay.stdout.readline().split())
+    if node not in found:
+        return "none: the way into the laboratory could not be opened"
+    links: list[str] = []
+
+    def is_open() -> bool:
+        done = lab.run(node, [f"{BIN}/quorate", "console", "open"], check=False)
+        links.append(done.stdout.strip())
+        return done.returncode == 0
+
+    stack.until("the console is open", is_open, timeout=60, step=0.5)
+    return links[-1].replace(f":{CONSOLE_PORT}/", f":{found[node]}/")
+
+
+def missing() -> str | None:
+    if not os.path.exists(IP_AGENT):
+        package = "resource-agents (on Ubuntu resource-agents-base)"
+        return f"The resource agents are not installed (there is no {IP_AGENT}): apt-get install {package}."
+    return None
+
+
+def show(engine: str, keep: bool, console: bool = False) -> int:
+    """Run the demonstration, and return the exit code. `console`: also start the console of a cluster that is kept."""
+    if engine not in STACKS:
+        say(f"The engine {engine} is not known; use one of {', '.join(sorted(STACKS))}.")
+        return 1
+    stack = STACKS[engine]()
+    lab: Laboratory | None = None
+    try:
+        if problem := needs() or stack.missing() or missing():
+            raise DemoError(problem)
+        files = web_server_files() if has_nginx() else plain_server_files()
+        plan = stack.plan(NODES, observe=[FLOATING], files=files, as_real=keep)
+        if console:
+            text, mode = plan.files[SETTINGS]
+            plan.files[SETTINGS] = f'{text}[console]\nlisten = "127.0.0.1:{CONSOLE_PORT}"\n', mode
+        if keep and NAME in left_up():
+            Laboratory.named(NAME).close()  # of an earlier demonstration
+        lab = Laboratory(plan, detached=keep, name=NAME if keep else None)
+        line = strike(stack, lab, bring_up(stack, lab))
+    except (LaboratoryError, StackError, DemoError) as error:
+        if lab is not None:
+            explain_failure(stack, lab)
+        if lab is not None and keep:
+            say(f"The cluster is left up. End it with: {typed()} lab down --name {NAME}")
+        say(f"demo failed: {error}")
+        return 1
+    finally:
+        if lab is not None and not keep:
+            lab.close()
+    if keep:
+        survivor = next(node for node in NODES if lab.is_on(node))
+        say("The cluster is left up; the killed node is off. Look around with:")
+        say(f"  {typed()} lab enter --name {NAME} {survivor}            (then crm_mon -1, ip addr, ps ax, less /var/log/boot-0.log)")
+        say(f"  {typed()} lab on | off | cut | heal --name {NAME} NODE")
+        say(f"  {typed()} lab down --name {NAME}                (ends it)")
+        if console:
+            say(f"The console, for this machine's browser. The link works once, within 5 minutes:\n  {console_link(stack, lab, survivor)}")
+    say(line)
+    return 0

@@ -1,0 +1,91 @@
+"""A way from this machine's browser to the consoles of a laboratory: `python -m quorate.lab.relay DIRECTORY NODE=PORT...`
+
+A console of the laboratory listens to the loopback address of its node. What connects to 127.0.0.1:PORT here is connected to it. The
+process prints the port of each node (another one where PORT is taken), and ends with the laboratory.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import socket
+import sys
+
+from . import kernel
+from .lab import Laboratory
+from .machine import LaboratoryError
+
+CONSOLE_PORT = 7480
+CONNECTIONS_MAX = 64
+_OWN = "/proc/self/ns/net"
+
+
+def inside(process: int) -> socket.socket:
+    """A socket that belongs to the network of `process`."""
+    own = os.open(_OWN, os.O_RDONLY | os.O_CLOEXEC)
+    try:
+        kernel.setns(f"/proc/{process}/ns/net")
+        return socket.socket(socket.AF_INET, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+    finally:
+        kernel.setns(f"/proc/self/fd/{own}")
+        os.close(own)
+
+
+async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    with contextlib.suppress(ConnectionError):
+        while data := await reader.read(65_536):
+            writer.write(data)
+            await writer.drain()
+    writer.close()
+
+
+class Relay:
+    def __init__(self, lab: Laboratory, node: str) -> None:
+        self._lab = lab
+        self._node = node
+        self._open = 0
+
+    async def connected(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        self._open += 1
+        try:
+            process = self._lab.state(self._node)["pid"]  # another one after each boot
+            if not process or self._open > CONNECTIONS_MAX:
+                return
+            with inside(process) as there:
+                await asyncio.get_running_loop().sock_connect(there, ("127.0.0.1", CONSOLE_PORT))
+                from_node, to_node = await asyncio.open_connection(sock=there)
+                await asyncio.gather(_copy(reader, to_node), _copy(from_node, writer))
+        except (OSError, LaboratoryError):
+            pass  # the node is off, or has no console now: the browser says so
+        finally:
+            self._open -= 1
+            writer.close()
+
+
+def bind(port: int) -> socket.socket:
+    listening = socket.socket()
+    listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    try:
+        listening.bind(("127.0.0.1", port))
+    except OSError:
+        listening.bind(("127.0.0.1", 0))
+    return listening
+
+
+async def serve(directory: str, wanted: dict[str, int]) -> None:
+    """Relay connections until the laboratory has ended."""
+    lab = Laboratory.existing(directory)
+    ended = asyncio.Event()
+    keeper = os.pidfd_open(lab.order("state")["keeper"])
+    asyncio.get_running_loop().add_reader(keeper, ended.set)
+    found = {node: bind(port) for node, port in wanted.items()}
+    for node, listening in found.items():
+        await asyncio.start_server(Relay(lab, node).connected, sock=listening)
+    print(*(f"{node}={listening.getsockname()[1]}" for node, listening in found.items()), flush=True)
+    await ended.wait()
+
+
+if __name__ == "__main__":
+    given = (each.split("=") for each in sys.argv[2:])
+    asyncio.run(serve(sys.argv[1], {node: int(port) for node, port in given}))

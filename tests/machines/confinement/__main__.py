@@ -1,0 +1,63 @@
+"""`python -m tests.machines.confinement`: shows the packages in dist/ under SELinux and AppArmor, and prints what the two machines say.
+
+Their Debian is installed once, in $CONFINEMENT_LAB (default /var/tmp/confinement-lab). Their whole consoles stay there, too.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+from tests.machines.installation.packages import DIST
+from tests.machines.storage.machines import say
+
+from .machines import HERE, MODULES, Machines
+
+_MARK = "@ "  # of the lines of inside/steps.py
+
+
+def follow(machines: Machines) -> bool:
+    """Until both have passed, or one has failed."""
+    shown = dict.fromkeys(MODULES, 0)
+    while True:
+        results = []
+        for machine in MODULES:
+            lines = [line for line in machines.console(machine).read_text(errors="replace").split("\n")[:-1] if line.startswith(_MARK)]
+            for line in lines[shown[machine] :]:
+                say(line.removeprefix(_MARK))
+            shown[machine] = len(lines)
+            results += [line.strip().partition(": ")[2] for line in lines]
+        if results.count("has done its work") == len(MODULES):
+            (machines.shared / "worked").touch()
+        if "has failed" in results or machines.have_ended():
+            return False
+        if results.count("has passed") == len(MODULES):
+            return True
+        time.sleep(2)
+
+
+def main() -> int:
+    if os.geteuid() != 0:
+        sys.exit("confinement: this needs root, for the disk and the network of the machines")
+    folder = Path(os.environ.get("CONFINEMENT_LAB", "/var/tmp/confinement-lab")).absolute()
+    if subprocess.run(["sh", HERE / "image.sh", folder, *DIST.glob("quorate*.deb")], check=False).returncode:
+        sys.exit("confinement: the disk of the machines could not be made: see above")
+    scratch = folder / "run"
+    shutil.rmtree(scratch, ignore_errors=True)
+    scratch.mkdir()
+    machines = Machines(f"confinement-{os.getpid()}", folder, scratch)
+    try:
+        machines.up()
+        has_passed = follow(machines)
+    finally:
+        machines.down()
+    say("All steps have passed." if has_passed else f"A step has failed: see {' and '.join(str(machines.console(n)) for n in MODULES)}")
+    return 0 if has_passed else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,127 @@
+"""A laboratory without root: the command is run again in a namespace of the user, or says what to type."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import sys
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from quorate.lab import own_root
+from quorate.lab.command import lab
+from quorate.lab.machine import copy_directories, copy_settings
+from tests.waiting import until
+
+
+class Ran(Exception):
+    """In place of execvp, which does not return."""
+
+
+@pytest.fixture
+def user(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Somebody without rights, on a machine with the two programs. `tmp_path/unshare` can be replaced."""
+
+    def run(file: str, words: list[str]) -> None:
+        raise Ran(*words)
+
+    for name in ("unshare", "newuidmap"):
+        (tmp_path / name).write_text("#!/bin/sh\nexit 0\n")
+        (tmp_path / name).chmod(0o755)
+    for name in ("subuid", "subgid"):
+        (tmp_path / name).write_text(f"{os.getuid()}:100000:65536\n")
+    monkeypatch.setattr(own_root, "RANGES", {str(tmp_path / Path(file).name): option for file, option in own_root.RANGES.items()})
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setattr(os, "geteuid", lambda: 1000)
+    monkeypatch.setattr(os, "execvp", run)
+    return tmp_path
+
+
+def test_the_same_command_runs_again_as_root_of_a_namespace(user: Path) -> None:
+    with pytest.raises(Ran) as ran:
+        own_root.enter([str(user / "gone")])
+    assert ran.value.args == ("unshare", "--user", "--map-root-user", "--map-auto", "--", *sys.orig_argv)
+
+
+def test_owners_that_the_namespace_hides_are_handed_in(user: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """As nobody's, a directory for the sockets of a database would be closed to it."""
+    (user / "run/database").mkdir(parents=True)
+    status = os.stat(user)
+    monkeypatch.setattr(own_root, "OWNED", (f"{user}/run/*",))
+    monkeypatch.setattr(os, "lstat", lambda path: os.stat_result((status.st_mode, 0, 0, 0, 105, 106, 0, 0, 0, 0)))
+    monkeypatch.setenv(own_root.OWNERS, "")
+    with pytest.raises(Ran):
+        own_root.enter([])
+    assert own_root.owners() == {f"{user}/run/database": (105, 106)}
+
+
+def test_root_stays_where_it_is(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(os, "geteuid", lambda: 0)
+    assert own_root.enter([]) is None
+
+
+def test_a_system_that_gives_users_no_namespaces_is_named_with_the_way_out(user: Path) -> None:
+    (user / "unshare").write_text("#!/bin/sh\necho 'unshare: unshare failed: Operation not permitted' >&2\nexit 1\n")
+    told = own_root.enter([])
+    assert told is not None and "Operation not permitted" in told and told.endswith("Type the same as root (sudo).")
+    (user / "newuidmap").unlink()
+    assert "apt-get install util-linux uidmap" in str(own_root.enter([]))
+
+
+def test_a_missing_range_of_subordinate_ids_is_named_with_a_free_one(user: Path) -> None:
+    (user / "unshare").write_text("#!/bin/sh\necho 'unshare: no line matching user in /etc/subuid' >&2\nexit 1\n")
+    (user / "subuid").write_text("# others\nanna:100000:65536\nbert:165536:65536\n")
+    told = str(own_root.enter([]))
+    assert f"has none in {user}/subuid: sudo usermod --add-subuids 231072-296607 " in told and "subgid" not in told
+    (user / "subgid").unlink()
+    assert "--add-subuids 231072-296607 --add-subgids 231072-296607 " in str(own_root.enter([]))
+
+
+def test_a_child_that_a_refused_unshare_leaves_holds_nobody_up(user: Path) -> None:
+    """That of util-linux waits for ever for its parent, with the parent's output open."""
+    sleep = shutil.which("sleep", path=os.defpath)
+    (user / "unshare").write_text(f"#!/bin/sh\n{sleep} 1000 &\necho $! >{user}/child\necho no >&2\nexit 1\n")
+    assert "does not (no)" in str(own_root.enter([]))
+    child = Path("/proc") / (user / "child").read_text().strip()
+    until(lambda: not child.exists() or ") Z " in (child / "stat").read_text())
+
+
+def test_help_is_for_everybody(user: Path) -> None:
+    (user / "unshare").write_text("#!/bin/sh\nexit 1\n")
+    assert CliRunner().invoke(lab, ["up", "--help"]).output.startswith("Usage: lab up")
+    assert "Type the same as root" in CliRunner().invoke(lab, ["list"]).output
+
+
+def test_settings_are_copied_while_a_package_is_being_installed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Its files come, get other names and go."""
+    source = tmp_path / "etc"
+    (source / "default").mkdir(parents=True)
+    for name in ("hosts", "default/new.dpkg-new"):
+        (source / name).write_text("text")
+
+    def copied(one: str, other: str) -> object:
+        if one.endswith("new.dpkg-new"):
+            os.unlink(one)
+        return shutil.copyfile(one, other)
+
+    monkeypatch.setattr(shutil.copytree, "__defaults__", (False, None, copied, False, False))
+    copy_settings(str(source), str(tmp_path / "copy"))
+    assert [each.name for each in sorted((tmp_path / "copy").rglob("*"))] == ["default", "hosts"]
+
+
+def test_a_file_that_cannot_be_copied_is_told(tmp_path: Path) -> None:
+    (tmp_path / "etc").mkdir()
+    os.mkfifo(tmp_path / "etc/pipe")
+    with pytest.raises(shutil.Error, match="named pipe"):
+        copy_settings(str(tmp_path / "etc"), str(tmp_path / "copy"))
+
+
+def test_directories_of_others_are_left_out(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "lib/open/inner").mkdir(parents=True)
+    (tmp_path / "lib/private/inner").mkdir(parents=True)
+    access = os.access
+    monkeypatch.setattr(os, "access", lambda path, mode: "private" not in str(path) and access(path, mode))
+    copy_directories(str(tmp_path / "lib"), str(tmp_path / "copy"), depth=2)
+    assert sorted(str(each.relative_to(tmp_path / "copy")) for each in (tmp_path / "copy").rglob("*")) == ["open", "open/inner"]

@@ -1,0 +1,51 @@
+"""What a laboratory makes of an administrator's configuration."""
+
+from __future__ import annotations
+
+import pytest
+from lxml import etree
+
+from quorate.lab.rehearsal import RehearsalError, nodes_of, rehearsed
+
+CIB = etree.fromstring("""\
+<cib><configuration><crm_config/>
+  <nodes><node id="11" uname="a"/><node id="12" uname="b"/><node id="r" uname="far" type="remote"/></nodes>
+  <resources>
+    <primitive id="off" class="stonith" type="fence_ipmilan"><instance_attributes id="i">
+      <nvpair id="i1" name="password" value="secret"/><nvpair id="i2" name="pcmk_host_map" value="a:1;b:2"/>
+      <nvpair id="i3" name="pcmk_delay_base" value="3s"/></instance_attributes></primitive>
+    <primitive id="db" class="systemd" type="postgresql"><operations><op id="o" name="monitor" interval="5s"/></operations></primitive>
+    <clone id="c"><meta_attributes id="m"><nvpair id="m1" name="promotable" value="true"/></meta_attributes>
+      <primitive id="drbd" class="ocf" provider="linbit" type="drbd"/></clone>
+  </resources></configuration></cib>""")
+
+
+def agent(tree: etree._Element, name: str) -> tuple[str | None, ...]:
+    found = tree.xpath(f"//primitive[@id='{name}']")[0]
+    return found.get("class"), found.get("provider"), found.get("type")
+
+
+def test_devices_become_the_power_switch_and_services_stand_ins() -> None:
+    made = etree.fromstring(rehearsed(CIB, ("a", "b"), real_agents=False))
+    assert agent(made, "off") == ("stonith", None, "fence_laboratory")
+    given = {pair.get("name"): pair.get("value") for pair in made.findall(".//primitive[@id='off']//nvpair")}
+    assert given == {"pcmk_host_list": "a b", "pcmk_delay_base": "3s"}
+    assert agent(made, "db") == ("ocf", "heartbeat", "Dummy")
+    assert agent(made, "drbd") == ("ocf", "heartbeat", "Stateful")
+    assert made.find(".//primitive[@id='db']//op") is not None
+    assert [node.get("id") for node in made.iter("node")] == ["1", "2", "r"]
+
+
+def test_services_run_themselves_when_asked_for() -> None:
+    made = etree.fromstring(rehearsed(CIB, ("a", "b"), real_agents=True))
+    assert agent(made, "off")[2] == "fence_laboratory"
+    assert agent(made, "db") == ("systemd", None, "postgresql")
+
+
+def test_nodes_are_those_of_the_file() -> None:
+    assert nodes_of(CIB) == ("a", "b")
+    assert nodes_of(None) == ()
+    with pytest.raises(RehearsalError, match="has a node b, but --nodes does not"):
+        rehearsed(CIB, ("a",), real_agents=False)
+    with pytest.raises(RehearsalError, match="no <configuration> in the file, but <html>"):
+        nodes_of(etree.fromstring("<html/>"))

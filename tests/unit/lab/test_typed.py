@@ -1,0 +1,26 @@
+"""The commands that a laboratory tells its user to type."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+import pytest
+
+from laboratory import arguments
+from quorate.lab.lab import typed
+
+
+def test_a_program_outside_of_the_path_is_named_by_its_place(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    program = tmp_path / "quorate"
+    program.touch(0o755)
+    monkeypatch.setattr(sys, "argv", [str(program)])
+    monkeypatch.setenv("PATH", "/nowhere")
+    assert typed() == str(program)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    assert typed() == "quorate"
+
+
+def test_the_former_command_means_the_laboratory_that_is_up() -> None:
+    assert arguments(["enter", "n1", "crm_mon", "-1"], ["demo"]) == ["enter", "--name", "demo", "n1", "crm_mon", "-1"]
+    assert arguments(["list"], ["demo"]) == ["list"]

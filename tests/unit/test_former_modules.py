@@ -1,0 +1,44 @@
+"""Names of modules that scripts of an earlier release import still lead to the code."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+
+from tests.machines import ROOT
+
+SCRIPT = """
+from laboratory import ROOT, Laboratory
+from laboratory.installation.containers import PACKAGES, Containers
+from laboratory.installation.packages import prepare
+from laboratory.installation.pair import ADDRESS, Pair, until
+from laboratory.stacks import QuorateStack
+from laboratory.stacks.quorate import BIN
+from laboratory.storage.machines import Machines, make_ready
+from quorate.laboratory import demonstration
+from quorate.laboratory.lab import Laboratory as Again
+from quorate.laboratory.stacks import QuorateCorosyncStack
+
+import quorate.lab.demonstration, quorate.lab.stacks.quorate, tests.machines.storage.machines
+
+assert Laboratory is Again is quorate.lab.Laboratory and demonstration is quorate.lab.demonstration
+assert QuorateStack is quorate.lab.stacks.quorate.QuorateStack and Machines is tests.machines.storage.machines.Machines
+try:
+    import laboratory.nothing
+except ModuleNotFoundError:
+    print(ROOT)
+"""
+
+
+def python(*words: str) -> str:
+    done = subprocess.run([sys.executable, *words], cwd=ROOT, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
+def test_the_former_names_of_the_laboratory_give_the_same_modules() -> None:
+    assert python("-c", SCRIPT) == f"{ROOT}\n"
+
+
+def test_the_laboratory_is_a_command_under_its_former_name() -> None:
+    assert "Usage:" in python("-m", "laboratory", "list", "--help")
