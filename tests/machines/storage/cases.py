@@ -36,6 +36,11 @@ def three(takeovers: Takeovers) -> list[tuple[str, Event]]:
             ("give back", takeovers.give_back)]  # fmt: skip
 
 
+def twice(takeovers: Takeovers) -> list[tuple[str, Event]]:
+    """Two takeovers of each kind. The second power cut is that of c2, which brings the sets home."""
+    return [*three(takeovers), ("port", takeovers.port), ("power", partial(takeovers.power, "c2")), ("return", takeovers.back)]
+
+
 def demonstration(rounds: Rounds) -> None:
     for name, event in three(begin(rounds, volume(rounds, is_small=False))):
         rounds.watch(name, event)
@@ -69,9 +74,9 @@ def _mishaps(takeovers: Takeovers) -> Iterator[tuple[str, Event]]:
 
 
 def aged(rounds: Rounds, count: int, words: Sequence[str] = ()) -> None:
-    """The three takeovers, `count` times at each stage of the disks. Two sets by iSCSI and one by NFS move together. Each is at another
-    stage, and all go on to the next one after two takeovers of each kind."""
-    exports = [volume(rounds), Files(rounds.stack), Volume(rounds.stack, "md41", SHELF[6:9], "mail")]
+    """The three takeovers, `count` times at each stage of the disks. Three sets move together. Each is at another stage, and
+    all go on to the next one after two takeovers of each kind."""
+    exports = [volume(rounds), Volume(rounds.stack, "md41", SHELF[3:6], "mail"), Volume(rounds.stack, "md51", SHELF[6:9], "web")]
     takeovers = begin(rounds, *exports)
     disks = {export: Disks(rounds.stack, export) for export in exports}
     stages: dict[Export, str] = {}
@@ -88,11 +93,17 @@ def aged(rounds: Rounds, count: int, words: Sequence[str] = ()) -> None:
         for export in exports:
             disks[export].check(stages[export])
 
-    second = [("port", takeovers.port), ("power", partial(takeovers.power, "c2")), ("return", takeovers.back)]
     for _ in range(-(-count // 2)):
         rounds.watch("disks change", go_on)
-        for name, event in [*three(takeovers), *second]:
+        for name, event in twice(takeovers):
             rounds.watch(name, partial(checked, event), stages)
+
+
+def files(rounds: Rounds, count: int, words: Sequence[str] = ()) -> None:
+    """The three takeovers of a set by NFS, `count` times, while the client has a file open and locked."""
+    takeovers = begin(rounds, Files(rounds.stack))
+    for name, event in twice(takeovers) * -(-count // 2):
+        rounds.watch(name, event)
 
 
 def cached(rounds: Rounds, count: int, words: Sequence[str] = ()) -> None:
