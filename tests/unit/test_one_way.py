@@ -32,7 +32,7 @@ JOBS = {
         "new.replace(run / NAME)",
         {
             "atomic_file.py": "the way",
-            "console/acting/shelf.py": "keeps the new file open, to append to it without root's rights",
+            "console/actions/staged_store.py": "keeps the new file open, to append to it without root's rights",
             "host/services/keeper_program.py": "runs apart, with the standard library alone",
             "tools/server.py": "a socket",
             **dict.fromkeys(
@@ -67,7 +67,7 @@ JOBS = {
         'connection.sendall(len(data).to_bytes(4, "big") + data)',
         {
             "frames.py": "the way",
-            "peer_requests/visitors/porter.py": "decides by `frames.read_length` whether to read on",
+            "peer_requests/visitors/console_socket.py": "decides by `frames.read_length` whether to read on",
             "host/remote/link.py": "the greeting before the frames has a fixed length",
             "tools/enrolment/talk.py": "the greeting before the frames has a fixed length",
             "tools/server.py": "speaks to scripts/quorate-command, which imports nothing of quorate; a letter stands before each length",
@@ -81,7 +81,7 @@ JOBS = {
             "host/manager_client.py": "the way",
             "tools/client.py": "the way",
             "console/live/connection.py": "asks the courier, for many visitors at once on one connection",
-            "peer_requests/visitors/porter.py": "reads some of the answers that `manager_client` passes on",
+            "peer_requests/visitors/console_socket.py": "reads some of the answers that `manager_client` passes on",
             "host/alerts/receiver.py": "loads the decoder before it gives up its rights",
             "store/facts.py": "asks on the connection of its subscription, so that answers and news come in one order",
         },

@@ -1,4 +1,4 @@
-"""The live cluster: what pages, API and metrics ask, answered by the manager of this node. How is in `live`, `reading` and `acting`."""
+"""The live cluster: what pages, API and metrics ask, answered by the manager of this node. How is in `live`, `reading` and `actions`."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.tools.report.masks import Masks
 
-from .acting.shelf import Shelf
+from .actions.staged_store import StagedStore
 from .cluster import ANSWERS_BY_LINK, Refused, Visitor
 from .live.acts import Acts
 from .live.connection import Connection
-from .live.doing import Doing
-from .live.eyes import Eyes, only_its_incident
-from .live.lookout import seconds
+from .live.status_cache import seconds
+from .live.submit import Submitter
+from .live.visible_status import StatusViewer, only_its_incident
 from .live.workers import Workers
 from .reading import status as reading
 from .reading.incidents import cases
@@ -36,15 +36,16 @@ class LiveCluster:
     None: they end with this process."""
 
     def __init__(
-        self, socket: Path, *, consoles: Mapping[str, str] | None = None, settings: Settings | None = None, shelf: Shelf | None = None,
+        self, socket: Path, *, consoles: Mapping[str, str] | None = None, settings: Settings | None = None,
+        shelf: StagedStore | None = None,
         workers: Workers | None = None,
     ) -> None:  # fmt: skip
         self._consoles = consoles or {}
         self._turn = asyncio.Event()
         self._turned_at = 0.0
         self._connection = Connection(socket, self._changed)
-        self._eyes = Eyes(self._connection)
-        self._acts = Acts(self._eyes, Doing(self._connection), settings, shelf or Shelf(), workers or Workers())
+        self._eyes = StatusViewer(self._connection)
+        self._acts = Acts(self._eyes, Submitter(self._connection), settings, shelf or StagedStore(), workers or Workers())
 
     async def close(self) -> None:
         await self._acts.close()

@@ -12,9 +12,9 @@ from quorate.host.places import Places
 from quorate.model.cib import acl
 from quorate.model.settings import Settings
 
-from .access import duty
+from .access import alert_links
 from .access.entry import Entry
-from .acting.shelf import Shelf
+from .actions.staged_store import StagedStore
 from .api.routes import routes as api
 from .cluster import Refused
 from .live.workers import Workers
@@ -24,12 +24,13 @@ from .pages.routes import routes as pages
 
 
 def parts(
-    entry: Entry, chosen: Settings, where: Places, consoles: dict[str, str], shelf: Shelf | None = None, workers: Workers | None = None
+    entry: Entry, chosen: Settings, where: Places, consoles: dict[str, str], shelf: StagedStore | None = None,
+    workers: Workers | None = None,
 ) -> tuple[list[BaseRoute], list[BaseRoute]]:
     """The routes behind the door, and those for Prometheus. `consoles`: of the other nodes. `shelf`: for staged changes."""
     cluster = LiveCluster(where.console_socket, consoles=consoles, settings=chosen, shelf=shelf, workers=workers)
     measured = metrics(cluster, chosen)
-    on_duty = duty.routes(entry, cluster, where.console_socket)
+    on_duty = alert_links.routes(entry, cluster, where.console_socket)
     return [*on_duty, *map(_for_root, measured), *api(cluster), *pages(cluster)], measured
 
 

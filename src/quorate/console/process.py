@@ -40,7 +40,7 @@ from quorate.model.state.console import AUTHORITY_FILE, CERTIFICATE, USER
 
 from .access import pages as door
 from .access.entry import Entry, asking
-from .acting.shelf import Shelf
+from .actions.staged_store import StagedStore
 from .cluster import Refused
 from .live.connection import Connection
 from .live.workers import Workers
@@ -188,7 +188,7 @@ def run(chosen: Settings, logs: LogForOthers, sockets: Mapping[str, socket.socke
     log = Log(chosen.node, "console", chosen.log_file)
     console = Console(chosen, where, log)
     workers = Workers()
-    shelf = Shelf(where.state / STAGED, console.complain)
+    shelf = StagedStore(where.state / STAGED, console.complain)
     routes, metrics = parts(console.entry, chosen, where, neighbours(chosen), shelf, workers)
     pages = console.application(routes)
     asyncio.run(_warm_up(pages))

@@ -25,7 +25,7 @@ REPLY_BYTES_MAX = 64 * 1024
 QUESTION_SECONDS = 5.0
 
 
-class Hatch:
+class AnswerSocket:
     """The socket on which the courier takes answers to alerts from their receiver, and passes them to the manager. `manager`: the manager's
     socket."""
 

@@ -28,7 +28,7 @@ from quorate.model.cib.secrets import Secret
 from quorate.model.messages import courier
 from quorate.model.messages.courier import Errand, Outcome
 
-from .desk import Desk, pieces_of
+from .open_requests import OpenPeerRequests, pieces_of
 from .work import Worker
 
 REJOIN_SECONDS = 1.0
@@ -48,7 +48,7 @@ class Service:
         self._where = where
         self._log = log
         self._worker = Worker(config, SecretStore(where.secrets))
-        self._desk = Desk(tuple(node.name for node in chosen.nodes))
+        self._desk = OpenPeerRequests(tuple(node.name for node in chosen.nodes))
         self._group: group.Group | None = None
         self._news = asyncio.Condition()
         self._tasks: set[asyncio.Task[None]] = set()
@@ -72,9 +72,9 @@ class Service:
         finally:
             os.umask(former)
         if self._settings.alerts.listen:
-            from .answers import Hatch
+            from .answers import AnswerSocket
 
-            self._hatch = await Hatch(self._where.manager_socket).open(self._where.run)
+            self._hatch = await AnswerSocket(self._where.manager_socket).open(self._where.run)
         if self._has_console:
             self._begin(self._keep_console())
             await self._receive_visitors()
@@ -155,9 +155,9 @@ class Service:
 
     async def _receive_visitors(self) -> None:
         """Open the sockets on which the console's visitors are checked. The console judges nobody itself."""
-        from .visitors.desk import Desk
+        from .visitors.console_socket import ConsoleSocket
         from .visitors.judge import Judge
-        from .visitors.porter import Porter
+        from .visitors.login_socket import LoginSocket
 
         def complain(text: str) -> None:
             self._log.write("error", "internal-error", {"at": text})
@@ -166,7 +166,7 @@ class Service:
         directories.make(self._where.console, 0o700)
         visited = listen(self._where.console_socket, 0o666, backlog=16)  # the directory keeps others out
         asked = listen_for_group(self._where.door_socket, backlog=128)
-        porter, desk = Porter(judge, self._where.manager_socket, complain), Desk(judge, self._settings, self._where)
+        porter, desk = ConsoleSocket(judge, self._where.manager_socket, complain), LoginSocket(judge, self._settings, self._where)
         self._doors = [
             await asyncio.start_unix_server(porter.connected, sock=visited), await asyncio.start_unix_server(desk.connected, sock=asked)
         ]  # fmt: skip

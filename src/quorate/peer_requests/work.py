@@ -24,7 +24,7 @@ from quorate.tools.changes.leave import see_out
 from quorate.tools.doctor import gathering
 from quorate.tools.drills import record
 from quorate.tools.failure import CommandFailed
-from quorate.tools.history.forks import take
+from quorate.tools.history.lost_changes import take
 from quorate.tools.report import material
 from quorate.tools.report.masks import MaskError
 from quorate.tools.setup.files import read_settings

@@ -29,10 +29,10 @@ import msgspec
 
 from quorate import directories
 
-from .aside import Aside
 from .client import run_dir
 from .failure import CommandFailed, Exit
 from .invocation import INPUT_BYTES_MAX, Invocation, Terminal
+from .workers import WorkerPool
 
 CALLS_MAX = 64  # at once; more wait to be accepted
 CALL_BYTES_MAX = 4 * 1024 * 1024
@@ -229,11 +229,11 @@ class Server:
         self._local = local
         self._allowed = allowed
         self._long = long
-        self._aside: Aside | None = None
+        self._aside: WorkerPool | None = None
         self._slots = threading.BoundedSemaphore(CALLS_MAX)
         self._listener: socket.socket | None = None
 
-    def put_aside(self, aside: Aside) -> None:
+    def put_aside(self, aside: WorkerPool) -> None:
         self._aside = aside
 
     def listen(self) -> None:
@@ -352,7 +352,7 @@ def run(environ: Mapping[str, str], directory: str = "", has_forked: Callable[[]
         lambda call: cli.is_local(call.name, call.args, call.stdout_tty) or (call.umask != UMASK and cli.writes_file(call.name, call.args)),
         long=lambda call: cli.is_long(call.name, call.args),
     )
-    server.put_aside(Aside.begin(server.answer_aside))
+    server.put_aside(WorkerPool.begin(server.answer_aside))
     has_forked()
     try:
         server.listen()

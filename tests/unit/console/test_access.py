@@ -21,7 +21,7 @@ from quorate.model.settings import Settings
 from quorate.model.state.console import BOOK, Book, Scope, Token
 from quorate.peer_requests.visitors import sessions
 from quorate.peer_requests.visitors.judge import LEFT, Refused
-from quorate.peer_requests.visitors.left import Left
+from quorate.peer_requests.visitors.revoked_sessions import RevokedSessions
 from tests.unit.first_settings import first_settings
 
 from .asking import Answer, ask
@@ -146,13 +146,13 @@ def test_leaving_ends_the_session_for_its_copies_too(house: House) -> None:
     assert answer.status == 200 and "Max-Age=0" in answer.headers["set-cookie"]
     assert house.look(cookie).status == 401
     kept = house.directory / LEFT
-    assert session.id in Left(house.now, kept), "also after a restart"
-    assert session.id not in Left(session.ends_at, kept) and kept.read_bytes() == b"", "what has ended is forgotten"
+    assert session.id in RevokedSessions(house.now, kept), "also after a restart"
+    assert session.id not in RevokedSessions(session.ends_at, kept) and kept.read_bytes() == b"", "what has ended is forgotten"
 
 
 def test_a_file_that_cannot_be_written_is_told_and_the_session_ends(tmp_path: Path) -> None:
     told: list[str] = []
-    left = Left(0, tmp_path / "none" / "left", told.append)
+    left = RevokedSessions(0, tmp_path / "none" / "left", told.append)
     left.add("a", 10, 0)
     assert "a" in left and len(told) == 1 and "No such file" in told[0]
 

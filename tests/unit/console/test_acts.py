@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 
 from quorate.console.cluster import Refused, Visitor
-from quorate.console.live import acts, eyes
-from quorate.console.live.doing import Doing
-from quorate.console.live.eyes import Sight
-from quorate.console.live.lookout import local_now
+from quorate.console.live import acts, visible_status
+from quorate.console.live.status_cache import local_now
+from quorate.console.live.submit import Submitter
+from quorate.console.live.visible_status import VisibleStatus
 from quorate.console.manager import LiveCluster
 from quorate.console.reading.status import digest
 from quorate.core.replication.state import FenceState
@@ -95,10 +95,10 @@ def test_an_act_is_refused_when_its_effects_have_become_others(tmp_path: Path) -
 def test_what_happens_beside_an_act_does_not_refuse_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Also when the configuration changes while the act is on its way."""
     standing = cluster(2)
-    patch = Doing.patch
+    patch = Submitter.patch
     beside = [b'<rsc_location id="m" rsc="db" node="n1" score="5"/>', b'<rsc_location id="l" rsc="db" node="n2" score="9"/>']
 
-    async def overtaken(doing: Doing, *given: Any) -> None:
+    async def overtaken(doing: Submitter, *given: Any) -> None:
         if beside:
             standing.change(b"<constraints>%s</constraints>" % beside.pop(), "constraints")
         await patch(doing, *given)
@@ -107,7 +107,7 @@ def test_what_happens_beside_an_act_does_not_refuse_it(tmp_path: Path, monkeypat
         effects = await post(found, "/resources/web/move?dry_run=1", {"node": "n2"})
         standing.ran("db", "n1", "monitor", rc=7, interval_ms=10_000)
         standing.change(b'<constraints><rsc_location id="k" rsc="db" node="n2" score="5"/></constraints>', "constraints")
-        monkeypatch.setattr(Doing, "patch", overtaken)
+        monkeypatch.setattr(Submitter, "patch", overtaken)
         done = await post(found, "/resources/web/move", {"node": "n2"}, if_match=effects.headers["etag"], idempotency_key="k")
         assert done.status == 200 and constraints(standing) == ["k", "l", "m", "cli-prefer-web"], done.text
         async with live(standing, tmp_path / "again") as restarted:
@@ -220,16 +220,16 @@ def test_an_act_of_two_parts_that_was_cut_off_is_done_to_its_end_by_the_next_att
     standing = cluster(2)
     standing.ran("web", "n1", "monitor", rc=1, at=1_700_000_100, interval_ms=10_000)
     standing.ran("web", "n2", rc=1)
-    send, lost = Doing.send, Refused(504, "indeterminate", "The connection was lost")
+    send, lost = Submitter.send, Refused(504, "indeterminate", "The connection was lost")
 
-    async def only_one(self: Doing, id: str, request: protocol.Request, who: Sight) -> None:
+    async def only_one(self: Submitter, id: str, request: protocol.Request, who: VisibleStatus) -> None:
         if any(isinstance(each, protocol.ClearHistory) for each in standing.asked):
             raise lost
         await send(self, id, request, who)
 
     async def work(found: LiveCluster) -> None:
         with monkeypatch.context() as broken:
-            broken.setattr(Doing, "send", only_one)
+            broken.setattr(Submitter, "send", only_one)
             assert (await post(found, "/resources/web/cleanup", idempotency_key="k")).status == 504
         assert (await post(found, "/resources/web/cleanup", idempotency_key="k")).status == 200
 
@@ -258,7 +258,7 @@ def test_a_fencing_whose_answer_was_lost_is_known_by_its_key(tmp_path: Path) -> 
 
 
 def test_a_question_is_answered_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(eyes, "local_now", lambda: LocalTime(BEGAN + 60, UTC))
+    monkeypatch.setattr(visible_status, "local_now", lambda: LocalTime(BEGAN + 60, UTC))
     standing = cluster(3, PERSON)
     standing.nodes.views((1, 2), (3,))
 

@@ -14,8 +14,8 @@ from starlette.requests import Request
 
 from quorate.console.cluster import Refused, Visitor
 from quorate.console.live.connection import ManagerSilent
-from quorate.console.live.doing import _unknown
 from quorate.console.live.refusals import refused
+from quorate.console.live.submit import _unknown
 from quorate.console.pages.language import Words
 from quorate.console.pages.overview.drawing import cut
 from quorate.console.pages.proof import headline

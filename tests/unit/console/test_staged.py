@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.console.acting import changes
+from quorate.console.actions import changes
 from quorate.model.cib import Cib
 from quorate.tools.failure import CommandFailed
 

@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from quorate.console.acting.changes import BYTES_MAX, KEPT_MAX, Changes
-from quorate.console.acting.shelf import Shelf, Staged
+from quorate.console.actions.changes import BYTES_MAX, KEPT_MAX, Changes
+from quorate.console.actions.staged_store import Staged, StagedStore
 from quorate.console.cluster import Refused, Visitor
 from quorate.console.live import workers as module
 from quorate.console.live.workers import Workers
@@ -142,7 +142,7 @@ def test_acts_and_staged_changes_are_worked_out_there(tmp_path: Path) -> None:
 
 
 def test_who_stages_most_loses_his_oldest() -> None:
-    changes = Changes(Shelf())
+    changes = Changes(StagedStore())
 
     def stage(id: str, by: str, size: int = 1) -> str:
         changes.keep(Staged(id=id, by=by, created_at=0, patch=bytes(size), lines=(), epoch=(0, 1)))

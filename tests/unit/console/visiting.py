@@ -16,8 +16,8 @@ from quorate.host.places import Places
 from quorate.model.messages import protocol, visits
 from quorate.model.state.console import BOOK, Book, Scope
 from quorate.peer_requests.visitors.accounts import Accounts
+from quorate.peer_requests.visitors.console_socket import ConsoleSocket
 from quorate.peer_requests.visitors.judge import Judge
-from quorate.peer_requests.visitors.porter import Porter
 
 
 class Courier:
@@ -29,7 +29,7 @@ class Courier:
         self.where = Places(run=directory, state=directory)
         accounts = Accounts(self._groups_of, lambda: now() * 10**9)
         self.judge = Judge(self.where, is_plain=is_plain, now=now, accounts=accounts)
-        self.porter = Porter(self.judge, self.where.manager_socket, self.complaints.append)
+        self.porter = ConsoleSocket(self.judge, self.where.manager_socket, self.complaints.append)
 
     def _groups_of(self, user: str) -> tuple[str, ...]:
         if self.users is None:

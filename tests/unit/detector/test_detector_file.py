@@ -15,7 +15,7 @@ from quorate.core.detector.judgement import judge
 from quorate.core.detector.observations import AddressSeen, Failure, NodeSeen, Observation, Role, Truth
 from quorate.host.detector import command, report
 from quorate.host.detector.command import detect
-from quorate.host.detector.looks import Look, addresses_in, dc_in, read_keepalived
+from quorate.host.detector.probes import ProbeRound, addresses_in, dc_in, read_keepalived
 from quorate.host.probes import ProbeError
 from quorate.model.files import detector as detector_file
 from quorate.model.settings import SettingsError
@@ -129,7 +129,7 @@ class Looks:
     def __init__(self, *web: Truth | None) -> None:
         self._web = list(web)
 
-    async def look(self) -> Look:
+    async def look(self) -> ProbeRound:
         web = self._web.pop(0)
         if not self._web:
             os.kill(os.getpid(), signal.SIGTERM)
@@ -137,13 +137,13 @@ class Looks:
         services = {"web": web or Truth.YES}
         nodes = (msgspec.structs.replace(there.nodes[0], services=services), there.nodes[1])
         addresses = there.addresses if web is not None else ()
-        return Look(seen=Observation(nodes=nodes, addresses=addresses), mismatches=())
+        return ProbeRound(seen=Observation(nodes=nodes, addresses=addresses), mismatches=())
 
 
 def run(monkeypatch: pytest.MonkeyPatch, path: Path, looks: Looks, *more: str) -> tuple[int, list[str]]:
     """Exit code, and the first word after DETECT of each line."""
     path.write_text("confirm_pause_ms = 50\ninterval_ms = 200\n" + GOOD)
-    monkeypatch.setattr(command, "Looker", lambda file: looks)
+    monkeypatch.setattr(command, "Prober", lambda file: looks)
     done = CliRunner().invoke(detect, ["--config", str(path), "--output", "plugin", *more], standalone_mode=False)
     return done.return_value, [line.split()[1] for line in done.output.splitlines()]
 

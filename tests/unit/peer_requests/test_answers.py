@@ -11,7 +11,7 @@ from quorate.frames import HEADER_BYTES, frame
 from quorate.host.alerts.answering import QUESTION_BYTES_MAX, SOCKET
 from quorate.host.sockets import listen
 from quorate.model.messages import protocol
-from quorate.peer_requests.answers import Hatch
+from quorate.peer_requests.answers import AnswerSocket
 from tests import hostile
 from tests.waiting import PATIENCE_SECONDS
 
@@ -28,7 +28,7 @@ def passed(run: Path, question: bytes) -> tuple[list[protocol.Request], bytes]:
 
     async def main() -> bytes:
         path = run / "manager.sock"
-        async with await asyncio.start_unix_server(manager, sock=listen(path)), await Hatch(path).open(run):
+        async with await asyncio.start_unix_server(manager, sock=listen(path)), await AnswerSocket(path).open(run):
             reader, writer = await asyncio.open_unix_connection(run / SOCKET)
             writer.write(question)
             said = await asyncio.wait_for(reader.read(), PATIENCE_SECONDS)

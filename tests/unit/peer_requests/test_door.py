@@ -21,9 +21,9 @@ from quorate.host.listening import forget_place, name_place
 from quorate.host.places import Places
 from quorate.model.settings import Settings
 from quorate.model.state.console import AUTHORITY_FILE, BOOK, CERTIFICATE, Book
-from quorate.peer_requests.visitors import desk
-from quorate.peer_requests.visitors.desk import Desk
+from quorate.peer_requests.visitors import login_socket
 from quorate.peer_requests.visitors.judge import Judge, Refused
+from quorate.peer_requests.visitors.login_socket import LoginSocket
 from tests.unit.first_settings import first_settings
 from tests.waiting import PATIENCE_SECONDS
 
@@ -34,7 +34,7 @@ TABLE = '[console]\nlisten = "10.0.0.1:7480"\n'
 RUNNER = CliRunner(**{word: False for word in inspect.signature(CliRunner).parameters if word == "mix_stderr"})
 
 
-def house(directory: Path, table: str = TABLE) -> Desk:
+def house(directory: Path, table: str = TABLE) -> LoginSocket:
     """The desk of a node whose console listens."""
     chosen = Settings.parse(first_settings(table), "quorate.toml")
     where = Places(run=directory, state=directory)
@@ -43,10 +43,10 @@ def house(directory: Path, table: str = TABLE) -> Desk:
     (where.console / AUTHORITY_FILE).write_text(PEM)
     (where.console / BOOK).write_bytes(msgspec.json.encode(Book(key="k")))
     name_place(directory)
-    return Desk(Judge(where, is_plain=False), chosen, where)
+    return LoginSocket(Judge(where, is_plain=False), chosen, where)
 
 
-def opened(directory: Path, *words: str, made: Desk | None = None) -> Result:
+def opened(directory: Path, *words: str, made: LoginSocket | None = None) -> Result:
     """The command, and the desk that answers it."""
 
     async def run() -> Result:
@@ -63,9 +63,9 @@ def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def be(monkeypatch: pytest.MonkeyPatch, uid: int, *, member: bool) -> None:
-    monkeypatch.setattr(desk, "peer_of", lambda connection: (1, uid, uid))
-    monkeypatch.setattr(desk, "is_in_group", lambda *given: member)
-    monkeypatch.setattr(desk, "_name_of", lambda uid: "anna")
+    monkeypatch.setattr(login_socket, "peer_of", lambda connection: (1, uid, uid))
+    monkeypatch.setattr(login_socket, "is_in_group", lambda *given: member)
+    monkeypatch.setattr(login_socket, "_name_of", lambda uid: "anna")
 
 
 def test_root_gets_a_link_for_everybody(node: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -118,8 +118,8 @@ def test_half_questions_of_one_keep_no_other_out(node: Path, monkeypatch: pytest
 
     async def run() -> tuple[int, Result]:
         async with await asyncio.start_unix_server(made.connected, node / "door.sock"):
-            half = [await asyncio.open_unix_connection(node / "door.sock") for _ in range(2 * desk.CONNECTIONS_MAX)]
-            for reader, _ in half[desk.CONNECTIONS_MAX :]:
+            half = [await asyncio.open_unix_connection(node / "door.sock") for _ in range(2 * login_socket.CONNECTIONS_MAX)]
+            for reader, _ in half[login_socket.CONNECTIONS_MAX :]:
                 assert await reader.read() == b"", "one too many of the same user"
             be(monkeypatch, 0, member=False)
             done = await asyncio.to_thread(RUNNER.invoke, command.console, ["open"], standalone_mode=False)
@@ -135,12 +135,12 @@ def test_a_directory_that_hangs_holds_up_no_work_of_the_courier(node: Path, monk
     """Any member can ask for many links meanwhile."""
     be(monkeypatch, 4242, member=True)
     answers = threading.Event()
-    monkeypatch.setattr(desk, "_name_of", lambda uid: "anna" if answers.wait(PATIENCE_SECONDS) else "")
+    monkeypatch.setattr(login_socket, "_name_of", lambda uid: "anna" if answers.wait(PATIENCE_SECONDS) else "")
     made = house(node)
 
     async def run() -> None:
         async with await asyncio.start_unix_server(made.connected, node / "door.sock"):
-            asking = [await asyncio.open_unix_connection(node / "door.sock") for _ in range(desk.CONNECTIONS_MAX)]
+            asking = [await asyncio.open_unix_connection(node / "door.sock") for _ in range(login_socket.CONNECTIONS_MAX)]
             for _, writer in asking:
                 writer.write(frame(b"{}"))
             await asyncio.sleep(0.1)

@@ -17,9 +17,9 @@ import pytest
 from quorate.model.messages import protocol
 from quorate.tools import cli
 from quorate.tools import server as module
-from quorate.tools.aside import Aside
 from quorate.tools.invocation import Invocation
 from quorate.tools.server import Call, ClientGone, Server, parse_call
+from quorate.tools.workers import WorkerPool
 from tests.waiting import PATIENCE_SECONDS
 
 from .fake_manager import FakeManager
@@ -385,7 +385,7 @@ def server_with_aside(tmp_path: Path) -> Iterator[Server]:
     instance = Server(
         str(tmp_path), run_call, lambda call: False, allowed=lambda uid: True, long=lambda call: "--long" in call.args
     )
-    instance.put_aside(Aside.begin(instance.answer_aside))
+    instance.put_aside(WorkerPool.begin(instance.answer_aside))
     instance.listen()
     thread = threading.Thread(target=instance.serve, daemon=True)
     thread.start()

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from quorate.tools import cli
-from quorate.tools.aside import Aside
 from quorate.tools.invocation import Invocation, captured
 from quorate.tools.server import Server
+from quorate.tools.workers import WorkerPool
 
 CIB = """<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0" have-quorum="1">
 <configuration><crm_config><cluster_property_set id="c"><nvpair id="c1" name="stonith-enabled" value="false"/></cluster_property_set>
@@ -72,7 +72,7 @@ def test_the_tool_server_shows_times_in_the_callers_zone(tmp_path: Path) -> None
         return 0
 
     server = Server(str(tmp_path), show, lambda call: False, allowed=lambda uid: True)
-    server.put_aside(Aside.begin(server.answer_aside))
+    server.put_aside(WorkerPool.begin(server.answer_aside))
     server.listen()
     thread = threading.Thread(target=server.serve, daemon=True)
     thread.start()

@@ -34,7 +34,7 @@ PARTS = {
     "drill": ("core/readiness", "host/readiness"),
     "entry": ("console/access", "console/web", "console/process.py", "peer_requests/visitors", "host/alerts/answering.py"),
     "enrolment": ("model/messages/enrolment.py",),
-    "errands": ("courier", "model/messages/courier.py"),
+    "errands": ("peer_requests", "model/messages/courier.py"),
     "flaws": ("model/reports.py", "model/sentences.py", "model/cib", "model/settings", "core/arbitration"),
     "history": ("model/state/history.py",),
     "keys": (

@@ -17,7 +17,7 @@ from quorate.model.sentences import Sentence
 from quorate.model.state.drills import Check, Lack, Record
 from quorate.model.words import in_words
 from quorate.tools.drills import record
-from quorate.tools.errands import run_errand
+from quorate.tools.peer_requests import run_errand
 
 from .services import Service, services
 

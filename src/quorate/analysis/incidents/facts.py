@@ -18,7 +18,7 @@ from quorate.core.manager import Manager
 from quorate.core.recording import moments
 from quorate.core.recording.reading import CheckpointError
 from quorate.core.recording.restoring import restore
-from quorate.core.replication.courier import Courier
+from quorate.core.replication.envelopes import Envelopes
 from quorate.core.replication.refuted import RAN_ON, ends_at_once
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.replication.stored import carry_out
@@ -53,7 +53,7 @@ class Reader:
         self._own = ""
         self._heard_at = 0
         self._cib: Cib | None = None
-        self._courier = Courier()
+        self._courier = Envelopes()
         self._fenced: dict[tuple[str, str], str] = {}  # boots that a device has declared to be over -> the fencing
         self._refuted: set[str] = set()  # those fencings whose node came back from the same boot; membership only
         self.begins_whole = True  # what was to run ran when the first file begins

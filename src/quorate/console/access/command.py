@@ -23,8 +23,8 @@ from quorate.model.messages.visits import CODE_SECONDS, Open, Opened
 from quorate.model.settings import SettingsError
 from quorate.model.state.console import DAY, TOKEN_NAME, TOKENS, Closed, Scope, Token, tokens_of
 from quorate.tools.client import run_dir
-from quorate.tools.errands import keep_secret, run_errand
 from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.peer_requests import keep_secret, run_errand
 
 TOKEN_PREFIX = "qc_"
 DAYS_MAX = 3650

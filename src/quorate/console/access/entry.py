@@ -18,7 +18,7 @@ from quorate.model.words import in_words
 
 from ..cluster import Refused, Visitor
 from ..live.connection import Connection, ManagerSilent
-from ..live.eyes import unheard
+from ..live.visible_status import unheard
 from ..web.forms import FORM_TYPE, fields
 from ..web.guard import Visit
 

@@ -20,11 +20,11 @@ from quorate.model.words.errors import said_by
 from quorate.tools.client import request_id
 from quorate.tools.failure import CommandFailed
 
-from ..acting.changes import Changes, applied, as_value, epoch_of, fresh, staged
-from ..acting.changes import effects as effects_of
-from ..acting.commands import command_of
-from ..acting.plan import Plan, Setting, plan
-from ..acting.shelf import Shelf, Staged
+from ..actions.changes import Changes, applied, as_value, epoch_of, fresh, staged
+from ..actions.changes import effects as effects_of
+from ..actions.commands import command_of
+from ..actions.plan import Plan, Setting, plan
+from ..actions.staged_store import Staged, StagedStore
 from ..cluster import ANSWERS_BY_LINK, Refused, Visitor
 from ..proving.proofs import Proofs
 from ..proving.task import Task
@@ -33,10 +33,10 @@ from ..reading.questions import incident_of
 from ..reading.status import digest
 from ..reading.texts import effect
 from ..values import Act, Answer, Change, Done, Effects, Proof
-from .doing import Doing
-from .eyes import Eyes, Sight, only_its_incident, person, require
-from .lookout import local_now, seconds
 from .refusals import refused_with
+from .status_cache import local_now, seconds
+from .submit import Submitter
+from .visible_status import StatusViewer, VisibleStatus, only_its_incident, person, require
 from .workers import Bench, Workers
 
 T = TypeVar("T")
@@ -48,7 +48,7 @@ ATTEMPTS = 4  # of an act whose effects are still the same while others change t
 
 
 class Acts:
-    def __init__(self, eyes: Eyes, doing: Doing, settings: Settings | None, shelf: Shelf, workers: Workers) -> None:
+    def __init__(self, eyes: StatusViewer, doing: Submitter, settings: Settings | None, shelf: StagedStore, workers: Workers) -> None:
         self._eyes = eyes
         self._doing = doing
         self._workers = workers
@@ -101,7 +101,7 @@ class Acts:
                     raise
         return False
 
-    async def _carry_out(self, found: Plan, sight: Sight, id: str, by: str) -> None:
+    async def _carry_out(self, found: Plan, sight: VisibleStatus, id: str, by: str) -> None:
         """Send the requests of a plan. The last request has the id itself: who knows it knows that all is done."""
         left = len(found.beside)
         if found.patch:
@@ -223,11 +223,11 @@ class Acts:
         except CommandFailed as failure:
             raise refused_with(failure.code, said_by(failure)) from None
 
-    async def _sight(self, who: Visitor) -> Sight:
+    async def _sight(self, who: Visitor) -> VisibleStatus:
         """The cluster as the visitor sees it, not older than the question."""
         return await self._eyes.sight(who, since=seconds(), of_incident=True)
 
-    def _setting(self, sight: Sight) -> Setting:
+    def _setting(self, sight: VisibleStatus) -> Setting:
         return Setting(
             whole=sight.whole, seen=sight.seen, user=sight.user, groups=sight.groups, now=local_now(), settings=self._settings
         )  # fmt: skip

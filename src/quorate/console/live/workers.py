@@ -21,8 +21,8 @@ from quorate import frames
 from quorate.host import realtime
 from quorate.model.sentences import say
 from quorate.model.words.errors import said_by
-from quorate.tools.aside import PROCESSES_MAX, Aside
 from quorate.tools.failure import CommandFailed
+from quorate.tools.workers import PROCESSES_MAX, WorkerPool
 
 from ..cluster import Refused
 from ..refused import CommandRefused
@@ -78,12 +78,12 @@ class Workers:
         self.words = Bench(1, ACT_SECONDS)
         self.acts = Bench(2, ACT_SECONDS)
         self.documents = Bench(PROCESSES_MAX - 3, DOCUMENT_SECONDS, is_humble=True)
-        self._aside: Aside | None = None
+        self._aside: WorkerPool | None = None
 
     def begin(self) -> None:
         """Start the process that forks the workers. Call it while this process has no thread, and no right that the work should not have.
         Without it, all is worked out in threads."""
-        self._aside = Aside.begin(_serve)
+        self._aside = WorkerPool.begin(_serve)
 
     def close(self) -> None:
         """What is still being worked out comes to its end."""

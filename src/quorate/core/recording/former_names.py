@@ -5,4 +5,6 @@ the name in the release, then the present name. Keep the lines sorted.
 """
 
 CLASSES: dict[str, str] = {
+    "quorate.core.replication.courier.Courier": "quorate.core.replication.envelopes.Envelopes",
+    "quorate.core.replication.courier.Received": "quorate.core.replication.envelopes.Received",
 }  # fmt: skip

@@ -21,7 +21,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import Manager
 from quorate.core.manager.memory import Memory
-from quorate.core.replication.courier import Courier
+from quorate.core.replication.envelopes import Envelopes
 from quorate.model.cib import Cib
 from quorate.model.engine import group
 from quorate.model.messages import entries
@@ -146,7 +146,7 @@ def _instead(value: object, hider: _Hider) -> Any:
     """How an object with secrets is pickled; None: as it is."""
     if isinstance(value, Memory):
         return _with(value, _kept=hider.encoded(value._kept) if value._kept else b"")
-    if isinstance(value, Courier) and value._parts:
+    if isinstance(value, Envelopes) and value._parts:
         return _with(value, _parts={})  # a message that is half here
     if not isinstance(value, msgspec.Struct):
         return None

@@ -37,7 +37,7 @@ from .acknowledgements import ACK_DELAY_NS, ACK_RETRY_NS, ACK_TIMER
 from .disk import DISK_TIMER
 from .entry_log import EntryLog
 from .establish import establish, goes_down
-from .forks import keep_fork, version_of
+from .lost_changes import keep_fork, version_of
 from .outbox import FLOW_TIMER
 from .output import Output
 from .plan import Plan, make_plan, outdated, strangers

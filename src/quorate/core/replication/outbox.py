@@ -9,7 +9,7 @@ from quorate.model.ids import MILLISECOND, ViewId
 from quorate.model.messages import entries
 from quorate.model.messages.entries import Message
 
-from .courier import Courier, Received
+from .envelopes import Envelopes, Received
 from .output import Output
 
 WAITING_MAX = 20_000  # entries kept until this node may send
@@ -25,7 +25,7 @@ class Outbox:
 
     def __init__(self, out: list[Output]) -> None:
         self._out = out
-        self._courier = Courier()
+        self._courier = Envelopes()
         self.waiting: list[entries.Entry] = []
         self.room: int | None = None
 

@@ -18,7 +18,7 @@ from quorate.model.sentences import say
 from quorate.model.signed import signature
 from quorate.model.state.console import Book
 
-from .duty import book_at, link
+from .alert_links import book_at, link
 
 ANSWER_SECONDS = 3600  # how long an answer is good where nothing happens by itself
 ADDRESSEE_CHARACTERS_MAX = 100

@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Callable
 
 from quorate.host.arbiters import Driver, Surroundings, open_driver
-from quorate.host.arbiters.desk import MARGIN_SECONDS
+from quorate.host.arbiters.arbiter_client import MARGIN_SECONDS
 from quorate.model.arbiters import Arbiter, Nature, Operation, Question, Verdict
 
 NOT_ASKED = ("disk",)  # its process answers only while the node runs; `quorate disk check` reads the device itself

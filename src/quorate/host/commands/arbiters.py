@@ -14,7 +14,7 @@ import click
 from quorate.core.quorum.rights import POLICIES, Electorate
 from quorate.host import places
 from quorate.host.arbiters import trial
-from quorate.host.arbiters.desk import surroundings
+from quorate.host.arbiters.arbiter_client import surroundings
 from quorate.host.disk import command as disk_command
 from quorate.host.manager.daemon import manager_configuration
 from quorate.host.manager_client import ask

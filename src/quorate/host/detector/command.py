@@ -19,7 +19,7 @@ from quorate.core.detector.judgement import Confirmation, Judgement, State, judg
 from quorate.core.detector.observations import Observation
 from quorate.host import clock
 from quorate.host.detector import report
-from quorate.host.detector.looks import Looker
+from quorate.host.detector.probes import Prober
 from quorate.host.detector.programs import Programs
 from quorate.host.probes import ProbeError
 from quorate.model.files import detector as detector_file
@@ -82,7 +82,7 @@ def load(path: Path) -> detector_file.DetectorFile:
 async def _once(file: detector_file.DetectorFile, output: str, metrics: str | None) -> int:
     """Looks until what is seen is confirmed, at most twice as often as it takes when nothing changes meanwhile; what has come
     and gone all that time is told as it is."""
-    looker, confirmation = Looker(file), Confirmation(file.confirm)
+    looker, confirmation = Prober(file), Confirmation(file.confirm)
     for _ in range(2 * file.confirm):
         outcome = await _look(looker, confirmation)
         if not confirmation.is_waiting:
@@ -95,7 +95,7 @@ async def _once(file: detector_file.DetectorFile, output: str, metrics: str | No
 
 
 async def _watch(file: detector_file.DetectorFile, output: str, metrics: str | None) -> int:
-    looker, confirmation = Looker(file), Confirmation(file.confirm)
+    looker, confirmation = Prober(file), Confirmation(file.confirm)
     told: object = None
     state = State.OK
     ended = asyncio.Event()
@@ -121,7 +121,7 @@ async def _watch(file: detector_file.DetectorFile, output: str, metrics: str | N
     return int(state)
 
 
-async def _look(looker: Looker, confirmation: Confirmation) -> _Outcome:
+async def _look(looker: Prober, confirmation: Confirmation) -> _Outcome:
     look = await looker.look()
     confirmation.take(judge(look.seen))
     findings = (*confirmation.told, *look.mismatches)

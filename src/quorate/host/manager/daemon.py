@@ -33,7 +33,7 @@ from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.manager.settings.meeting import Meeting
 from quorate.host import clock, facts_file, places, realtime
 from quorate.host.alerts.service import AlertService
-from quorate.host.arbiters.desk import Desk, surroundings
+from quorate.host.arbiters.arbiter_client import ArbiterClient, surroundings
 from quorate.host.ending import at_once, end_node
 from quorate.host.kept_settings import PASSED, is_written, kept, kept_engines, node_settings
 from quorate.host.log import Log
@@ -141,7 +141,7 @@ class Daemon:
         self._writer = Writer(disk, self._post_from_thread, self._tell_from_thread, history)
         self._losses = LossLook(where.state / "cib" / FORKS, self.post)
         self._agents = make_agents(self._loop, self.post)
-        self._desk = Desk(chosen.arbiters, lambda: surroundings(chosen, where), self.post)
+        self._desk = ArbiterClient(chosen.arbiters, lambda: surroundings(chosen, where), self.post)
         killed = KilledInputs(where.state / "pengine", self._tell_from_thread)
         self._scheduler = SchedulerClient(where.worker_socket, self.post, self._tell, keep=killed.keep)
         self._alerts = AlertService(chosen, where, self._loop, self.post, self._tell_from_thread)
@@ -318,7 +318,7 @@ class Daemon:
         self._choose_signs()
         if (chosen.arbiters, chosen.nodes) != (former.arbiters, former.nodes):
             self._let_go(self._desk.close())
-            self._desk = Desk(chosen.arbiters, lambda: surroundings(chosen, self._places), self.post)
+            self._desk = ArbiterClient(chosen.arbiters, lambda: surroundings(chosen, self._places), self.post)
             self._desk.begin()
         if (chosen.links, chosen.nodes) != (former.links, former.nodes):
             self._let_go(self._links.close())

@@ -63,8 +63,8 @@ _SHARED = (
 )
 CONSOLE = (
     "quorate.peer_requests.console",
-    "quorate.peer_requests.visitors.desk",
-    "quorate.peer_requests.visitors.porter",
+    "quorate.peer_requests.visitors.login_socket",
+    "quorate.peer_requests.visitors.console_socket",
     "quorate.console.preloaded",
 )  # late: nothing waits for it, and it is large
 

@@ -24,7 +24,7 @@ from quorate.model.words import in_words
 from . import sessions
 from .accounts import Accounts
 from .codes import Codes
-from .left import Left
+from .revoked_sessions import RevokedSessions
 from .sessions import Session
 
 LEFT = "console-left"  # in the state directory
@@ -52,7 +52,7 @@ class Judge:
         self._where, self._is_plain, self.now = where, is_plain, now
         self._accounts = accounts or Accounts()
         self._codes = Codes()
-        self._left = Left(now(), where.state / LEFT, complain)
+        self._left = RevokedSessions(now(), where.state / LEFT, complain)
         self._mark = (0, 0)
         self._book = Book()
         self._key = ""

@@ -15,8 +15,8 @@ from quorate.model.settings.fitness import Fit, Fitness, Follow
 
 from ..client import Connection, request_id
 from ..departure import LEAVING_SECONDS, who_stays
-from ..errands import run_errand
 from ..failure import CommandFailed, Exit
+from ..peer_requests import run_errand
 from ..setup.files import config_path, read_settings
 from .fitness import environment_of
 

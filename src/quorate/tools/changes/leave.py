@@ -24,8 +24,8 @@ from quorate.model.settings.raw import ChangeError
 from quorate.model.words import in_words
 
 from ..departure import LEAVING_SECONDS, who_stays
-from ..errands import run_errand
 from ..failure import CommandFailed, Exit
+from ..peer_requests import run_errand
 from ..setup.files import has_left
 from .cluster import Cluster
 from .fitness import environment_of

@@ -18,10 +18,10 @@ from quorate.model.words import in_words
 
 from ..backends import Backend, open_backend
 from ..commands import parameters, resources
-from ..errands import keep_secret, run_errand
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..options import APPLICATION_OPTIONS, Table, begin, opt
+from ..peer_requests import keep_secret, run_errand
 
 TABLE = Table(
     "cibsecret",

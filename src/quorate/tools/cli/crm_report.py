@@ -16,10 +16,10 @@ import msgspec
 from quorate.model.files.names import is_below
 from quorate.model.messages import courier
 
-from ..errands import run_errand
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..options import APPLICATION_OPTIONS, Parsed, Table, begin, opt
+from ..peer_requests import run_errand
 from ..report import archive, material
 from ..report.masks import MaskError
 from ..when import parse_time

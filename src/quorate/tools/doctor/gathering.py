@@ -28,9 +28,9 @@ from .. import durations_file
 from ..client import Connection
 from ..confinement import problems as confinement
 from ..drills.record import read as read_drills
-from ..errands import run_errand
 from ..failure import CommandFailed
 from ..firewall import problems as firewall
+from ..peer_requests import run_errand
 from ..setup.check import examine_machine
 from ..setup.files import is_running, read_settings
 from . import patching, service_groups, storage_files, store_looks

@@ -10,8 +10,8 @@ from pathlib import Path
 from quorate import atomic_file
 from quorate.model.state.drills import BYTES_MAX, NAME, KeepDrills, Record, parse, render
 
-from ..errands import run_errand
 from ..failure import CommandFailed
+from ..peer_requests import run_errand
 
 _SECONDS = 20.0
 

@@ -19,9 +19,9 @@ from quorate.model.update import Updates
 
 from ..backends import open_backend
 from ..drills import record
-from ..errands import run_errand
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation, from_process
+from ..peer_requests import run_errand
 from ..setup.files import config_path, read_settings
 from ..staging import document, echo, is_agreed, show_change
 from ..when import parse_time
@@ -29,7 +29,7 @@ from . import restore as restoring
 from . import text
 from .book import Book, Entry
 from .difference import difference
-from .forks import forks_here, take
+from .lost_changes import forks_here, take
 
 SHOWN_DEFAULT = 20
 ERRAND_SECONDS = 15.0

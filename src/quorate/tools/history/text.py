@@ -12,7 +12,7 @@ from quorate.model.words import in_words, readable
 
 from .book import ITSELF, Book, Entry, unpacked
 from .difference import difference
-from .forks import Kept
+from .lost_changes import Kept
 
 BRIEF_LINES = 6  # of a difference, in the list
 

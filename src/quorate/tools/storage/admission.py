@@ -16,11 +16,11 @@ from quorate.model.files.saved_text import NotText, secret_in
 from quorate.model.messages import courier
 from quorate.model.patterns import lazy_pattern
 
-from ..errands import keep_secret, run_errand
 from ..failure import CommandFailed, Exit
 from ..history.difference import difference
 from ..history.restore import foreseen
 from ..invocation import Invocation
+from ..peer_requests import keep_secret, run_errand
 from ..shell.configuration import Staged
 from ..shell.session import Session
 from ..staging import echo, is_agreed, show_change

@@ -44,7 +44,7 @@ LISTS = "/cib/configuration/crm_config//nvpair[@id-ref or @name='enable-acl']"
 BUSY = say("entry.busy")
 
 
-class Porter:
+class ConsoleSocket:
     """Takes the console's requests, checks who makes them, and passes them to the manager. `manager`: the manager's socket. `complain` is
     told what must not happen."""
 

@@ -36,7 +36,7 @@ class _Line(msgspec.Struct, frozen=True, omit_defaults=True):
     dropped: str = ""
 
 
-class Shelf:
+class StagedStore:
     """`path` None: nothing outlives the process. `complain` is told why the file cannot be used."""
 
     def __init__(self, path: Path | None = None, complain: Callable[[str], None] = lambda text: None) -> None:

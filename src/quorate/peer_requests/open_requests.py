@@ -20,7 +20,7 @@ class _Open(msgspec.Struct):
     answers: dict[str, courier.NodeAnswer] = msgspec.field(default_factory=dict)
 
 
-class Desk:
+class OpenPeerRequests:
     """The requests that are open on this node, and the answers that have come for them. `nodes`: all of the cluster, as the settings name
     them."""
 

@@ -13,7 +13,7 @@ from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
-from quorate.console.access import duty
+from quorate.console.access import alert_links
 from quorate.console.access.entry import Entry
 from quorate.console.cluster import Cluster, Refused
 from quorate.console.values import Incident, Text
@@ -53,7 +53,7 @@ class House:
         self.book = self.courier.where.console / BOOK
         self.entry = Entry(self.courier.ask, "n1", is_plain=False)
         self.links = Links("demo", directory / "authkey", book=self.book)
-        routes = [*duty.routes(self.entry, cast(Cluster, self), directory / "m.sock"), Route("/incidents/{name}", self.page)]
+        routes = [*alert_links.routes(self.entry, cast(Cluster, self), directory / "m.sock"), Route("/incidents/{name}", self.page)]
         self.app = Guard(Starlette(routes=routes, exception_handlers={Refused: self.refused}), self.entry, {"n1"}, lambda: 0)
 
     async def incidents(self) -> tuple[Incident, ...]:

@@ -19,7 +19,7 @@ from quorate.model.words.errors import said_by
 from ..cluster import Refused, Scope, Visitor
 from ..reading.look import Look, look
 from .connection import OWN, Connection, ManagerSilent
-from .lookout import Lookout, local_now, seconds
+from .status_cache import StatusCache, local_now, seconds
 from .workers import Turns
 
 T = TypeVar("T")
@@ -27,7 +27,7 @@ LOOKOUTS_MAX = 32  # of restricted users; each keeps a document
 _SCOPES: tuple[Scope, ...] = ("read", "operate", "configure")
 
 
-class Sight(msgspec.Struct, frozen=True, kw_only=True):
+class VisibleStatus(msgspec.Struct, frozen=True, kw_only=True):
     """The status as a whole, and as one visitor sees it. `seen` is `whole` for who may read everything."""
 
     whole: StatusReply
@@ -37,22 +37,22 @@ class Sight(msgspec.Struct, frozen=True, kw_only=True):
     proof: str = ""
 
 
-class Eyes:
+class StatusViewer:
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
         self._reasons = Turns(1)
-        self._own, self._unrestricted = Lookout(connection, self._reasons), Lookout(connection, self._reasons)
-        self._restricted: dict[tuple[str, tuple[str, ...]], Lookout] = {}
+        self._own, self._unrestricted = StatusCache(connection, self._reasons), StatusCache(connection, self._reasons)
+        self._restricted: dict[tuple[str, tuple[str, ...]], StatusCache] = {}
 
     async def reply(self, since: float = 0.0) -> StatusReply:
-        """What the console itself is shown. `since`: not older than that (`lookout.seconds`). Raises Refused."""
+        """What the console itself is shown. `since`: not older than that (`status_cache.seconds`). Raises Refused."""
         return await _told(self._own, since)
 
     async def shown(self, who: Visitor, since: float) -> StatusReply:
         """The status as `reply` gives it, but as a visitor is shown it."""
         return await _told(self._lookout_of(who), since, who.proof)
 
-    async def sight(self, who: Visitor, *, since: float = 0.0, of_incident: bool = False) -> Sight:
+    async def sight(self, who: Visitor, *, since: float = 0.0, of_incident: bool = False) -> VisibleStatus:
         """The cluster as the visitor sees it, and as a whole. Raises Refused for who may read nothing. `of_incident`: what is looked for is
         open to the link of an alert."""
         lookout = self._lookout_of(who, of_incident=of_incident)
@@ -62,7 +62,7 @@ class Eyes:
         else:
             whole = await self.reply(since)
             seen = await _told(lookout, seconds(), who.proof)  # the later one: a change that is made for an older document is refused
-        return Sight(whole=whole, seen=seen, user=user, groups=who.groups, proof=who.proof)
+        return VisibleStatus(whole=whole, seen=seen, user=user, groups=who.groups, proof=who.proof)
 
     async def read(
         self, who: Visitor, key: Hashable, make: Callable[[Look], T], *, of_incident: bool = False, is_long: bool = False
@@ -75,7 +75,7 @@ class Eyes:
         """Read as `read` does, but from what the console itself is shown."""
         return await _read(self._own, key, make)
 
-    def _lookout_of(self, who: Visitor, *, of_incident: bool = False) -> Lookout:
+    def _lookout_of(self, who: Visitor, *, of_incident: bool = False) -> StatusCache:
         """The cached status for a visitor's rights. Raises Refused for who may see one incident only."""
         if of_incident and who.incident:
             return self._own
@@ -86,7 +86,7 @@ class Eyes:
         found = self._unrestricted
         if _is_restricted(who):
             rights = (who.user, who.groups)
-            found = self._restricted.pop(rights) if rights in self._restricted else Lookout(self._connection, self._reasons)
+            found = self._restricted.pop(rights) if rights in self._restricted else StatusCache(self._connection, self._reasons)
             self._restricted[rights] = found  # behind the others
             while len(self._restricted) > LOOKOUTS_MAX:
                 del self._restricted[next(iter(self._restricted))]
@@ -99,12 +99,12 @@ def person(who: Visitor) -> str:
     return who.user or f"the link of {who.incident}"
 
 
-async def _read(lookout: Lookout, key: Hashable, make: Callable[[Look], T], *, proof: str = "", long_for: str = "") -> T:
+async def _read(lookout: StatusCache, key: Hashable, make: Callable[[Look], T], *, proof: str = "", long_for: str = "") -> T:
     seen = await _told(lookout, 0.0, proof)
     return await lookout.reading(seen, key, lambda: make(look(seen, local_now())), long_for=long_for)
 
 
-async def _told(lookout: Lookout, since: float, proof: str = "") -> StatusReply:
+async def _told(lookout: StatusCache, since: float, proof: str = "") -> StatusReply:
     """The status that a lookout has or asks for. `proof`: of who wants to see it. Somebody else may have asked for all, whose session has
     just ended. Raises Refused."""
     try:

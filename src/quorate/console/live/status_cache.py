@@ -32,7 +32,7 @@ T = TypeVar("T")
 _REASONS = ThreadPoolExecutor(max_workers=1, thread_name_prefix="reasons")
 
 
-class Lookout:
+class StatusCache:
     """Asks the manager for the status, and caches it with what is read from it. `reasons`: turns at the scheduler, of all lookouts
     together. `user`, `proof`: of a visitor who sees the same as all for whom this looks; "": what the console itself is shown."""
 

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from quorate.core import events
-from quorate.host.arbiters import Driver, Surroundings, desk
+from quorate.host.arbiters import Driver, Surroundings, arbiter_client
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Question, Verdict
 from tests.waiting import come
 
@@ -26,7 +26,7 @@ class Witness:
 def test_a_witness_whose_token_comes_late_is_written_to_without_being_asked(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(desk, "OPEN_AGAIN_SECONDS", 0.01)
+    monkeypatch.setattr(arbiter_client, "OPEN_AGAIN_SECONDS", 0.01)
     token = tmp_path / "token"
     tried: list[bool] = []
 
@@ -38,7 +38,7 @@ def test_a_witness_whose_token_comes_late_is_written_to_without_being_asked(
 
     async def scenario() -> None:
         posted: list[events.Event] = []
-        one = desk.Desk((arbiter("witness"), arbiter("lock")), lambda: surroundings(tmp_path), posted.append, open_)
+        one = arbiter_client.ArbiterClient((arbiter("witness"), arbiter("lock")), lambda: surroundings(tmp_path), posted.append, open_)
         one.begin()
         await come(lambda: len(tried) >= 2)
         token.touch()
@@ -72,7 +72,9 @@ def test_an_arbiter_is_asked_at_the_place_that_it_has_now(tmp_path: Path) -> Non
 
     async def scenario() -> None:
         posted: list[events.Event] = []
-        one = desk.Desk((), lambda: surroundings(tmp_path), posted.append, lambda which, _: Lock(which.option("url"), asked, closed))
+        one = arbiter_client.ArbiterClient(
+            (), lambda: surroundings(tmp_path), posted.append, lambda which, _: Lock(which.option("url"), asked, closed)
+        )
         for count, url in enumerate(("https://a", "https://a", "https://b"), 1):
             found = arbiter("lock", url=url)
             one.ask(msgspec.structs.replace(look(key=count, name="my-lock"), party=found))

@@ -12,7 +12,7 @@ from pathlib import Path
 _FEW = 1_000
 
 
-class Left:
+class RevokedSessions:
     """The sessions that were ended before their time. `path` None: in memory only. `complain` is told why the file cannot be used."""
 
     def __init__(self, now: int, path: Path | None = None, complain: Callable[[str], None] = lambda text: None) -> None:

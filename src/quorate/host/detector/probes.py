@@ -28,28 +28,28 @@ _NO_DC = frozenset({"none", "null", "(null)", "unknown", "<none>"})
 _T = TypeVar("_T")
 
 
-class Look(msgspec.Struct, frozen=True, kw_only=True):
+class ProbeRound(msgspec.Struct, frozen=True, kw_only=True):
     """What one round of probes has found. `mismatches`: of keepalived.conf files, which need no confirmation."""
 
     seen: Observation
     mismatches: tuple[Judgement, ...]
 
 
-class Looker:
+class Prober:
     def __init__(self, file: detector_file.DetectorFile) -> None:
         self._file = file
         self._timeout_s = file.timeout_ms / 1000
         self._programs = Programs()
         self._macs: dict[str, frozenset[str]] = {}  # as last seen, so that a dead node's card is still known
 
-    async def look(self) -> Look:
+    async def look(self) -> ProbeRound:
         failures: list[Failure] = []
         configurations = await self._keepalived(failures)
         addresses = self._addresses(configurations)
         asking = [self._address(address, failures) for address in addresses]
         nodes, seen = await asyncio.gather(self._nodes(failures, addresses), asyncio.gather(*asking))
         observation = Observation(nodes=nodes, addresses=tuple(seen), failures=tuple(failures))
-        return Look(seen=observation, mismatches=mismatches.compare(configurations))
+        return ProbeRound(seen=observation, mismatches=mismatches.compare(configurations))
 
     def _addresses(self, configurations: dict[str, KeepalivedConf]) -> list[detector_file.Address]:
         """The floating addresses: those of the file, and those that keepalived's files name besides."""

@@ -9,7 +9,7 @@ import pytest
 from quorate.model.cib.secrets import Secret
 from quorate.model.messages import courier
 from quorate.model.messages.courier import NodeAnswer, Outcome, refusal
-from quorate.tools import errands
+from quorate.tools import peer_requests
 from quorate.tools.failure import CommandFailed, Exit
 
 SECRET = Secret(resource="tokens", parameter="t", value="x", changed_at=1)
@@ -18,7 +18,7 @@ KEPT = NodeAnswer(data=b"")
 
 @pytest.fixture(autouse=True)
 def impatient(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(errands, "_PAUSE_SECONDS", 0.0)
+    monkeypatch.setattr(peer_requests, "_PAUSE_SECONDS", 0.0)
 
 
 def test_a_node_whose_answer_was_lost_is_asked_again_for_the_same() -> None:
@@ -29,7 +29,7 @@ def test_a_node_whose_answer_was_lost_is_asked_again_for_the_same() -> None:
         asked.append((work, nodes))
         return Outcome(answers={"n1": KEPT, "n2": refusal(courier.WENT_AWAY)} if nodes is None else {"n2": KEPT})
 
-    assert errands.keep_secret({}, SECRET, ask).answers == {"n1": KEPT, "n2": KEPT}
+    assert peer_requests.keep_secret({}, SECRET, ask).answers == {"n1": KEPT, "n2": KEPT}
     assert asked == [(courier.KeepSecrets(secrets=(SECRET,)), None), (courier.KeepSecrets(secrets=(SECRET,)), ("n2",))]
 
 
@@ -42,7 +42,7 @@ def test_the_answer_of_this_node_can_be_lost_too() -> None:
             raise answer
         return answer
 
-    assert errands.keep_secret({}, SECRET, ask).answers == {"n1": KEPT}
+    assert peer_requests.keep_secret({}, SECRET, ask).answers == {"n1": KEPT}
 
 
 @pytest.mark.parametrize("reason", [refusal(courier.NOT_UP), NodeAnswer(problem="the disk is full")])
@@ -53,4 +53,4 @@ def test_what_will_not_change_is_told_at_once(reason: NodeAnswer) -> None:
         asked.append(words)
         return Outcome(answers={"n1": reason})
 
-    assert errands.keep_secret({}, SECRET, ask).answers == {"n1": reason} and len(asked) == 1
+    assert peer_requests.keep_secret({}, SECRET, ask).answers == {"n1": reason} and len(asked) == 1

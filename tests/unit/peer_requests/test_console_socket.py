@@ -12,10 +12,10 @@ import msgspec
 import pytest
 
 from quorate.console.cluster import Refused, Scope, Visitor
-from quorate.console.live.lookout import seconds
+from quorate.console.live.status_cache import seconds
 from quorate.console.manager import LiveCluster
 from quorate.console.values import Act, Answer, Cleanup, Clear, Maintenance, Move, Run, Standby
-from quorate.host.alerts.duty import link
+from quorate.host.alerts.alert_links import link
 from quorate.host.web.access import token_hash
 from quorate.model.alerts import AlertEvent
 from quorate.model.messages import protocol, visits
@@ -168,7 +168,7 @@ def test_the_link_of_an_alert_gives_the_one_answer(tmp_path: Path) -> None:
 def test_requests_of_one_user_take_no_places_of_another(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     standing = cluster(2)
     standing.ran("db", "n2", "start")  # there is something to do: who waits for its end waits
-    monkeypatch.setattr("quorate.peer_requests.visitors.porter.REQUESTS_MAX", 2)
+    monkeypatch.setattr("quorate.peer_requests.visitors.console_socket.REQUESTS_MAX", 2)
 
     async def work(courier: Courier, found: LiveCluster) -> None:
         wait = protocol.WaitIdle(serial=1, timeout_ms=600_000)
@@ -223,7 +223,7 @@ def test_the_end_of_a_session_is_not_told_to_others(tmp_path: Path) -> None:
 def test_what_the_console_sends_does_not_fill_the_memory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """One that was taken over could have the machine end other processes."""
     standing = cluster(2)
-    monkeypatch.setattr("quorate.peer_requests.visitors.porter.HELD_BYTES_MAX", 3_000_000)
+    monkeypatch.setattr("quorate.peer_requests.visitors.console_socket.HELD_BYTES_MAX", 3_000_000)
 
     async def work(courier: Courier, found: LiveCluster) -> None:
         half = (1_000_000).to_bytes(4, "big") + b"x" * 70_000

@@ -18,8 +18,8 @@ from quorate.model.words.errors import said_by
 
 from ..cluster import Refused
 from .connection import CLIENT, OWN, Connection, ManagerSilent
-from .eyes import Sight
 from .refusals import refused, refused_with
+from .visible_status import VisibleStatus
 
 CHANGE_SECONDS = 40.0  # the manager itself answers sooner
 FENCING_SECONDS = 150.0
@@ -27,15 +27,15 @@ LOST_SECONDS = 10.0  # for so long a manager that has ended is waited for
 COMMAND_MAX = 1_000
 
 
-class Doing:
+class Submitter:
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
 
-    async def patch(self, id: str, patch: bytes, words: str, who: Sight) -> None:
+    async def patch(self, id: str, patch: bytes, words: str, who: VisibleStatus) -> None:
         """Apply a patch to the configuration, as a whole or not at all. Raises Refused."""
         await self.send(id, protocol.CibChange(serial=0, request=id, kind="patch", xml=patch, command=words[:COMMAND_MAX]), who)
 
-    async def send(self, id: str, request: protocol.Request, who: Sight) -> None:
+    async def send(self, id: str, request: protocol.Request, who: VisibleStatus) -> None:
         request = msgspec.structs.replace(request, request=id, user=who.user, groups=who.groups, client=CLIENT)
         seconds = FENCING_SECONDS if isinstance(request, protocol.FenceAsked) else CHANGE_SECONDS
         deadline = asyncio.get_running_loop().time() + LOST_SECONDS

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.console.acting.shelf import Shelf
+from quorate.console.actions.staged_store import StagedStore
 
 from .standing import cluster, live
 from .test_reads import ROOT
@@ -27,18 +27,18 @@ def test_a_staged_change_is_there_after_a_restart(tmp_path: Path) -> None:
     standing, path = cluster(2), tmp_path / "staged"
 
     async def work() -> None:
-        async with live(standing, tmp_path, shelf=Shelf(path)) as found:
+        async with live(standing, tmp_path, shelf=StagedStore(path)) as found:
             given = await found.configuration(ROOT)
             kept, dropped = [await found.stage(ROOT, given.replace(b'id="db" class', b'id="db" description="%s" class' % text))
                              for text in (b"x", b"y")]  # fmt: skip
             await found.drop(ROOT, dropped.id)
         (tmp_path / "again").mkdir()
-        async with live(standing, tmp_path / "again", shelf=Shelf(path)) as again:
+        async with live(standing, tmp_path / "again", shelf=StagedStore(path)) as again:
             assert await again.change(ROOT, kept.id) == kept
             assert (await again.commit(ROOT, kept.id, etag=kept.effects.etag)).text.code == "effects.done"
 
     asyncio.run(work())
-    assert path.stat().st_mode & 0o777 == 0o600 and Shelf(path).found == {}
+    assert path.stat().st_mode & 0o777 == 0o600 and StagedStore(path).found == {}
     db = standing.nodes.managers["n1"].state.cib.find_id("db")
     assert db is not None and db.get("description") == "x"
 
@@ -46,7 +46,7 @@ def test_a_staged_change_is_there_after_a_restart(tmp_path: Path) -> None:
 def test_the_file_of_an_earlier_version_is_read(tmp_path: Path) -> None:
     path = tmp_path / "staged"
     path.write_bytes(FORMAT_1)
-    (found,) = Shelf(path).found.values()
+    (found,) = StagedStore(path).found.values()
     assert (found.id, found.by, found.patch, found.epoch) == ("a1", "anna", b"<diff/>", (0, 7))
     assert found.shown is not None and found.shown.text.text == "Done"
 
@@ -55,7 +55,7 @@ def test_the_file_of_an_earlier_version_is_read(tmp_path: Path) -> None:
 def test_the_file_of_a_later_version_stays_as_it_is(tmp_path: Path, text: bytes) -> None:
     path, told = tmp_path / "staged", list[str]()
     path.write_bytes(text)
-    shelf = Shelf(path, told.append)
+    shelf = StagedStore(path, told.append)
     shelf.drop("a")
     assert shelf.found == {} and path.read_bytes() == text and "reads format 1" in told[0]
 
@@ -71,9 +71,9 @@ def test_a_full_disk_takes_nothing_that_was_kept(tmp_path: Path, monkeypatch: py
 
     monkeypatch.setattr(os, "write", full)
     begins = b"{"  # there is room for the first line only
-    assert [*Shelf(path, told.append).found] == ["a1"] and path.read_bytes() == FORMAT_1
+    assert [*StagedStore(path, told.append).found] == ["a1"] and path.read_bytes() == FORMAT_1
     begins = b"nothing"
-    shelf = Shelf(path, told.append)
+    shelf = StagedStore(path, told.append)
     begins = b"quorate-staged"
     shelf.write_anew(shelf.found.values())
     assert len(told) == 2 and all("No space left" in text for text in told)

@@ -30,7 +30,7 @@ WRITTEN_TO = frozenset({"witness"})
 Open = Callable[[Arbiter, Surroundings], Driver]
 
 
-class Desk:
+class ArbiterClient:
     """Puts the manager's questions to the arbiters. `ask` returns at once; the answer comes as an event. Lives in the manager's loop."""
 
     def __init__(

@@ -6,17 +6,17 @@ import pytest
 
 from quorate.model.messages import courier
 from quorate.model.messages.courier import NodeAnswer, Piece
-from quorate.peer_requests.desk import ERRANDS_MAX, Desk, pieces_of
+from quorate.peer_requests.open_requests import ERRANDS_MAX, OpenPeerRequests, pieces_of
 
 
 @pytest.fixture
-def desk() -> Desk:
-    made = Desk(("n1", "n2", "n3"))
+def desk() -> OpenPeerRequests:
+    made = OpenPeerRequests(("n1", "n2", "n3"))
     made.view(("n1", "n2"))
     return made
 
 
-def test_a_long_answer_comes_in_pieces(desk: Desk) -> None:
+def test_a_long_answer_comes_in_pieces(desk: OpenPeerRequests) -> None:
     data = bytes(range(256)) * 1000
     assert desk.begin("k", ("n2",)) == ("n2",)
     pieces = pieces_of("k", NodeAnswer(data=data))
@@ -28,14 +28,14 @@ def test_a_long_answer_comes_in_pieces(desk: Desk) -> None:
     assert desk.close("k") == {"n2": NodeAnswer(data=data)}
 
 
-def test_an_empty_answer_is_one(desk: Desk) -> None:
+def test_an_empty_answer_is_one(desk: OpenPeerRequests) -> None:
     desk.begin("k", ("n1",))
     for piece in pieces_of("k", NodeAnswer(problem="no such secret")):
         desk.arrived("n1", piece)
     assert desk.close("k") == {"n1": NodeAnswer(problem="no such secret")}
 
 
-def test_everybody_is_asked_and_who_is_not_there_is_named(desk: Desk) -> None:
+def test_everybody_is_asked_and_who_is_not_there_is_named(desk: OpenPeerRequests) -> None:
     assert desk.begin("k", None) == ("n1", "n2")
     desk.arrived("n1", Piece(id="k", is_last=True, data=b"1"))
     desk.view(("n1",))
@@ -47,7 +47,7 @@ def test_everybody_is_asked_and_who_is_not_there_is_named(desk: Desk) -> None:
     }
 
 
-def test_who_is_late_is_named_and_what_comes_afterwards_is_dropped(desk: Desk) -> None:
+def test_who_is_late_is_named_and_what_comes_afterwards_is_dropped(desk: OpenPeerRequests) -> None:
     desk.begin("k", ("n1", "n2"))
     desk.arrived("n2", Piece(id="k", is_last=False, data=b"half"))
     assert {node: answer.problem for node, answer in desk.close("k").items()} == {
@@ -58,21 +58,21 @@ def test_who_is_late_is_named_and_what_comes_afterwards_is_dropped(desk: Desk) -
     assert not desk.is_complete("k")
 
 
-def test_an_answer_without_end_is_cut(desk: Desk) -> None:
+def test_an_answer_without_end_is_cut(desk: OpenPeerRequests) -> None:
     desk.begin("k", ("n1",))
     for _ in range(courier.ANSWER_BYTES_MAX // courier.PIECE_BYTES + 1):
         desk.arrived("n1", Piece(id="k", is_last=False, data=bytes(courier.PIECE_BYTES)))
     assert desk.close("k")["n1"].problem == "its answer is too long"
 
 
-def test_pieces_of_strangers_do_not_count(desk: Desk) -> None:
+def test_pieces_of_strangers_do_not_count(desk: OpenPeerRequests) -> None:
     desk.begin("k", ("n1",))
     desk.arrived("n2", Piece(id="k", is_last=True))
     desk.arrived("n1", Piece(id="other", is_last=True))
     assert not desk.is_complete("k")
 
 
-def test_what_is_refused(desk: Desk) -> None:
+def test_what_is_refused(desk: OpenPeerRequests) -> None:
     with pytest.raises(ValueError, match="n9: no such node; the cluster has n1, n2, n3"):
         desk.begin("k", ("n1", "n9"))
     for number in range(ERRANDS_MAX):

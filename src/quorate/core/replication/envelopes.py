@@ -28,7 +28,7 @@ class Received(msgspec.Struct, frozen=True, kw_only=True):
     fault: str = ""
 
 
-class Courier:
+class Envelopes:
     def __init__(self) -> None:
         self._next_token = 1
         self._next_number = 1

@@ -23,7 +23,7 @@ from ..values import Change, Effects
 from .difference import between, change_of
 from .masked import reveal
 from .plan import Setting, add_sections, effects_of
-from .shelf import Shelf, Staged
+from .staged_store import Staged, StagedStore
 
 KEPT_MAX = 32
 BYTES_MAX = 32 * 1024 * 1024  # of all together
@@ -57,7 +57,7 @@ def staged(setting: Setting, given: bytes) -> Staged:
 
 
 class Changes:
-    def __init__(self, shelf: Shelf) -> None:
+    def __init__(self, shelf: StagedStore) -> None:
         self._shelf = shelf
         self._kept = shelf.found
 

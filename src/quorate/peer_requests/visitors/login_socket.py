@@ -36,7 +36,7 @@ CONNECTIONS_MAX = 32  # of one user
 RC_PERMISSION, RC_UNAVAILABLE = 4, 69
 
 
-class Desk:
+class LoginSocket:
     def __init__(self, judge: Judge, chosen: Settings, where: Places) -> None:
         self._judge, self._chosen, self._where = judge, chosen, where
         self._open: Counter[int] = Counter()

@@ -1,6 +1,6 @@
 """Calls that compute for long, in processes of their own: beside the tool server instead of in one of its threads.
 
-`Aside.begin` forks, while the server has no thread yet, a process that has everything imported. It is handed the connection of
+`WorkerPool.begin` forks, while the server has no thread yet, a process that has everything imported. It is handed the connection of
 a caller with what was asked, forks once more and answers there, so that seconds of scheduling hold nobody up and end when
 the caller goes away. It ends with the server.
 """
@@ -21,7 +21,7 @@ _BODY_BYTES_MAX = 64 * 1024  # what is asked for has to fit into one message
 _POLLRDHUP = 0x2000
 
 
-class Aside:
+class WorkerPool:
     """The server's end. One message is one call: its body, with the connection's descriptor."""
 
     def __init__(self, end: socket.socket, process: int) -> None:
@@ -30,7 +30,7 @@ class Aside:
         self._lock = threading.Lock()
 
     @classmethod
-    def begin(cls, serve: Callable[[socket.socket, bytes], None]) -> Aside:
+    def begin(cls, serve: Callable[[socket.socket, bytes], None]) -> WorkerPool:
         """`serve` answers one call on its connection, in a process that ends afterwards."""
         ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         process = os.fork()
