@@ -12,8 +12,8 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core.arbitration.conditions import Presence
+from quorate.core.arbitration.lost_node_waits import ENDS_MAX
 from quorate.core.manager import Manager, ManagerConfiguration
-from quorate.core.manager.returning import ENDS_MAX
 from quorate.core.messaging import events as engine_ev
 from quorate.core.messaging.configuration import EngineConfiguration, LinkConfiguration, LinkKind, NodeConfiguration
 from quorate.core.messaging.engine import HeartbeatEngine

@@ -7,6 +7,7 @@ from unittest import mock
 
 import msgspec
 
+from quorate.core.arbitration import lost_node_waits
 from quorate.core.arbitration.conditions import Presence
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.fencing.virtual import SelfFence
@@ -124,7 +125,7 @@ def thinks_for_ever() -> list[Any]:
     recipes="lock-lapse disk-lapse",
 )
 def lapse_too_short() -> list[Any]:
-    return [mock.patch.object(judging, "lapse_wait_ms", lambda **times: times["token_ms"])]
+    return [mock.patch.object(lost_node_waits, "lapse_wait_ms", lambda **times: times["token_ms"])]
 
 
 @mutant("a postponed takeover is not waited for", kinds="partition power-cut", recipes="delay manual lock-delay")

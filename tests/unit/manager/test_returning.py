@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from quorate.core.arbitration.conditions import Presence
-from quorate.core.manager.returning import ENDS_MAX, SIGN_NS, STEADY_NS, Returning
+from quorate.core.arbitration.lost_node_waits import ENDS_MAX, SIGN_NS, STEADY_NS
+from quorate.core.manager.returning import Returning
 from quorate.model.ids import SECOND
 
 HERE, LOST = {"n2": Presence.ONLINE}, {"n2": Presence.LOST}

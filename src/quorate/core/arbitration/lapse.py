@@ -1,17 +1,7 @@
 """Lapse: when the right of an absent node has ended for certain, by time alone.
 
-Decided here: how long that takes, and where it is sound at all. The wait is counted from the last instant at which the
-absent node could have had the right to keep: the moment at which its loss was agreed here, or that at which somebody who may
-have been with it joined this side, or that since when an arbiter has granted to this side, whichever is latest. From then on
-the absent node has
-
-* to notice (its engine: a few tokens),
-* its moment of thought, in which it asks the arbiter,
-* to stop what it runs: its longest stop, after which it ends itself,
-* and, should its manager hang, the stall after which the watchdog is not fed any more, and the watchdog's time,
-
-all by its own clock, which may be slow by the declared drift. Not sound: where the other side may keep without votes
-(no-quorum-policy ignore, freeze, demote; `two_node`).
+Decided here: where that is sound at all, and how long the stops of a node may take. It is not sound where the other side may keep without
+votes (no-quorum-policy ignore, freeze, demote; `two_node`). How long the whole wait is, and from when it counts, is in `lost_node_waits`.
 """
 
 from __future__ import annotations
@@ -26,9 +16,6 @@ from quorate.model.cib.nvpairs import ordered_sets, pair_value
 from quorate.model.time import parse_interval_ms
 
 STOP_MS_DEFAULT = 20_000  # Pacemaker's default for an operation without a timeout
-DETECTION_TOKENS = (
-    4  # the other side has installed its view by then, or its engine stands still (then the watchdog counts)
-)
 SOUND_POLICIES = ("stop", "suicide")
 
 
@@ -89,11 +76,3 @@ def longest_stop_ms(cib: Cib) -> int:
 def all_stops_ms(cib: Cib, node: str) -> int:
     """How long this node may take to stop what it holds: it stops one after the other."""
     return max(longest_stop_ms(cib), sum(stop_ms(cib, resource) for resource in held(cib, node)))
-
-
-def lapse_wait_ms(
-    *, token_ms: int, moment_ms: int, stop_ms: int, stall_ms: int, watchdog_ms: int, drift_ppm: int
-) -> int:
-    """Milliseconds after which an absent node that obeys holds nothing any more. `watchdog_ms` 0: it has none."""
-    total = DETECTION_TOKENS * token_ms + moment_ms + stop_ms + stall_ms + watchdog_ms
-    return total + -(-total * drift_ppm // 1_000_000)

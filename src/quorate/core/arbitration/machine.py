@@ -18,7 +18,7 @@ Decided here:
   end of it the votes are gone, silently.
 * The moment of thought: how long the right to keep outlives the votes after the loss of a member (`moment_ms`: twice the
   slowest timeout), once for each loss of quorum.
-* Postponing: a delay and a person, for each lost node; a word by the operator ends both.
+* Postponing: when each node was lost, and when people are told of a takeover that waits. How long it waits is in `lost_node_waits`.
 
 Not decided here: what rights follow (`core/quorum`), how an arbiter is reached (`host/arbiters`).
 
@@ -38,7 +38,9 @@ from quorate.model.arbiters import Arbiter, ArbiterAnswer, Nature, Operation, Qu
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import entries
 
+from . import lost_node_waits as waits
 from .lines import POSITIVE, Heard, Line, Open, lines_of
+from .lost_node_waits import NEVER
 from .standing import Standing
 
 TIMER = "arbitration-next"
@@ -608,15 +610,7 @@ class Arbitration:
     # ---- postponing -------------------------------------------------------------------------------------------------
 
     def postponed_until(self, lost: LostNode) -> int:
-        if lost.word == "now":
-            return 0
-        if lost.word == "no":
-            return NEVER
-        since = self.lost_at.get(lost.boot, 0)
-        times = [0]
-        for arbiter in self._postponing:
-            times.append(NEVER if arbiter.kind == "manual" else since + arbiter.number("takeover_ms") * MILLISECOND)
-        return max(times)
+        return waits.takeover_delay_until(self.lost_at.get(lost.boot, 0), lost.word, self._postponing)
 
     def _alarm(self, now: int) -> None:
         """People are told of a lost node once, by the DC, when it is time; and when it is decided."""
@@ -686,6 +680,3 @@ class Arbitration:
     def _drain(self) -> list[fx.Effect]:
         out, self._out = self._out, []
         return out
-
-
-NEVER = 1 << 62

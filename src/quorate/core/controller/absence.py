@@ -1,29 +1,28 @@
 """Absent nodes: until when the DC does nothing against them, and when they are taken for off without fencing.
 
-Decided here: the patience with nodes that were never seen since this manager's start, and with those that were parted from a side that
-has just got its quorum back; which lost nodes are spared for now. Without fencing an absent node is taken for off when its right has
-lapsed, where it is known to obey; else the operator's standing word is all there is, and it is said aloud each time it is used.
+Decided here: when two waits of `arbitration/lost_node_waits` begin, for nodes never seen and after a regained quorum; which lost nodes are
+spared for now. Without fencing an absent node is taken for off when its right has lapsed, where it is known to obey; else the operator's
+standing word is all there is, and it is said aloud each time it is used.
 """
 
 from __future__ import annotations
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.arbitration.conditions import Presence
 from quorate.core.replication.state import ReplicatedState
-from quorate.model.ids import MILLISECOND
 from quorate.model.messages import entries
 from quorate.model.options import ClusterOptions
 
 LAPSE_TIMER = "controller-lapse"
 PATIENCE_TIMER = "controller-patience"
 RETURN_TIMER = "controller-return"
-RETURN_TOKENS = 2  # links that come back together have proved themselves within so much of each other
 
 
 class Absence:
     """Decides how long the DC waits for absent nodes, and when they count as off without fencing. `began` is the start of this manager, in
-    ns. `awaits_lapse` says that an absent node's right has not lapsed yet."""
+    ns. `awaits_lapse` says that an absent node is still waited for before it is taken for off."""
 
     def __init__(self, token_ms: int, out: fx.Effects) -> None:
         self.token_ms = token_ms
@@ -42,7 +41,7 @@ class Absence:
         if situation.synced and not situation.rights.deliberating:
             if situation.rights.fence and not self._could_fence:
                 self._gained_at = now
-                self._out.set_timer(RETURN_TIMER, now + self._return_ns)
+                self._out.set_timer(RETURN_TIMER, waits.quorum_regained_until(now, self.token_ms))
             self._could_fence = situation.rights.fence
 
     def begin(self) -> None:
@@ -69,21 +68,14 @@ class Absence:
             self._out.set_timer(PATIENCE_TIMER, self._patience_set)
 
     def _patience_end(self, options: ClusterOptions) -> int:
-        return (self.began or 0) + options.dc_deadtime_ms * MILLISECOND
+        return waits.never_seen_until(self.began or 0, options.dc_deadtime_ms)
 
-    @property
-    def _return_ns(self) -> int:
-        return RETURN_TOKENS * self.token_ms * MILLISECOND
-
-    def _may_return(self, node: str, now: int, state: ReplicatedState) -> bool:
-        """Whether a lost node may be about to return, because this side has just got its quorum back: others that were parted may be on
-        their way, too. Nobody is shot, or taken for off, for a link that comes back a moment later than the others."""
-        lost = state.presence(node) in (Presence.LOST, Presence.UNSEEN)
-        return lost and self._gained_at is not None and now < self._gained_at + self._return_ns
-
-    def is_held_back(self, node: str, situation: ev.Situation, now: int, state: ReplicatedState) -> bool:
-        """The fencing of this absent node may not begin yet."""
-        return not situation.rights.fence or node in situation.postponed or self._may_return(node, now, state)
+    def is_held_back(self, node: str, situation: ev.Situation, now: int, state: ReplicatedState, *, patient: bool) -> bool:
+        """Whether nothing may be done against this absent node yet. `patient`: what `is_patient` says."""
+        has_regained = self._gained_at is not None and now < waits.quorum_regained_until(self._gained_at, self.token_ms)
+        return not situation.rights.fence or waits.holds_back(
+            state.presence(node), is_postponed=node in situation.postponed, awaits_never_seen=patient, has_regained_quorum=has_regained
+        )
 
     # ---- who is spared ----------------------------------------------------------------------------------------------
 
@@ -100,7 +92,7 @@ class Absence:
     def _now_spared(self, situation: ev.Situation, now: int, state: ReplicatedState) -> frozenset[str]:
         """Lost nodes whose fencing is held back, and asked for by nobody else. What would only follow from it is not begun either."""
         lost = {name for name in situation.absent if state.presence(name) is Presence.LOST}
-        held_back = {name for name in lost if self.is_held_back(name, situation, now, state)}
+        held_back = {name for name in lost if self.is_held_back(name, situation, now, state, patient=False)}
         return frozenset(held_back - state.being_fenced)
 
     # ---- without fencing --------------------------------------------------------------------------------------------
@@ -119,16 +111,11 @@ class Absence:
             record = state.nodes.get(name)
             if record is None or record.presence not in (Presence.LOST, Presence.UNSEEN):
                 continue
-            if record.presence is Presence.UNSEEN and patient:
-                continue
-            if self._may_return(name, now, state):
+            if self.is_held_back(name, situation, now, state, patient=patient):
                 self.awaits_lapse = True
                 continue
             owed = (name, record.boot_id)
             if owed in self._lapsing:
-                continue
-            if name in situation.postponed:
-                self.awaits_lapse = True
                 continue
             lapsed_at = dict(situation.lapsed_at).get(name)
             if lapsed_at is not None and now < lapsed_at:

@@ -12,7 +12,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.conditions import Method, Presence, settled_by
+from quorate.core.arbitration.conditions import Method, settled_by
 from quorate.core.fencing import Fencer
 from quorate.core.fencing.plan import may_end_itself
 from quorate.core.replication.state import ReplicatedState
@@ -70,11 +70,8 @@ class Firing:
             if action.operation == "do_shutdown":  # not before all that the graph asks of the node is known, probes too
                 return transition.is_done_on(action.node or "") and not _is_busy(action.node or "", state)
             if is_fencing(action):
-                unseen = state.presence(action.node or "") is Presence.UNSEEN
-                if may_end_itself(situation, action.node or ""):
-                    return True
-                held_back = self._absence.is_held_back(action.node or "", situation, now, state)
-                return not held_back and not (patient and unseen)
+                target = action.node or ""
+                return may_end_itself(situation, target) or not self._absence.is_held_back(target, situation, now, state, patient=patient)
             if action.kind is ActionKind.RESOURCE and not requests.is_delete(action):
                 if patient and not situation.rights.take_over and requests.needs_takeover(action):
                     return False

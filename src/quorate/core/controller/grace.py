@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.arbitration.conditions import Presence
 from quorate.core.replication.state import ReplicatedState
-from quorate.model.ids import MILLISECOND
 from quorate.model.messages import entries
 
 GRACE_TIMER = "controller-grace:"
@@ -31,13 +31,13 @@ class Grace:
         for name in situation.graced:
             if name not in self._since:
                 self._since[name] = now
-                self._out.set_timer(GRACE_TIMER + name, now + self._grace_ms * MILLISECOND)
+                self._out.set_timer(GRACE_TIMER + name, waits.manager_grace_until(now, self._grace_ms))
                 self._out.report("warning", "manager-gone", node=name, grace_ms=str(self._grace_ms))
 
     def lapse(self, now: int, state: ReplicatedState) -> None:
         """Log which managers have been gone for longer than their grace. The DC does this."""
         for name, since in sorted(self._since.items()):
-            if now < since + self._grace_ms * MILLISECOND:
+            if now < waits.manager_grace_until(since, self._grace_ms):
                 continue
             record = state.nodes.get(name)
             if record is None or record.presence is not Presence.GRACED or (name, record.incarnation) in self._lapsed:

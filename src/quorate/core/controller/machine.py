@@ -578,7 +578,7 @@ class Controller:
             return
         self._discards = 0
         patience_ms = self.options(state).dc_deadtime_ms
-        if away := self._returning.begin(event.graph, now, state, patience_ms * MILLISECOND):
+        if away := self._returning.begin(event.graph, now, state, patience_ms):
             for name in away:
                 self._effects.report("notice", "return-awaited", node=name, patience_ms=str(patience_ms))
             self._await_return(now)

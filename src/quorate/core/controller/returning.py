@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.arbitration.conditions import Presence
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import Cib
@@ -24,8 +25,8 @@ class Returning:
     def __init__(self) -> None:
         self._until: dict[str, int] = {}  # ns, by node; what is over stays while the node should be fenced
 
-    def begin(self, graph: Graph, now: int, state: ReplicatedState, patience: int) -> tuple[str, ...]:
-        """Nodes that the graph would fence, and whose time (`patience`, in ns) begins now: it is to be made anew without that."""
+    def begin(self, graph: Graph, now: int, state: ReplicatedState, dc_deadtime_ms: int) -> tuple[str, ...]:
+        """Nodes that the graph would fence, and whose time begins now: it is to be made anew without that."""
         away = {name for name, presence in state.presences.items() if presence is Presence.HOLDING}
         if not away:
             self._until.clear()
@@ -34,7 +35,7 @@ class Returning:
         wanted = fenced & away
         new = tuple(sorted(wanted - self._until.keys()))
         self._until = {node: at for node, at in self._until.items() if node in away and (now < at or node in wanted)}
-        self._until |= {node: now + patience for node in new}
+        self._until |= {node: waits.rejoin_until(now, dc_deadtime_ms) for node in new}
         return new
 
     def awaits(self, now: int) -> bool:

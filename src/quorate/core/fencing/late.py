@@ -4,9 +4,8 @@ A virtual machine boots within seconds after a crash, and the interface of its h
 off, and is lost. Were it fenced for that, the next order would strike its next boot, and so on without an end.
 
 Decided here: that a node is not fenced while an order for a former boot of it is being carried out, and that one which is lost in the
-moment in which such an order ends is given the time to boot again. It takes no longer than that order took: so long ago the node was
-lost, and it had booted before the end. If it does not come, it is fenced after all. An order that takes much longer than its device needs
-hangs: for that one nobody waits.
+moment in which such an order ends is given the time to boot again. If it does not come, it is fenced after all. How long both waits
+last is in `arbitration/lost_node_waits`.
 """
 
 from __future__ import annotations
@@ -15,16 +14,12 @@ from collections.abc import Mapping
 
 import msgspec
 
+from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.fencing.devices import read_devices
-from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import entries
 
 from .lead import shot_ms
-
-NOTICE_TOKENS, NOTICE_NS = 3, 2 * SECOND  # a node that was switched off is lost at the latest so long after the end of the order
-RESERVE_NS = 5 * SECOND
-HANGS_MS, HANGS_TIMES = 15_000, 2  # an order hangs after the longer of: this, and so many times what its device may need
 
 
 class _Late(msgspec.Struct):
@@ -38,12 +33,12 @@ class _Late(msgspec.Struct):
 
 class LateOrders:
     def __init__(self, token_ms: int) -> None:
-        self._notice_ns = NOTICE_NS + NOTICE_TOKENS * token_ms * MILLISECOND
+        self._notice_ns = waits.late_order_notice_ns(token_ms)
         self._orders: dict[str, _Late] = {}
 
     def ended(self, target: str, began: int, now: int) -> None:
         """An order for a former boot of the target has worked."""
-        self._orders[target] = _Late(now, now + (now - began) + RESERVE_NS)
+        self._orders[target] = _Late(now, waits.late_order_boot_until(began, now))
 
     def back_by(self, target: str, boot_id: str, now: int) -> int:
         """The time until which this boot of the target, which is lost, need not be fenced; 0 if it is not lost because of a late order."""
@@ -69,8 +64,7 @@ def struck_by(target: str, boot_id: str, state: ReplicatedState, begun: Mapping[
     latest = 0
     for request in requests:
         needed_ms = max((shot_ms(state, device, devices) for device in devices if device.id in request.devices), default=0)
-        patience_ms = max(HANGS_MS, HANGS_TIMES * needed_ms) + max(0, request.delay_ms)
-        latest = max(latest, begun.get(request.id, now) + patience_ms * MILLISECOND)
+        latest = max(latest, waits.late_order_until(begun.get(request.id, now), needed_ms, request.delay_ms))
     return latest if now < latest else 0
 
 

@@ -22,6 +22,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.arbitration.conditions import Presence
 from quorate.core.replication.apply import LAPSE
 from quorate.core.replication.outbox import NO_ROOM
@@ -456,7 +457,7 @@ class Fencer:
                 continue
             if not situation.rights.fence and not want.by_operator:
                 continue  # a change of the situation brings us here again
-            if want.target in situation.postponed and not want.by_operator:
+            if waits.holds_back_request(want.target, situation.postponed, by_operator=want.by_operator):
                 self._tell_postponed(want)
                 continue  # and so does the end of the postponement
             if not want.by_operator and want.action != "on":

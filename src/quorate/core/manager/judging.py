@@ -12,8 +12,9 @@ from collections.abc import Mapping
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.arbitration.conditions import Presence, blocks_takeover
-from quorate.core.arbitration.lapse import all_stops_ms, is_bound, is_sound, lapse_wait_ms, longest_stop_ms
+from quorate.core.arbitration.lapse import all_stops_ms, is_bound, is_sound, longest_stop_ms
 from quorate.core.arbitration.machine import Arbitration, Facts, LostNode
 from quorate.core.arbitration.standing import Standing
 from quorate.core.executor import Executor
@@ -36,7 +37,6 @@ from .voters import VOTERS_TIMER, Voters
 TIMERS = "arbitration-"
 KEEP_TIMER = "arbitration-keep"
 RETURN_TIMER = "arbitration-return"
-ENGINE_GRACE_MS = 5_000  # of a node whose engine has ended: by then its manager, in no view, begins to stop what it runs
 _COUNTED = (Presence.ONLINE, Presence.GRACED)
 
 
@@ -157,11 +157,9 @@ class Judge:
 
     def _look_for_returning(self, now: int) -> list[Output]:
         cluster = self._cluster
-        patience_ms = min(cluster.configuration.grace_ms, ENGINE_GRACE_MS)
-        if not cluster.options.stonith_enabled:
-            lost = [name for name, presence in cluster.state.presences.items() if presence is Presence.LOST]
-            stops_ms = max((all_stops_ms(cluster.state.cib, name) for name in lost), default=0)
-            patience_ms += stops_ms  # it must have stopped for certain: nobody ends it
+        lost = (name for name, presence in cluster.state.presences.items() if presence is Presence.LOST)
+        stops_ms = 0 if cluster.options.stonith_enabled else max((all_stops_ms(cluster.state.cib, name) for name in lost), default=0)
+        patience_ms = waits.engine_grace_ms(cluster.configuration.grace_ms, stops_ms)
         until = self.returning.look(cluster.state.presences, patience_ms * MILLISECOND, now)
         self._awaited &= set(self.returning.names)
         known = self._awaited | cluster.state.being_fenced  # one that is being fenced boots, as a rule
@@ -215,7 +213,7 @@ class Judge:
 
     def postponed(self, now: int) -> tuple[str, ...]:
         """Lost nodes against which nothing is done yet."""
-        return tuple(sorted({*self.arbitration.postponed(now), *self.returning.names}))
+        return waits.postponed(self.arbitration.postponed(now), self.returning.names)
 
     def longest_stop_ms(self) -> int:
         at = self._cluster.state.cib.configuration_changes
@@ -238,7 +236,7 @@ class Judge:
         )
         if not (sound and rights.quorate and rights.fence):
             return ()
-        wait = lapse_wait_ms(
+        wait = waits.lapse_wait_ms(
             token_ms=self._patience.token_ms,
             moment_ms=arbitration.moment_ms,
             stop_ms=self.longest_stop_ms(),
@@ -252,7 +250,7 @@ class Judge:
             if lost.boot in self.unmoved or not may_be_armed(cluster.state.cib, lost.name):
                 continue
             if since is not None and blocks_takeover(presences.get(lost.name, Presence.UNSEEN)):
-                found.append((lost.name, wait, max(since, arbitration.granted_at) + wait * MILLISECOND))
+                found.append((lost.name, wait, waits.lapse_until(since, arbitration.granted_at, wait)))
         return tuple(found)
 
     def _is_maintained(self) -> bool:

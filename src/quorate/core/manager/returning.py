@@ -4,10 +4,9 @@ A killed engine is started again within a moment, and its node is healthy. Signs
 process takes them), a new run of the engine, and the old one's good-bye. Nothing comes from a machine without power, nor from an
 engine that hangs: these are not waited for.
 
-Decided here: for how long such a node is spared. It is, while signs come, until its patience is used up. That is counted from the
-loss, and on over further losses as long as the node has not been steady in between; more than `ENDS_MAX` of them are too many.
-The caller chooses the patience so that the node has stopped its services by then, or will be fenced. A node whose engine is changed is
-spared until the time that was set for that, with signs or without (`settings/switching`).
+Kept here: the signs and the losses of each node's engine. The wait is counted from the loss, and on over further losses as long as the node
+has not been steady in between. A node whose engine is changed is spared until the time that was set for that, with signs or without
+(`settings/switching`). How long both waits last is in `arbitration/lost_node_waits`.
 """
 
 from __future__ import annotations
@@ -16,13 +15,10 @@ from collections.abc import Mapping
 
 import msgspec
 
+from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.arbitration.conditions import Presence, is_present, settled_by
-from quorate.model.ids import SECOND
 
 REFUSED = "refused"  # code of the driver's Diagnosis: a peer's kernel refuses heartbeats
-SIGN_NS = 3 * SECOND  # a kernel may refuse one packet in a second only; then the new engine joins
-STEADY_NS = 60 * SECOND
-ENDS_MAX = 5
 
 
 class _Engine(msgspec.Struct):
@@ -35,6 +31,11 @@ class _Engine(msgspec.Struct):
     spent_ns: int = 0
     ends: int = 0
     changes_until: int = 0
+
+    @property
+    def spared_by_change_until(self) -> int:
+        """The end of the change of the engine in which the node was lost; 0 if it was lost in none."""
+        return self.changes_until if self.lost_at is not None and self.lost_at < self.changes_until else 0
 
 
 class Returning:
@@ -80,7 +81,7 @@ class Returning:
         ends = {
             name: self._end(engine, patience_ns)
             for name, engine in sorted(self._engines.items())
-            if presences.get(name) is Presence.LOST and engine.ends <= ENDS_MAX
+            if presences.get(name) is Presence.LOST and engine.ends <= waits.ENDS_MAX
         }
         names = tuple(name for name, end in ends.items() if now < end)
         self.latest = {name: self._latest(self._engines[name], patience_ns) for name in names}
@@ -91,7 +92,7 @@ class Returning:
 
     @staticmethod
     def _is_lost(engine: _Engine, now: int) -> None:
-        if engine.back_at is None or now - engine.back_at >= STEADY_NS:
+        if engine.back_at is None or now - engine.back_at >= waits.STEADY_NS:
             engine.spent_ns = engine.ends = 0
         engine.lost_at = now
         engine.ends += 1
@@ -99,14 +100,13 @@ class Returning:
     @staticmethod
     def _latest(engine: _Engine, patience_ns: int) -> int:
         """The time until which a node is spared, if signs come all the while."""
-        if engine.lost_at is None:
-            return 0
-        changes_until = engine.changes_until if engine.lost_at < engine.changes_until else 0
-        return changes_until if engine.sign_at is None else max(changes_until, engine.lost_at + patience_ns - engine.spent_ns)
+        if engine.lost_at is None or engine.sign_at is None:
+            return engine.spared_by_change_until
+        return max(engine.spared_by_change_until, waits.engine_restart_latest(engine.lost_at, patience_ns, engine.spent_ns))
 
     @staticmethod
     def _end(engine: _Engine, patience_ns: int) -> int:
         """The time until which a node is spared by the signs that have come."""
-        latest = Returning._latest(engine, patience_ns)
-        without_signs = Returning._latest(msgspec.structs.replace(engine, sign_at=None), patience_ns)
-        return latest if engine.sign_at is None else max(without_signs, min(latest, engine.sign_at + SIGN_NS))
+        if engine.lost_at is None or engine.sign_at is None:
+            return engine.spared_by_change_until
+        return max(engine.spared_by_change_until, waits.engine_restart_until(engine.lost_at, patience_ns, engine.spent_ns, engine.sign_at))

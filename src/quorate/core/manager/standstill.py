@@ -15,7 +15,8 @@ from collections.abc import Collection, Iterator, Mapping
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration.conditions import Presence, settled_by
-from quorate.core.arbitration.machine import NEVER, Arbitration
+from quorate.core.arbitration.lost_node_waits import NEVER
+from quorate.core.arbitration.machine import Arbitration
 from quorate.core.controller import failing
 from quorate.core.fencing import Fencer
 from quorate.core.quorum.files import told_apart

@@ -11,7 +11,8 @@ from collections.abc import Iterator
 
 import msgspec
 
-from quorate.core.arbitration.machine import NEVER, Arbitration, LostNode
+from quorate.core.arbitration.lost_node_waits import NEVER
+from quorate.core.arbitration.machine import Arbitration, LostNode
 from quorate.model.messages.protocol import OpenQuestion
 from quorate.model.sentences import say
 from quorate.model.words import in_words

@@ -2,18 +2,18 @@
 
 Decided here: when the engines change, that the others are awaited meanwhile, and when everybody goes back. Nodes on different engines
 do not hear each other, so neither can be agreed on in between. Word of the change goes through the log while all are here; each node
-changes its engine `LEAD_NS` later. Whoever then misses a node for `MEET_NS` goes back to the former engine, and the others, who miss
-this one, do so too. Once all have met, the DC has the cluster agree on the engine, as on any other setting (`settings`). A node that fails
-in between may come back with the wrong engine: it looks for the others (`searching`).
+changes its engine `CHANGE_LEAD_NS` later. Whoever then misses a node for `MEET_NS` goes back to the former engine, and the others, who
+miss this one, do so too. Once all have met, the DC has the cluster agree on the engine, as on any other setting (`settings`). A node that
+fails in between may come back with the wrong engine: it looks for the others (`searching`).
 
 Managers and services run on. On a busy machine an engine takes long to start, so a node may be without a group for longer than after
-the end of an engine that nobody wanted: for `AWAY_NS` from the change on, there and back. Nobody takes its services over meanwhile:
+the end of an engine that nobody wanted: for `CHANGE_AWAY_NS` from the change on, there and back. Nobody takes its services meanwhile:
 
 * With fencing nothing starts elsewhere before the node is fenced, however long anybody waits. The others only wait so that they do not
   fence a healthy node.
-* Where the operator has done without fencing, time must do. The node begins to stop `AWAY_NS` after its change. The others count from
-  their own, and it may be later by `LEAD_NS` and a token: a node that hears of the change later than that sees that the others are
-  gone, and does not begin. So they wait for that, too, and then for all of its stops.
+* Where the operator has done without fencing, time must do. The node begins to stop `CHANGE_AWAY_NS` after its change. The others count
+  from their own, and it may be later by `CHANGE_LEAD_NS` and a token: a node that hears of the change later than that sees that the others
+  are gone, and does not begin. So they wait for that, too, and then for all of its stops (`arbitration/lost_node_waits`).
 * The right of a node with a watchdog ends by its own clock (`judging`), which no change of the engine moves.
 """
 
@@ -23,6 +23,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core.arbitration.lapse import all_stops_ms
+from quorate.core.arbitration.lost_node_waits import CHANGE_AWAY_NS, CHANGE_LEAD_NS, engine_change_until
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import entries
 from quorate.model.sentences import Said, say
@@ -34,11 +35,9 @@ from ..returning import Returning
 from .searching import Search
 
 WORD = "settings-engine:"  # begins the request of the note that tells all nodes to change it
-LEAD_NS = 1500 * MILLISECOND  # everybody has heard of it by then; the supervisors look twice a second
-SURE_NS = 500 * MILLISECOND  # before: who is missed then may be ahead by a moment
+SURE_NS = 500 * MILLISECOND  # before the change: who is missed then may be ahead by a moment
 MEET_NS = 8 * SECOND
-AWAY_NS = 15 * SECOND  # what is left of it is for the way back
-TOLD_NS = AWAY_NS - SECOND  # then a node hears who is there, though not all are: before it would stop what it runs
+TOLD_NS = CHANGE_AWAY_NS - SECOND  # then a node hears who is there, though not all are: before it would stop what it runs
 RETURN_NS = 4 * SECOND  # at least: all had met, and lose one before they have agreed
 LOOK_NS = 100 * MILLISECOND
 
@@ -133,7 +132,7 @@ class Switching:
             known = self.engine
             self.engine, sought = self._search.settle(agreed, known, is_edited, now)
             if self.engine != known:
-                self.away_until = now + AWAY_NS
+                self.away_until = now + CHANGE_AWAY_NS
             return [*out, *sought]
         if engine == trial.engine:
             self._trial, self.away_until = None, 0
@@ -149,19 +148,19 @@ class Switching:
 
     def _begin(self, engine: str, former: str, now: int) -> list[fx.Effect]:
         self.problem = ""
-        at = now + LEAD_NS
-        self._trial, self.away_until = _Trial(engine, former, at), at + AWAY_NS
+        at = now + CHANGE_LEAD_NS
+        self._trial, self.away_until = _Trial(engine, former, at), at + CHANGE_AWAY_NS
         for name in self._others():
-            self._returning.changes(name, self.away_until + self._later_ns(name))
+            self._returning.changes(name, self._awaited_until(name, now))
         self._search.begin(former, engine)
         told = fx.Report(severity="notice", code="engine-changes", fields={"engine": engine, "former": former})
         return [told, fx.SwitchEngine(engine=engine, at=at, meet_by=at + TOLD_NS, between=self._search.between)]
 
-    def _later_ns(self, node: str) -> int:
-        """How much longer another node may keep its services than this one would."""
+    def _awaited_until(self, node: str, now: int) -> int:
+        """The time until which another node may keep its services, if the change is told now."""
         cluster = self._cluster
-        later_ns = LEAD_NS + cluster.configuration.token_ms * MILLISECOND
-        return later_ns if cluster.options.stonith_enabled else later_ns + all_stops_ms(cluster.state.cib, node) * MILLISECOND
+        stops_ms = 0 if cluster.options.stonith_enabled else all_stops_ms(cluster.state.cib, node)
+        return engine_change_until(now, cluster.configuration.token_ms, stops_ms)
 
     def _back(self, trial: _Trial, missing: list[str], now: int) -> list[fx.Effect]:
         self._trial, self.engine = None, trial.former

@@ -1,0 +1,59 @@
+"""The waits for a lost node last as long as their table says, and hold back what it says."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorate.core.arbitration import lost_node_waits as waits
+from quorate.core.arbitration.conditions import Presence
+from quorate.model.ids import SECOND
+
+BEGIN = 1_000 * SECOND
+
+
+@pytest.mark.parametrize(
+    ("until", "seconds"),
+    [
+        pytest.param(waits.manager_grace_until(BEGIN, 10_000), 10, id="manager grace"),
+        pytest.param(waits.engine_restart_until(BEGIN, 5 * SECOND, 0, BEGIN), 3, id="engine restart, one sign"),
+        pytest.param(waits.engine_restart_until(BEGIN, 5 * SECOND, 0, BEGIN + 4 * SECOND), 5, id="engine restart, signs go on"),
+        pytest.param(waits.engine_restart_until(BEGIN, 5 * SECOND, 4 * SECOND, BEGIN), 1, id="engine restart, away before"),
+        pytest.param(waits.engine_change_until(BEGIN, 1_000, 0), 19, id="engine change"),
+        pytest.param(waits.engine_change_until(BEGIN, 1_000, 20_000), 39, id="engine change without fencing"),
+        pytest.param(waits.never_seen_until(BEGIN, 20_000), 20, id="never seen"),
+        pytest.param(waits.quorum_regained_until(BEGIN, 3_000), 6, id="quorum regained"),
+        pytest.param(waits.rejoin_until(BEGIN, 20_000), 20, id="rejoin"),
+        pytest.param(waits.late_order_until(BEGIN, 1_000, -1), 15, id="late order, quick device"),
+        pytest.param(waits.late_order_until(BEGIN, 10_000, 2_000), 22, id="late order, slow device and a delay"),
+        pytest.param(waits.late_order_boot_until(BEGIN - 7 * SECOND, BEGIN), 12, id="boot after a late order"),
+        pytest.param(waits.lapse_until(BEGIN, 0, 30_000), 30, id="lapse"),
+        pytest.param(waits.lapse_until(BEGIN, BEGIN + 2 * SECOND, 30_000), 32, id="lapse, granted later"),
+    ],
+)
+def test_a_wait_lasts_as_long_as_the_table_says(until: int, seconds: int) -> None:
+    assert until - BEGIN == seconds * SECOND
+
+
+def test_an_engine_is_awaited_no_longer_than_a_manager_unless_its_node_must_stop_first() -> None:
+    assert [waits.engine_grace_ms(*given) for given in ((10_000, 0), (2_000, 0), (10_000, 20_000))] == [5_000, 2_000, 25_000]
+
+
+def test_an_operators_word_ends_the_takeover_delay_or_makes_it_endless() -> None:
+    assert [waits.takeover_delay_until(BEGIN, word, ()) for word in ("", "now", "no")] == [0, 0, waits.NEVER]
+
+
+def test_each_wait_holds_back_only_the_nodes_that_it_is_for() -> None:
+    def held(is_postponed: bool = False, never_seen: bool = False, regained: bool = False) -> set[Presence]:
+        given = {"is_postponed": is_postponed, "awaits_never_seen": never_seen, "has_regained_quorum": regained}
+        return {presence for presence in Presence if waits.holds_back(presence, **given)}
+
+    assert held() == set()
+    assert held(is_postponed=True) == set(Presence)
+    assert held(never_seen=True) == {Presence.UNSEEN}
+    assert held(regained=True) == {Presence.UNSEEN, Presence.LOST}
+
+
+def test_a_fencing_that_an_operator_asks_for_is_not_postponed() -> None:
+    assert waits.holds_back_request("n2", ("n2",), by_operator=False)
+    assert not waits.holds_back_request("n2", ("n2",), by_operator=True)
+    assert not waits.holds_back_request("n3", ("n2",), by_operator=False)
