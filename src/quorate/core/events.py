@@ -283,6 +283,38 @@ class RemoteLost(msgspec.Struct, frozen=True, kw_only=True):
     cause: str
 
 
+# ---- inside the manager: what it tells its parts ------------------------------------------------------------------
+
+
+class HeartbeatRefused(msgspec.Struct, frozen=True, kw_only=True):
+    """A peer's kernel has refused a heartbeat: its machine is alive, and no engine runs there."""
+
+    peer: int
+
+
+class SituationChanged(msgspec.Struct, frozen=True, kw_only=True):
+    """The situation has just become another one. This comes at once; the `Situation` itself goes through the inner queue."""
+
+    before: Situation
+    after: Situation
+
+
+class LetGo(msgspec.Struct, frozen=True):
+    """The DC's word that this node may leave is committed. Nothing that waits in the inner queue is done any more."""
+
+
+class Drained(msgspec.Struct, frozen=True):
+    """The inner queue is empty and the situation stands: the time for what a part does by itself."""
+
+
+class AnswersDue(msgspec.Struct, frozen=True):
+    """All parts have heard `Drained`: clients that wait for a state of the cluster can be answered."""
+
+
+class Handled(msgspec.Struct, frozen=True):
+    """All that follows from an event of the driver is done. A part may still set timers, by `Outputs.do`, and returns nothing."""
+
+
 Event = Union[
     Started,
     WallClock,
@@ -302,3 +334,6 @@ Event = Union[
 ]
 Outer = Union[Event, FileRead, RemoteHeard, RemoteLost]  # what a driver tells the manager
 Inner = Union[Applied, Committed, EntryLost, Situation]
+Routed = Union[  # what a part of the manager can hear; it gets the engine's events without their `FromEngine`
+    Outer, Inner, group.EngineEvent, HeartbeatRefused, SituationChanged, LetGo, Drained, AnswersDue, Handled
+]

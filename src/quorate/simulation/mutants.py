@@ -228,10 +228,10 @@ def timeout_is_success() -> list[Any]:
 
     original = Executor.handle
 
-    def handle(self: Any, event: Any, now: int, *rest: Any) -> Any:
+    def handle(self: Any, event: Any, moment: Any) -> Any:
         if isinstance(event, ev.AgentExited) and event.timed_out:
             event = ev.AgentExited(key=event.key, rc=0, started_at=event.started_at)
-        return original(self, event, now, *rest)
+        return original(self, event, moment)
 
     return [mock.patch.object(Executor, "handle", handle)]
 
@@ -242,12 +242,10 @@ def run_when_delivered() -> list[Any]:
 
     original = Executor.handle
 
-    def handle(self: Any, event: Any, now: int, *rest: Any) -> Any:
-        out = list(original(self, event, now, *rest))
+    def handle(self: Any, event: Any, moment: Any) -> Any:
+        out = list(original(self, event, moment))
         if isinstance(event, ev.Applied) and isinstance(event.entry, (entries.ActionRequest, entries.ActionCancel)):
-            out += original(
-                self, ev.Committed(entry=event.entry, view_index=event.view_index, mine=event.mine), now, *rest
-            )
+            out += original(self, ev.Committed(entry=event.entry, view_index=event.view_index, mine=event.mine), moment)
         return out
 
     return [mock.patch.object(Executor, "handle", handle)]

@@ -27,6 +27,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor import Executor
+from quorate.core.parts import Moment
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages.entries import ActionCancel, ActionRequest, ActionResult, Entry
 
@@ -178,7 +179,7 @@ class Run:
     # ---- the executor ----------------------------------------------------------------------------------------------------
 
     def _give(self, event: ev.Event | ev.Inner) -> None:
-        for effect in self._executor.handle(event, self._now):
+        for effect in self._executor.handle(event, Moment(self._now)):
             match effect:
                 case fx.SetTimer(name=name, at=at):
                     self._timers[name] = at

@@ -22,6 +22,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor import Executor
+from quorate.core.parts import Moment
 from quorate.model.agents.waits import Device, Look, Place, Process, Socket
 from quorate.model.ids import SECOND
 from quorate.model.messages.entries import ActionRequest, ActionResult
@@ -146,7 +147,7 @@ class Run:
     def _give(self, event: ev.Event | ev.Inner) -> fx.RunAgent | None:
         """The run that begins."""
         run = None
-        for effect in self._executor.handle(event, self._now):
+        for effect in self._executor.handle(event, Moment(self._now)):
             match effect:
                 case fx.RunAgent():
                     run = effect

@@ -10,6 +10,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.alerts import Alerts
 from quorate.core.arbitration.conditions import Presence
+from quorate.core.parts import ClusterMoment
 from quorate.core.quorum.rights import NO_RIGHTS
 from quorate.core.replication.state import FenceState, ReplicatedState
 from quorate.model import alerts as model
@@ -51,7 +52,7 @@ class Node:
         self.reports: list[fx.Report] = []
         self.alerts = Alerts("n1", (("n1", 1), ("n2", 2), ("n3", 3)))
         started = ev.Started(boot_id=boot, incarnation=1, stored=STORED, wall=self.wall, alert_records=tuple(self.kept))
-        self.take(self.alerts.start(started, self.now, self.state))
+        self.give(started)
 
     def take(self, effects: list[fx.Effect]) -> list[fx.Effect]:
         for effect in effects:
@@ -77,8 +78,8 @@ class Node:
             told.append(self.end())
         return told
 
-    def give(self, event: ev.Event | ev.Inner) -> None:
-        self.take(self.alerts.handle(event, self.now, self.wall, self.state))
+    def give(self, event: ev.Routed) -> None:
+        self.take(self.alerts.handle(event, ClusterMoment(self.now, self.wall, self.state, str)))
 
     def wait(self, seconds: int) -> None:
         """Time passes; timers that come due fire."""
@@ -95,7 +96,7 @@ class Node:
     def view(self, *ids: int) -> None:
         self.view_number += 1
         seen = group.View(id=ViewId(self.view_number, 1), nodes=ids, members=ids, transitional=ids)
-        self.take(self.alerts.view(seen, self.now, self.wall, self.state))
+        self.give(group.ViewChanged(view=seen))
 
     def _situation(self, online: tuple[str, ...], *, quorate: bool, dc: str = "n1") -> ev.Situation:
         return ev.Situation(

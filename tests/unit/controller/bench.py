@@ -16,6 +16,7 @@ from quorate.core import events as ev
 from quorate.core.arbitration.conditions import Presence, is_present
 from quorate.core.controller import Controller
 from quorate.core.fencing import Fencer
+from quorate.core.parts import ClusterMoment
 from quorate.core.replication.apply import Rules, apply_entry, write_node_state
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import Cib
@@ -91,6 +92,10 @@ class Bench:
 
     # ---- driving ----------------------------------------------------------------------------------------------------
 
+    @property
+    def moment(self) -> ClusterMoment:
+        return ClusterMoment(self.now, WALL, self.state, "n{}".format)
+
     def give(self, event: ev.Event | ev.Inner) -> list[fx.Effect]:
         """Run one event and all that follows from it inside the node; the effects for the driver."""
         start = len(self.effects)
@@ -98,7 +103,7 @@ class Bench:
         while self._queue:
             event = self._queue.popleft()
             for machine in (self.fencer, self.controller):
-                self._take(machine.handle(event, self.now, self.state))
+                self._take(machine.handle(event, self.moment))
             if not self.hold:
                 self._deliver()
         return self.effects[start:]

@@ -8,6 +8,7 @@ from typing import TypeVar
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor import Executor
+from quorate.core.parts import Moment
 from quorate.model.ids import SECOND
 from quorate.model.messages.entries import ActionCancel, ActionRequest, ActionResult, HistoryCleared
 
@@ -29,7 +30,7 @@ class Bench:
         self.rights(take_over=take_over, keep=keep)
 
     def give(self, event: ev.Event | ev.Inner) -> list[fx.Effect]:
-        effects = self.executor.handle(event, self.now)
+        effects = self.executor.handle(event, Moment(self.now))
         for effect in list(effects):
             if isinstance(effect, fx.LoadMetadata) and self.metadata is not None:
                 effects.remove(effect)

@@ -43,7 +43,7 @@ def test_who_has_a_fault_that_it_could_not_tell_does_not_hurry() -> None:
     """The target has told one, and waits twice the head start."""
     bench = half("n2", serves="n1")
     set_private(bench.state.cib, "n1", TOLD, "net0")
-    bench.fencer.diagnosed(NO_CARRIER, bench.now, bench.state)
+    bench.fencer.handle(NO_CARRIER, bench.moment)
     assert first_shot_ms(bench) == 3 * HEAD_START_MS
 
 
@@ -53,10 +53,10 @@ def told(logged: list[entries.Entry]) -> list[str | None]:
 
 def test_a_fault_is_told_once_and_taken_back_when_the_link_works() -> None:
     bench = bench_with()
-    bench.carry(bench.fencer.diagnosed(NO_CARRIER, bench.now, bench.state))
+    bench.carry(bench.fencer.handle(NO_CARRIER, bench.moment))
     assert told(bench.logged) == ["net0"] and has_told(bench.state.cib, "n1")
     bench.wait(5_000)
-    bench.carry(bench.fencer.link_changed("n2", HEARD, bench.now, bench.state))
+    bench.carry(bench.fencer.handle(HEARD, bench.moment))
     bench.wait(AGAIN_NS // MILLISECOND)
     assert told(bench.logged) == ["net0", None]
     assert bench.fencer._links.faulty(bench.now, bench.state), "the other one may have missed it"
@@ -74,9 +74,9 @@ def test_a_fault_is_taken_back_though_nobody_could_be_told_when_the_link_worked_
 
 def test_nothing_is_taken_back_while_somebody_is_lost_who_cannot_hear_it() -> None:
     bench = bench_with()
-    bench.carry(bench.fencer.diagnosed(NO_CARRIER, bench.now, bench.state))
+    bench.carry(bench.fencer.handle(NO_CARRIER, bench.moment))
     lost(bench)
-    bench.carry(bench.fencer.link_changed("n2", HEARD, bench.now, bench.state))
+    bench.carry(bench.fencer.handle(HEARD, bench.moment))
     bench.wait(60_000)
     assert told(bench.logged) == ["net0"]
     bench.all_online()

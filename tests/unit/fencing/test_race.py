@@ -241,11 +241,11 @@ def test_a_target_without_power_shoots_at_nobody_and_is_not_waited_for(rc: int, 
 def test_one_whose_own_links_cannot_send_is_last_even_if_it_serves() -> None:
     bench = half("n1")
     trouble = group.Diagnosis(code="send-error", peer=None, link="net0", fields={"cause": "network is down"})
-    bench.fencer.diagnosed(trouble, bench.now, bench.state)
+    bench.fencer.handle(trouble, bench.moment)
     assert first_shot_ms(bench) > first_shot_ms(half("n2"))
     bench = half("n1")
-    bench.fencer.diagnosed(trouble, bench.now, bench.state)
-    bench.fencer.link_changed("n2", group.LinkChanged(peer=NodeId(2), link="net0", up=True, cause="heard"), bench.now, bench.state)
+    bench.fencer.handle(trouble, bench.moment)
+    bench.fencer.handle(group.LinkChanged(peer=NodeId(2), link="net0", up=True, cause="heard"), bench.moment)
     assert first_shot_ms(bench) == 0, "that is over"
 
 

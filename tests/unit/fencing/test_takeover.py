@@ -30,9 +30,7 @@ def bench_of(node: str = "n1") -> Bench:
 def loses(bench: Bench, node: str = "n3") -> None:
     for link in ("net1", "net0"):
         bench.now += 10 * MILLISECOND
-        bench.fencer.link_changed(
-            node, group.LinkChanged(peer=NodeId(3), link=link, up=False, cause="silent"), bench.now, bench.state
-        )
+        bench.fencer.handle(group.LinkChanged(peer=NodeId(int(node[1:])), link=link, up=False, cause="silent"), bench.moment)
     bench.synced = False
     bench.situation()
     bench.now += 40 * MILLISECOND

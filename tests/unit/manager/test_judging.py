@@ -506,5 +506,5 @@ def test_a_node_that_no_arbiter_binds_any_more_does_not_end_itself(keeps: bool) 
     judge.keepless_since = nodes.now
     cluster.configuration = msgspec.structs.replace(cluster.configuration, arbiters=())
     situation = msgspec.structs.replace(manager.situation, rights=msgspec.structs.replace(manager.situation.rights, keep=keeps))
-    assert fx.CancelTimer(name=KEEP_TIMER) in judge.situation_changed(manager.situation, situation, nodes.now)
+    assert fx.CancelTimer(name=KEEP_TIMER) in judge._situation_changed(manager.situation, situation, nodes.now)
     assert judge.keepless_since is None

@@ -12,6 +12,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.manager.clients import open_requests
+from quorate.core.parts import Moment
 from quorate.core.quorum.agreement import settings_xml
 from quorate.core.recording import moments
 from quorate.core.replication.stored import replayed
@@ -492,7 +493,7 @@ def started(node: Alone, resource: str) -> None:
         key=f"1:1:0:{resource}", node="n1", executor="n1", resource=resource, agent_class="lsb", provider=None, agent="x",
         operation="start", interval_ms=0, timeout_ms=20_000, target_rc=0, parameters={},
     )  # fmt: skip
-    for effect in node.manager.executor.handle(ev.Committed(entry=request, view_index=1, mine=True), node.now):
+    for effect in node.manager.executor.handle(ev.Committed(entry=request, view_index=1, mine=True), Moment(node.now)):
         if isinstance(effect, fx.RunAgent):
             node.give(ev.AgentExited(key=effect.key, rc=0, started_at=5, execution_ms=1))
 

@@ -302,10 +302,10 @@ def test_who_has_only_the_first_step_of_a_change_learns_of_its_end() -> None:
     life.until(lambda: not manager.situation.rights.write)
     first = agreement.begun(manager.settings.agreed, node_removed(manager.settings.agreed, "n2"))
     manager.settings.agreed = first
-    assert len(manager.settings.heard(agreement.ended(first))) == 1
+    assert len(manager.settings._heard(agreement.ended(first))) == 1
     manager.settings.agreed = last = agreement.ended(first)
-    assert len(manager.settings.heard(last)) == 1  # it lost the others before its engine was told: who was added is a stranger to that
-    assert manager.settings.heard(msgspec.structs.replace(last, epoch=last.epoch - 1)) == []
+    assert len(manager.settings._heard(last)) == 1  # it lost the others before its engine was told: who was added is a stranger to that
+    assert manager.settings._heard(msgspec.structs.replace(last, epoch=last.epoch - 1)) == []
 
 
 def test_a_member_of_a_former_release_must_be_upgraded_before_the_token_adapts() -> None:

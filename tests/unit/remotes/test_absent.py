@@ -7,8 +7,10 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.parts import ClusterMoment
 from quorate.core.remotes import Absent
 from quorate.core.remotes.absent import CALL_NS, CALL_OF_OTHERS_NS, PAUSE_NS_MIN, TIMER, away
+from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import Cib
 from quorate.model.cib.remotes import remote_names
 from quorate.model.ids import SECOND
@@ -87,7 +89,7 @@ class Node:
         self.does(msgspec.structs.replace(situation(), dc=dc))
 
     def does(self, event: ev.Event) -> list[fx.Effect]:
-        out = self.absent.handle(event, self.now, self.cib)
+        out = self.absent.handle(event, ClusterMoment(self.now, 0, ReplicatedState(cib=self.cib), str))
         self.timer = next((effect.at for effect in out if isinstance(effect, fx.SetTimer)), self.timer)
         return [effect for effect in out if not isinstance(effect, fx.SetTimer)]
 

@@ -6,6 +6,7 @@ import msgspec
 import pytest
 
 from quorate.core import events as ev
+from quorate.core.parts import Moment
 from quorate.core.remotes.hosts import RESULTS_MAX, RETURN_NS
 from quorate.model.cib.status import ERROR, NOT_CONNECTED, RC_REFUSED
 from quorate.model.ids import SECOND
@@ -53,7 +54,7 @@ def test_one_that_says_more_than_the_log_takes_is_called_anew() -> None:
     for number in range(RESULTS_MAX + 1):  # none of them is applied
         message = remote.Outcome(entry=msgspec.structs.replace(said, execution_ms=number + 10))
         heard = ev.RemoteHeard(node="far", call=near.call, message=message)
-        codes.append([type(out).__name__ for out in near.hosts.handle(heard, near.now)])
+        codes.append([type(out).__name__ for out in near.hosts.handle(heard, Moment(near.now))])
     assert codes[:-1] == [["Log"]] * RESULTS_MAX and "HangUp" in codes[-1] and "CallRemote" in codes[-1]
 
 

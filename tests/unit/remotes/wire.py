@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.parts import Moment
 from quorate.core.remotes import Hosts, RemoteNode
 from quorate.core.remotes.hosts import Out
 from quorate.core.remotes.node import Out as NodeOut
@@ -87,7 +88,7 @@ class Near:
         return self.calls
 
     def give(self, event: ev.Outer | ev.Inner) -> None:
-        self.do(self.hosts.handle(event, self.now))
+        self.do(self.hosts.handle(event, Moment(self.now)))
 
     def do(self, outs: Sequence[Out]) -> None:
         for out in outs:

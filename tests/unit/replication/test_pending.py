@@ -8,6 +8,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration.conditions import Presence
 from quorate.core.executor import Executor
+from quorate.core.parts import Moment
 from quorate.core.replication.apply import Rules, apply_entry
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import Cib, status
@@ -30,14 +31,14 @@ class Both:
         situation = ev.Situation(
             view=None, synced=True, node="n1", dc="n1", online=("n1",), graced=(), absent=(), rights=may, boot_ids=(), incarnation=1
         )  # fmt: skip
-        self.executor.handle(situation, 0)
+        self.executor.handle(situation, Moment(0))
 
     def take(self, entry: entries.Entry) -> None:
         apply_entry(self.state, entry, RULES)
-        self.carry(self.executor.handle(ev.Committed(entry=entry, view_index=1, mine=True), 0))
+        self.carry(self.executor.handle(ev.Committed(entry=entry, view_index=1, mine=True), Moment(0)))
 
     def exit(self, rc: int = 0) -> None:
-        self.carry(self.executor.handle(ev.AgentExited(key=self.runs.pop(0).key, rc=rc, started_at=5), 0))
+        self.carry(self.executor.handle(ev.AgentExited(key=self.runs.pop(0).key, rc=rc, started_at=5), Moment(0)))
 
     def carry(self, effects: list[fx.Effect]) -> None:
         self.runs += [effect for effect in effects if isinstance(effect, fx.RunAgent)]
@@ -45,7 +46,7 @@ class Both:
             if isinstance(effect, fx.Log):
                 self.log.append(effect.entry)
                 apply_entry(self.state, effect.entry, RULES)
-                self.executor.handle(ev.Applied(entry=effect.entry, view_index=1, mine=True), 0)
+                self.executor.handle(ev.Applied(entry=effect.entry, view_index=1, mine=True), Moment(0))
 
     @property
     def pending(self) -> list[str]:

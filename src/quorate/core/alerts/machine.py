@@ -23,6 +23,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration.conditions import Presence, is_present
+from quorate.core.parts import ClusterMoment, Part
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import alerts as model
 from quorate.model.cib import Cib, status
@@ -42,14 +43,16 @@ TOLD_MAX = 5_000
 SEEN_MAX = 500
 TEXT_CHARACTERS_MAX = 2_000
 RECORDS_MAX = 2_000  # on disk before they are written anew as one
-TIMERS = "alerts-"
 _OF_THE_DC = ("takeover:", "owed:", "arbiter:", "waiting:")
 _OF_A_BOOT = ("node:", "link:", "rsc:", "quorum", "takeover:", "owed:", "arbiter:", "waiting:", "fence:")
 
 
-class Alerts:
-    """`handle` for the events of the manager's machines; `result`, `view` and `report` are called by the manager as it
-    meets them. All return effects; those of `result` must stand before what gives the result to the log."""
+class Alerts(Part):
+    """Finds the news on one node, and sends them to the recipients. Besides its events, the manager shows it each `result` of an operation
+    and each `report`. The effects of `result` must stand before what gives the result to the log."""
+
+    EVENTS = (ev.Started, ev.Situation, ev.Applied, ev.AlertExited, group.ViewChanged)
+    TIMERS = ("alerts-",)
 
     def __init__(self, node: str, nodes: Sequence[tuple[str, int]]) -> None:
         self._node = node
@@ -78,7 +81,7 @@ class Alerts:
 
     # ---- what the manager gives -------------------------------------------------------------------------------------
 
-    def start(self, event: ev.Started, now: int, state: ReplicatedState) -> list[fx.Effect]:
+    def _start(self, event: ev.Started, now: int, state: ReplicatedState) -> list[fx.Effect]:
         """What a former manager, or an earlier boot, has left in the queue goes on."""
         self._zone = event.zone
         self._begin(now, event.wall, state)
@@ -89,7 +92,12 @@ class Alerts:
         self._effects += self._questions.resume(self._alerts, now, event.wall)
         return self._end()
 
-    def handle(self, event: ev.Event | ev.Inner, now: int, wall: int, state: ReplicatedState) -> list[fx.Effect]:
+    def handle(self, event: ev.Routed, moment: ClusterMoment) -> list[fx.Effect]:
+        now, wall, state = moment.now, moment.wall, moment.state
+        if isinstance(event, ev.Started):
+            return self._start(event, now, state)
+        if isinstance(event, group.ViewChanged):
+            return self._view_changed(event.view, now, wall, state)
         if not isinstance(event, (ev.Applied, ev.Situation, ev.AlertExited, ev.TimerFired)):
             return []
         self._begin(now, wall, state)
@@ -120,7 +128,7 @@ class Alerts:
         """Name and id of every node, when they have become others."""
         self._nodes = {node_id: name for name, node_id in nodes}
 
-    def view(self, view: group.View, now: int, wall: int, state: ReplicatedState) -> list[fx.Effect]:
+    def _view_changed(self, view: group.View, now: int, wall: int, state: ReplicatedState) -> list[fx.Effect]:
         """Which nodes are up."""
         self._begin(now, wall, state)
         self._view = view

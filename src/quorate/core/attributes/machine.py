@@ -12,6 +12,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from quorate.core import effects as fx
+from quorate.core import events as ev
+from quorate.core.parts import Moment, Part
 from quorate.model.ids import MILLISECOND
 from quorate.model.messages import entries
 
@@ -20,10 +22,17 @@ TIMER = "attribute:"
 RETRY_MS = 50  # before the engine is given again what it had no room for
 
 
-class Attributes:
+class Attributes(Part):
+    """Holds back the updates of attributes that have a delay, and sends lost ones again."""
+
+    TIMERS = (TIMER,)
+
     def __init__(self) -> None:
         self._delayed: dict[str, entries.AttributeUpdate] = {}
         self._on_way: dict[str, entries.AttributeUpdate] = {}  # given to the log, not applied yet
+
+    def handle(self, event: ev.Routed, moment: Moment) -> Sequence[fx.Effect]:
+        return self.timer(event.name) if isinstance(event, ev.TimerFired) else ()
 
     def expected(self, node: str, name: str, set_type: str = "instance_attributes") -> entries.AttributeUpdate | None:
         """What was set last here and is not in the state yet."""

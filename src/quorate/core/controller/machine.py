@@ -26,6 +26,7 @@ from quorate.core import events as ev
 from quorate.core.arbitration.conditions import Presence, settled_by
 from quorate.core.fencing import Fencer
 from quorate.core.fencing.wall import WallTime
+from quorate.core.parts import ClusterMoment, Part
 from quorate.core.replication.remotes import meets, parts
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import options_at, status
@@ -68,8 +69,11 @@ AWAIT = "await"  # abort, wait a moment for what is under way
 AT_ONCE = "at-once"  # abort, wait for nothing
 
 
-class Controller:
-    """`handle(event, now, state)`; the state is the replicated one as it stands after the event."""
+class Controller(Part):
+    """Runs the scheduler and carries out its graphs, while this node is the DC."""
+
+    EVENTS = (ev.Started, ev.WallClock, ev.Situation, ev.Applied, ev.EntryLost, ev.Scheduled)
+    TIMERS = ("controller-",)
 
     def __init__(self, node: str, *, grace_ms: int, token_ms: int = 1_000, fencer: Fencer) -> None:
         self.node = node
@@ -141,7 +145,8 @@ class Controller:
 
     # ---- the one entry ----------------------------------------------------------------------------------------------
 
-    def handle(self, event: ev.Event | ev.Inner, now: int, state: ReplicatedState) -> list[fx.Effect]:
+    def handle(self, event: ev.Routed, moment: ClusterMoment) -> list[fx.Effect]:
+        now, state = moment.now, moment.state
         self._now = now
         match event:
             case ev.Started():
@@ -160,24 +165,8 @@ class Controller:
                 self._scheduled(event, now, state)
             case ev.TimerFired():
                 self._timer(event.name, now, state)
-            case ev.Committed():
-                return []
-            case (
-                ev.FromEngine()
-                | ev.ArbiterAnswered()
-                | ev.Saved()
-                | ev.AgentExited()
-                | ev.ServiceNews()
-                | ev.AgentSlow()
-                | ev.MetadataLoaded()
-                | ev.Asked()
-                | ev.ClientGone()
-                | ev.AlertExited()
-                | ev.StopAsked()
-            ):
-                return []
             case _:
-                assert_never(event)
+                return []
         if self._active:
             self._advance(now, state)
         return self._effects.take()

@@ -13,11 +13,11 @@ from __future__ import annotations
 
 from collections import OrderedDict, deque
 from collections.abc import Callable, Collection, Mapping, Sequence
-from typing import Union
 
 from quorate.core import agent_reports
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.parts import Moment, Part
 from quorate.core.replication.outbox import NO_ROOM
 from quorate.model.cib.remotes import is_connection
 from quorate.model.cib.status import CANCELLED, TIMEOUT, effective_rc, has_failed
@@ -47,15 +47,19 @@ AGAIN_TIMER = f"{_TIMER}again"
 AGAIN_NS = 200 * MILLISECOND
 STOPS_ALL = "this node stops all its resources"
 
-Incoming = Union[ev.Event, ev.Inner]
 
-
-class Executor:
-    """`handle(event, now) -> effects`. Timers begin with "executor-", keys of agents' runs with "run-".
+class Executor(Part):
+    """Runs the actions of one node. The keys of its agents' runs begin with "run-"; it passes over the ends of other agents.
 
     `stop_ms`: how long a resource's stop may take by the configuration, for the stops that no graph asks for. `outdated`: members that
     take what runs on a remote node for stopped: as long as there are any, no remote node is connected. `only_tells`:
     whether a monitor of this resource that ran out of time is no failure as long as the service answers its clients."""
+
+    EVENTS = (
+        ev.Started, ev.WallClock, ev.Situation, ev.Applied, ev.Committed, ev.EntryLost, ev.AgentExited, ev.AgentSlow, ev.ServiceNews,
+        ev.MetadataLoaded,
+    )  # fmt: skip
+    TIMERS = (_TIMER,)
 
     def __init__(
         self,
@@ -90,7 +94,8 @@ class Executor:
 
     # ---- for the manager -------------------------------------------------------------------------------------------
 
-    def handle(self, event: Incoming, now: int) -> list[fx.Effect]:
+    def handle(self, event: ev.Routed, moment: Moment) -> list[fx.Effect]:
+        now = moment.now
         match event:
             case ev.Committed():
                 self._committed(event.entry, now)

@@ -24,6 +24,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.arbitration.conditions import Presence
+from quorate.core.parts import ClusterMoment, Part
 from quorate.core.replication.apply import LAPSE
 from quorate.core.replication.outbox import NO_ROOM
 from quorate.core.replication.refuted import doubted_for, liars, why_of
@@ -61,9 +62,15 @@ GUARD_TIMER = "fencing-guard"
 WORD_TIMER = "fencing-word"
 
 
-class Fencer:
-    """`handle(event, now, state)` on every node; `want`, `want_only` and `release` are for the controller of the DC,
-    `asked` for an operator's request on any node."""
+class Fencer(Part):
+    """Asks for fencings and carries them out, on every node. `want`, `want_only` and `release` are for the controller of the DC, `asked`
+    for an operator's request on any node. The keys of its agents' runs begin with "fence:"; it passes over the ends of other agents."""
+
+    EVENTS = (
+        ev.Started, ev.WallClock, ev.Situation, ev.Applied, ev.Committed, ev.EntryLost, ev.AgentExited, ev.MetadataLoaded,
+        group.LinkChanged, group.Diagnosis,
+    )  # fmt: skip
+    TIMERS = ("fencing-",)
 
     def __init__(self, node: str, *, token_ms: int = 1_000) -> None:
         self.node = node
@@ -137,18 +144,6 @@ class Fencer:
         usable = ways(state.cib, self._options(state), self._situation, state.presence(target), target)
         return levels_for(state.cib, target, self._facts, usable, action=action, doubted=doubted_for(state, target))
 
-    def link_changed(self, peer: str, change: group.LinkChanged, now: int, state: ReplicatedState) -> list[fx.Effect]:
-        """A path to a peer fell silent or is heard again."""
-        self.takeovers.link(peer, change.link, change.up, now)
-        if change.up:
-            self._links.works(change.link)
-        return self._links.settle(self._situation, now, state)
-
-    def diagnosed(self, diagnosis: group.Diagnosis, now: int, state: ReplicatedState) -> list[fx.Effect]:
-        if diagnosis.code == "send-error" and diagnosis.link is not None:
-            self._links.could_not_send(diagnosis.link, now)
-        return self._links.settle(self._situation, now, state)
-
     def pursues(self, target: str, action: str, state: ReplicatedState) -> bool:
         """Whether what an operator asked for will still come to a result in the log, or to another attempt from here."""
         need = need_of(target, action, True)
@@ -173,7 +168,8 @@ class Fencer:
 
     # ---- the one entry ----------------------------------------------------------------------------------------------
 
-    def handle(self, event: ev.Event | ev.Inner, now: int, state: ReplicatedState) -> list[fx.Effect]:
+    def handle(self, event: ev.Routed, moment: ClusterMoment) -> list[fx.Effect]:
+        now, state = moment.now, moment.state
         match event:
             case ev.Started():
                 self._incarnation = event.incarnation
@@ -198,6 +194,15 @@ class Fencer:
                 self._metadata(event, now, state)
             case ev.TimerFired():
                 self._timer(event.name, now, state)
+            case group.LinkChanged():
+                self.takeovers.link(moment.name_of(event.peer), event.link, event.up, now)
+                if event.up:
+                    self._links.works(event.link)
+                self._effects += self._links.settle(self._situation, now, state)
+            case group.Diagnosis():
+                if event.code == "send-error" and event.link is not None:
+                    self._links.could_not_send(event.link, now)
+                self._effects += self._links.settle(self._situation, now, state)
             case _:
                 pass
         self._effects += self.takeovers.handle(event, now, state)

@@ -64,7 +64,7 @@ class Takeovers:
         else:
             downs[link] = now
 
-    def handle(self, event: ev.Event | ev.Inner, now: int, state: ReplicatedState) -> list[fx.Effect]:
+    def handle(self, event: ev.Routed, now: int, state: ReplicatedState) -> list[fx.Effect]:
         match event:
             case ev.Situation():
                 self._situation(event, now, state)

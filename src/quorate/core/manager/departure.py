@@ -5,11 +5,15 @@ Decided here: who lets it go (the DC, once it is empty; nobody, where there is n
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.attributes.machine import Attributes
 from quorate.core.executor import Executor
+from quorate.core.parts import ClusterMoment, Part
 from quorate.core.replication.outbox import FULL
+from quorate.core.replication.output import Output
 from quorate.core.scheduler.unmanaged import left_alone
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
@@ -23,8 +27,11 @@ from .outputs import Outputs
 DEPARTURE_TIMER = "node-departure"
 
 
-class Departure:
+class Departure(Part):
     """Takes this node out of its cluster when it is asked to stop. `is_wanted`: this node's manager was asked to stop."""
+
+    EVENTS = (ev.StopAsked, ev.Applied, ev.EntryLost, ev.LetGo)
+    TIMERS = (DEPARTURE_TIMER,)
 
     def __init__(
         self, cluster: Cluster, out: Outputs, *, attributes: Attributes, executor: Executor, judge: Judge, memory: Memory
@@ -38,7 +45,19 @@ class Departure:
         self._is_awaited = False  # the cluster has been asked to let this node go
         self.is_wanted = False
 
-    def asked(self, event: ev.StopAsked, now: int) -> None:
+    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+        match event:
+            case ev.StopAsked():
+                self._asked(event, moment.now)
+            case ev.Applied() | ev.EntryLost():
+                self._of_the_log(event, moment.now)
+            case ev.LetGo():
+                self._go(moment.now)
+            case ev.TimerFired():
+                self._give_up()
+        return ()
+
+    def _asked(self, event: ev.StopAsked, now: int) -> None:
         if event.at_once:
             is_emptied = not self._executor.services()
             self._out.do(self._memory.of_the_end(is_expected=False))
@@ -87,12 +106,12 @@ class Departure:
         patience_ms = self._cluster.options.shutdown_escalation_ms
         self._out.do(fx.SetTimer(name=DEPARTURE_TIMER, at=now + patience_ms * MILLISECOND))
 
-    def timer(self) -> None:
+    def _give_up(self) -> None:
         self._out.report("critical", "departure-late")
         self._out.do(self._memory.of_the_end(is_expected=False))
         self._out.do(fx.StopNode(how="left", cause="the cluster did not let this node go in time"))
 
-    def inner(self, event: ev.Applied | ev.EntryLost, now: int) -> None:
+    def _of_the_log(self, event: ev.Applied | ev.EntryLost, now: int) -> None:
         """A wish that this node leave, by itself or by a command on any node: it has an end, and is not lost with a view."""
         entry = event.entry
         if not isinstance(entry, entries.ShutdownAsked) or entry.node != self._cluster.node:
@@ -104,13 +123,8 @@ class Departure:
         elif self.is_wanted and event.cause != FULL:
             self._out.pass_on([fx.Log(entry=entry)])
 
-    def committed(self, entry: entries.Entry, now: int) -> bool:
-        """Whether the DC has let this node go: then nothing else is done."""
-        if not isinstance(entry, entries.ShutdownDone) or entry.node != self._cluster.node:
-            return False
+    def _go(self, now: int) -> None:
         self._out.do(*self._judge.leave(now), self._memory.of_the_end(is_expected=True), fx.ToEngine(request=group.Leave()))
         running = " ".join(self._executor.services())  # left alone, and remembered by the others: no watchdog is to end it
         cause = f"let go by the DC; {running} runs on" if running else "emptied and let go by the DC"
         self._out.do(fx.StopNode(how="left", cause=cause, is_emptied=True))
-        self._out.inner.clear()
-        return True

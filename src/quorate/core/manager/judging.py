@@ -8,7 +8,7 @@ configured nothing of this happens: others fence such a node.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
@@ -21,6 +21,7 @@ from quorate.core.executor import Executor
 from quorate.core.fencing.race import weight
 from quorate.core.fencing.serving import Serving
 from quorate.core.fencing.virtual import may_be_armed
+from quorate.core.parts import ClusterMoment, Part
 from quorate.core.quorum.rights import present_votes
 from quorate.core.replication.output import Output
 from quorate.model.cib import option_name
@@ -34,14 +35,19 @@ from .patience import Patience
 from .returning import Returning
 from .voters import VOTERS_TIMER, Voters
 
-TIMERS = "arbitration-"
 KEEP_TIMER = "arbitration-keep"
 RETURN_TIMER = "arbitration-return"
 _COUNTED = (Presence.ONLINE, Presence.GRACED)
 
 
-class Judge:
+class Judge(Part):
     """The manager's side of `core/arbitration`."""
+
+    EVENTS = (
+        ev.Applied, ev.EntryLost, ev.ArbiterAnswered, ev.SituationChanged, ev.HeartbeatRefused, group.LinkChanged, group.ViewChanged,
+        group.EngineGone,
+    )  # fmt: skip
+    TIMERS = ("arbitration-",)
 
     def __init__(self, cluster: Cluster, executor: Executor, serving: Serving, patience: Patience) -> None:
         configuration = cluster.configuration
@@ -106,11 +112,32 @@ class Judge:
 
     # ---- inputs -----------------------------------------------------------------------------------------------------
 
+    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+        now = moment.now
+        match event:
+            case ev.Applied() | ev.EntryLost():
+                return self._of_the_log(event, now)
+            case ev.ArbiterAnswered():
+                return self.arbitration.answered(event.answer, now)
+            case ev.SituationChanged():
+                return self._situation_changed(event.before, event.after, now)
+            case ev.HeartbeatRefused():
+                return self._machine_lives(moment.name_of(event.peer), now)
+            case group.LinkChanged() if event.cause in group.ENGINE_ENDED:
+                return self._machine_lives(moment.name_of(event.peer), now)
+            case group.ViewChanged():
+                return self._view_changed(event.view, now)
+            case group.EngineGone():
+                return self.arbitration.view_changed(now)
+            case ev.TimerFired():
+                return self._timer(event.name, now)
+        return ()
+
     def pass_time(self, now: int) -> None:
         self.arbitration.pass_time(now)
 
-    def view_changed(self, view: group.View | None, now: int) -> list[fx.Effect]:
-        if view is not None and (view.id.counter, view.id.coordinator) != self.ring:
+    def _view_changed(self, view: group.View, now: int) -> list[fx.Effect]:
+        if (view.id.counter, view.id.coordinator) != self.ring:
             self.ring = (view.id.counter, view.id.coordinator)
             self._count_anew(view)
         return self.arbitration.view_changed(now)
@@ -124,10 +151,7 @@ class Judge:
         lost_at = self.arbitration.lost_at
         self.arbitration.lost_at = {} if is_news else {boot: at for boot, at in lost_at.items() if boot[0] not in here}
 
-    def answered(self, event: ev.ArbiterAnswered, now: int) -> list[fx.Effect]:
-        return self.arbitration.answered(event.answer, now)
-
-    def inner(self, event: ev.Applied | ev.EntryLost, now: int) -> list[fx.Effect]:
+    def _of_the_log(self, event: ev.Applied | ev.EntryLost, now: int) -> list[fx.Effect]:
         if isinstance(event.entry, entries.AttributeUpdate):
             if isinstance(event, ev.Applied) and event.entry.name == ATTRIBUTE and event.entry.value is not None:
                 self.returning.expect(event.entry.node, now)
@@ -138,7 +162,7 @@ class Judge:
             return self.arbitration.applied(event.entry, now, mine=event.mine, index=event.view_index)
         return self.arbitration.lost(event.entry, now)
 
-    def timer(self, name: str, now: int) -> list[Output]:
+    def _timer(self, name: str, now: int) -> list[Output]:
         if name == KEEP_TIMER:
             return self._keep_ends(now)
         if name == VOTERS_TIMER:
@@ -150,7 +174,7 @@ class Judge:
     def leave(self, now: int) -> list[fx.Effect]:
         return self.arbitration.leave(now)
 
-    def machine_lives(self, name: str, now: int) -> list[Output]:
+    def _machine_lives(self, name: str, now: int) -> list[Output]:
         """A sign that a peer's machine is alive without its engine."""
         self.returning.sign(name, now)
         return self._look_for_returning(now)
@@ -258,7 +282,7 @@ class Judge:
 
     # ---- a right that is gone ----------------------------------------------------------------------------------------
 
-    def situation_changed(self, before: ev.Situation, situation: ev.Situation, now: int) -> list[Output]:
+    def _situation_changed(self, before: ev.Situation, situation: ev.Situation, now: int) -> list[Output]:
         rights = situation.rights
         self.arbitration.noted(quorate=situation.synced and rights.quorate)
         out = self._voters.move(now)

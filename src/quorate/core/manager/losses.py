@@ -6,12 +6,14 @@ here alone: somebody has allowed the takeover, or the node came back.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 import msgspec
 
 from quorate.core import events as ev
 from quorate.core.arbitration.machine import Arbitration
+from quorate.core.parts import ClusterMoment, Part
+from quorate.core.replication.output import Output
 from quorate.model.ids import SECOND
 from quorate.model.messages import entries
 from quorate.model.messages.protocol import Loss
@@ -21,7 +23,11 @@ from .cluster import Cluster
 KEPT_MAX = 32
 
 
-class Losses:
+class Losses(Part):
+    """Notes the losses of nodes as this member sees them."""
+
+    EVENTS = (ev.Applied, ev.SituationChanged)
+
     def __init__(self, cluster: Cluster, arbitration: Arbitration) -> None:
         self._cluster = cluster
         self._arbitration = arbitration
@@ -36,7 +42,15 @@ class Losses:
         """Take over the losses that an earlier manager has noted."""
         self._known = {(each.node, each.boot_id, each.loss): each for each in losses}
 
-    def applied(self, event: ev.Applied, now: int) -> None:
+    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+        match event:
+            case ev.Applied():
+                self._applied(event, moment.now)
+            case ev.SituationChanged():
+                self._follow(moment.now)
+        return ()
+
+    def _applied(self, event: ev.Applied, now: int) -> None:
         entry = event.entry
         if event.rc or event.message:
             return
@@ -45,8 +59,7 @@ class Losses:
         elif isinstance(entry, entries.PeerLapsed):
             self._note(entry.node, now, lapsed_at=self._cluster.wall)
 
-    def follow(self, now: int) -> None:
-        """The situation is another one."""
+    def _follow(self, now: int) -> None:
         here = {*self._cluster.situation.online, *self._cluster.situation.graced}
         for name, _ in self._arbitration.lost_at:
             self._note(name, now)

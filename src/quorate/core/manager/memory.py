@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 
 import msgspec
 
@@ -11,8 +11,10 @@ from quorate.core import events as ev
 from quorate.core.arbitration.conditions import Presence, is_present
 from quorate.core.executor import Executor
 from quorate.core.fencing.virtual import HadQuorum, SelfFence
+from quorate.core.parts import ClusterMoment, Part
 from quorate.core.quorum.files import Counts
 from quorate.core.replication.apply import write_node_state
+from quorate.core.replication.output import Output
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.replication.stored import replayed
 from quorate.model.cib import CibError
@@ -85,8 +87,11 @@ def restore(state: ReplicatedState, stored: ev.StoredState, out: Outputs) -> Non
     state.position = max(position, found.reached or position)
 
 
-class Memory:
-    """`recall` at the start; `keep` when something of it may have changed."""
+class Memory(Part):
+    """Keeps the facts that the next manager of this boot needs: `recall` at the start, `keep` when one of them may have changed."""
+
+    EVENTS = (ev.Applied, ev.EntryLost, ev.Handled)
+    TIMERS = (FACTS_TIMER,)
 
     def __init__(
         self, cluster: Cluster, out: Outputs, *, executor: Executor, judge: Judge, losses: Losses, patience: Patience, self_fence: SelfFence
@@ -103,6 +108,18 @@ class Memory:
         self._activity_seen = 0
         self._has_resumed = False
         self._activities: tuple[entries.ActionRequest, ...] = ()
+
+    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+        match event:
+            case ev.Handled():
+                self._note_activities(moment.now)
+            case ev.Applied(entry=entries.TakeoverWord()) | ev.EntryLost(entry=entries.TakeoverWord()):
+                self.keep()  # no situation changes by a "no"
+            case ev.TimerFired():
+                self._is_due = False
+                self._activities = self._executor.activities()
+                self.keep()
+        return ()
 
     def recall(self, event: ev.Started, now: int) -> None:
         """Who is settled, whether all were seen, what runs here."""
@@ -200,7 +217,7 @@ class Memory:
 
     # ---- what runs here ---------------------------------------------------------------------------------------------
 
-    def note_activities(self, now: int) -> None:
+    def _note_activities(self, now: int) -> None:
         """A manager that is started again must know what this one was running, should it find no group."""
         if self._is_due or self._executor.activity_changes == self._activity_seen:
             return
@@ -209,8 +226,3 @@ class Memory:
             return
         self._is_due = True
         self._out.do(fx.SetTimer(name=FACTS_TIMER, at=now + FACTS_DELAY_NS))
-
-    def timer(self) -> None:
-        self._is_due = False
-        self._activities = self._executor.activities()
-        self.keep()

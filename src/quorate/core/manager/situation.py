@@ -2,15 +2,25 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 import msgspec
 
+from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration.conditions import Presence, is_present
+from quorate.core.parts import ClusterMoment, Part
 from quorate.core.quorum.rights import Known, rights
+from quorate.core.replication.output import Output
+from quorate.model.cib import reading_at
+from quorate.model.ids import SECOND
 
 from .cluster import Cluster, before_any_view
 from .judging import Judge
+from .outputs import Outputs
 from .standstill import is_accounted_for
+
+TURN_TIMER = "node-options"
 
 
 def situation_now(cluster: Cluster, judge: Judge, now: int, *, seeks_engine: bool = False, awaits_engine: bool = False) -> ev.Situation:
@@ -70,3 +80,27 @@ def _is_unrivalled(cluster: Cluster) -> bool:
         return False
     here = tuple(name for name, node_id, _ in cluster.configuration.nodes if node_id in view.nodes)
     return cluster.electorate.shuts_out(here)
+
+
+class OptionDates(Part):
+    """Wakes the manager at the next date on which a rule changes the cluster's options. Then the situation is looked at again, also if
+    nothing else happens."""
+
+    EVENTS = (ev.Handled,)
+    TIMERS = (TURN_TIMER,)
+
+    def __init__(self, cluster: Cluster, out: Outputs) -> None:
+        self._cluster = cluster
+        self._out = out
+        self._turn_at: int | None = None  # the date for which the timer is set, in wall seconds
+
+    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+        if isinstance(event, ev.TimerFired):
+            self._turn_at = None  # the wall's clock may not be there yet: then it is set anew
+            return ()
+        turn = reading_at(moment.state.cib, self._cluster.local).next_change
+        if turn != self._turn_at:
+            self._turn_at = turn
+            if turn is not None:
+                self._out.do(fx.SetTimer(name=TURN_TIMER, at=moment.now + max(1, turn - moment.wall) * SECOND))
+        return ()

@@ -10,7 +10,7 @@ alone. A node that a device or a person has called off cannot: it is not waited 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
@@ -19,9 +19,11 @@ from quorate.core.arbitration.lost_node_waits import NEVER
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.controller import failing
 from quorate.core.fencing import Fencer
+from quorate.core.parts import ClusterMoment, Part
 from quorate.core.quorum.files import told_apart
 from quorate.core.quorum.rights import Electorate
 from quorate.core.replication.apply import LAPSE
+from quorate.core.replication.output import Output
 from quorate.model.arbiters import Verdict
 from quorate.model.cib.holdings import held
 from quorate.model.ids import SECOND
@@ -51,8 +53,11 @@ def lacks_votes(situation: ev.Situation) -> bool:
     return dict(situation.rights.why).get("fence") == "votes"
 
 
-class Standstill:
-    """`now` for a status; `settle` and `timer` bring log and alerts up to date."""
+class Standstill(Part):
+    """Finds what the cluster waits for: at once for a status (`waiting`), and for log and alerts when it lasts."""
+
+    EVENTS = (ev.SituationChanged,)
+    TIMERS = (TIMER,)
 
     def __init__(self, cluster: Cluster, arbitration: Arbitration, returning: Returning, fencer: Fencer, signs: Signs) -> None:
         self._cluster = cluster
@@ -82,7 +87,10 @@ class Standstill:
         """The present waits of the cluster that have been told already."""
         return tuple(each for each in self.waiting(now) if _key(each) in self._told) if self._told else ()
 
-    def settle(self, now: int) -> list[fx.Effect]:
+    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+        return self._timer(moment.now) if isinstance(event, ev.TimerFired) else self._settle(moment.now)
+
+    def _settle(self, now: int) -> list[fx.Effect]:
         """Remember what stands, tell what is over, and look again when the youngest has stood long enough."""
         standing = {_key(each): each for each in self.waiting(now)}
         self._since = {key: self._since.get(key, now) for key in standing}
@@ -94,7 +102,7 @@ class Standstill:
         due = [since + TOLD_NS for key, since in self._since.items() if key not in self._told]
         return [*out, fx.SetTimer(name=TIMER, at=min(due))] if due else out
 
-    def timer(self, now: int) -> list[fx.Effect]:
+    def _timer(self, now: int) -> list[fx.Effect]:
         out: list[fx.Effect] = []
         for each in self.waiting(now):
             key = _key(each)
@@ -103,7 +111,7 @@ class Standstill:
                 fields = {"what": each.code, "text": in_words(each.said), "command": each.command}
                 code = "waiting" if each.stops_all else "waiting-for-one"  # of a lost node alerts tell by themselves
                 out.append(fx.Report(severity="warning", code=code, fields=fields))
-        return [*out, *self.settle(now)]
+        return [*out, *self._settle(now)]
 
     def _of_plans(self) -> Iterator[Awaited]:
         if (said := failing.said(self._cluster.state.cib, self._cluster.situation.dc)) is not None:

@@ -6,10 +6,14 @@ node waits for a reboot, nothing happens here: no timer, no entry.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 import msgspec
 
 from quorate.core import effects as fx
+from quorate.core import events as ev
 from quorate.core.controller import Controller
+from quorate.core.parts import ClusterMoment, Part
 from quorate.core.replication.guard import CLIENT
 from quorate.core.replication.output import Output
 from quorate.core.update import steps, telling, wishes
@@ -34,7 +38,12 @@ _REPORTS = {
 }  # fmt: skip
 
 
-class Updating:
+class Updating(Part):
+    """Leads an update on the DC, and tells of its steps on every member."""
+
+    EVENTS = (ev.Applied, ev.Committed, ev.Drained)
+    TIMERS = (TIMER,)
+
     def __init__(self, cluster: Cluster, controller: Controller) -> None:
         self._cluster = cluster
         self._controller = controller
@@ -79,19 +88,19 @@ class Updating:
 
     # ---- what happens -----------------------------------------------------------------------------------------------
 
-    def applied(self, entry: entries.Entry) -> None:
-        if isinstance(entry, entries.AttributeUpdate) and entry.name == WORD:
-            self._is_due = True
+    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+        match event:
+            case ev.Drained():
+                return self._look(moment.now)
+            case ev.Applied(entry=entries.AttributeUpdate(name=name)) if name == WORD:
+                self._is_due = True
+            case ev.Committed(entry=entries.Change(request=request)) if request.startswith(STEP):
+                self._is_due = True
+            case ev.TimerFired():
+                self._is_due = True
+        return ()
 
-    def committed(self, entry: entries.Entry) -> None:
-        if isinstance(entry, entries.Change) and entry.request.startswith(STEP):
-            self._is_due = True
-
-    def timer(self) -> None:
-        self._is_due = True
-
-    def settle(self, now: int) -> list[Output]:
-        """Called when nothing else is left to do for an event."""
+    def _look(self, now: int) -> list[Output]:
         cluster, situation = self._cluster, self._cluster.situation
         seen = (cluster.state.cib.configuration_changes, situation)
         if seen == self._seen and not self._is_due:

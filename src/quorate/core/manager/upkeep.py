@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from quorate.core import effects as fx
+from quorate.core import events as ev
+from quorate.core.parts import ClusterMoment, Part
 from quorate.core.replication.guard import CLIENT
 from quorate.core.replication.output import Output
 from quorate.model.messages import entries
@@ -10,9 +14,10 @@ from quorate.model.messages import entries
 from .cluster import Cluster
 
 
-class Upkeep:
-    """`settle` is called when nothing else is left to do for an event; `_look` says what is due then."""
+class Upkeep(Part):
+    """A part that keeps something in the configuration right. When nothing else is left to do, `_look` says what is due."""
 
+    EVENTS = (ev.Drained,)
     name = ""  # in the ids of its requests
 
     def __init__(self, cluster: Cluster) -> None:
@@ -20,7 +25,7 @@ class Upkeep:
         self._seen: tuple[object, ...] = ()
         self._number = 0
 
-    def settle(self) -> list[Output]:
+    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         cluster, situation = self._cluster, self._cluster.situation
         if situation.dc != cluster.node or not situation.rights.write:
             return []

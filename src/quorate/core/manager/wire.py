@@ -1,26 +1,60 @@
-"""What the engine has said of its wires and its keys: for who asks for the status."""
+"""What the engine has said of its links, keys and views: kept for the status, and reported in this node's log."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
+from quorate.core import events as ev
+from quorate.core.parts import ClusterMoment, Part
+from quorate.core.replication.output import Output
 from quorate.model.engine import group
 
+from .cluster import Cluster
+from .outputs import Outputs
 
-class Wire:
+
+class Wire(Part):
     """Keeps what the engine has last said of its links and keys. `links` has the last word on each link, by peer and name; `turns` counts
     how often one has come or gone. `status` and `keys` are None until the engine has told them."""
 
-    def __init__(self) -> None:
+    EVENTS = (group.LinkChanged, group.Diagnosis, group.EngineStatus, group.KeyState, group.ViewChanged, group.EngineGone)
+
+    def __init__(self, cluster: Cluster, out: Outputs) -> None:
+        self._cluster = cluster
+        self._out = out
         self.links: dict[tuple[int, str], group.LinkChanged] = {}
         self.turns = 0
         self.status: group.EngineStatus | None = None
         self.keys: group.KeyState | None = None
 
-    def note(self, event: group.LinkChanged | group.EngineStatus | group.KeyState) -> None:
+    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+        name_of, report = moment.name_of, self._out.report
         match event:
-            case group.LinkChanged():
-                self.links[(event.peer, event.link)] = event
+            case group.LinkChanged(peer=peer, link=link, up=is_up, cause=cause):
+                self.links[(peer, link)] = event
                 self.turns += 1
+                report("info" if is_up else "warning", "link-up" if is_up else "link-down", peer=name_of(peer), link=link, cause=cause)
+            case group.Diagnosis():
+                suspect = "" if event.peer is None else name_of(event.peer)
+                report("warning", "wire-" + event.code, peer=suspect, link=event.link or "", **event.fields)
             case group.EngineStatus():
                 self.status = event
             case group.KeyState():
                 self.keys = event
+            case group.ViewChanged():
+                self._report_view(event.view)
+            case group.EngineGone():
+                self.keys = None
+        return ()
+
+    def _report_view(self, view: group.View) -> None:
+        before, name = self._cluster.log.view, self._cluster.configuration.name_of
+        gone = sorted(set(before.members) - set(view.members)) if before is not None else []
+        self._out.report(
+            "warning" if gone else "notice",
+            "view-changed",
+            view=str(view.id),
+            nodes=" ".join(name(i) for i in view.nodes),
+            members=" ".join(name(i) for i in view.members),
+            lost=" ".join(name(i) for i in gone),
+        )

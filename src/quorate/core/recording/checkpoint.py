@@ -27,8 +27,8 @@ WIRES = {
     function.__qualname__: function
     for function in (
         Alerts._dropped, Alerts._keep, Alerts._put_question, Controller._tell_habit, Executor._log, Executor.new_call,
-        Judge._all_have, Judge._place, Judge._serves, Judge._wall, Manager._active, Manager._epoch, Manager._outdated,
-        Manager._proposal, Manager._running, Manager._serves, Manager._stop_ms, Manager._only_tells,
+        Executor.activities, Judge._all_have, Judge._place, Judge._serves, Judge._wall, Manager._active, Manager._epoch,
+        Manager._outdated, Manager._proposal, Manager._running, Manager._serves, Manager._stop_ms, Manager._only_tells,
     )
 }  # fmt: skip
 OWNERS: dict[str, type] = {owner.__name__: owner for owner in (Alerts, Controller, Executor, Judge, Manager)}

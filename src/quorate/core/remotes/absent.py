@@ -18,6 +18,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.parts import ClusterMoment, Part
 from quorate.model.cib import Cib
 from quorate.model.cib.holdings import host_of, number_in
 from quorate.model.cib.nvpairs import written_parameters
@@ -44,8 +45,11 @@ class Away(msgspec.Struct, frozen=True, kw_only=True):
     has_failed: bool
 
 
-class Absent:
-    """`handle(event, now, cib) -> effects`."""
+class Absent(Part):
+    """Calls the remote nodes that are away, and has them connected when they answer."""
+
+    EVENTS = (ev.Situation, ev.Applied, ev.RemoteHeard, ev.RemoteLost)
+    TIMERS = (TIMER,)
 
     def __init__(self, node: str, hosts: Hosts) -> None:
         self._node = node
@@ -57,7 +61,8 @@ class Absent:
         self._pauses: dict[str, int] = {}  # by name: how long the next pause is
         self._not_before: dict[str, int] = {}
 
-    def handle(self, event: ev.Outer | ev.Inner, now: int, cib: Cib) -> list[fx.Effect]:
+    def handle(self, event: ev.Routed, moment: ClusterMoment) -> list[fx.Effect]:
+        now = moment.now
         match event:
             case ev.Situation(synced=synced, rights=rights, dc=dc):
                 had, self._interval = self._interval, 0
@@ -68,7 +73,7 @@ class Absent:
                 return self._wait(now)
             case ev.TimerFired(name=name) if name == TIMER:
                 self._is_waiting = False
-                return self._look(now, cib)
+                return self._look(now, moment.state.cib)
             case ev.RemoteHeard(message=remote.Here()) if event.call == self._called.get(event.node, (0,))[0]:
                 return self._answers(self._called.pop(event.node)[1], now)
             case ev.RemoteLost() if event.call == self._called.get(event.node, (0,))[0]:

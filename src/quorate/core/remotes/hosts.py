@@ -19,6 +19,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.parts import Moment, Part
 from quorate.core.replication.outbox import NO_ROOM
 from quorate.model.cib import bundles
 from quorate.model.cib.remotes import is_connection
@@ -70,14 +71,24 @@ class Remote(msgspec.Struct, kw_only=True):
     unsent: list[entries.HistoryCleared] = msgspec.field(default_factory=list)
 
 
-class Hosts:
-    """`handle(event, now) -> outputs`; `run` and `kill` for the actions of connections. Timers begin with "remotes-". `epoch`: of the
-    log. `new_call`: the number of another operation on this node."""
+class Hosts(Part):
+    """Serves the connections to remote nodes; `run` and `kill` take their actions. `epoch`: of the log. `new_call`: the number of another
+    operation on this node. `activities`: what this node may be running; at the start, what the former manager of this boot was."""
 
-    def __init__(self, node: str, epoch: Callable[[], int], new_call: Callable[[], int]) -> None:
+    EVENTS = (ev.Started, ev.WallClock, ev.Situation, ev.Applied, ev.Committed, ev.EntryLost, ev.RemoteHeard, ev.RemoteLost)
+    TIMERS = (TIMER,)
+
+    def __init__(
+        self,
+        node: str,
+        epoch: Callable[[], int],
+        new_call: Callable[[], int],
+        activities: Callable[[], Sequence[entries.ActionRequest]] = tuple,
+    ) -> None:
         self.node = node
         self._epoch = epoch
         self._new_call = new_call
+        self._activities = activities
         self._remotes: dict[str, Remote] = {}
         self._out: list[Out] = []
         self._allowed = remote.Allowed(token=0, keep=False, take_over=False)
@@ -101,12 +112,14 @@ class Hosts:
         """Whether this node has a connection to it, or is making one."""
         return name in self._remotes
 
-    def handle(self, event: ev.Outer | ev.Inner, now: int) -> list[Out]:
+    def handle(self, event: ev.Routed, moment: Moment) -> list[Out]:
+        now = moment.now
         match event:
             case ev.Started() | ev.WallClock():
                 self._wall = (event.wall, now)
                 if isinstance(event, ev.Started):
                     self._incarnation = event.incarnation
+                    return self.recall(self._activities(), now)
             case ev.RemoteHeard():
                 found = self._remotes.get(event.node)
                 if found is not None and found.call == event.call:

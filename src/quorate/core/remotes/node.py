@@ -16,6 +16,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor import Executor
+from quorate.core.parts import Moment
 from quorate.model.messages import entries, remote
 
 STOP_MS = 60_000  # for stops that no graph asks for; there are none here
@@ -62,9 +63,9 @@ class RemoteNode:
 
     def handle(self, event: ev.Event, now: int) -> list[Out]:
         if isinstance(event, ev.Started):
-            self._executor.handle(event, now)
+            self._executor.handle(event, Moment(now))
             return [*self._recall(event.facts), *self._allow(NO_SESSION, now)]
-        return self._carried(self._executor.handle(event, now))
+        return self._carried(self._executor.handle(event, Moment(now)))
 
     def _recall(self, data: bytes) -> list[Out]:
         if not data:
@@ -92,7 +93,7 @@ class RemoteNode:
             # its monitors end; with which parameters a service runs is known here alone, and the next probe tells it
             self._owed = {key: result for key, result in self._owed.items() if not result.interval_ms}
             cleared = entries.HistoryCleared(request="", node=self.name, resource=None, operation="monitor", failcounts=False)
-            out += self._carried(self._executor.handle(_committed(cleared), now))
+            out += self._carried(self._executor.handle(_committed(cleared), Moment(now)))
         out += [Say(remote.Outcome(entry=result)) for result in self._owed.values()]
         if self.is_leaving:
             out.append(Say(remote.Leaving()))
@@ -106,13 +107,13 @@ class RemoteNode:
     def hears(self, message: remote.ToRemote, now: int) -> list[Out]:
         match message:
             case remote.Committed(entry=entry):
-                return self._carried(self._executor.handle(_committed(self._own(entry)), now))
+                return self._carried(self._executor.handle(_committed(self._own(entry)), Moment(now)))
             case remote.Allowed():
                 return self._allow(message, now)
             case remote.Recorded(entry=result):
                 if self._owed.get(result.key) == result:
                     del self._owed[result.key]
-                return self._carried(self._executor.handle(ev.Applied(entry=result, view_index=0, mine=True), now))
+                return self._carried(self._executor.handle(ev.Applied(entry=result, view_index=0, mine=True), Moment(now)))
             case remote.End():
                 self.host = ""
                 return [*self._allow(NO_SESSION, now), *([Leave()] if self.is_leaving else [])]
@@ -142,7 +143,7 @@ class RemoteNode:
             view=None, synced=bool(self.host), node=self.name, dc=None, online=(), graced=(), absent=(), rights=rights, boot_ids=(),
             incarnation=0,
         )  # fmt: skip
-        return self._carried(self._executor.handle(situation, now))
+        return self._carried(self._executor.handle(situation, Moment(now)))
 
     def _carried(self, effects: Sequence[fx.Effect]) -> list[Out]:
         """What is for the log goes to the host."""

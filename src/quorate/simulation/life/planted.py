@@ -11,8 +11,7 @@ import msgspec
 from quorate.core.arbitration.conditions import Presence
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.effects import CancelTimer, StopNode
-from quorate.core.manager import cluster, configuration
-from quorate.core.manager import machine as manager
+from quorate.core.manager import cluster, configuration, no_view
 from quorate.core.manager.judging import KEEP_TIMER, Judge
 from quorate.core.manager.returning import Returning
 from quorate.core.manager.settings import clients, searching, steps
@@ -104,7 +103,7 @@ def owner_not_awaited() -> list[Any]:
 
 @bug("while all change their engine, a node keeps its services for longer than the others wait", "engine-without-fencing")
 def kept_too_long() -> list[Any]:
-    return [mock.patch.object(manager, "NO_VIEW_STOP_NS", 60 * SECOND)]
+    return [mock.patch.object(no_view, "NO_VIEW_STOP_NS", 60 * SECOND)]
 
 
 @bug("a node that comes back with another engine than the others stays with it", "engine-and-power")
@@ -144,7 +143,7 @@ def arbiter_not_told() -> list[Any]:
 
 @bug("the wait for a node's own end goes on when no arbiter binds it any more", "arbiter-remove")
 def keep_timer_goes_on() -> list[Any]:
-    original = Judge.situation_changed
+    original = Judge._situation_changed
 
     def situation_changed(self: Judge, before: Any, situation: Any, now: int) -> Any:
         if self.is_bound:
@@ -158,7 +157,7 @@ def keep_timer_goes_on() -> list[Any]:
     def keep_ends(self: Judge, now: int) -> Any:
         return [] if self.keepless_since is None else [StopNode(how="reboot", cause="the right to keep is gone")]
 
-    return [mock.patch.object(Judge, "situation_changed", situation_changed), mock.patch.object(Judge, "_keep_ends", keep_ends)]
+    return [mock.patch.object(Judge, "_situation_changed", situation_changed), mock.patch.object(Judge, "_keep_ends", keep_ends)]
 
 
 def _ends_wait(output: object) -> bool:

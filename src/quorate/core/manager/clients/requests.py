@@ -7,6 +7,7 @@ through; `fence_requests` has the fencings that are asked for, `waits` who waits
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from typing import Any
 
 import msgspec
@@ -18,6 +19,7 @@ from quorate.core.arbitration.machine import Arbitration
 from quorate.core.attributes.machine import Attributes
 from quorate.core.controller import Controller
 from quorate.core.fencing import Fencer
+from quorate.core.parts import ClusterMoment, Part
 from quorate.core.remotes import rights
 from quorate.core.replication.outbox import NO_ROOM
 from quorate.core.replication.output import Output
@@ -54,7 +56,12 @@ ID_CHARACTERS_MAX = 500  # of a request: all members remember those of the last 
 _NOT_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
 
 
-class Requests:
+class Requests(Part):
+    """Takes the requests of clients, and answers them when they are done."""
+
+    EVENTS = (ev.Asked, ev.ClientGone, ev.MetadataLoaded, ev.Applied, ev.Committed, ev.EntryLost, ev.AnswersDue)
+    TIMERS = ("request-",)
+
     def __init__(
         self,
         cluster: Cluster,
@@ -90,6 +97,22 @@ class Requests:
         self._subscribers: dict[int, tuple[Any, ...]] = {}
         self._metadata: dict[str, list[tuple[int, int]]] = {}
 
+    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+        match event:
+            case ev.AnswersDue():
+                return self._answer_due(moment.now)
+            case ev.Applied() | ev.Committed() | ev.EntryLost():
+                return self._of_the_log(event, moment.now)
+            case ev.Asked():
+                return self._asked(event, moment.now)
+            case ev.ClientGone():
+                self._client_gone(event.client)
+            case ev.MetadataLoaded():
+                return self._metadata_loaded(event)
+            case ev.TimerFired():
+                return self._timer(moment.now)
+        return ()
+
     def _as_meant(self, request: protocol.Request) -> protocol.Request:
         """The request with its node as the cluster spells it (NODE1 is node1), and with times that a timer can have."""
         known = self._cluster.state.nodes
@@ -104,7 +127,7 @@ class Requests:
 
     # ---- what clients say -------------------------------------------------------------------------------------------
 
-    def asked(self, event: ev.Asked, now: int) -> list[Output]:
+    def _asked(self, event: ev.Asked, now: int) -> list[Output]:
         request = event.request
         if event.remote and rights.is_trusted(self._cluster.state.cib, event.remote):
             event = msgspec.structs.replace(event, remote="")
@@ -205,7 +228,7 @@ class Requests:
         number, sent = self._alerts.raised(request, now, self._cluster.wall, self._cluster.state)
         return [*sent, reply(event, data={"recipients": number})]
 
-    def client_gone(self, client: int) -> None:
+    def _client_gone(self, client: int) -> None:
         self._fencings.client_gone(client)
         self._open.client_gone(client)
         self._waits.client_gone(client)
@@ -216,14 +239,14 @@ class Requests:
 
     # ---- what the driver and the log say ----------------------------------------------------------------------------
 
-    def metadata_loaded(self, event: ev.MetadataLoaded) -> list[Output]:
+    def _metadata_loaded(self, event: ev.MetadataLoaded) -> list[Output]:
         rc = 0 if event.xml is not None else RC_ERROR
         return [
             fx.Answer(client=client, answer=protocol.Reply(serial=serial, rc=rc, message=event.error, data=event.xml))
             for client, serial in self._metadata.pop(event.agent, ())
         ]
 
-    def inner(self, event: ev.Applied | ev.Committed | ev.EntryLost, now: int) -> list[Output]:
+    def _of_the_log(self, event: ev.Applied | ev.Committed | ev.EntryLost, now: int) -> list[Output]:
         entry = event.entry
         self._beside.inner(event)
         if isinstance(entry, entries.FenceResult):
@@ -251,8 +274,7 @@ class Requests:
 
     # ---- what is due ------------------------------------------------------------------------------------------------
 
-    def settle(self, now: int) -> list[Output]:
-        """Answer what is due; called when nothing else is left to do for an event."""
+    def _answer_due(self, now: int) -> list[Output]:
         out = self._queries.settle(now)
         replica = self._cluster.replica
         if replica is None:
@@ -295,7 +317,7 @@ class Requests:
                 out.append(fx.Answer(client=client, answer=changed))
         return out
 
-    def timer(self, now: int) -> list[Output]:
+    def _timer(self, now: int) -> list[Output]:
         out: list[Output] = []
         for key, waiting in self._open:
             if waiting.deadline <= now:

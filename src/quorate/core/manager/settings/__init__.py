@@ -1,5 +1,5 @@
 """This node's part in the cluster's settings."""
 
-from .machine import TIMER, AgreedSettings
+from .machine import AgreedSettings
 
-__all__ = ["TIMER", "AgreedSettings"]
+__all__ = ["AgreedSettings"]

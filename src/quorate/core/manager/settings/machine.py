@@ -7,10 +7,13 @@ the change of the group layer in `switching` and `searching`.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.executor import Executor
+from quorate.core.parts import ClusterMoment, Part
 from quorate.core.replication.output import Output
 from quorate.model.engine import group
 from quorate.model.messages import entries
@@ -28,12 +31,16 @@ from .searching import Search
 from .steps import Steps
 from .switching import Switching
 
-TIMER = "settings-"
 SHOWN_MAX = 4
 
 
-class AgreedSettings:
-    """`follow` at each event before the situation is looked at, `settle` when nothing else is left to do."""
+class AgreedSettings(Part):
+    """Follows the settings that the cluster has agreed on. The manager calls `follow` before each look at the situation."""
+
+    EVENTS = (
+        ev.FileRead, ev.Applied, ev.EntryLost, ev.Drained, group.SettingsHeard, group.Reconfigured, group.ViewChanged, group.EngineGone,
+    )  # fmt: skip
+    TIMERS = ("settings-",)
 
     def __init__(self, cluster: Cluster, arbitration: Arbitration, returning: Returning, executor: Executor, signs: Signs) -> None:
         self._cluster = cluster
@@ -83,7 +90,7 @@ class AgreedSettings:
         self._cluster.configuration = self._local if agreed is None else self._local.under(agreed)
         return True
 
-    def settle(self, now: int) -> list[Output]:
+    def _settle(self, now: int) -> list[Output]:
         engines = self._switching.settle(self.agreed, self.proposal is not None, now) if self.agreed is not None else []
         told = self._tell()  # first: that a change of the engine is open is forgotten when the disk has what was agreed
         return [*told, *engines, *self._steps.lead(self.agreed, now), *self._clients.settle(self.agreed, now)]
@@ -104,16 +111,34 @@ class AgreedSettings:
 
     # ---- what is heard ----------------------------------------------------------------------------------------------
 
-    def read(self, file: Agreed) -> list[Output]:
-        """Take in this node's file, which has changed while the manager runs."""
-        return self._files.read(file, self.agreed)
+    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+        now = moment.now
+        match event:
+            case ev.Drained():
+                return self._settle(now)
+            case ev.TimerFired():
+                return [*self._clients.timer(now), *self._settle(now)]
+            case ev.FileRead():
+                return self._files.read(event.file, self.agreed)
+            case ev.Applied(entry=entries.Noted() as note):  # a member's file has changed, or the engine is to be
+                self._files.told(note)
+                self._switching.told(note)
+            case ev.EntryLost():
+                self._clients.lost(event.entry)
+            case group.SettingsHeard():
+                return self._heard(event.agreed)
+            case group.Reconfigured():
+                return self._reconfigured(event)
+            case group.ViewChanged():
+                self._files.view_changed()
+                self._search.view_changed(event.view, now)
+            case group.EngineGone():
+                self._told = None  # the next engine must be told anew
+                self._switching.engine_left()
+                self._search.engine_left()
+        return ()
 
-    def noted(self, entry: entries.Noted) -> None:
-        """A member's file has changed, or the engine is to be."""
-        self._files.told(entry)
-        self._switching.told(entry)
-
-    def heard(self, agreed: Agreed) -> list[Output]:
+    def _heard(self, agreed: Agreed) -> list[Output]:
         """Peers have newer settings and this node is in no view with them. Its engine may know by them whom to talk to; what counts here
         comes with the cluster's state. Both steps of a change have one epoch: who has only the first is behind. Who has the last may
         have lost the others before it told its engine."""
@@ -124,17 +149,7 @@ class AgreedSettings:
             return []
         return [fx.ToEngine(request=group.Reconfigure(agreed=agreed))]
 
-    def view_changed(self, view: group.View, now: int) -> None:
-        self._files.view_changed()
-        self._search.view_changed(view, now)
-
-    def engine_left(self) -> None:
-        """The next one must be told anew."""
-        self._told = None
-        self._switching.engine_left()
-        self._search.engine_left()
-
-    def reconfigured(self, event: group.Reconfigured) -> list[Output]:
+    def _reconfigured(self, event: group.Reconfigured) -> list[Output]:
         known, self.engine = self.engine, event
         if event.problem and (known is None or known.problem != event.problem):
             return [fx.Report(severity="warning", code="settings-not-active", fields={"problem": event.problem})]
@@ -147,12 +162,6 @@ class AgreedSettings:
 
     def client_gone(self, client: int) -> None:
         self._clients.client_gone(client)
-
-    def lost(self, entry: entries.Entry) -> None:
-        self._clients.lost(entry)
-
-    def timer(self, now: int) -> list[Output]:
-        return [*self._clients.timer(now), *self.settle(now)]
 
     def banners(self) -> list[Sentence]:
         """Whose file says something else than holds."""

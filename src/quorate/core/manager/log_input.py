@@ -1,0 +1,83 @@
+"""The parts that stand next to the log: one gives it the events of the engine and the disk, and one notes who serves at each entry."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from quorate.core import effects as fx
+from quorate.core import events as ev
+from quorate.core.executor import Executor
+from quorate.core.fencing.serving import Serving
+from quorate.core.parts import ClusterMoment, Part
+from quorate.core.replication.output import Output
+from quorate.model.engine import group
+from quorate.model.messages import entries
+
+from .cluster import Cluster
+from .departure import Departure
+from .memory import Memory
+
+
+class LogInput(Part):
+    """The way of events to this node's replica of the log (`core/replication`)."""
+
+    EVENTS = (group.ViewChanged, group.Delivered, group.SubmissionLost, group.FlowControl, group.EngineGone, ev.Saved)
+    TIMERS = ("replication-",)
+
+    def __init__(self, cluster: Cluster, *, departure: Departure, executor: Executor, memory: Memory) -> None:
+        self._cluster = cluster
+        self._departure = departure
+        self._executor = executor
+        self._memory = memory
+
+    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+        match event:
+            case group.Delivered() | group.ViewChanged() | group.SubmissionLost() | group.FlowControl() | group.EngineGone():
+                return self._from_engine(event, moment.now)
+            case ev.Saved():
+                return self._cluster.log.handle_saved(event)
+            case ev.TimerFired():
+                return self._cluster.log.handle_timer(event.name, moment.now)
+        return ()
+
+    def _from_engine(self, event: group.EngineEvent, now: int) -> Sequence[Output]:
+        """A node whose state turns out to be another cluster's stops what it runs, and comes back empty."""
+        replica = self._cluster.log
+        was_outcast = replica.is_outcast
+        outputs = replica.handle_engine(event, now)
+        if not replica.is_outcast or was_outcast:
+            return outputs
+        self._memory.keep()
+        incarnation = self._cluster.situation.incarnation
+        again = (fx.ToEngine(request=group.Leave()), fx.ToEngine(request=group.Join(incarnation=incarnation)))
+        then = again if self._executor.services() else ()
+        return [*outputs, *self._executor.stop_all(now, then=then, spared=self._departure.spared())]
+
+
+class OwnerNotes(Part):
+    """Keeps the fencer's record of who serves (`fencing/serving`) in step with the log. A fence race is decided by that record."""
+
+    EVENTS = (ev.Applied, group.ViewChanged, group.EngineGone, ev.Handled)
+
+    def __init__(self, cluster: Cluster, serving: Serving) -> None:
+        self._cluster = cluster
+        self._serving = serving
+
+    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+        match event:
+            case ev.Handled():
+                self._note()
+            case ev.Applied():
+                self._serving.applied(event.entry)
+            case group.ViewChanged():
+                self._serving.leave_view(self._cluster.log.all_have)
+                self._serving.enter_view(event.view.members)
+            case group.EngineGone():
+                self._serving.leave_view(self._cluster.log.all_have)
+        return ()
+
+    def _note(self) -> None:
+        """Only where two sides may both fence."""
+        cluster, replica = self._cluster, self._cluster.replica
+        if replica is not None and replica.is_synced and (cluster.electorate.shares_quorum or cluster.options.policy == "ignore"):
+            self._serving.note(replica.index, cluster.state, with_won=not replica.older_than(entries.WON_KEYS))

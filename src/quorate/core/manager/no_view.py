@@ -1,0 +1,66 @@
+"""A node that is in no view for long stops what it runs: the others may be about to take its services over."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from quorate.core import effects as fx
+from quorate.core import events as ev
+from quorate.core.executor import Executor
+from quorate.core.parts import ClusterMoment, Part
+from quorate.core.replication.output import Output
+from quorate.model.engine import group
+from quorate.model.ids import SECOND
+
+from .cluster import Cluster
+from .departure import Departure
+from .outputs import Outputs
+from .settings import AgreedSettings
+
+NO_VIEW_STOP_NS = 5 * SECOND  # without a view for so long, this node stops what it runs
+NO_VIEW_TIMER = "node-no-view"
+
+
+class NoView(Part):
+    """Counts how long this node has been without a view, and stops its services when that is too long."""
+
+    EVENTS = (ev.Started, group.ViewChanged, group.EngineGone, ev.Handled)
+    TIMERS = (NO_VIEW_TIMER,)
+
+    def __init__(self, cluster: Cluster, out: Outputs, *, departure: Departure, executor: Executor, settings: AgreedSettings) -> None:
+        self._cluster = cluster
+        self._out = out
+        self._departure = departure
+        self._executor = executor
+        self._settings = settings
+        self._since: int | None = None
+        self._timer_at: int | None = None
+
+    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+        match event:
+            case ev.Handled():
+                self._set_timer()
+            case ev.Started():
+                self._since = moment.now
+            case group.ViewChanged():
+                self._since = None
+            case group.EngineGone() if self._since is None:
+                self._since = moment.now  # an engine that ends again and again gives no new time: the others do not wait longer either
+            case ev.TimerFired():
+                return self._stop(moment.now)
+        return ()
+
+    def _set_timer(self) -> None:
+        """While all change their engine a node may be without a view for longer, and the others know."""
+        at = None if self._since is None else max(self._since + NO_VIEW_STOP_NS, self._settings.away_until)
+        if at != self._timer_at:
+            self._timer_at = at
+            self._out.do(fx.CancelTimer(name=NO_VIEW_TIMER) if at is None else fx.SetTimer(name=NO_VIEW_TIMER, at=at))
+
+    def _stop(self, now: int) -> Sequence[Output]:
+        replica, policy = self._cluster.log, self._cluster.options.policy
+        if replica.is_synced or replica.view is not None or policy in ("ignore", "freeze"):
+            return ()
+        after_ns = NO_VIEW_STOP_NS if self._since is None else now - self._since
+        self._out.report("critical", "no-view", after_s=str(after_ns // SECOND))
+        return self._executor.stop_all(now, spared=self._departure.spared())

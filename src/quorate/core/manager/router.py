@@ -1,0 +1,69 @@
+"""The router: which parts of the manager hear an event, and in which order.
+
+Each part names its own events and timers (`core/parts`). Only the order is decided here. It is one order for all events, and the effects
+of the parts follow it. So a recording is replayed exactly only while the order stays.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import get_args
+
+from quorate.core import events as ev
+from quorate.core.alerts import Alerts
+from quorate.core.attributes.machine import Attributes
+from quorate.core.controller import Controller
+from quorate.core.executor import Executor
+from quorate.core.fencing import Fencer
+from quorate.core.parts import Part
+from quorate.core.remotes import Absent, Hosts
+
+from .clients import Requests
+from .departure import Departure
+from .judging import Judge
+from .log_input import LogInput, OwnerNotes
+from .losses import Losses
+from .members import Members
+from .memory import Memory
+from .no_view import NoView
+from .safety import Safety
+from .settings import AgreedSettings
+from .situation import OptionDates
+from .standstill import Standstill
+from .updating import Updating
+from .wire import Wire
+
+PARTS: Mapping[str, type[Part]] = {  # by the attribute of the manager
+    "link_facts": Wire,
+    "requests": Requests,
+    "judge": Judge,
+    "safety": Safety,
+    "members": Members,
+    "settings": AgreedSettings,
+    "updating": Updating,
+    "departure": Departure,
+    "attributes": Attributes,
+    "executor": Executor,
+    "hosts": Hosts,  # after the executor, which says at the start what was connected
+    "absent": Absent,
+    "owner_notes": OwnerNotes,
+    "fencer": Fencer,  # before the controller, which asks it for fencings in the same situation
+    "controller": Controller,
+    "alerts": Alerts,
+    "standstill": Standstill,
+    "losses": Losses,
+    "restart_facts": Memory,  # after all whose facts it keeps
+    "option_dates": OptionDates,
+    "no_view": NoView,
+    "log_input": LogInput,  # last: the others still need the view that ends
+}
+
+_BY_EVENT = {kind: tuple(name for name, part in PARTS.items() if kind in part.EVENTS) for kind in get_args(ev.Routed)}
+_BY_TIMER = tuple((part.TIMERS, name) for name, part in PARTS.items() if part.TIMERS)
+
+
+def receivers(event: ev.Routed) -> tuple[str, ...]:
+    """The names of the parts that hear the event, in their order."""
+    if isinstance(event, ev.TimerFired):
+        return tuple(name for prefixes, name in _BY_TIMER if event.name.startswith(prefixes))
+    return _BY_EVENT[type(event)]

@@ -1,0 +1,38 @@
+"""Every event and every timer of the manager reaches a part."""
+
+from __future__ import annotations
+
+import ast
+from pathlib import Path
+from typing import get_args
+
+import quorate.core
+from quorate.core import events as ev
+from quorate.core.manager import Manager, ManagerConfiguration
+from quorate.core.manager.router import PARTS, receivers
+from quorate.core.parts import Part
+
+CORE = Path(quorate.core.__file__).parent
+PACKAGES = ("alerts", "attributes", "controller", "executor", "fencing", "manager", "remotes", "replication")
+
+
+def test_the_table_has_all_parts_of_a_manager() -> None:
+    manager = Manager(ManagerConfiguration(cluster="c", node="n1", nodes=(("n1", 1, 1),)))
+    assert {name: type(part) for name, part in vars(manager).items() if isinstance(part, Part)} == PARTS
+
+
+def test_every_event_is_heard_by_a_part() -> None:
+    heard = {kind for part in PARTS.values() for kind in part.EVENTS}
+    assert set(get_args(ev.Routed)) - heard == {ev.FromEngine, ev.TimerFired}, "the one is unwrapped, the other goes by its name"
+
+
+def test_every_timer_is_heard_by_exactly_one_part() -> None:
+    names = {
+        line.value.value
+        for package in PACKAGES
+        for path in (CORE / package).rglob("*.py")
+        for line in ast.parse(path.read_text()).body
+        if isinstance(line, ast.Assign) and isinstance(line.value, ast.Constant) and ast.unparse(line.targets[0]).endswith("TIMER")
+    }
+    assert len(names) > 30
+    assert [name for name in names if len(receivers(ev.TimerFired(name=str(name)))) != 1] == []
