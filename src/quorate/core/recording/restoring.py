@@ -9,6 +9,7 @@ import msgspec
 from quorate.core.manager import Manager
 from quorate.model.cib import Cib, CibError
 from quorate.model.cib.document import parse_fragment
+from quorate.model.node_names import ByNodeName
 from quorate.model.sentences import say
 
 from .checkpoint import OWNERS, WIRES, Checkpoint, Document, Text, Wire
@@ -44,7 +45,7 @@ def restore(data: bytes) -> Manager:
             raise CheckpointError(say("recordings.no-document"))
         return documents[number]
 
-    manager = Reader(checkpoint.manager, {Wire: wire, Document: document}).read()
+    manager = Reader(checkpoint.manager, {Wire: wire, Document: document, ByNodeName: ByNodeName}).read()
     if not isinstance(manager, Manager):
         raise CheckpointError(say("recordings.no-manager", kind=type(manager).__name__))
     try:
