@@ -22,7 +22,7 @@ from quorate.core.access import changes
 from quorate.core.replication.apply import operation_of
 from quorate.core.replication.guard import guarded
 from quorate.model.cib import Cib
-from quorate.model.messages.entries import Change
+from quorate.model.entries import Change
 
 TIMES = 4
 EMPTY = (

@@ -14,9 +14,9 @@ from quorate.console.reading.look import look
 from quorate.console.reading.status import status as console_status
 from quorate.core.doctor import Machine, Running, examine
 from quorate.model.cib import Cib
-from quorate.model.fencing.record import Tried
 from quorate.model.messages.courier import Problem
 from quorate.model.messages.protocol import StatusReply
+from quorate.model.state.fencings import Tried
 from quorate.model.zones import UTC, LocalTime
 from quorate.tools.doctor import text as doctor_text
 from quorate.tools.doctor.gathering import Gathered

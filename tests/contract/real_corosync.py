@@ -20,9 +20,9 @@ from quorate.host import clock
 from quorate.host.engine.adapters.corosync import is_installed
 from quorate.model.engine import group
 from quorate.model.files import authkey
-from quorate.model.files import corosync as corosync_conf
 from quorate.model.ids import SECOND
 from quorate.model.settings import Node, Quorum, Settings, UdpLink
+from quorate.model.settings import corosync as corosync_conf
 from quorate.model.settings.agreed import Agreed
 
 from .real_engines import RealCluster, RealNode

@@ -13,10 +13,10 @@ from quorate.host.arbiters import open_driver
 from quorate.host.manager import link_watch
 from quorate.host.manager.link_watch import LinkWatch
 from quorate.host.probes import ProbeError, echo, interface, neighbour
+from quorate.model import network as packets
 from quorate.model.arbiters import ArbiterAnswer, Verdict
 from quorate.model.engine import group
 from quorate.model.ids import NodeId
-from quorate.model.network import echo as packets
 from quorate.model.settings import Settings
 from tests.unit.arbiters.surroundings import arbiter, look, surroundings
 from tests.unit.first_settings import first_settings

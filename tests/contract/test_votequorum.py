@@ -15,8 +15,8 @@ import pytest
 
 from quorate.model.arbiters import Arbiter
 from quorate.model.engine import group
-from quorate.model.files.corosync_change import plan
 from quorate.model.settings import Quorum, Settings
+from quorate.model.settings.corosync_change import plan
 
 from . import real_corosync
 from .real_corosync import ARBITER, PATH, CorosyncDriver, run

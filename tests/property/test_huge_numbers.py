@@ -10,9 +10,8 @@ from quorate.model.fencing.devices import read_devices
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.options.cluster import CLUSTER_OPTIONS
-from quorate.model.options.fencing import FENCING_OPTIONS
 from quorate.model.options.option import OptionError
-from quorate.model.options.resource import OPERATION_OPTIONS, RESOURCE_OPTIONS
+from quorate.model.options.resource import FENCING_OPTIONS, OPERATION_OPTIONS, RESOURCE_OPTIONS
 from quorate.model.time import parse_interval_ms
 from quorate.model.values import INTEGER_MAX, parse_integer, parse_score
 from quorate.simulation.life.cluster import Cluster

@@ -7,7 +7,7 @@ from ipaddress import IPv4Address, IPv6Address
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.model.network import echo, neighbours
+from quorate.model import network
 
 versions = st.sampled_from((4, 6))
 numbers = st.integers(0, 65_535)
@@ -17,55 +17,55 @@ macs = st.binary(min_size=6, max_size=6).map(lambda mac: bytes((mac[0] & 0xFE | 
 def as_reply(version: int, request: bytes) -> bytes:
     """What an honest machine makes of a request."""
     head = bytes(({4: 0, 6: 129}[version], 0)) + b"\0\0" + request[4:]
-    check = echo.checksum(head) if version == 4 else 0
+    check = network.checksum(head) if version == 4 else 0
     return head[:2] + check.to_bytes(2, "big") + head[4:]
 
 
 @given(versions, numbers, numbers, st.binary(max_size=64), st.booleans())
 def test_an_honest_reply_is_read_whole(version: int, identifier: int, sequence: int, payload: bytes, raw: bool) -> None:
-    packet = as_reply(version, echo.request(version, identifier, sequence, payload))
+    packet = as_reply(version, network.request(version, identifier, sequence, payload))
     has_header = raw and version == 4
     if has_header:
         packet = bytes((0x46,)) + bytes(8) + b"\x01" + bytes(14) + packet  # with an option of four bytes
-    read = echo.parse_reply(version, packet, has_ip_header=has_header)
-    assert read == echo.Reply(identifier=identifier, sequence=sequence, payload=payload)
+    read = network.parse_reply(version, packet, has_ip_header=has_header)
+    assert read == network.Reply(identifier=identifier, sequence=sequence, payload=payload)
 
 
 @given(versions, st.binary(max_size=200), st.booleans())
 def test_any_bytes_are_a_reply_or_none(version: int, packet: bytes, raw: bool) -> None:
-    read = echo.parse_reply(version, packet, has_ip_header=raw)
+    read = network.parse_reply(version, packet, has_ip_header=raw)
     assert read is None or read.payload == packet[-len(read.payload) :] or not read.payload
 
 
 @given(numbers, numbers, st.binary(min_size=8, max_size=8), st.integers(0, 127), st.integers(1, 255))
 def test_a_damaged_ipv4_reply_is_refused(identifier: int, sequence: int, payload: bytes, place: int, by: int) -> None:
-    packet = bytearray(as_reply(4, echo.request(4, identifier, sequence, payload)))
+    packet = bytearray(as_reply(4, network.request(4, identifier, sequence, payload)))
     packet[place % len(packet)] ^= by
-    assert echo.parse_reply(4, bytes(packet)) is None
+    assert network.parse_reply(4, bytes(packet)) is None
 
 
 def test_our_own_requests_are_no_replies() -> None:
-    assert echo.parse_reply(4, echo.request(4, 1, 1, b"x")) is None
-    assert echo.parse_reply(6, echo.request(6, 1, 1, b"x")) is None
+    assert network.parse_reply(4, network.request(4, 1, 1, b"x")) is None
+    assert network.parse_reply(6, network.request(6, 1, 1, b"x")) is None
 
 
 @given(macs, st.ip_addresses(v=4), st.ip_addresses(v=4), st.binary(max_size=20))
 def test_arp_answers_are_read_and_probes_claim_nothing(
     mac: bytes, own: IPv4Address, target: IPv4Address, tail: bytes
 ) -> None:
-    frame = bytearray(neighbours.arp_request(mac, str(own), str(target)) + tail)
-    asked = neighbours.parse_arp(bytes(frame))
+    frame = bytearray(network.arp_request(mac, str(own), str(target)) + tail)
+    asked = network.parse_arp(bytes(frame))
     if int(own) == 0:
         assert asked is None
     else:
-        assert asked == neighbours.Holder(address=str(own), mac=mac.hex(":"), is_reply=False)
+        assert asked == network.Holder(address=str(own), mac=mac.hex(":"), is_reply=False)
         frame[21] = 2
-        assert neighbours.parse_arp(bytes(frame)) == neighbours.Holder(address=str(own), mac=mac.hex(":"))
+        assert network.parse_arp(bytes(frame)) == network.Holder(address=str(own), mac=mac.hex(":"))
 
 
 @given(st.binary(max_size=100))
 def test_any_frame_is_arp_or_none(frame: bytes) -> None:
-    read = neighbours.parse_arp(frame)
+    read = network.parse_arp(frame)
     assert read is None or (len(frame) >= 42 and frame[12:14] == b"\x08\x06")
 
 
@@ -76,14 +76,14 @@ def test_advertisements_are_believed_from_this_network_only(
     message = bytes((136, 0)) + bytes(6) + target.packed
     for other in others:
         message += bytes((14, 1)) + other
-    read = neighbours.parse_advertisement(message + bytes((2, 1)) + mac, hops)
+    read = network.parse_advertisement(message + bytes((2, 1)) + mac, hops)
     if hops == 255 and not target.is_multicast:
-        assert read == neighbours.Holder(address=str(target), mac=mac.hex(":"))
+        assert read == network.Holder(address=str(target), mac=mac.hex(":"))
     else:
         assert read is None
 
 
 @given(st.binary(max_size=120))
 def test_any_message_is_an_advertisement_or_none(tail: bytes) -> None:
-    read = neighbours.parse_advertisement(bytes((136, 0)) + tail, 255)
+    read = network.parse_advertisement(bytes((136, 0)) + tail, 255)
     assert read is None or len(tail) >= 30

@@ -9,8 +9,8 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.core.manager.signs import ATTRIBUTE, Sign, written
+from quorate.model.entries import Position
 from quorate.model.ids import SECOND
-from quorate.model.messages.entries import Position
 from quorate.simulation.campaign import ALL_FAULTS, hunt, plan_for, run_seed
 from quorate.simulation.cluster import LINKS, SimulatedCluster
 from quorate.simulation.mutants import MUTANTS

@@ -17,9 +17,10 @@ from quorate.core import events as ev
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.recording import moments
 from quorate.host.manager.recorder import Recorder
+from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.ids import SECOND
-from quorate.model.messages import courier, entries, protocol
+from quorate.model.messages import courier, protocol
 from quorate.model.settings.agreed import SET, Agreed
 from quorate.model.state.recording import opened
 from quorate.simulation.cluster import SimulatedCluster

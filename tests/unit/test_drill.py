@@ -24,13 +24,13 @@ from quorate.host.readiness import machine, paths
 from quorate.host.readiness.reach import Reach, Reached
 from quorate.model.cib import Cib
 from quorate.model.cib.detour import detour
-from quorate.model.fencing.record import Tried
 from quorate.model.messages.courier import encode
 from quorate.model.messages.protocol import NodeFacts, StatusReply
 from quorate.model.readiness import Fact, Readiness, Told
 from quorate.model.rules import RuleInput, evaluate_rule
 from quorate.model.sentences import say
 from quorate.model.state.drills import BYTES_MAX, Check, Drill, KeepDrills, Lack, Record, parse, render
+from quorate.model.state.fencings import Tried
 from quorate.model.words import fields_of, table
 from quorate.tools.failure import CommandFailed
 

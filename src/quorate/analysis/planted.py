@@ -32,9 +32,9 @@ from quorate.core.update import sight, steps, updater
 from quorate.model.cib import status
 from quorate.model.cib.detour import detour
 from quorate.model.cib.remotes import remote_names
+from quorate.model.entries import ActionResult, HistoryCleared
 from quorate.model.fencing import devices
 from quorate.model.graph import ActionKind
-from quorate.model.messages.entries import ActionResult, HistoryCleared
 from quorate.model.rules import evaluate_rule
 from quorate.model.update import Run, Step
 from quorate.simulation.daily import drill_acts

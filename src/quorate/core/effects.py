@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING, Union
 
 import msgspec
 
-from quorate.model import alerts
+from quorate.model import alerts, entries
 from quorate.model.arbiters import Question
 from quorate.model.engine import group
-from quorate.model.messages import entries, protocol, remote
+from quorate.model.messages import protocol, remote
 from quorate.model.settings.agreed import Agreed
-from quorate.model.state.lineages import Reaches, comment
+from quorate.model.state.history import Reaches, comment
 
 if TYPE_CHECKING:
     from quorate.model.cib import Cib

@@ -6,12 +6,12 @@ from typing import Literal, Union
 
 import msgspec
 
-from quorate.model import alerts
+from quorate.model import alerts, entries
 from quorate.model.agents.waits import Look
 from quorate.model.arbiters import ArbiterAnswer
 from quorate.model.engine import group
 from quorate.model.graph import Graph
-from quorate.model.messages import entries, protocol, remote
+from quorate.model.messages import protocol, remote
 from quorate.model.sentences import Said, Sentence
 from quorate.model.settings.agreed import Agreed
 from quorate.model.zones import UTC, Zone

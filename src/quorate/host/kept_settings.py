@@ -15,9 +15,8 @@ from quorate import atomic_file
 from quorate.host.places import PlaceError, load_settings, places
 from quorate.host.settings_file import bring_in_line
 from quorate.model.settings import SerialLink, Settings
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import Agreed, NewerFormat, packed, unpacked
 from quorate.model.settings.options import ENGINES
-from quorate.model.settings.stored import NewerFormat, packed, unpacked
 
 NAME = "settings"
 PASSED = "settings.passed"  # what an edited quorate.toml said when something else was agreed: nobody's wish any more

@@ -11,9 +11,9 @@ import os
 import stat
 from pathlib import Path
 
-from quorate.model.files import authkey, corosync, remote_key
+from quorate.model.files import authkey, remote_key
 from quorate.model.sentences import Said, say, with_remedy
-from quorate.model.settings import Settings
+from quorate.model.settings import Settings, corosync
 
 
 def load_keys(path: Path) -> tuple[authkey.AuthKey, ...]:

@@ -11,9 +11,9 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 from quorate import atomic_file, directories
-from quorate.model.cib.secrets import ALTERED, MARK, SECRETS_MAX, VALUE_BYTES_MAX, Secret, digest, problem_of
+from quorate.model.secrets import ALTERED, MARK, SECRETS_MAX, VALUE_BYTES_MAX, Secret, digest, problem_of
 from quorate.model.sentences import say, with_remedy
-from quorate.model.words.errors import SaidError
+from quorate.model.words import SaidError
 
 DIRECTORY = "secrets"
 _SIGN, _GONE, _NEW = ".sign", ".gone", ".new"

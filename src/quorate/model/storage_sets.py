@@ -14,7 +14,7 @@ import msgspec
 from lxml import etree
 
 from .cib.nvpairs import written_parameters
-from .cib.scores import score
+from .values import score
 
 Element = etree._Element
 RAID, FRONT, PORT, ETHMONITOR, MIRROR = "makeRAID", "VolumeFront", "NetworkPort", "ethmonitor", "drbd"  # agents' types

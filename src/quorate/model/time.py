@@ -15,7 +15,7 @@ from typing import NamedTuple
 from .patterns import lazy_pattern
 from .sentences import Sentence, say
 from .values import parse_integer
-from .words.errors import SaidError
+from .words import SaidError
 from .zones import UTC, LocalTime, Zone, fixed, zone_of
 
 EPOCH_DAY = datetime.date(1970, 1, 1).toordinal()

@@ -21,7 +21,7 @@ from quorate.host.places import Places
 from quorate.host.secrets import SecretStore
 from quorate.host.web.certificate import Pair, is_due, make
 from quorate.host.web.names import address_of, names_of
-from quorate.model.cib.secrets import Secret
+from quorate.model.secrets import Secret
 from quorate.model.settings import Settings
 from quorate.model.state.console import (
     AUTHORITY,

@@ -24,9 +24,9 @@ from quorate.host.sockets import listen, listen_for_group
 from quorate.host.sockets.credentials import GROUP, group_id
 from quorate.host.sockets.late_group import LateGroup
 from quorate.model import settings
-from quorate.model.cib.secrets import Secret
 from quorate.model.messages import courier
 from quorate.model.messages.courier import Errand, Outcome
+from quorate.model.secrets import Secret
 
 from .open_requests import OpenPeerRequests, pieces_of
 from .work import Worker

@@ -11,14 +11,14 @@ from quorate.host.places import PlaceError
 from quorate.host.secrets import SecretError, SecretStore
 from quorate.host.settings_file import bring_in_line
 from quorate.model.messages import courier
+from quorate.model.messages.courier import Fit, Fitness, Follow, SeeOut
 from quorate.model.readiness import CouldStart
 from quorate.model.sentences import say
 from quorate.model.settings import SettingsError
 from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.fitness import Fit, Fitness, Follow, SeeOut
 from quorate.model.state.drills import KeepDrills
 from quorate.model.state.history import TakeFork
-from quorate.model.words.errors import said_by
+from quorate.model.words import said_by
 from quorate.tools.changes.fitness import fitness
 from quorate.tools.changes.leave import see_out
 from quorate.tools.doctor import gathering

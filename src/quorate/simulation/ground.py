@@ -12,7 +12,7 @@ import traceback
 import msgspec
 
 from quorate.model import alerts as alert_model
-from quorate.model.messages.entries import Position
+from quorate.model.entries import Position
 from quorate.model.settings.agreed import Agreed
 
 DISK_DELAY_NS = (200_000, 4_000_000)

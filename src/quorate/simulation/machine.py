@@ -22,9 +22,9 @@ from quorate.core.messaging.configuration import EngineConfiguration
 from quorate.core.messaging.engine import HeartbeatEngine
 from quorate.model.arbiters import ArbiterAnswer
 from quorate.model.engine import group
+from quorate.model.entries import Position
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
 from quorate.model.messages import protocol
-from quorate.model.messages.entries import Position
 from quorate.model.settings.agreed import Agreed
 
 from .ground import Disk, Machine, Running

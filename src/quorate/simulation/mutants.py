@@ -21,9 +21,9 @@ from quorate.core.replication import disk
 from quorate.core.replication import establish as establish_module
 from quorate.core.replication import machine as log
 from quorate.core.replication import plan as plan_module
+from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.engine import group
-from quorate.model.messages import entries
 
 
 class Mutant(msgspec.Struct, frozen=True, kw_only=True):

@@ -15,9 +15,9 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.remotes import RemoteNode
 from quorate.core.remotes.node import Leave, Out, Say
+from quorate.model.entries import Position
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol, remote
-from quorate.model.messages.entries import Position
 
 from .process import START_NS, Process
 from .stage_node import Audience, StageMachine, StageNode

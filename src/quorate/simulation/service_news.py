@@ -28,8 +28,8 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor import Executor
 from quorate.core.parts import Moment
+from quorate.model.entries import ActionCancel, ActionRequest, ActionResult, Entry
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.messages.entries import ActionCancel, ActionRequest, ActionResult, Entry
 
 NODE = "a"
 LENGTH_NS = 600 * SECOND

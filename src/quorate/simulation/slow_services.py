@@ -24,8 +24,8 @@ from quorate.core import events as ev
 from quorate.core.executor import Executor
 from quorate.core.parts import Moment
 from quorate.model.agents.waits import Device, Look, Place, Process, Socket
+from quorate.model.entries import ActionRequest, ActionResult
 from quorate.model.ids import SECOND
-from quorate.model.messages.entries import ActionRequest, ActionResult
 
 from .service_news import NODE, NOTHING, RIGHTS, Broken
 

@@ -15,9 +15,9 @@ from quorate.core import effects as fx
 from quorate.core.manager import ManagerConfiguration
 from quorate.model.arbiters import ArbiterAnswer, Question
 from quorate.model.engine import wire
+from quorate.model.entries import Position
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
 from quorate.model.messages import protocol
-from quorate.model.messages.entries import Position
 from quorate.model.node_names import as_known
 from quorate.model.settings import Settings
 

@@ -19,10 +19,10 @@ from quorate.host import clock
 from quorate.model.agents import AgentError
 from quorate.model.cib import Cib, CibError, options_at
 from quorate.model.fencing.devices import node_attributes, parse_agent, read_devices, topology
-from quorate.model.fencing.record import MANUAL
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence
+from quorate.model.state.fencings import MANUAL
 from quorate.model.store import won
 
 from .holdup import holdup

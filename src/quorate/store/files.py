@@ -19,8 +19,7 @@ from pathlib import Path
 import msgspec
 
 from quorate import atomic_file, directories
-from quorate.model.store.entries import REQUEST_BYTES_MAX
-from quorate.model.store.image import Image, Record, decode_image, decode_record, encode, replayed
+from quorate.model.store.entries import REQUEST_BYTES_MAX, Image, Record, decode_image, decode_record, encode, replayed
 
 _MAGIC = b"quorate store 1\n"
 _HEADER = struct.Struct(">II")  # length, checksum

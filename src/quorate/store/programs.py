@@ -18,7 +18,7 @@ from quorate.core.store.machine import Store
 from quorate.model.sentences import Sentence
 from quorate.model.store import requests
 from quorate.model.store.entries import REQUEST_BYTES_MAX, Event
-from quorate.model.store.keys import is_under
+from quorate.model.store.requests import is_under
 
 from .watching import Changes
 

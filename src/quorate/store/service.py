@@ -35,7 +35,7 @@ from quorate.model.ids import SECOND
 from quorate.model.sentences import Said, say
 from quorate.model.store import backup, between, requests
 from quorate.model.store.backup import values_of
-from quorate.model.store.image import Image, Mark
+from quorate.model.store.entries import Image, Mark
 
 from .facts import Follower
 from .files import Files

@@ -16,7 +16,7 @@ from quorate.core.store.effects import Replace, Save
 from quorate.core.store.events import NotSaved, Saved
 from quorate.host import clock
 from quorate.model.ids import SECOND
-from quorate.model.store.image import Record
+from quorate.model.store.entries import Record
 
 from .files import Writer
 

@@ -10,8 +10,8 @@ from collections.abc import Callable, Mapping
 import msgspec
 
 from quorate import frames
-from quorate.model.cib.secrets import Secret
 from quorate.model.messages import courier
+from quorate.model.secrets import Secret
 
 from .client import run_dir
 from .failure import CommandFailed, Exit

@@ -16,9 +16,10 @@ import msgspec
 import pytest
 
 from quorate.core import effects as fx
+from quorate.model import entries
 from quorate.model.graph import Action, Synapse
 from quorate.model.ids import MILLISECOND
-from quorate.model.messages import entries, protocol
+from quorate.model.messages import protocol
 from tests.unit.controller.bench import (
     RIGHTS,
     Bench,

@@ -7,7 +7,7 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.host.secrets import SecretStore
-from quorate.model.cib.secrets import Secret
+from quorate.model.secrets import Secret
 
 from .conftest import AgentRig, agent
 

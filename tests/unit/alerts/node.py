@@ -14,10 +14,10 @@ from quorate.core.parts import ClusterMoment
 from quorate.core.quorum.rights import NO_RIGHTS
 from quorate.core.replication.state import FenceState, ReplicatedState
 from quorate.model import alerts as model
+from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.engine import group
 from quorate.model.ids import SECOND, ViewId
-from quorate.model.messages import entries
 
 WALL = 1_700_000_000
 STORED = ev.StoredState(promised=0, position=entries.Position(0, 0), cib=None)

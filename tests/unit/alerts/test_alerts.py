@@ -9,10 +9,11 @@ from quorate.core.alerts.queue import LANE_MAX, RUNNING_MAX
 from quorate.core.arbitration.conditions import Presence
 from quorate.core.replication.state import FenceState
 from quorate.model import alerts as model
+from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.handovers import ATTRIBUTE
 from quorate.model.cib.private import set_private
-from quorate.model.messages import entries, protocol
+from quorate.model.messages import protocol
 
 from .node import Node, action, pairs, restarted
 

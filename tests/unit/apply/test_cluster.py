@@ -11,10 +11,10 @@ from lxml import etree
 
 from quorate.model.cib import Cib, Operation, apply
 from quorate.model.messages import protocol
+from quorate.model.messages.courier import Fitness
 from quorate.model.messages.settings import NodeSettings, SettingsChange, SettingsQuery, SettingsReply
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.fitness import Fitness
 from quorate.tools.changes.cluster import Answers, Cluster
 from tests.unit.tools.fake_manager import FakeManager
 

@@ -12,9 +12,9 @@ from quorate.core import events as ev
 from quorate.core.arbitration.machine import Arbitration, Facts, LostNode
 from quorate.core.quorum import agreement
 from quorate.core.quorum.rights import Electorate
+from quorate.model import entries
 from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Operation, Question, Verdict
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.messages import entries
 from quorate.model.settings import Quorum
 from quorate.model.settings.agreed import Agreed
 from tests.rig import Rig

@@ -11,8 +11,8 @@ from quorate.core import effects as fx
 from quorate.core.arbitration.machine import Arbitration, Facts, LostNode
 from quorate.core.quorum.rights import Electorate
 from quorate.model.arbiters import Arbiter, Operation
+from quorate.model.entries import ArbiterGrant
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.messages.entries import ArbiterGrant
 from quorate.simulation.arbiters import ArbiterModel
 
 LOCK = Arbiter(name="lock", kind="lock", hold=True)

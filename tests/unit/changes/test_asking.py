@@ -7,10 +7,10 @@ from types import SimpleNamespace
 import pytest
 
 from quorate.model.messages import courier
+from quorate.model.messages.courier import Follow
 from quorate.model.sentences import Sentence
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.fitness import Follow
 from quorate.tools.changes import cluster
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.setup.init import first_configuration

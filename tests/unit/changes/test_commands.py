@@ -11,10 +11,10 @@ from click.testing import CliRunner, Result
 
 from quorate import command
 from quorate.model.messages import courier, protocol
+from quorate.model.messages.courier import Fitness, SeeOut
 from quorate.model.messages.settings import NodeSettings, SettingsReply
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.fitness import Fitness, SeeOut
 from quorate.tools.changes import leave, proposal, tables
 from quorate.tools.changes.cluster import Answers
 from quorate.tools.failure import CommandFailed, Exit

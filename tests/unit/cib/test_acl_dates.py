@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.replication.apply import operation_of
+from quorate.model import entries
 from quorate.model.cib import Cib, apply
-from quorate.model.messages import entries
 
 TEXT = b"""<cib validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0"><configuration><crm_config>
 <cluster_property_set id="o"><rule id="r" score="0"><date_expression id="e" operation="gt" start="1970-01-01 01:00:00Z"/></rule>

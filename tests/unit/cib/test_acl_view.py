@@ -7,8 +7,8 @@ import time
 import pytest
 from lxml import etree
 
-from quorate.model.cib import Cib, Operation, acl, acl_searches
-from quorate.model.cib.acl_trial import check
+from quorate.core.access.changes import check
+from quorate.model.cib import Cib, Operation, acl
 
 HEAD = '<cib epoch="3" num_updates="0" admin_epoch="0" validate-with="pacemaker-3.9"><!-- top --><configuration>'
 OPTIONS = '<crm_config><cluster_property_set id="o"><nvpair id="o-a" name="enable-acl" value="true"/></cluster_property_set></crm_config>'
@@ -94,13 +94,13 @@ NOT_EVALUATED = [
 def test_searches_that_every_node_does(xpath: str) -> None:
     cib = document()
     by_libxml = [cib.root] if xpath == "/" else list(cib.root.xpath(xpath))
-    assert acl_searches.is_evaluated(xpath) and acl_searches.found(cib.root, xpath) == by_libxml
+    assert acl.is_evaluated(xpath) and acl.found(cib.root, xpath) == by_libxml
 
 
 @pytest.mark.parametrize("xpath", NOT_EVALUATED)
 def test_what_cannot_be_evaluated_grants_nothing_and_denies_everything(xpath: str) -> None:
     search = xpath.replace("'", "&apos;").replace(">", "&gt;")
-    assert not acl_searches.is_evaluated(xpath)
+    assert not acl.is_evaluated(xpath)
     assert acl.readable(document(f'read xpath="{search}"'), "eve") is None
     for attribute in ("", ' attribute="value"'):
         deeper = ('read xpath="//resources"', 'read object-type="nvpair" attribute="name"')

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
+from quorate.core.access.changes import check
 from quorate.model.cib import (
     Cib,
     CibError,
@@ -20,11 +21,10 @@ from quorate.model.cib import (
     query_paths,
     validate,
 )
-from quorate.model.cib.acl_trial import check
 from quorate.model.cib.nvpairs import cluster_options_place, set_pair
-from quorate.model.cib.scores import expand_score, score
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
+from quorate.model.values import expand_score, score
 
 RICH = (Path(__file__).parents[2] / "golden" / "cib" / "rich.xml").read_bytes()
 

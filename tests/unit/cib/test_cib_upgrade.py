@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.model.cib import Cib, Operation, apply, validate
-from quorate.model.cib.upgrade import generation
+from quorate.model.cib.schema import generation
 
 OLD = b"""<cib validate-with="pacemaker-1.3" epoch="3" num_updates="2" admin_epoch="0"><configuration>
 <crm_config><cluster_property_set id="s"><nvpair id="s-1" name="no_quorum_policy" value="stop"/></cluster_property_set></crm_config>

@@ -12,8 +12,9 @@ from quorate.console.manager import LiveCluster
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.frames import frame
+from quorate.model import entries
 from quorate.model.cib import operation_digest, status
-from quorate.model.messages import entries, protocol
+from quorate.model.messages import protocol
 from tests.unit.manager.test_fates import Several
 from tests.unit.manager.test_judging import WithArbiters
 

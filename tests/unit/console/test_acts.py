@@ -17,8 +17,9 @@ from quorate.console.live.visible_status import VisibleStatus
 from quorate.console.manager import LiveCluster
 from quorate.console.reading.status import digest
 from quorate.core.replication.state import FenceState
+from quorate.model import entries
 from quorate.model.cib import Cib
-from quorate.model.messages import entries, protocol
+from quorate.model.messages import protocol
 from quorate.model.zones import UTC, LocalTime
 from quorate.simulation.life.cluster import first_settings
 from tests.unit.manager.test_judging import PERSON

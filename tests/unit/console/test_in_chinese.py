@@ -20,8 +20,8 @@ from quorate.console.reading.why import why
 from quorate.console.values import Fault, Proof, TimeLine, Why
 from quorate.core.events import AgentExited
 from quorate.core.executor.results import outcome
-from quorate.model.cib.exit_reasons import attribute
-from quorate.model.messages import entries
+from quorate.model import entries
+from quorate.model.cib.status_marks import attribute
 from quorate.model.messages.protocol import ArbiterState, FenceRecord, Loss, StatusReply
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.words import fields_of, in_words, table

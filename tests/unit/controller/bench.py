@@ -19,11 +19,11 @@ from quorate.core.fencing import Fencer
 from quorate.core.parts import ClusterMoment
 from quorate.core.replication.apply import Rules, apply_entry, write_node_state
 from quorate.core.replication.state import ReplicatedState
+from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.engine.group import View
 from quorate.model.graph import Action, ActionKind, Graph, Synapse
 from quorate.model.ids import MILLISECOND, SECOND, ViewId
-from quorate.model.messages import entries
 
 RIGHTS = ev.Rights(keep=True, fence=True, write=True, take_over=True, quorate=True, policy="stop")
 WALL = 1_700_000_000

@@ -5,8 +5,8 @@ from __future__ import annotations
 import msgspec
 
 from quorate.core.arbitration.conditions import Presence
+from quorate.model import entries
 from quorate.model.ids import SECOND
-from quorate.model.messages import entries
 
 from .bench import (
     RIGHTS,

@@ -6,8 +6,8 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.model import entries
 from quorate.model.graph import Graph
-from quorate.model.messages import entries
 
 from .bench import (
     RIGHTS,

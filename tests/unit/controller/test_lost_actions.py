@@ -5,8 +5,8 @@ from __future__ import annotations
 import msgspec
 import pytest
 
+from quorate.model import entries
 from quorate.model.cib import status
-from quorate.model.messages import entries
 
 from .bench import (
     RIGHTS,

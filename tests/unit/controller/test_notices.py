@@ -8,7 +8,7 @@ from quorate.core.arbitration.conditions import Presence
 from quorate.core.replication.apply import settle
 from quorate.core.replication.notices import Notice
 from quorate.core.replication.state import ReplicatedState
-from quorate.model.messages import entries
+from quorate.model import entries
 
 from .bench import Bench, change, operation, result_of, synapse
 

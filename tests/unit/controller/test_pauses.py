@@ -10,8 +10,8 @@ import pytest
 from quorate.core.controller.pauses import FREE, FREE_ANYWHERE, Pauses
 from quorate.core.controller.requests import action_request
 from quorate.model.cib.status import RC_REFUSED
+from quorate.model.entries import HistoryCleared
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.messages.entries import HistoryCleared
 from quorate.model.sentences import say
 
 from .bench import Bench, change, operation, result_of, synapse

@@ -6,9 +6,10 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core.replication.state import FenceState
+from quorate.model import entries
 from quorate.model.cib.holdings import AWAITED
 from quorate.model.cib.status import find_node_state
-from quorate.model.messages import entries, protocol
+from quorate.model.messages import protocol
 
 from .bench import RIGHTS, Bench, active, change, cib_with, device, fencing, operation, synapse
 

@@ -8,10 +8,10 @@ import msgspec
 import pytest
 
 from quorate.model.arbiters import Arbiter
-from quorate.model.files import corosync as corosync_conf
-from quorate.model.files.corosync_change import corrected, plan
 from quorate.model.sentences import say
 from quorate.model.settings import Node, Quorum, Settings, UdpLink
+from quorate.model.settings import corosync as corosync_conf
+from quorate.model.settings.corosync_change import corrected, plan
 
 from .test_corosync_conf import settings
 

@@ -9,11 +9,10 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from quorate.model.files import corosync as corosync_conf
 from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings
-from quorate.model.words import in_words
-from quorate.model.words.errors import SaidError
+from quorate.model.settings import corosync as corosync_conf
+from quorate.model.words import SaidError, in_words
 
 TOML = """
 cluster = "shop"

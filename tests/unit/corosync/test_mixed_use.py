@@ -10,8 +10,8 @@ import pytest
 
 from quorate.host.engine import corosync, corosync_process
 from quorate.host.places import PlaceError
-from quorate.model.files import corosync as corosync_conf
 from quorate.model.settings import Settings, UdpLink
+from quorate.model.settings import corosync as corosync_conf
 from tests.unit.first_settings import first_settings
 
 TEXT = first_settings('engine = "corosync"\ntoken_ms = 1000\n')

@@ -13,8 +13,8 @@ from click.testing import CliRunner, Result
 
 from quorate.host.engine import corosync_process
 from quorate.host.places import PlaceError
-from quorate.model.files.corosync_change import plan
 from quorate.model.settings import Settings
+from quorate.model.settings.corosync_change import plan
 from quorate.model.words import in_words
 from quorate.tools.setup.corosync import examine
 from quorate.tools.setup.init import init

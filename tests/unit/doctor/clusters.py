@@ -8,9 +8,9 @@ import msgspec
 
 from quorate.core.doctor import Diagnosis, Facts, Running, examine
 from quorate.model.cib import Cib
-from quorate.model.fencing.record import Tried
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
+from quorate.model.state.fencings import Tried
 
 NOW = 1_800_000_000
 DAY = 86_400

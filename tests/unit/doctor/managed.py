@@ -8,9 +8,10 @@ from typing import Any
 from quorate.core import events as ev
 from quorate.core.arbitration.conditions import Presence
 from quorate.core.replication.state import FenceState
+from quorate.model import entries
 from quorate.model.arbiters import Arbiter, Verdict
 from quorate.model.cib import Cib
-from quorate.model.messages import entries, protocol
+from quorate.model.messages import protocol
 from tests.unit.manager.test_judging import WithArbiters
 
 _GONE = ("down", "left")

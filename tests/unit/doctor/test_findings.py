@@ -26,11 +26,11 @@ from quorate.core.doctor import (
     storage,
 )
 from quorate.model.cib import Cib
-from quorate.model.fencing.record import Tried
 from quorate.model.messages import courier
 from quorate.model.messages.protocol import LinkState, NodeFacts, Trouble, Waiting
 from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings
+from quorate.model.state.fencings import Tried
 from quorate.model.words import in_words
 
 from .clusters import (

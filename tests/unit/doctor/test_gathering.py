@@ -11,8 +11,8 @@ import pytest
 
 from quorate.core.doctor import Card, Problem
 from quorate.host.manager.storage import Storage
-from quorate.model.messages import entries
-from quorate.model.messages.entries import Position
+from quorate.model import entries
+from quorate.model.entries import Position
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.tools import invocation

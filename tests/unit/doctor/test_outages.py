@@ -6,10 +6,10 @@ import pytest
 from msgspec.structs import replace
 
 from quorate.core.doctor import Facts, Finding, Machine, Rank, Running, Severity, examine, verdict
-from quorate.model.fencing.record import Tried
 from quorate.model.messages.courier import Problem
 from quorate.model.messages.protocol import Waiting
 from quorate.model.sentences import say
+from quorate.model.state.fencings import Tried
 from quorate.model.words import in_words
 from quorate.tools.doctor.gathering import Gathered
 from quorate.tools.doctor.text import exit_code, text

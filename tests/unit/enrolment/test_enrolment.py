@@ -26,11 +26,11 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from quorate import command, handshake
 from quorate.model.files import authkey
-from quorate.model.files import corosync as corosync_conf
 from quorate.model.messages import enrolment
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
-from quorate.model.words.errors import SaidError
+from quorate.model.settings import corosync as corosync_conf
+from quorate.model.words import SaidError
 from quorate.tools.enrolment import invite, join, keys, talk
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.setup.init import first_configuration

@@ -9,8 +9,8 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor import Executor
 from quorate.core.parts import Moment
+from quorate.model.entries import ActionCancel, ActionRequest, ActionResult, HistoryCleared
 from quorate.model.ids import SECOND
-from quorate.model.messages.entries import ActionCancel, ActionRequest, ActionResult, HistoryCleared
 
 T = TypeVar("T")
 METADATA = b"""<?xml version="1.0"?>

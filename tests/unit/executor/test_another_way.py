@@ -8,7 +8,7 @@ from quorate.core.events import AgentExited
 from quorate.core.executor.metadata import read_facts
 from quorate.core.executor.results import outcome
 from quorate.model.cib.status import COMPLETE, ERROR
-from quorate.model.messages.entries import ActionRequest
+from quorate.model.entries import ActionRequest
 from quorate.model.words import in_words
 
 METADATA = """<resource-agent name="x" version="7"><version>{api}</version><parameters>

@@ -6,7 +6,7 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.model.cib.status import request_digest
-from quorate.model.messages.entries import AS_STARTED, HistoryCleared
+from quorate.model.entries import AS_STARTED, HistoryCleared
 
 from .bench import Bench, only, request, result
 

@@ -8,8 +8,8 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor.machine import PARALLEL_MAX
 from quorate.core.replication.outbox import FULL
+from quorate.model.entries import ActionResult
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.messages.entries import ActionResult
 
 from .bench import Bench, all_of, device, only, request, result
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.model.entries import HistoryCleared
 from quorate.model.ids import SECOND
-from quorate.model.messages.entries import HistoryCleared
 
 from .bench import Bench, all_of, cancel, only, request, result
 

@@ -8,7 +8,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor import Executor
 from quorate.core.parts import Moment
-from quorate.model.messages.entries import ActionRequest
+from quorate.model.entries import ActionRequest
 
 
 def request(resource: str, **more: str) -> ActionRequest:

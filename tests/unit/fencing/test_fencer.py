@@ -8,7 +8,8 @@ import pytest
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration.conditions import Presence
-from quorate.model.messages import entries, protocol
+from quorate.model import entries
+from quorate.model.messages import protocol
 from tests.unit.controller.bench import RIGHTS, Bench, agent_metadata, cib_with, device
 
 DEVICE = device("f", pcmk_host_list="n1 n2 n3", pcmk_reboot_retries="1", pcmk_off_retries="1", pcmk_on_retries="1")

@@ -8,9 +8,9 @@ import pytest
 
 from quorate.core.fencing.lead import NOTICE_TOKENS, UNMEASURED_MS, is_measured, lead_ms
 from quorate.core.replication.state import FenceState, ReplicatedState
+from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.fencing.devices import read_devices
-from quorate.model.messages import entries
 from tests.unit.controller.bench import cib_with, device
 
 from .test_fencer import bench_with, lost, results, want

@@ -9,7 +9,8 @@ from quorate.core.arbitration.conditions import Presence
 from quorate.core.fencing.wants import just_done
 from quorate.core.replication.outbox import FULL
 from quorate.core.replication.state import FenceState
-from quorate.model.messages import entries, protocol
+from quorate.model import entries
+from quorate.model.messages import protocol
 from tests.unit.controller.bench import WALL, Bench, device
 
 from .test_fencer import bench_with, lost, request_for, requests, results, want

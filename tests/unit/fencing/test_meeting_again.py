@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.arbitration.conditions import Presence
-from quorate.model.messages import entries
+from quorate.model import entries
 from tests.unit.controller.bench import Bench
 from tests.unit.replication.bus import Bus
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.arbitration.conditions import Presence
-from quorate.model.messages import entries, protocol
+from quorate.model import entries
+from quorate.model.messages import protocol
 from tests.unit.controller.bench import Bench, device
 
 from .test_fencer import bench_with, lost, request_for, requests, results

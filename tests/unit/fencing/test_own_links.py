@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from quorate.core import effects as fx
 from quorate.core.fencing.links import AGAIN_NS, FAULT_NS, TOLD, has_told
+from quorate.model import entries
 from quorate.model.cib.private import set_private
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
-from quorate.model.messages import entries
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.configuration import one_service
 from quorate.simulation.pairs import plan_of

@@ -7,7 +7,7 @@ import pytest
 from quorate.core.manager.clients.devices import untrusted_devices
 from quorate.model.cib import status
 from quorate.model.fencing.advice import fencing_findings, unfenceable_nodes
-from quorate.model.fencing.proof import UNGUARDED
+from quorate.model.fencing.agents import UNGUARDED
 from quorate.model.migration.configuration import differences
 from quorate.model.migration.members import Member
 from quorate.model.words import in_words

@@ -13,9 +13,9 @@ from quorate.core.replication.apply import bump_status
 from quorate.model.cib import options_at, status
 from quorate.model.cib.private import set_private
 from quorate.model.engine import group
+from quorate.model.entries import ActionResult
 from quorate.model.fencing.devices import read_devices
 from quorate.model.ids import MILLISECOND, SECOND, NodeId, ViewId
-from quorate.model.messages.entries import ActionResult
 from quorate.model.store import won
 from tests.unit.controller.bench import WALL, Bench, cib_with, device, operation, synapse
 

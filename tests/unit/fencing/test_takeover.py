@@ -76,7 +76,7 @@ def test_other_nodes_keep_the_times_and_say_nothing() -> None:
 
     bench.foreign(request_for("n1"))
     result = bench.state.fences["r1"].request
-    from quorate.model.messages import entries
+    from quorate.model import entries
 
     bench.foreign(
         entries.FenceResult(

@@ -6,8 +6,8 @@ import pytest
 
 from quorate.core.arbitration.conditions import Presence
 from quorate.core.fencing.plan import levels_for
+from quorate.model import entries
 from quorate.model.fencing.devices import parse_agent
-from quorate.model.messages import entries
 from tests.unit.controller.bench import Bench, agent_metadata, cib_with, device, fencing, operation, synapse
 
 from .test_fencer import requests, results

@@ -8,9 +8,10 @@ import pytest
 from quorate.core import effects as fx
 from quorate.core.arbitration.conditions import Presence
 from quorate.core.fencing.virtual import UNARMED, HadQuorum, SelfFence
+from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.ids import SECOND
-from quorate.model.messages import entries, protocol
+from quorate.model.messages import protocol
 from tests.unit.controller.bench import RIGHTS, Bench, cib_with, device
 
 from .test_fencer import request_for, requests, results, want

@@ -17,9 +17,9 @@ from quorate.host.manager import daemon
 from quorate.host.sockets import listen
 from quorate.host.stamp import StampReader
 from quorate.model.engine import group
+from quorate.model.entries import Position
 from quorate.model.ids import MILLISECOND, ViewId
 from quorate.model.messages import protocol
-from quorate.model.messages.entries import Position
 from quorate.model.settings import Settings
 from tests.unit.first_settings import first_settings
 from tests.waiting import PATIENCE_SECONDS

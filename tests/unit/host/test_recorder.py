@@ -16,8 +16,8 @@ from quorate.core.recording import moments
 from quorate.core.recording.restoring import restore
 from quorate.host.manager import recorder
 from quorate.host.manager.recorder import Recorder
+from quorate.model.entries import Position
 from quorate.model.ids import SECOND
-from quorate.model.messages.entries import Position
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.recording import RecordingError, opened
 from tests.waiting import PATIENCE_SECONDS

@@ -20,7 +20,7 @@ from quorate.host.stamp import StampReader, StampWriter
 from quorate.host.supervisor import handover, reloading, trial
 from quorate.host.supervisor.child import Child
 from quorate.host.supervisor.replacement import Replacement
-from quorate.model.messages.entries import Position
+from quorate.model.entries import Position
 from tests.unit.first_settings import first_settings
 from tests.waiting import PATIENCE_SECONDS, until
 

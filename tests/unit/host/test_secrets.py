@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from quorate.host.secrets import SecretError, SecretStore, with_secrets
-from quorate.model.cib.secrets import Secret, problem_of
+from quorate.model.secrets import Secret, problem_of
 from quorate.model.sentences import Sentence, say
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from quorate.host.manager.fencing_record import FencingRecord
 from quorate.host.manager.troubles import KEPT_MAX, WIRE_NS, Troubles
-from quorate.model.fencing.record import NAME, Tried, parse
+from quorate.model.state.fencings import NAME, Tried, parse
 
 LINK = {"peer": "n2", "link": "net"}
 

@@ -10,7 +10,7 @@ from pathlib import Path
 from quorate.core import effects, events
 from quorate.host.manager.writer import Writer
 from quorate.model.cib import Cib
-from quorate.model.messages.entries import Position
+from quorate.model.entries import Position
 from tests.waiting import PATIENCE_SECONDS
 
 AT = Position(1, 1)

@@ -10,9 +10,9 @@ from quorate.console.reading.look import look
 from quorate.console.reading.timeline import timeline
 from quorate.core.controller.requests import forgotten
 from quorate.core.doctor import Running, Severity, examine
+from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.copies import copies, found_twice
-from quorate.model.messages import entries
 from quorate.model.words import in_words
 from quorate.model.zones import UTC, LocalTime
 from tests.unit.controller.bench import Bench, cib_with

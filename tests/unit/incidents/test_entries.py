@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.model.messages import entries
+from quorate.model import entries
 from quorate.tools.history.incidents.entries import Fact, Kind, facts_of
 
 

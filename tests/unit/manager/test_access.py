@@ -13,8 +13,8 @@ from quorate.core.access import changes
 from quorate.core.replication.stored import replayed
 from quorate.model.cib import Cib
 from quorate.model.engine.group import EngineGone
+from quorate.model.entries import Position
 from quorate.model.messages import protocol
-from quorate.model.messages.entries import Position
 from quorate.model.sentences import say
 
 from .test_requests import Alone, change

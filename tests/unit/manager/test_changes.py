@@ -11,9 +11,10 @@ import pytest
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.access import changes
+from quorate.model import entries
 from quorate.model.cib import searches
 from quorate.model.engine import group
-from quorate.model.messages import entries, protocol
+from quorate.model.messages import protocol
 from quorate.model.sentences import say
 
 from .test_requests import Alone, change

@@ -13,11 +13,12 @@ from quorate.core.arbitration.conditions import Presence
 from quorate.core.attributes.machine import Attributes
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.manager.machine import until_the_end
+from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.engine import group
+from quorate.model.entries import Position
 from quorate.model.ids import SECOND, ViewId
-from quorate.model.messages import entries, protocol
-from quorate.model.messages.entries import Position
+from quorate.model.messages import protocol
 from quorate.model.sentences import say
 
 from .test_requests import OPTION, change

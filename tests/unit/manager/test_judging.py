@@ -13,11 +13,12 @@ from quorate.core.arbitration.conditions import Presence
 from quorate.core.fencing.virtual import UNARMED
 from quorate.core.manager import Manager
 from quorate.core.manager.judging import KEEP_TIMER
+from quorate.model import entries
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Operation, Question, Verdict
 from quorate.model.engine import group
+from quorate.model.entries import Position
 from quorate.model.ids import MILLISECOND, SECOND, ViewId
-from quorate.model.messages import entries, protocol
-from quorate.model.messages.entries import Position
+from quorate.model.messages import protocol
 from quorate.model.sentences import say
 
 from .test_fates import Several

@@ -8,8 +8,8 @@ import pytest
 from lxml import etree
 
 from quorate.model.cib import Cib, acl
-from quorate.model.cib.secrets import SECRET_NAMES, names_a_secret
 from quorate.model.messages import protocol
+from quorate.model.secrets import SECRET_NAMES, names_a_secret
 from quorate.tools import cli
 from quorate.tools.invocation import captured
 from tests.recipes import HARM, PROMISED, READER, history, options, primitive, reader, recipes, record, transient

@@ -17,12 +17,13 @@ from quorate.core.quorum.agreement import settings_xml
 from quorate.core.recording import moments
 from quorate.core.replication.stored import replayed
 from quorate.host.manager.own_word import OwnWord
+from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.patchset import diff
 from quorate.model.engine import group
+from quorate.model.entries import Position
 from quorate.model.ids import SECOND, ViewId
-from quorate.model.messages import entries, protocol
-from quorate.model.messages.entries import Position
+from quorate.model.messages import protocol
 from quorate.model.sentences import say
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.changes import link_changed, node_removed

@@ -10,8 +10,9 @@ from typing import Any
 import pytest
 
 from quorate.core.replication.state import FenceState
+from quorate.model import entries
 from quorate.model.cib import status
-from quorate.model.messages import entries, protocol
+from quorate.model.messages import protocol
 from quorate.model.messages.rights import ROWS, Row
 from quorate.tools import cli
 from quorate.tools.client import _expect

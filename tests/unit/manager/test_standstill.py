@@ -14,12 +14,13 @@ from quorate.core.manager.returning import REFUSED
 from quorate.core.manager.standstill import TIMER, TOLD_NS
 from quorate.core.membership.links import FailureDetector
 from quorate.core.replication.state import FenceState
+from quorate.model import entries
 from quorate.model.arbiters import ArbiterAnswer, Verdict
 from quorate.model.cib import status
 from quorate.model.cib.holdings import forget
 from quorate.model.engine import group
 from quorate.model.ids import SECOND, NodeId
-from quorate.model.messages import entries, protocol
+from quorate.model.messages import protocol
 from quorate.model.words import in_words
 from quorate.simulation.group import engine_configuration
 

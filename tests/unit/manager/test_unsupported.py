@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from quorate.model.messages import entries
+from quorate.model import entries
 from tests.unit.manager.test_requests import Alone, change
 
 REMOTE = b'<primitive id="far" class="ocf" provider="pacemaker" type="remote"/>'

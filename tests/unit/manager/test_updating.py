@@ -11,8 +11,9 @@ from quorate.core import events as ev
 from quorate.core.alerts.news import REPORTS
 from quorate.core.doctor import as_line, verdict
 from quorate.core.manager.updating import TIMER
+from quorate.model import entries
 from quorate.model.cib import Cib
-from quorate.model.messages import entries, protocol
+from quorate.model.messages import protocol
 from quorate.model.update import WORD, Step, Survey, Turn, Word
 from quorate.model.words import LANGUAGES, in_words
 from quorate.tools.monitor.headlines import first_lines

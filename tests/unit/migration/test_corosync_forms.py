@@ -6,14 +6,12 @@ from collections.abc import Mapping
 
 import pytest
 
-from quorate.model.files.corosync import parse
 from quorate.model.migration.corosync import Imported, imported
-from quorate.model.migration.difference import CannotImport
-from quorate.model.migration.members import Known
+from quorate.model.migration.members import CannotImport, Known
 from quorate.model.sentences import Sentence
 from quorate.model.settings import UdpLink
-from quorate.model.words import in_words
-from quorate.model.words.errors import SaidError
+from quorate.model.settings.corosync import parse
+from quorate.model.words import SaidError, in_words
 
 PLAIN = """
 totem {

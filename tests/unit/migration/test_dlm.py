@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.model.cib import dlm, parse_fragment
+from quorate.model.cib import parse_fragment, unsupported
 from quorate.model.words import in_words
 from tests.unit.manager.test_requests import Alone, change
 
@@ -31,7 +31,7 @@ def resource(agent: str, **parameters: str) -> bytes:
     ],
 )
 def test_what_is_named(xml: bytes, begins: str) -> None:
-    told = [in_words(said) for _, said in dlm.all_in(parse_fragment(xml))]
+    told = [in_words(said) for _, said in unsupported.all_in(parse_fragment(xml))]
     assert [text[: len(begins)] for text in told] == ([begins] if begins else [])
 
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from quorate.host import kept_settings
 from quorate.host.secrets import SecretStore
+from quorate.model.messages.courier import Fit
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.changes import options_set
-from quorate.model.settings.fitness import Fit
 from quorate.peer_requests.work import Worker
 from quorate.tools.setup.files import read_settings
 

@@ -8,7 +8,7 @@ import pytest
 
 from quorate.core.recording import former_names, restoring
 from quorate.core.recording.reading import CheckpointError, Reader
-from quorate.model.messages.entries import Position
+from quorate.model.entries import Position
 
 
 def naming(former: str) -> bytes:

@@ -18,7 +18,7 @@ from quorate.core.manager.patience import Patience
 from quorate.core.recording import checkpoint
 from quorate.core.recording.reading import CheckpointError, Reader
 from quorate.core.recording.restoring import restore
-from quorate.model.messages.entries import FenceResult, Position
+from quorate.model.entries import FenceResult, Position
 from quorate.model.sentences import say
 from quorate.model.words import in_words
 

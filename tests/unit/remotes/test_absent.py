@@ -11,10 +11,11 @@ from quorate.core.parts import ClusterMoment
 from quorate.core.remotes import Absent
 from quorate.core.remotes.absent import CALL_NS, CALL_OF_OTHERS_NS, PAUSE_NS_MIN, TIMER, away
 from quorate.core.replication.state import ReplicatedState
+from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.remotes import remote_names
 from quorate.model.ids import SECOND
-from quorate.model.messages import entries, remote
+from quorate.model.messages import remote
 
 from .wire import Far, Near, situation
 

@@ -24,10 +24,10 @@ from quorate.host.remote.daemon import CALLERS_MAX, Daemon, run
 from quorate.host.remote.link import Broken, Link
 from quorate.host.remote.seal import Caller
 from quorate.host.secrets import SecretStore
-from quorate.model.cib.secrets import MARK, Secret
+from quorate.model.entries import ActionRequest
 from quorate.model.files import authkey, remote_key
 from quorate.model.messages import protocol, remote
-from quorate.model.messages.entries import ActionRequest
+from quorate.model.secrets import MARK, Secret
 from quorate.tools.client import Connection
 
 CLUSTER = (authkey.AuthKey(epoch=2, secret=bytes(range(32))), authkey.AuthKey(epoch=1, secret=bytes(32)))

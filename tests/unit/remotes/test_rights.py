@@ -10,8 +10,9 @@ import pytest
 
 from quorate.core import events as ev
 from quorate.core.remotes import rights
+from quorate.model import entries
 from quorate.model.cib import status
-from quorate.model.messages import entries, protocol, remote
+from quorate.model.messages import protocol, remote
 from tests.unit.manager.test_requests import Alone, change
 
 RESOURCES = b"""<resources>

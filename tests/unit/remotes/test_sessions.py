@@ -9,9 +9,9 @@ from quorate.core import events as ev
 from quorate.core.parts import Moment
 from quorate.core.remotes.hosts import RESULTS_MAX, RETURN_NS
 from quorate.model.cib.status import ERROR, NOT_CONNECTED, RC_REFUSED
+from quorate.model.entries import ActionResult, AttributeUpdate
 from quorate.model.ids import SECOND
 from quorate.model.messages import remote
-from quorate.model.messages.entries import ActionResult, AttributeUpdate
 from tests.unit.remotes.wire import ALL, Far, Near, situation
 
 PATIENCE_S = RETURN_NS // SECOND

@@ -11,8 +11,9 @@ from quorate.core.remotes import Hosts, RemoteNode
 from quorate.core.remotes.hosts import Out
 from quorate.core.remotes.node import Out as NodeOut
 from quorate.core.remotes.node import Say
+from quorate.model import entries
 from quorate.model.ids import SECOND
-from quorate.model.messages import entries, remote
+from quorate.model.messages import remote
 
 ALL = ev.Rights(keep=True, fence=True, write=True, take_over=True, quorate=True, policy="stop")
 NOTHING = ev.StoredState(promised=0, position=entries.Position(0, 0), cib=None)

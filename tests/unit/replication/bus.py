@@ -15,10 +15,10 @@ from quorate.core.quorum.rights import Electorate
 from quorate.core.replication.machine import Replication
 from quorate.core.replication.replica import Identity
 from quorate.core.replication.state import ReplicatedState
+from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.engine import group
 from quorate.model.ids import ViewId
-from quorate.model.messages import entries
 
 
 class Member(msgspec.Struct):

@@ -9,8 +9,8 @@ from typing import Any
 import msgspec
 
 from quorate.core.replication.machine import Replication
-from quorate.model.cib.unseen import FOLLOWED
-from quorate.model.messages import entries
+from quorate.model import entries
+from quorate.model.cib.status_marks import FOLLOWED
 from quorate.model.sentences import Said, say
 
 from .bus import Bus

@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.replication.state import ReplicatedState
+from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.handovers import ATTRIBUTE, active_on, hand_over, last_call
 from quorate.model.cib.holdings import may_run
 from quorate.model.cib.private import set_private
-from quorate.model.cib.seeking import is_sought
-from quorate.model.messages import entries
+from quorate.model.cib.status_marks import is_sought
 
 from .bus import Bus, change
 from .test_holdings import cluster, done, tasks

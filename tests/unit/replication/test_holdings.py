@@ -12,10 +12,10 @@ from quorate.core.replication.state import ReplicatedState, _NodeRow
 from quorate.core.replication.stored import replayed
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.unmanaged import left_alone
+from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.holdings import forget_what_is_probed, held, holders
-from quorate.model.messages import entries
-from quorate.model.messages.entries import Position
+from quorate.model.entries import Position
 
 RULES = Rules(feature_set="3.16.1", lineage_reached=True)
 UUID = "fa2abf77-44e2-40bb-895d-e60b4c6a7e42"

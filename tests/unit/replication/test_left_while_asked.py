@@ -6,9 +6,9 @@ import pytest
 
 from quorate.core.arbitration.conditions import Presence
 from quorate.core.replication.apply import apply_entry, settle
+from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.holdings import held
-from quorate.model.messages import entries
 
 from .test_never_seen import RULES, Cluster
 

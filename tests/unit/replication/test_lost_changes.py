@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.replication.state import ReplicatedState
-from quorate.model.messages.entries import MAJORITY_STEP, Position
-from quorate.model.state import lineages
-from quorate.model.state.lineages import LINEAGES_MAX, Reach, includes, noted, parted_at
+from quorate.model.entries import MAJORITY_STEP, Position
+from quorate.model.state import history
+from quorate.model.state.history import LINEAGES_MAX, Reach, includes, noted, parted_at
 
 from .bus import Bus, Member, change
 from .test_machine import options, settled_down
@@ -133,7 +133,7 @@ def test_of_what_is_older_than_all_that_is_remembered_nothing_is_said():
 
 
 @pytest.mark.parametrize("reaches", [(), (Reach(2_000_000, "0" * 16, 7), Reach(2_000_001, "f" * 16, 1))])
-def test_they_come_back_with_the_stored_document(reaches: lineages.Reaches):
-    document = b"<cib><status/></cib>" + lineages.comment(reaches)
-    assert lineages.in_comment(document) == reaches
-    assert lineages.in_comment(b"<cib><!-- quorate-lineages 1:x:2 --></cib>") == ()
+def test_they_come_back_with_the_stored_document(reaches: history.Reaches):
+    document = b"<cib><status/></cib>" + history.comment(reaches)
+    assert history.in_comment(document) == reaches
+    assert history.in_comment(b"<cib><!-- quorate-lineages 1:x:2 --></cib>") == ()

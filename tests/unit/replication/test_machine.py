@@ -13,11 +13,11 @@ from quorate.core.replication.acknowledgements import ACK_TIMER
 from quorate.core.replication.machine import HELLO_TIMER
 from quorate.core.replication.refuted import liars
 from quorate.core.replication.replica import Phase
+from quorate.model import entries
 from quorate.model.cib import query, status
 from quorate.model.engine import group
+from quorate.model.entries import MAJORITY_STEP, Position
 from quorate.model.ids import SECOND, ViewId
-from quorate.model.messages import entries
-from quorate.model.messages.entries import MAJORITY_STEP, Position
 
 from .bus import Bus, change
 

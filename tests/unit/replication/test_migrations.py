@@ -9,10 +9,10 @@ from quorate.core.arbitration.conditions import Presence
 from quorate.core.replication.apply import Rules, apply_entry, settle, write_node_state
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.scheduler import schedule, unpack
+from quorate.model import entries
 from quorate.model.cib import Cib, status
 from quorate.model.cib.digests import operation_digest
 from quorate.model.cib.holdings import forget_what_is_probed, held
-from quorate.model.messages import entries
 
 RULES = Rules(feature_set="3.16.1", lineage_reached=True)
 CIB = b"""<cib admin_epoch="0" epoch="1" num_updates="0" validate-with="pacemaker-3.9" crm_feature_set="3.16.1"

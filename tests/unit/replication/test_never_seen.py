@@ -10,10 +10,10 @@ from quorate.core.replication.apply import Rules, apply_entry, drop_requests, se
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.replication.unseen import go_on, rest, set_followed
 from quorate.core.scheduler import schedule, unpack
+from quorate.model import entries
 from quorate.model.cib import Cib, status
 from quorate.model.cib.digests import operation_digest
 from quorate.model.cib.holdings import held
-from quorate.model.messages import entries
 
 KINDS = [{}, {"clone_max": "2"}, {"promotable": "true"}, {"promotable": "true", "clone_max": "2", "notify": "true"}]
 RULES = Rules(feature_set="3.16.1", lineage_reached=True)

@@ -11,7 +11,7 @@ from quorate.core import effects as fx
 from quorate.core.arbitration.conditions import Presence
 from quorate.core.replication import machine
 from quorate.core.replication.machine import Replication
-from quorate.model.messages import entries
+from quorate.model import entries
 
 from .bus import Bus, change
 

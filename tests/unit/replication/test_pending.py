@@ -11,9 +11,9 @@ from quorate.core.executor import Executor
 from quorate.core.parts import Moment
 from quorate.core.replication.apply import Rules, apply_entry
 from quorate.core.replication.state import ReplicatedState
+from quorate.model import entries
 from quorate.model.cib import Cib, status
 from quorate.model.cib.holdings import held
-from quorate.model.messages import entries
 
 RULES = Rules(feature_set="3.16.1", lineage_reached=True)
 

@@ -8,11 +8,11 @@ import pytest
 from quorate.core.arbitration.conditions import Presence
 from quorate.core.replication.apply import Rules, apply_entry, settle
 from quorate.core.replication.state import ReplicatedState
+from quorate.model import entries
 from quorate.model.cib import Cib, status
 from quorate.model.cib.holdings import held, host_of
-from quorate.model.cib.seeking import is_sought
-from quorate.model.messages import entries
-from quorate.model.messages.entries import (
+from quorate.model.cib.status_marks import is_sought
+from quorate.model.entries import (
     ActionRequest,
     ActionResult,
     AttributeUpdate,

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from quorate.core.replication.stored import replayed
+from quorate.model import entries
 from quorate.model.cib import Cib
-from quorate.model.messages import entries
-from quorate.model.messages.entries import Position
+from quorate.model.entries import Position
 
 
 def test_what_a_newer_release_has_accepted_is_still_there() -> None:

@@ -6,9 +6,9 @@ import pytest
 
 from quorate.core.arbitration.conditions import Presence
 from quorate.core.replication.apply import settle
+from quorate.model import entries
 from quorate.model.cib import status
-from quorate.model.cib.seeking import is_sought
-from quorate.model.messages import entries
+from quorate.model.cib.status_marks import is_sought
 
 from .bus import Bus, change
 from .test_holdings import done

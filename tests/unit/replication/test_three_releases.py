@@ -10,9 +10,9 @@ import pytest
 
 from quorate.core.replication import unseen
 from quorate.core.replication.machine import Replication
+from quorate.model import entries
 from quorate.model.cib import status
-from quorate.model.cib.unseen import FOLLOWED, RESTING, UNSEEN
-from quorate.model.messages import entries
+from quorate.model.cib.status_marks import FOLLOWED, RESTING, UNSEEN
 
 from .bus import Bus
 

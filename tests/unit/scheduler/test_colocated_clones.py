@@ -11,7 +11,7 @@ from quorate.core.scheduler.constraints.colocations import sort_with_this, with_
 from quorate.core.scheduler.placement.colocations import add_colocated_scores
 from quorate.core.scheduler.placement.utilization import ban_insufficient_capacity, colocated_resources
 from quorate.core.scheduler.working_set import Resource, Role, WorkingSet
-from quorate.core.scheduler.working_set.scores import INFINITY
+from quorate.model.values import INFINITY
 from quorate.tools.invocation import Invocation
 from quorate.tools.simulate import main
 from tests.unit.scheduler.test_schedule import DUMMY, NOW, actions, cib, history, primitive

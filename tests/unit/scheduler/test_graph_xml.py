@@ -9,8 +9,7 @@ from hypothesis import strategies as st
 from lxml import etree
 from msgspec.structs import replace
 
-from quorate.model.graph import Action, ActionKind, Graph, Synapse
-from quorate.model.graph.xml import from_element, to_bytes, to_element
+from quorate.model.graph import Action, ActionKind, Graph, Synapse, from_element, to_bytes, to_element
 
 TEXT = st.text(st.characters(codec="utf-8", exclude_categories=("Cc", "Cs"), exclude_characters="\ufffe\uffff")
                | st.sampled_from("&<>\"'\t\n\r"), max_size=8)

@@ -6,8 +6,8 @@ from lxml import etree
 
 from quorate.core.scheduler import schedule, schedule_bytes, unpack
 from quorate.core.scheduler.working_set import Role
-from quorate.core.scheduler.working_set.scores import INFINITY, add_scores, parse_score, score_text
-from quorate.model.graph.xml import from_element, to_element
+from quorate.model.graph import from_element, to_element
+from quorate.model.values import INFINITY, add_scores, parse_score, score_text
 
 NOW = 1_700_000_000
 DUMMY = 'class="ocf" provider="pacemaker" type="Dummy"'

@@ -8,8 +8,8 @@ from lxml import etree
 from quorate.core.scheduler import schedule
 from quorate.model.cib import Cib
 from quorate.model.cib.status import record_pending
+from quorate.model.entries import ActionRequest
 from quorate.model.graph import Action, Graph
-from quorate.model.messages.entries import ActionRequest
 from tests.unit.scheduler.test_schedule import NOW, cib, history, primitive
 
 ABSENT = {n: history("a", ("monitor", 0, 7)) for n in (1, 2, 3)}

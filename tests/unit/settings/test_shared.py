@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from quorate.core.quorum.files import counted_by
-from quorate.model.messages import entries
+from quorate.model import entries
 from quorate.model.settings import OPTIONS, Settings, effect
 from quorate.model.settings.agreed import Agreed, differences
 from quorate.model.settings.changes import options_set
@@ -42,7 +42,7 @@ def test_each_has_a_field(kind: type[msgspec.Struct]) -> None:
 
 
 def test_each_says_which_releases_know_it() -> None:
-    assert set(entries.SETTING_RULES) == set(OPTIONAL), "add it to SETTING_RULES in src/quorate/model/messages/entries.py"
+    assert set(entries.SETTING_RULES) == set(OPTIONAL), "add it to SETTING_RULES in src/quorate/model/entries.py"
     assert max(entries.SETTING_RULES.values()) <= entries.RULES, "raise RULES"
 
 

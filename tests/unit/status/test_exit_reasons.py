@@ -6,9 +6,9 @@ import pytest
 
 from quorate.core.replication.apply import Rules, apply_entry
 from quorate.core.replication.state import ReplicatedState
+from quorate.model import entries
 from quorate.model.cib import Cib
-from quorate.model.cib.exit_reasons import SAID, exit_reason
-from quorate.model.messages import entries
+from quorate.model.cib.status_marks import SAID, exit_reason
 from quorate.model.sentences import say
 from quorate.model.words import in_words
 

@@ -13,7 +13,7 @@ from lxml import etree
 
 from quorate.model.cib import Cib, status
 from quorate.model.cib.clearing import clear_history
-from quorate.model.messages.entries import ActionCancel, ActionRequest, ActionResult, HistoryCleared
+from quorate.model.entries import ActionCancel, ActionRequest, ActionResult, HistoryCleared
 from tests.conformance.shared import shared
 from tests.waiting import PATIENCE_SECONDS
 

@@ -10,7 +10,7 @@ from lxml import etree
 
 from quorate.model.cib import Cib, status
 from quorate.model.cib.clearing import clear_history
-from quorate.model.messages.entries import ActionCancel, ActionRequest, ActionResult, HistoryCleared
+from quorate.model.entries import ActionCancel, ActionRequest, ActionResult, HistoryCleared
 from tests.examples import at_least
 
 CONFIGURATION = b"""<cib admin_epoch="0" epoch="1" num_updates="0" validate-with="pacemaker-3.9"><configuration>

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.model.cib import Cib, status
-from quorate.model.messages.entries import ActionResult
+from quorate.model.entries import ActionResult
 
 CONFIGURATION = b"""<cib validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0"><configuration><crm_config>
 <cluster_property_set id="o"><nvpair id="o-s" name="stonith-enabled" value="false"/></cluster_property_set></crm_config>

@@ -10,11 +10,11 @@ import pytest
 
 from quorate.host.manager import history
 from quorate.host.manager.history import History
+from quorate.model import entries
 from quorate.model.cib import Cib
-from quorate.model.messages import entries
-from quorate.model.messages.entries import Position
+from quorate.model.entries import Position
 from quorate.model.sentences import say
-from quorate.model.state import lineages
+from quorate.model.state import history as lineages
 from quorate.model.state.history import Record, Step, Unreadable, Whole, frame, records
 
 NOW = 1_800_000_000

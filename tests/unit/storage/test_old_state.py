@@ -8,7 +8,7 @@ from pathlib import Path
 
 from quorate.core.replication.stored import replayed
 from quorate.host.manager.storage import Storage
-from quorate.model.messages.entries import Position
+from quorate.model.entries import Position
 
 VERSION_1 = {
     "cib-1.xml": (

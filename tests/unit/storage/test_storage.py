@@ -12,7 +12,7 @@ from quorate import atomic_file
 from quorate.core.events import StoredState
 from quorate.host.manager import storage as module
 from quorate.host.manager.storage import PROMISE_GAP, Storage, StorageError
-from quorate.model.messages.entries import Position
+from quorate.model.entries import Position
 
 XML = b'<cib epoch="1"><configuration/><status/></cib>'
 OTHER = b'<cib epoch="2"><configuration/><status/></cib>'

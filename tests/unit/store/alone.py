@@ -22,7 +22,7 @@ from quorate.core.store.machine import TICK_NS, Store
 from quorate.host import clock
 from quorate.host.web.server import bind, make_server
 from quorate.model.ids import SECOND
-from quorate.model.store.image import Image
+from quorate.model.store.entries import Image
 from quorate.store.etcd.application import Application
 from quorate.store.etcd.link import Link
 from quorate.store.etcd.users import Users

@@ -10,9 +10,8 @@ import pytest
 from quorate.core.store.table import Table
 from quorate.host.sockets.connections import user_at
 from quorate.model.store import requests as rq
-from quorate.model.store.entries import Change, Delete, Put, Transaction
-from quorate.model.store.image import Image
-from quorate.model.store.keys import end_of, is_under
+from quorate.model.store.entries import Change, Delete, Image, Put, Transaction
+from quorate.model.store.requests import end_of, is_under
 from quorate.store import watching
 
 

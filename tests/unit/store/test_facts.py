@@ -15,8 +15,7 @@ from quorate.model.messages import protocol
 from quorate.model.messages.protocol import FenceRecord, NodeFacts, StatusReply
 from quorate.model.sentences import say
 from quorate.model.store import won
-from quorate.model.store.refusals import why_not
-from quorate.model.store.requests import Unavailable
+from quorate.model.store.requests import Unavailable, why_not
 from quorate.model.words import in_words
 from quorate.store.facts import ANSWER_SECONDS, Follower, known
 from quorate.store.holdup import holdup

@@ -9,7 +9,7 @@ import pytest
 
 from quorate.core.store.effects import Replace, Save
 from quorate.core.store.events import NotSaved, Saved
-from quorate.model.store.image import Added, Crew, Image, Manned
+from quorate.model.store.entries import Added, Crew, Image, Manned
 from quorate.store.files import Files, Writer
 from quorate.store.writing import Disk
 

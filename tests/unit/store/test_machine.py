@@ -10,9 +10,8 @@ from quorate.core.store.machine import Mode, Store
 from quorate.model.ids import SECOND
 from quorate.model.store import requests as rq
 from quorate.model.store.between import Aside, Have, Hello, Piece, Proposed, Take
-from quorate.model.store.entries import Lease, Row
-from quorate.model.store.image import Crew, Image, Mark
-from quorate.model.store.image import encode as encode_image
+from quorate.model.store.entries import Crew, Image, Lease, Mark, Row
+from quorate.model.store.entries import encode as encode_image
 from quorate.model.store.won import Won
 from quorate.store.shown import won_here
 

@@ -11,8 +11,7 @@ import pytest
 from quorate.core.store.table import Table
 from quorate.model.store import backup, entries
 from quorate.model.store import requests as rq
-from quorate.model.store.entries import Change, Lease, Put, Refill, Transaction
-from quorate.model.store.image import Image
+from quorate.model.store.entries import Change, Image, Lease, Put, Refill, Transaction
 from quorate.tools.failure import CommandFailed
 from quorate.tools.store import backups
 

@@ -14,7 +14,7 @@ from quorate.host.log import Log
 from quorate.model.settings import Settings
 from quorate.model.store import requests as rq
 from quorate.model.store.between import HaveUpTo
-from quorate.model.store.image import Image
+from quorate.model.store.entries import Image
 from quorate.store import service as module
 from quorate.store.service import Service, group_of
 

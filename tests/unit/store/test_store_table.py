@@ -5,8 +5,7 @@ from __future__ import annotations
 from quorate.core.store import claims
 from quorate.core.store.table import Table
 from quorate.model.store import entries
-from quorate.model.store.entries import Change, Compare, Delete, Lease, LeasesEnded, Put, Transaction
-from quorate.model.store.image import Crew, Image
+from quorate.model.store.entries import Change, Compare, Crew, Delete, Image, Lease, LeasesEnded, Put, Transaction
 from quorate.model.store.requests import Done, Refused
 from quorate.model.store.won import Won
 

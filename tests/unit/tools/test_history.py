@@ -13,13 +13,14 @@ from click.testing import CliRunner, Result
 from quorate.core.quorum import agreement
 from quorate.core.replication.stored import carry_out
 from quorate.host.manager.history import History
+from quorate.model import entries
 from quorate.model.cib import Cib
-from quorate.model.messages import courier, entries
-from quorate.model.messages.entries import Position
+from quorate.model.entries import Position
+from quorate.model.messages import courier
 from quorate.model.settings import Node as Member
 from quorate.model.settings import Quorum
 from quorate.model.settings.agreed import Agreed
-from quorate.model.state import lineages
+from quorate.model.state import history as lineages
 from quorate.model.state.history import FORKS, LossNote, note_text
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history import restore

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from quorate.model.cib.secrets import Secret
 from quorate.model.messages import courier
 from quorate.model.messages.courier import NodeAnswer, Outcome, refusal
+from quorate.model.secrets import Secret
 from quorate.tools import peer_requests
 from quorate.tools.failure import CommandFailed, Exit
 

@@ -14,9 +14,9 @@ from lxml import etree
 
 from quorate.model.cib.digests import parameters_digest, secure_digest
 from quorate.model.cib.grammar import ELEMENTS
-from quorate.model.cib.secrets import names_a_secret
 from quorate.model.messages import courier
 from quorate.model.options import CLUSTER, FENCING, RESOURCE
+from quorate.model.secrets import names_a_secret
 from quorate.model.words.english.reports import SENTENCES
 from quorate.tools import cli
 from quorate.tools.cli import crm_report

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from quorate.model.cib import Cib
-from quorate.model.cib.secrets import Secret
 from quorate.model.messages import courier
+from quorate.model.secrets import Secret
 from quorate.model.storage_sets import storage_of
 from quorate.tools.failure import Exit
 from quorate.tools.storage import admission

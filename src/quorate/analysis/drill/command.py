@@ -17,10 +17,10 @@ import msgspec
 from quorate import atomic_file
 from quorate.core.scheduler import unpack
 from quorate.model.cib import Cib, CibError
-from quorate.model.fencing import record as fencing_record
 from quorate.model.harmless import one_line
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings, SettingsError
+from quorate.model.state import fencings as fencing_record
 from quorate.model.state.drills import Drill, Record
 from quorate.tools.backends import Backend, open_backend
 from quorate.tools.commands.locations import clear

@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping
 
 from quorate.core.doctor.fencing import TEST_DAYS_MAX
 from quorate.model.cib import Cib, options_at
-from quorate.model.fencing.record import Tried
 from quorate.model.messages.protocol import StatusReply
+from quorate.model.state.fencings import Tried
 
 from .services import Service
 

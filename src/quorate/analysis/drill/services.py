@@ -11,9 +11,9 @@ from quorate.core.scheduler import WorkingSet, unpack
 from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.working_set import Resource, Role
 from quorate.core.scheduler.working_set.reasons import Cause
-from quorate.core.scheduler.working_set.scores import INFINITY
 from quorate.model.cib import Cib
 from quorate.model.cib.status import find_history
+from quorate.model.values import INFINITY
 from quorate.tools.failure import CommandFailed, Exit
 
 BY_HAND = "cli-"

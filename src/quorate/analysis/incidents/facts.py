@@ -23,11 +23,11 @@ from quorate.core.replication.refuted import RAN_ON, ends_at_once
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.replication.stored import carry_out
 from quorate.core.scheduler import unpack
+from quorate.model import entries
 from quorate.model.cib import Cib, CibError, CibVersion
 from quorate.model.cib.document import parse_fragment
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.messages import entries
 from quorate.tools.history.incidents.configured import configured, plain
 from quorate.tools.history.incidents.entries import CHANGES as CHANGES
 from quorate.tools.history.incidents.entries import Fact as Fact

@@ -19,8 +19,8 @@ from quorate.model.arbiters import Arbiter
 from quorate.model.cib import Cib, option_name, options_at
 from quorate.model.cib.document import Element
 from quorate.model.fencing.advice import unfenceable_nodes
+from quorate.model.fencing.agents import lack_of_agent
 from quorate.model.fencing.devices import DELAYS, Device, read_devices, topology
-from quorate.model.fencing.proof import lack_of_agent
 from quorate.model.patterns import lazy_pattern
 from quorate.model.settings import SerialLink, Settings, UdpLink
 from quorate.model.time import parse_interval_ms

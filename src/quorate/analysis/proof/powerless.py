@@ -11,9 +11,8 @@ import msgspec
 
 from quorate.model.cib import Cib, status
 from quorate.model.cib.document import Element
+from quorate.model.fencing.agents import lack_of_agent, meant_by
 from quorate.model.fencing.devices import Device, is_starting, read_devices, running_on
-from quorate.model.fencing.known import meant_by
-from quorate.model.fencing.proof import lack_of_agent
 
 from .configured import template_of
 

@@ -8,10 +8,10 @@ import msgspec
 
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.outcome import primitives
-from quorate.core.scheduler.working_set.scores import INFINITY
 from quorate.model.arbiters import Nature
 from quorate.model.cib import Cib
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.values import INFINITY
 from quorate.simulation.ground import violation_of
 from quorate.tools.explain import causes
 

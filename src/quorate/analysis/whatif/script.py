@@ -15,9 +15,9 @@ from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.scheduler import unpack
 from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.working_set import Role
+from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.ids import MILLISECOND
-from quorate.model.messages import entries
 from quorate.simulation.services import plain
 from quorate.tools.history.incidents.account import Incident
 from quorate.tools.history.incidents.entries import Fact, Kind

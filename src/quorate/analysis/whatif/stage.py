@@ -14,9 +14,10 @@ from lxml import etree
 from quorate.core import effects as fx
 from quorate.core.replication.stored import carry_out
 from quorate.core.scheduler import unpack
+from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.messages import entries, protocol
+from quorate.model.messages import protocol
 from quorate.model.settings.agreed import SET
 from quorate.model.values import is_true
 from quorate.simulation.daily.rest import busy

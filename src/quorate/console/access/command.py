@@ -17,9 +17,9 @@ import msgspec
 from quorate.host import places
 from quorate.host.sockets.exchange import NotRunning, exchange
 from quorate.host.web.access import random_token, token_hash
-from quorate.model.cib.secrets import Secret
 from quorate.model.messages import courier
 from quorate.model.messages.visits import CODE_SECONDS, Open, Opened
+from quorate.model.secrets import Secret
 from quorate.model.settings import SettingsError
 from quorate.model.state.console import DAY, TOKEN_NAME, TOKENS, Closed, Scope, Token, tokens_of
 from quorate.tools.client import run_dir

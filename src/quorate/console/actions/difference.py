@@ -6,8 +6,8 @@ import msgspec
 from lxml import etree
 
 from quorate.core.replication.stored import carry_out
+from quorate.model import entries
 from quorate.model.cib import Cib, diff
-from quorate.model.messages import entries
 from quorate.model.reports import ExitCode
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history.difference import difference

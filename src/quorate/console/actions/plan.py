@@ -16,12 +16,13 @@ from quorate.core.access import changes
 from quorate.core.access.visible import RESOURCES, hidden_names, names_any, resources_of
 from quorate.core.doctor.departure import quorum_without
 from quorate.core.replication.stored import carry_out
+from quorate.model import entries
 from quorate.model.cib import Cib, acl, options_at, status
 from quorate.model.cib.clearing import clear_history
 from quorate.model.cib.holdings import held
 from quorate.model.fencing.advice import unfenceable_nodes
 from quorate.model.fencing.devices import read_devices
-from quorate.model.messages import entries, protocol
+from quorate.model.messages import protocol
 from quorate.model.node_names import as_known
 from quorate.model.patterns import lazy_pattern
 from quorate.model.reports import ExitCode

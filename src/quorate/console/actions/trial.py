@@ -9,10 +9,11 @@ import msgspec
 
 from quorate.core.replication.apply import operation_of
 from quorate.core.replication.guard import guarded
+from quorate.model import entries
 from quorate.model.cib import Cib, CibError, query, status
 from quorate.model.cib.clearing import clear_history
 from quorate.model.cib.private import known_attribute
-from quorate.model.messages import entries, protocol
+from quorate.model.messages import protocol
 from quorate.model.reports import ExitCode
 from quorate.model.zones import LocalTime
 from quorate.tools.cli import execute

@@ -16,7 +16,7 @@ from quorate.model.messages import protocol
 from quorate.model.node_names import same
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
-from quorate.model.words.errors import said_by
+from quorate.model.words import said_by
 from quorate.tools.client import request_id
 from quorate.tools.failure import CommandFailed
 

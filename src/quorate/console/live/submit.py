@@ -14,7 +14,7 @@ import msgspec
 from quorate.model.messages import protocol
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
-from quorate.model.words.errors import said_by
+from quorate.model.words import said_by
 
 from ..cluster import Refused
 from .connection import CLIENT, OWN, Connection, ManagerSilent

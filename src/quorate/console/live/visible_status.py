@@ -14,7 +14,7 @@ import msgspec
 from quorate.model.cib import acl
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import say
-from quorate.model.words.errors import said_by
+from quorate.model.words import said_by
 
 from ..cluster import Refused, Scope, Visitor
 from ..reading.look import Look, look

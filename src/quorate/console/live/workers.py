@@ -20,7 +20,7 @@ from typing import TypeVar, cast
 from quorate import frames
 from quorate.host import realtime
 from quorate.model.sentences import say
-from quorate.model.words.errors import said_by
+from quorate.model.words import said_by
 from quorate.tools.failure import CommandFailed
 from quorate.tools.workers import PROCESSES_MAX, WorkerPool
 

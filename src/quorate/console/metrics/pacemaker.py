@@ -12,7 +12,7 @@ import time
 from lxml import etree
 
 from quorate.core.scheduler.working_set import Kind, Node, Resource
-from quorate.core.scheduler.working_set.scores import parse_score
+from quorate.model.values import parse_score
 from quorate.tools.monitor.resources import bundle_parts, display_id, is_active, shown_state
 from quorate.tools.monitor.status import (
     ClusterStatus,

@@ -12,10 +12,10 @@ from collections.abc import Iterable, Iterator, Sequence
 import msgspec
 
 from quorate.model.cib.failures import failed_resource, is_asked
-from quorate.model.fencing.record import MANUAL
 from quorate.model.ids import SECOND
 from quorate.model.messages.protocol import FenceRecord, Loss
 from quorate.model.sentences import say
+from quorate.model.state.fencings import MANUAL
 from quorate.tools.history.incidents import account
 from quorate.tools.history.incidents.causes import is_trouble
 from quorate.tools.history.incidents.configured import plain

@@ -26,10 +26,11 @@ from quorate.core.arbitration.conditions import Presence, is_present
 from quorate.core.parts import ClusterMoment, Part
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import alerts as model
+from quorate.model import entries
 from quorate.model.cib import Cib, status
 from quorate.model.cib.private import is_private
 from quorate.model.engine import group
-from quorate.model.messages import entries, protocol
+from quorate.model.messages import protocol
 from quorate.model.zones import UTC, LocalTime
 
 from .news import CANCELLED, REPORTS, Row, fencing_values, is_now, is_told, resource_values, standing

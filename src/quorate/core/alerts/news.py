@@ -11,8 +11,8 @@ from collections.abc import Mapping
 
 import msgspec
 
+from quorate.model import entries
 from quorate.model.cib.status import transition_target
-from quorate.model.messages import entries
 from quorate.model.patterns import lazy_pattern
 
 CANCELLED, COMPLETE = 1, 0

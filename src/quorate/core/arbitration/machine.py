@@ -34,9 +34,9 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core.quorum.rights import Electorate
+from quorate.model import entries
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Nature, Operation, Question, Verdict
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.messages import entries
 
 from . import lost_node_waits as waits
 from .lines import POSITIVE, Heard, Line, Open, lines_of

@@ -14,8 +14,8 @@ from collections.abc import Sequence
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.parts import Moment, Part
+from quorate.model import entries
 from quorate.model.ids import MILLISECOND
-from quorate.model.messages import entries
 
 NAMES_MAX = 1_000
 TIMER = "attribute:"

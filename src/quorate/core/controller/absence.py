@@ -12,7 +12,7 @@ from quorate.core import events as ev
 from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.arbitration.conditions import Presence
 from quorate.core.replication.state import ReplicatedState
-from quorate.model.messages import entries
+from quorate.model import entries
 from quorate.model.options import ClusterOptions
 
 LAPSE_TIMER = "controller-lapse"

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from quorate.model.messages.entries import ActionRequest
+from quorate.model.entries import ActionRequest
 
 from .requests import action_request, operation_identity
 from .transition import Flight, Transition

@@ -9,9 +9,9 @@ from __future__ import annotations
 import msgspec
 
 from quorate.core.replication.state import ReplicatedState
+from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.private import known_attribute
-from quorate.model.messages import entries
 from quorate.model.sentences import Sentence, say
 
 ATTRIBUTE = "#scheduler-fails"

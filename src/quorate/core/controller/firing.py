@@ -16,10 +16,10 @@ from quorate.core.arbitration.conditions import Method, settled_by
 from quorate.core.fencing import Fencer
 from quorate.core.fencing.plan import may_end_itself
 from quorate.core.replication.state import ReplicatedState
+from quorate.model import entries
 from quorate.model.cib.holdings import host_of
 from quorate.model.cib.remotes import remote_names
 from quorate.model.graph import Action, ActionKind
-from quorate.model.messages import entries
 
 from . import adoption, requests, telling
 from .absence import Absence

@@ -6,8 +6,8 @@ from collections.abc import Collection
 
 from quorate.core import effects as fx
 from quorate.core.replication.state import ReplicatedState
+from quorate.model import entries
 from quorate.model.ids import MILLISECOND
-from quorate.model.messages import entries
 
 from . import requests
 

@@ -29,12 +29,12 @@ from quorate.core.fencing.wall import WallTime
 from quorate.core.parts import ClusterMoment, Part
 from quorate.core.replication.remotes import meets, parts
 from quorate.core.replication.state import ReplicatedState
+from quorate.model import entries
 from quorate.model.cib import options_at, status
 from quorate.model.cib.copies import cleaned, copies, found_twice, written
 from quorate.model.cib.private import is_private
 from quorate.model.graph import Action, Graph
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.messages import entries
 from quorate.model.options import ClusterOptions
 from quorate.model.sentences import Sentence
 

@@ -19,9 +19,9 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 import msgspec
 
 from quorate.core.executor.ending import ENDING
+from quorate.model.entries import ActionRequest, ActionResult, HistoryCleared
 from quorate.model.graph import Action, ActionKind
 from quorate.model.ids import SECOND
-from quorate.model.messages.entries import ActionRequest, ActionResult, HistoryCleared
 from quorate.model.sentences import Sentence, say
 
 from .transition import integer

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from quorate.core.arbitration.conditions import Presence
 from quorate.core.replication.state import ReplicatedState
+from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.failures import failed_resource, failure_on
 from quorate.model.cib.holdings import held
 from quorate.model.cib.remotes import CONNECTION, remote_names
 from quorate.model.graph import Action
-from quorate.model.messages import entries
 from quorate.model.sentences import Said, say
 from quorate.model.words import in_words
 

@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 import msgspec
 
 from quorate.core.replication.notices import Instance, Notice, is_about
-from quorate.model.messages.entries import ActionRequest
+from quorate.model.entries import ActionRequest
 
 FIRST_ACTION = 1_000_000  # the number in the key: graphs stay below
 

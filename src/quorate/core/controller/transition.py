@@ -19,8 +19,8 @@ import msgspec
 
 from quorate.core.executor.ending import ENDING
 from quorate.core.executor.machine import PARALLEL_MAX
+from quorate.model.entries import ActionRequest
 from quorate.model.graph import Action, ActionKind, Graph
-from quorate.model.messages.entries import ActionRequest
 
 INFINITY = 1_000_000
 MIGRATIONS = ("migrate_to", "migrate_from")

@@ -7,13 +7,13 @@ from collections.abc import Mapping
 import msgspec
 
 from quorate.model.cib import Cib, options_at
-from quorate.model.fencing.record import Tried
 from quorate.model.messages import protocol
 from quorate.model.messages.courier import Problem as Problem
 from quorate.model.options import DEFAULTS, ClusterOptions
 from quorate.model.settings import Settings
 from quorate.model.state.drills import Record
 from quorate.model.state.durations import Durations
+from quorate.model.state.fencings import Tried
 
 
 class Card(msgspec.Struct, frozen=True, kw_only=True):

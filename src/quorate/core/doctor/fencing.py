@@ -13,11 +13,11 @@ from quorate.core.replication.state import ReplicatedState
 from quorate.core.scheduler.constraints.defence import ACCEPTED, OPTION, REFUSED
 from quorate.model.cib import Cib, option_name
 from quorate.model.fencing.advice import Unfenceable, option_findings, unfenceable_nodes, ways_to_fence
+from quorate.model.fencing.agents import may_end
 from quorate.model.fencing.devices import DELAYS, Device, is_starting, node_attributes, read_devices, running_on
-from quorate.model.fencing.proof import may_end
-from quorate.model.fencing.record import MANUAL, Tried, merged
 from quorate.model.sentences import Said, say
 from quorate.model.settings import Settings
+from quorate.model.state.fencings import MANUAL, Tried, merged
 from quorate.model.values import is_true
 
 from .facts import Facts

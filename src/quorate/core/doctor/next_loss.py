@@ -17,11 +17,11 @@ from quorate.core.scheduler.placement.promotable import agents_score
 from quorate.core.scheduler.working_set import Kind, Node, Resource, Role
 from quorate.core.scheduler.working_set.parts import current_role, is_colocated
 from quorate.core.scheduler.working_set.reasons import Cause
-from quorate.core.scheduler.working_set.scores import INFINITY
 from quorate.model.cib import Cib, options_at
 from quorate.model.fencing.advice import ways_to_fence
 from quorate.model.fencing.devices import is_starting, read_devices, running_on
 from quorate.model.messages.protocol import StatusReply
+from quorate.model.values import INFINITY
 
 from .condition import parts_of, wanted_parts
 

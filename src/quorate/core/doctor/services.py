@@ -8,7 +8,7 @@ import msgspec
 
 from quorate.core.arbitration.lapse import operations_of, stop_ms
 from quorate.model.arbiters.lease import LeasePlan, problems
-from quorate.model.cib import Cib, dlm
+from quorate.model.cib import Cib, unsupported
 from quorate.model.cib.document import Element
 from quorate.model.cib.nvpairs import ordered_sets, pair_value
 from quorate.model.options import odd_values
@@ -49,7 +49,7 @@ def _odd_values(cib: Cib) -> Iterator[Finding]:
 
 
 def _dlm(cib: Cib) -> Iterator[Finding]:
-    for severity, find in ((Severity.UNSAFE, dlm.daemons), (Severity.WARNING, dlm.users)):
+    for severity, find in ((Severity.UNSAFE, unsupported.daemons), (Severity.WARNING, unsupported.users)):
         for name, said in find(cib.configuration):
             yield Finding(
                 code="needs-dlm", severity=severity, what=say("flaws.at", place=name, problem=said), where=in_configuration(name),

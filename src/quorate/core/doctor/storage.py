@@ -13,12 +13,11 @@ import msgspec
 from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
 from quorate.model.cib.nvpairs import ordered_sets, pair_value, written_parameters
-from quorate.model.cib.scores import score
 from quorate.model.sentences import say
 from quorate.model.storage_looks import worry_of
 from quorate.model.storage_sets import ETHMONITOR, Port, Storage, Volume, storage_of
 from quorate.model.time import parse_interval_ms
-from quorate.model.values import is_true
+from quorate.model.values import is_true, score
 
 from .facts import Facts, Problem
 from .findings import CONFIGURATION, Finding, Severity, in_configuration

@@ -9,9 +9,9 @@ from quorate.core.scheduler.placement.colocations import node_available
 from quorate.core.scheduler.placement.promotable import agents_score
 from quorate.core.scheduler.working_set import Operation, Resource
 from quorate.core.scheduler.working_set.reasons import Cause
-from quorate.core.scheduler.working_set.scores import INFINITY
-from quorate.model.cib.exit_reasons import exit_reason
+from quorate.model.cib.status_marks import exit_reason
 from quorate.model.sentences import Said, Sentence, say
+from quorate.model.values import INFINITY
 
 from .condition import lacks_promoted
 from .seen import Seen, primitives_of

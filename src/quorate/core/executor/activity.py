@@ -12,7 +12,7 @@ import msgspec
 
 from quorate.core import events as ev
 from quorate.model.cib.status import RC_REFUSED
-from quorate.model.messages.entries import AS_STARTED, ActionRequest, HistoryCleared
+from quorate.model.entries import AS_STARTED, ActionRequest, HistoryCleared
 
 from . import results
 from .ending import MAKING, TELLING, as_it_runs

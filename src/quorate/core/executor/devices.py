@@ -8,7 +8,7 @@ Source: Pacemaker Explained, "Fencing": start, stop and monitor of stonith resou
 from __future__ import annotations
 
 from quorate.core import effects as fx
-from quorate.model.messages.entries import ActionRequest
+from quorate.model.entries import ActionRequest
 from quorate.model.time import parse_interval_ms
 
 from .queue import Name

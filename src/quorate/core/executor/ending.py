@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from quorate.model.messages.entries import ActionRequest
+from quorate.model.entries import ActionRequest
 
 from .rights import GRANTING
 

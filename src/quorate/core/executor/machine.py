@@ -21,8 +21,7 @@ from quorate.core.parts import Moment, Part
 from quorate.core.replication.outbox import NO_ROOM
 from quorate.model.cib.remotes import is_connection
 from quorate.model.cib.status import CANCELLED, TIMEOUT, effective_rc, has_failed
-from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.messages.entries import (
+from quorate.model.entries import (
     LEAVES_MONITORS,
     ActionCancel,
     ActionRequest,
@@ -30,6 +29,7 @@ from quorate.model.messages.entries import (
     Entry,
     HistoryCleared,
 )
+from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
 

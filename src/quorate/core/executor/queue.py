@@ -10,7 +10,7 @@ from collections import deque
 
 import msgspec
 
-from quorate.model.messages.entries import ActionRequest
+from quorate.model.entries import ActionRequest
 from quorate.model.sentences import Said
 
 from .slow import Slow

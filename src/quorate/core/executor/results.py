@@ -20,9 +20,9 @@ from quorate.model.cib.status import (
     has_failed,
     request_digest,
 )
+from quorate.model.entries import ActionRequest, ActionResult, coded
 from quorate.model.fencing.devices import last_words
 from quorate.model.ids import MILLISECOND
-from quorate.model.messages.entries import ActionRequest, ActionResult, coded
 from quorate.model.sentences import Said, say
 from quorate.model.words import in_words
 

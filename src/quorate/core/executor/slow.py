@@ -10,8 +10,8 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core.slowness import cause, is_alive
 from quorate.model.agents.waits import Look
+from quorate.model.entries import ActionRequest
 from quorate.model.ids import SECOND
-from quorate.model.messages.entries import ActionRequest
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.words import in_words
 

@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterator
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.model.entries import ActionRequest, ActionResult
 from quorate.model.ids import SECOND
-from quorate.model.messages.entries import ActionRequest, ActionResult
 
 from . import results
 from .metadata import AgentFacts, read_facts

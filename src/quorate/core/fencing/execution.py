@@ -22,6 +22,7 @@ from quorate.core import events as ev
 from quorate.core.arbitration.conditions import Presence, is_present
 from quorate.core.replication.refuted import doubted_for, ends_at_once
 from quorate.core.replication.state import ReplicatedState
+from quorate.model import entries
 from quorate.model.cib import options_at
 from quorate.model.fencing.devices import (
     CHECK_TIMEOUT_MS,
@@ -32,7 +33,6 @@ from quorate.model.fencing.devices import (
     too_late,
 )
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.messages import entries
 from quorate.model.sentences import Said, say
 from quorate.model.words import in_words
 

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from quorate.core import events as ev
 from quorate.core.replication.refuted import doubted_for
 from quorate.core.replication.state import ReplicatedState
+from quorate.model.fencing.agents import lack_of, told
 from quorate.model.fencing.devices import last_words, read_devices
-from quorate.model.fencing.proof import lack_of, told
 from quorate.model.sentences import Said, Sentence, say, with_texts
 
 REASON_CHARS_MAX = 300

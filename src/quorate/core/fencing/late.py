@@ -16,8 +16,8 @@ import msgspec
 
 from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.replication.state import ReplicatedState
+from quorate.model import entries
 from quorate.model.fencing.devices import read_devices
-from quorate.model.messages import entries
 
 from .lead import shot_ms
 

@@ -13,10 +13,10 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration.conditions import blocks_takeover
 from quorate.core.replication.state import ReplicatedState
+from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.private import known_attribute
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.messages import entries
 
 TOLD = "#faulty-links"  # private attribute of the node that has them
 TIMER = "fencing-links"

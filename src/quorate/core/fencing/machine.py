@@ -29,13 +29,14 @@ from quorate.core.replication.apply import LAPSE
 from quorate.core.replication.outbox import NO_ROOM
 from quorate.core.replication.refuted import doubted_for, liars, why_of
 from quorate.core.replication.state import FenceState, ReplicatedState
+from quorate.model import entries
 from quorate.model.agents import AgentError
 from quorate.model.cib import options_at
 from quorate.model.cib.remotes import remote_names
 from quorate.model.engine import group
 from quorate.model.fencing.devices import AgentFacts, agents, parse_agent, read_devices
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.messages import entries, protocol
+from quorate.model.messages import protocol
 from quorate.model.options import ClusterOptions
 from quorate.model.sentences import Said, say
 from quorate.model.words import in_words

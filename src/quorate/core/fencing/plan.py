@@ -15,6 +15,7 @@ import msgspec
 from quorate.core.events import Situation
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import Cib
+from quorate.model.fencing.agents import is_proof
 from quorate.model.fencing.devices import (
     CHECK_TIMEOUT_MS,
     UNKNOWN_AGENT,
@@ -26,7 +27,6 @@ from quorate.model.fencing.devices import (
     running_on,
     topology,
 )
-from quorate.model.fencing.proof import is_proof
 
 from .virtual import NO_WAYS, WATCHDOG, WATCHDOG_AGENT, Ways, with_watchdogs
 

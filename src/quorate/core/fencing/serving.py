@@ -13,11 +13,11 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 import msgspec
 
 from quorate.core.replication.state import ReplicatedState
+from quorate.model import entries
 from quorate.model.cib import Cib, status
 from quorate.model.cib.private import known_attribute
 from quorate.model.cib.remotes import remote_names
 from quorate.model.fencing.devices import service_state, started_resources
-from quorate.model.messages import entries
 from quorate.model.store import won
 from quorate.model.values import parse_score
 

@@ -15,10 +15,10 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration.conditions import Presence, settled_by
 from quorate.core.replication.state import ReplicatedState
+from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.fencing.devices import started_resources
 from quorate.model.ids import SECOND
-from quorate.model.messages import entries
 
 TAKEOVER_TIMER = "fencing-takeover:"
 PATIENCE_NS = 120 * SECOND  # after the power is off; then the story ends with what is missing

@@ -7,10 +7,11 @@ import msgspec
 from quorate.core.arbitration.conditions import Presence, is_present
 from quorate.core.replication.refuted import is_refuted
 from quorate.core.replication.state import FenceState, ReplicatedState
-from quorate.model.fencing.record import MANUAL
+from quorate.model import entries
 from quorate.model.ids import SECOND
-from quorate.model.messages import entries, protocol
+from quorate.model.messages import protocol
 from quorate.model.sentences import Said, say
+from quorate.model.state.fencings import MANUAL
 from quorate.model.words import in_words
 
 BACKOFF_NS_MAX = 60 * SECOND

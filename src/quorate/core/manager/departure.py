@@ -15,9 +15,9 @@ from quorate.core.parts import ClusterMoment, Part
 from quorate.core.replication.outbox import FULL
 from quorate.core.replication.output import Output
 from quorate.core.scheduler.unmanaged import left_alone
+from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
-from quorate.model.messages import entries
 
 from .cluster import Cluster
 from .judging import Judge

@@ -24,11 +24,11 @@ from quorate.core.fencing.virtual import may_be_armed
 from quorate.core.parts import ClusterMoment, Part
 from quorate.core.quorum.rights import present_votes
 from quorate.core.replication.output import Output
+from quorate.model import entries
 from quorate.model.cib import option_name
 from quorate.model.cib.handovers import ATTRIBUTE
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
-from quorate.model.messages import entries
 
 from .cluster import Cluster
 from .patience import Patience

@@ -10,8 +10,8 @@ from quorate.core.executor import Executor
 from quorate.core.fencing.serving import Serving
 from quorate.core.parts import ClusterMoment, Part
 from quorate.core.replication.output import Output
+from quorate.model import entries
 from quorate.model.engine import group
-from quorate.model.messages import entries
 
 from .cluster import Cluster
 from .departure import Departure

@@ -14,8 +14,8 @@ from quorate.core import events as ev
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.parts import ClusterMoment, Part
 from quorate.core.replication.output import Output
+from quorate.model import entries
 from quorate.model.ids import SECOND
-from quorate.model.messages import entries
 from quorate.model.messages.protocol import Loss
 
 from .cluster import Cluster

@@ -25,10 +25,11 @@ from quorate.core.replication.machine import Replication
 from quorate.core.replication.replica import Identity
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.slowness import only_tells
+from quorate.model import entries
 from quorate.model.cib import bundles
 from quorate.model.cib.remotes import is_connection
 from quorate.model.engine import group
-from quorate.model.messages import entries, remote
+from quorate.model.messages import remote
 from quorate.model.settings.agreed import Agreed
 from quorate.model.zones import LocalTime
 

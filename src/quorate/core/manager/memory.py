@@ -17,10 +17,10 @@ from quorate.core.replication.apply import write_node_state
 from quorate.core.replication.output import Output
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.replication.stored import replayed
+from quorate.model import entries
 from quorate.model.cib import CibError
 from quorate.model.cib.handovers import active_on, is_replaced, last_call
 from quorate.model.ids import MILLISECOND
-from quorate.model.messages import entries
 from quorate.model.messages.protocol import Loss
 
 from .cluster import Cluster, InvariantError

@@ -18,9 +18,9 @@ from quorate.core.replication.guard import CLIENT
 from quorate.core.replication.output import Output
 from quorate.core.update import steps, telling, wishes
 from quorate.core.update.sight import Sight, remote_nodes, sight_of, words_in
+from quorate.model import entries
 from quorate.model.cib.update_marks import holder, updates_in
 from quorate.model.ids import SECOND
-from quorate.model.messages import entries
 from quorate.model.messages.update import UpdateChange
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.update import AT_REST, STEP, WORD, Run, Step, Updates

@@ -9,7 +9,7 @@ from quorate.core import events as ev
 from quorate.core.parts import ClusterMoment, Part
 from quorate.core.replication.guard import CLIENT
 from quorate.core.replication.output import Output
-from quorate.model.messages import entries
+from quorate.model import entries
 
 from .cluster import Cluster
 

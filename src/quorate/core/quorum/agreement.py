@@ -15,10 +15,10 @@ from collections.abc import Collection, Sequence
 import msgspec
 from lxml import etree
 
+from quorate.model import entries
 from quorate.model.arbiters import COMING, Arbiter
 from quorate.model.cib import Cib
 from quorate.model.cib.nvpairs import pair_value
-from quorate.model.messages import entries
 from quorate.model.sentences import Said, say
 from quorate.model.settings import Node, Quorum
 from quorate.model.settings.agreed import NAME, SET, Agreed, agreed_in

@@ -14,7 +14,7 @@ from collections.abc import Iterable, Mapping
 import msgspec
 
 from quorate.core.arbitration.conditions import Presence, writes_no_more
-from quorate.model.messages.entries import Hello
+from quorate.model.entries import Hello
 from quorate.model.sentences import Sentence, say
 from quorate.model.settings.agreed import Agreed, AgreedError, differences
 from quorate.model.settings.options import OPTIONAL

@@ -21,9 +21,9 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.nvpairs import pair_value
-from quorate.model.messages import entries
 
 if TYPE_CHECKING:
     from .rights import Electorate

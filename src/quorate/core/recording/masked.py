@@ -22,11 +22,11 @@ from quorate.core import events as ev
 from quorate.core.manager import Manager
 from quorate.core.manager.memory import Memory
 from quorate.core.replication.envelopes import Envelopes
+from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.engine import group
-from quorate.model.messages import entries
 from quorate.model.sentences import say
-from quorate.model.words.errors import SaidError
+from quorate.model.words import SaidError
 
 from . import checkpoint
 from .moments import Moment, digest, event_of

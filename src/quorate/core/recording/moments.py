@@ -16,7 +16,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.model.cib import Cib
 from quorate.model.sentences import say
-from quorate.model.words.errors import SaidError
+from quorate.model.words import SaidError
 
 
 class Moment(msgspec.Struct, frozen=True, array_like=True):

@@ -19,7 +19,7 @@ from typing import Any
 import msgspec
 
 from quorate.model.sentences import say
-from quorate.model.words.errors import SaidError
+from quorate.model.words import SaidError
 
 from .former_names import CLASSES
 

@@ -19,13 +19,14 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.parts import ClusterMoment, Part
+from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.holdings import host_of, number_in
 from quorate.model.cib.nvpairs import written_parameters
 from quorate.model.cib.remotes import is_connection, is_connection_element
 from quorate.model.cib.status import get_attribute, has_failed
 from quorate.model.ids import SECOND
-from quorate.model.messages import entries, remote
+from quorate.model.messages import remote
 
 from .hosts import Hosts, port_of
 

@@ -21,11 +21,12 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.parts import Moment, Part
 from quorate.core.replication.outbox import NO_ROOM
+from quorate.model import entries
 from quorate.model.cib import bundles
 from quorate.model.cib.remotes import is_connection
 from quorate.model.cib.status import COMPLETE, ERROR, NOT_CONNECTED, RC_REFUSED, request_digest
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.messages import entries, remote
+from quorate.model.messages import remote
 from quorate.model.sentences import Said, say
 from quorate.model.values import whole
 from quorate.model.words import in_words

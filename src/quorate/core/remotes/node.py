@@ -17,7 +17,8 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor import Executor
 from quorate.core.parts import Moment
-from quorate.model.messages import entries, remote
+from quorate.model import entries
+from quorate.model.messages import remote
 
 STOP_MS = 60_000  # for stops that no graph asks for; there are none here
 NO_SESSION = remote.Allowed(token=0, keep=False, take_over=False, why="no cluster node is connected")

@@ -18,15 +18,16 @@ from contextlib import contextmanager
 
 from lxml import etree
 
+from quorate.model import entries
 from quorate.model.cib import Cib, CibError, Operation, acl, apply, bundles, parse_fragment, status
-from quorate.model.cib.acl_view import reduced
+from quorate.model.cib.acl import reduced
 from quorate.model.cib.document import Element, attributes_of
 from quorate.model.cib.edit import quoted
 from quorate.model.cib.handovers import active_on
 from quorate.model.cib.holdings import number_in
 from quorate.model.cib.nvpairs import ordered_sets, pair_value
 from quorate.model.cib.remotes import GUEST, is_connection_element
-from quorate.model.messages import entries, protocol
+from quorate.model.messages import protocol
 from quorate.model.sentences import Said, say
 from quorate.model.values import boolean
 

@@ -13,6 +13,7 @@ from typing import assert_never
 import msgspec
 
 from quorate.core.arbitration.conditions import Presence, is_present, settled_by
+from quorate.model import entries
 from quorate.model.cib import CibVersion, Operation, status
 from quorate.model.cib.clearing import clear_history
 from quorate.model.cib.document import VERSION_MAX
@@ -28,11 +29,10 @@ from quorate.model.cib.holdings import (
 from quorate.model.cib.migrations import doubt_arrivals, is_outdated, note_departure, note_result, take_for_arrived
 from quorate.model.cib.private import becomes_private, delete_private, is_private, known_attribute, set_private
 from quorate.model.cib.remotes import mark_away, remote_names
-from quorate.model.cib.scores import expand_score
-from quorate.model.messages import entries
-from quorate.model.messages.entries import Position
+from quorate.model.entries import Position
 from quorate.model.sentences import Said, say
 from quorate.model.settings.agreed import has_place
+from quorate.model.values import expand_score
 from quorate.model.words import in_words
 
 from . import unseen

@@ -6,7 +6,7 @@ from collections.abc import Collection
 
 import msgspec
 
-from quorate.model.messages import entries
+from quorate.model import entries
 
 NEEDS_ACK = (
     entries.Change,

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.model.messages import entries
-from quorate.model.messages.entries import Ack, Position
+from quorate.model import entries
+from quorate.model.entries import Ack, Position
 from quorate.model.settings.agreed import agreed_in
 from quorate.model.words import in_words
 

@@ -10,10 +10,10 @@ from __future__ import annotations
 import msgspec
 
 from quorate.core import effects as fx
+from quorate.model import entries
 from quorate.model.engine import group
+from quorate.model.entries import Message, Part, Snapshot
 from quorate.model.ids import ViewId
-from quorate.model.messages import entries
-from quorate.model.messages.entries import Message, Part, Snapshot
 
 PART_BYTES = 48 * 1024  # an engine carries at least 60 KiB at once
 MESSAGE_PARTS_MAX = 1_400  # 64 MiB

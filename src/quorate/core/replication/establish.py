@@ -12,14 +12,14 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core.arbitration.conditions import Presence, settled_by
+from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.handovers import hand_over, is_replaced
 from quorate.model.cib.holdings import forget_what_is_probed
 from quorate.model.cib.migrations import doubt_arrivals
 from quorate.model.cib.options import option_texts
 from quorate.model.engine.group import View
-from quorate.model.messages import entries
-from quorate.model.messages.entries import Hello
+from quorate.model.entries import Hello
 from quorate.model.sentences import Said, say
 from quorate.model.settings.agreed import agreed_in, has_place
 from quorate.model.words import in_words

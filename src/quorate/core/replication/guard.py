@@ -24,7 +24,7 @@ from quorate.model.cib import Cib, Operation, Outcome, apply, update_marks
 from quorate.model.cib.node_names import rename_node
 from quorate.model.cib.options import option_texts
 from quorate.model.cib.private import private_aside
-from quorate.model.messages.entries import is_of_status
+from quorate.model.entries import is_of_status
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
 from quorate.model.settings import agreed

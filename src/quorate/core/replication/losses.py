@@ -16,7 +16,7 @@ from collections.abc import Iterable, MutableMapping
 import msgspec
 
 from quorate.model.cib.status import COMPLETE
-from quorate.model.messages.entries import ActionRequest, ActionResult
+from quorate.model.entries import ActionRequest, ActionResult
 
 from .notices import TOLD, Instance, Notice, Owed, forget_node, plain
 

@@ -6,8 +6,8 @@ from lxml import etree
 
 from quorate.core import effects as fx
 from quorate.model.cib import Cib
-from quorate.model.messages.entries import Position
-from quorate.model.state.lineages import changes_since, includes, parted_at
+from quorate.model.entries import Position
+from quorate.model.state.history import changes_since, includes, parted_at
 
 from .guard import own_sets_aside
 from .state import ReplicatedState

@@ -24,12 +24,12 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration.conditions import Presence, is_present
 from quorate.core.quorum.files import counted_by, gathered
+from quorate.model import entries
 from quorate.model.cib import CibError, status
 from quorate.model.cib.remotes import least_rules, remote_names
 from quorate.model.engine import group
+from quorate.model.entries import Ack, Hello, Message, Part, Proceed, Snapshot, Synced
 from quorate.model.ids import SECOND
-from quorate.model.messages import entries
-from quorate.model.messages.entries import Ack, Hello, Message, Part, Proceed, Snapshot, Synced
 from quorate.model.settings.agreed import agreed_in
 
 from . import apply as rules

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from quorate.core.arbitration.conditions import Presence, is_present, writes_no_more
 from quorate.core.quorum.agreement import is_arrival, proposed
+from quorate.model import entries
 from quorate.model.cib import status
-from quorate.model.messages import entries
 from quorate.model.sentences import Said, say
 from quorate.model.settings.agreed import SET, Agreed, AgreedError, agreed_in
 

@@ -17,7 +17,7 @@ from collections.abc import Iterable, MutableMapping
 import msgspec
 
 from quorate.model.cib.status import has_failed
-from quorate.model.messages.entries import ActionRequest, ActionResult
+from quorate.model.entries import ActionRequest, ActionResult
 
 TOLD = frozenset({"start", "stop", "promote", "demote"})
 Instance = tuple[str, str]  # node, resource as its history is kept there

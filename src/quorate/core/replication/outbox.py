@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.model import entries
 from quorate.model.engine import group
+from quorate.model.entries import Message
 from quorate.model.ids import MILLISECOND, ViewId
-from quorate.model.messages import entries
-from quorate.model.messages.entries import Message
 
 from .envelopes import Envelopes, Received
 from .output import Output

@@ -11,7 +11,7 @@ from collections.abc import Collection, Mapping, Sequence
 
 import msgspec
 
-from quorate.model.messages.entries import MAJORITY_STEP, REMOTE_NODES, RULES, Hello
+from quorate.model.entries import MAJORITY_STEP, REMOTE_NODES, RULES, Hello
 
 
 def feature_key(feature_set: str) -> tuple[int, ...]:

@@ -4,7 +4,7 @@ The history keeps such a result with the reason `RAN_ON`; one that is true has n
 not to trust, until it has fenced the same node in truth.
 
 What takes a node's disks away does not say that it is off at once: the node's watchdog sees that they are gone, within a minute or so, and
-resets it (`model/fencing/proof`). That it still runs then proves nothing.
+resets it (`model/fencing/agents`). That it still runs then proves nothing.
 """
 
 from __future__ import annotations
@@ -13,9 +13,9 @@ import msgspec
 
 from quorate.core.arbitration.conditions import Presence
 from quorate.model.cib import Cib
+from quorate.model.entries import FenceResult
+from quorate.model.fencing.agents import GUARDS
 from quorate.model.fencing.devices import read_devices
-from quorate.model.fencing.proof import GUARDS
-from quorate.model.messages.entries import FenceResult
 from quorate.model.sentences import Said, say
 
 from .state import ReplicatedState

@@ -12,7 +12,7 @@ from quorate.model.cib import status
 from quorate.model.cib.clearing import clear_history
 from quorate.model.cib.holdings import host_of, may_run
 from quorate.model.cib.remotes import connected_in, is_connection, mark_away, mark_connected, remote_names
-from quorate.model.messages.entries import ActionResult, HistoryCleared
+from quorate.model.entries import ActionResult, HistoryCleared
 
 from .losses import lose_node
 from .state import ReplicatedState

@@ -16,9 +16,9 @@ from quorate.core.arbitration.conditions import writes_no_more
 from quorate.core.quorum.agreement import electorate_in
 from quorate.core.quorum.files import Counts, differing
 from quorate.core.quorum.rights import Electorate
+from quorate.model import entries
 from quorate.model.engine import group
-from quorate.model.messages import entries
-from quorate.model.messages.entries import Hello, Message, Position, Synced
+from quorate.model.entries import Hello, Message, Position, Synced
 from quorate.model.settings.agreed import Agreed, agreed_in
 
 from .acknowledgements import Acknowledgements

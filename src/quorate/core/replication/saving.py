@@ -11,11 +11,11 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core.arbitration.conditions import Presence
 from quorate.core.scheduler.unmanaged import unmanaged
+from quorate.model import entries
 from quorate.model.cib import Cib, status
 from quorate.model.cib.holdings import holders, keep_only, mark_holding
 from quorate.model.cib.migrations import take_for_arrived
-from quorate.model.messages import entries
-from quorate.model.state.lineages import noted
+from quorate.model.state.history import noted
 from quorate.model.values import parse_integer
 
 from .acknowledgements import ACK_DELAY_NS, ACK_TIMER

@@ -14,12 +14,12 @@ from typing import TypeVar
 import msgspec
 
 from quorate.core.arbitration.conditions import Presence, settled_by
+from quorate.model import entries
 from quorate.model.agents.words import shortened
 from quorate.model.cib import Cib
-from quorate.model.messages import entries
-from quorate.model.messages.entries import Position
+from quorate.model.entries import Position
 from quorate.model.sentences import Said
-from quorate.model.state.lineages import Reaches
+from quorate.model.state.history import Reaches
 from quorate.model.words import in_words
 
 from .losses import Life

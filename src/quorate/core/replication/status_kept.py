@@ -11,12 +11,12 @@ import copy
 import msgspec
 
 from quorate.core.arbitration.conditions import Presence, is_present
+from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.document import Element
 from quorate.model.cib.holdings import may_run
 from quorate.model.cib.remotes import is_connected, remote_names
-from quorate.model.cib.seeking import is_sought, seek
-from quorate.model.messages import entries
+from quorate.model.cib.status_marks import is_sought, seek
 
 from .state import ReplicatedState
 

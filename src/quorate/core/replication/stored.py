@@ -11,11 +11,11 @@ from collections.abc import Sequence
 import msgspec
 from lxml import etree
 
+from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.holdings import forget_all_but_holders
-from quorate.model.messages import entries
-from quorate.model.messages.entries import Position
-from quorate.model.state.lineages import Reaches, in_comment, noted
+from quorate.model.entries import Position
+from quorate.model.state.history import Reaches, in_comment, noted
 
 from .apply import operation_of
 from .guard import OWN, guarded

@@ -1,4 +1,5 @@
-"""What was never seen to run on a node (`model/cib/unseen`): which nodes the log has followed since their boot, and which records say so.
+"""What was never seen to run on a node (`model/cib/status_marks`): which nodes the log has followed since their boot, and
+which records say so.
 
 A node is followed when the first manager of a new boot comes. That ends when somebody else may have acted there: the other side of a split
 cluster, or a manager of which the log knows nothing.
@@ -20,7 +21,7 @@ from quorate.model.cib.holdings import (
     is_doubtful_stop,
     may_run,
 )
-from quorate.model.cib.unseen import (
+from quorate.model.cib.status_marks import (
     ASKED,
     ASKED_AT,
     ELSEWHERE,
@@ -31,7 +32,7 @@ from quorate.model.cib.unseen import (
     never_seen,
     served_elsewhere,
 )
-from quorate.model.messages.entries import COUNTED_QUESTIONS, UNSEEN_FAILURES, ActionRequest, ActionResult, Hello
+from quorate.model.entries import COUNTED_QUESTIONS, UNSEEN_FAILURES, ActionRequest, ActionResult, Hello
 from quorate.model.values import whole
 
 from .state import NodeRecord

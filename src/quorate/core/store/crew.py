@@ -15,7 +15,7 @@ it would have to be off itself.
 from __future__ import annotations
 
 from quorate.model.store.between import Hello
-from quorate.model.store.image import Crew
+from quorate.model.store.entries import Crew
 
 
 def may_go_on_alone(disk: str, crew: Crew, *, is_unbroken: bool) -> bool:

@@ -6,7 +6,7 @@ from typing import Union
 
 import msgspec
 
-from quorate.model.store import image as disk
+from quorate.model.store import entries as disk
 from quorate.model.store.between import Message
 from quorate.model.store.entries import Event
 from quorate.model.store.requests import Reply

@@ -11,8 +11,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from quorate.model.store.entries import Entry, Event, decode
-from quorate.model.store.image import Added, Crew, Image, Manned, chained
+from quorate.model.store.entries import Added, Crew, Entry, Event, Image, Manned, chained, decode
 from quorate.model.store.requests import Done, Refused
 
 from .effects import Replace, Save

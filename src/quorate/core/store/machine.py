@@ -21,9 +21,20 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.store import between
 from quorate.model.store.backup import values_of
 from quorate.model.store.between import PIECE_BYTES, Have, HaveUpTo, Hello, Piece, Proposed, Take
-from quorate.model.store.entries import LEASES_MAX, RULES, Change, Lease, LeasesEnded, decode, encode
-from quorate.model.store.image import Crew, Image, Mark, decode_image
-from quorate.model.store.image import encode as encode_image
+from quorate.model.store.entries import (
+    LEASES_MAX,
+    RULES,
+    Change,
+    Crew,
+    Image,
+    Lease,
+    LeasesEnded,
+    Mark,
+    decode,
+    decode_image,
+    encode,
+)
+from quorate.model.store.entries import encode as encode_image
 
 from . import crew
 from .clients import Clients, Open

@@ -18,16 +18,17 @@ from quorate.model.store.entries import (
     LEASES_MAX,
     Change,
     Compare,
+    Crew,
     Delete,
     Entry,
     Event,
+    Image,
     Put,
     Refill,
     Row,
     Transaction,
     is_within,
 )  # fmt: skip
-from quorate.model.store.image import Crew, Image
 from quorate.model.store.requests import Done, Refused
 from quorate.model.store.won import Won
 

@@ -14,7 +14,7 @@ from quorate import atomic_file, directories
 from quorate.core.effects import RunAgent
 from quorate.model.cib import bundles
 from quorate.model.sentences import say
-from quorate.model.words.errors import SaidError
+from quorate.model.words import SaidError
 
 SECRET = "bundle-key"  # on a remote node: the name under which it is kept among the secrets of the container
 

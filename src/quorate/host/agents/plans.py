@@ -14,7 +14,7 @@ from quorate.core.effects import RunAgent
 from quorate.model.agents import fence_input
 from quorate.model.agents.programs import program
 from quorate.model.sentences import say
-from quorate.model.words.errors import SaidError
+from quorate.model.words import SaidError
 
 from .environment import executor_environment, fence_environment, ocf_basics, ocf_environment
 from .settings import AgentSettings

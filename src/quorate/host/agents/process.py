@@ -19,7 +19,7 @@ import msgspec
 
 from quorate.host.realtime import with_ordinary_oom_score
 from quorate.model.sentences import Said, say
-from quorate.model.words.errors import SaidError
+from quorate.model.words import SaidError
 
 UMASK = 0o026
 STDIN_BYTES_MAX = 60_000  # written at once into an empty pipe, which holds 64 KiB

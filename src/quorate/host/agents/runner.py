@@ -25,7 +25,7 @@ from quorate.host.services.remains import Remains
 from quorate.model.agents import AgentError, parse_metadata
 from quorate.model.agents.programs import NoSuchAgent, is_name
 from quorate.model.sentences import Sentence, say
-from quorate.model.words.errors import SaidError
+from quorate.model.words import SaidError
 
 from . import bundle_keys, journal
 from .agents_log import AgentsLog

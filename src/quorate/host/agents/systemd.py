@@ -19,7 +19,7 @@ from typing import Any
 
 import msgspec
 
-from quorate.model.agents.units import DIRECTORIES, SERVICE, file_names, unit_name
+from quorate.model.agents.programs import DIRECTORIES, SERVICE, file_names, unit_name
 
 from .lsb_metadata import service_metadata
 from .plans import OCF_ERROR, OCF_NOT_INSTALLED, OCF_NOT_RUNNING, OCF_OK, OCF_UNIMPLEMENTED

@@ -6,7 +6,7 @@ environment but PATH and the locale. An action is in the ledger while it runs, s
 was killed ends it before the same alert is told again.
 
 The alert's attributes are variables that people have named. No program that still is root has them in its environment: `launch`
-adds them when the rights are gone. Those by which code is loaded (`model/agents/variables`) are left out, which is told once.
+adds them when the rights are gone. Those by which code is loaded (`model/agents/programs`) are left out, which is told once.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from quorate.host.agents.ledger import MARK, Ledger
 from quorate.host.agents.process import Exit, RunningProcess, SpawnError
 from quorate.host.agents.settings import shipped
 from quorate.model import alerts, python
-from quorate.model.agents.variables import chooses_code
+from quorate.model.agents.programs import chooses_code
 from quorate.model.alerts import answers
 from quorate.model.files.names import is_name
 from quorate.model.sentences import say

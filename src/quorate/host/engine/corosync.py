@@ -28,9 +28,9 @@ from quorate.host.timers import Timers
 from quorate.model import settings
 from quorate.model.engine import control as engine_control
 from quorate.model.engine import group
-from quorate.model.files import corosync as corosync_conf
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
 from quorate.model.sentences import Said, say
+from quorate.model.settings import corosync as corosync_conf
 from quorate.model.settings.agreed import Agreed
 from quorate.model.words import LANGUAGES, table
 

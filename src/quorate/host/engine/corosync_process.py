@@ -17,8 +17,8 @@ from pathlib import Path
 from quorate import atomic_file, directories
 from quorate.host.places import PlaceError
 from quorate.model import settings
-from quorate.model.files import corosync as corosync_conf
-from quorate.model.files import corosync_change
+from quorate.model.settings import corosync as corosync_conf
+from quorate.model.settings import corosync_change
 from quorate.model.words import in_words
 
 DIRECTORIES = (Path("/var/lib/corosync"), Path("/var/log/corosync"))  # since 3.1.10 only its unit makes them, which may never have run

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from quorate.core import events
-from quorate.model.fencing.proof import GUARDS, UNGUARDED, WATCHDOG_SCRIPTS
+from quorate.model.fencing.agents import GUARDS, UNGUARDED, WATCHDOG_SCRIPTS
 from quorate.model.ids import SECOND
 
 from .own_word import OwnWord

@@ -1,4 +1,4 @@
-"""Keeps on this node's disk when each node was last fenced and whether it worked (`model/fencing/record`).
+"""Keeps on this node's disk when each node was last fenced and whether it worked (`model/state/fencings`).
 
 Only what a device has done counts: neither a person's word nor the end of a wait says that a device works.
 """
@@ -12,7 +12,7 @@ from quorate import atomic_file
 from quorate.core.fencing.virtual import WATCHDOG
 from quorate.core.replication.apply import LAPSE
 from quorate.core.replication.refuted import RAN_ON
-from quorate.model.fencing.record import MANUAL, NAME, Tried, merged, parse, render
+from quorate.model.state.fencings import MANUAL, NAME, Tried, merged, parse, render
 
 _NO_DEVICES = frozenset({MANUAL, WATCHDOG, LAPSE})
 

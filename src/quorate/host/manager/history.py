@@ -13,11 +13,10 @@ from pathlib import Path
 from lxml import etree
 
 from quorate import directories
-from quorate.model.messages import entries
-from quorate.model.messages.entries import Position
-from quorate.model.state import lineages
-from quorate.model.state.history import FILE_NAME, Record, Step, Unreadable, Whole, frame, placed
-from quorate.model.state.lineages import Reaches
+from quorate.model import entries
+from quorate.model.entries import Position
+from quorate.model.state import history
+from quorate.model.state.history import FILE_NAME, Reaches, Record, Step, Unreadable, Whole, frame, placed
 
 FILE_BYTES = 1024 * 1024  # a file that has as much is followed by another one, at the next whole configuration
 BYTES_MAX = 64 * 1024 * 1024
@@ -41,7 +40,7 @@ class History:
         there already."""
         if self._file is None:
             self._open()
-        behind, bare = lineages.in_comment(document), _without_status(document)
+        behind, bare = history.in_comment(document), _without_status(document)
         is_known = bare == self._document or (bool(behind) and behind[-1:] == self._behind[-1:])
         if self._goes_on and is_known and not fork and not change:
             return
@@ -114,7 +113,7 @@ class History:
 
 
 def _after(behind: Reaches, position: Position, change: bytes) -> Reaches:
-    return lineages.noted(behind, position, entries.decode_change(change).request)
+    return history.noted(behind, position, entries.decode_change(change).request)
 
 
 def _without_status(document: bytes) -> bytes:

@@ -23,7 +23,7 @@ import msgspec
 
 from quorate import atomic_file, directories
 from quorate.core.events import StoredState
-from quorate.model.messages.entries import MAJORITY_STEP, Position
+from quorate.model.entries import MAJORITY_STEP, Position
 from quorate.model.state.files import (
     GENERATION_NAME,
     HEADER_BYTES,

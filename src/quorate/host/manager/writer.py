@@ -17,7 +17,7 @@ import msgspec
 from quorate.core import effects, events
 from quorate.host import clock, memory
 from quorate.model.cib.private import private_aside
-from quorate.model.messages.entries import Position
+from quorate.model.entries import Position
 from quorate.model.state.history import LossNote, note_text
 
 Post = Callable[[events.Event], None]

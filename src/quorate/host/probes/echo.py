@@ -19,7 +19,7 @@ import msgspec
 from quorate.host import clock
 from quorate.host.probes import ProbeError, only_icmp6
 from quorate.host.probes.interface import route_to
-from quorate.model.network import echo
+from quorate.model import network
 
 TRIES = 3
 _PACKET_MAX = 2048
@@ -107,7 +107,7 @@ class _Look(msgspec.Struct):
 
     def begin(self, done: _Count) -> None:
         self._done = done
-        self._payload = os.urandom(echo.PAYLOAD_BYTES)
+        self._payload = os.urandom(network.PAYLOAD_BYTES)
         self._identifier = int.from_bytes(os.urandom(2), "big")
         self._sequence = int.from_bytes(os.urandom(2), "big")
         self.outcomes = {address: Echo(address=address) for address in self.addresses}
@@ -122,7 +122,7 @@ class _Look(msgspec.Struct):
             if self.outcomes[address].answered_us is not None:
                 continue
             self._sequence = (self._sequence + 1) & 0xFFFF
-            packet = echo.request(self.version, self._identifier, self._sequence, self._payload)
+            packet = network.request(self.version, self._identifier, self._sequence, self._payload)
             self._sent[self._sequence] = (address, clock.now())
             try:
                 self._socket.sendto(packet, (address, 0))
@@ -148,7 +148,7 @@ class _Look(msgspec.Struct):
             self._take(packet, str(source[0]))
 
     def _take(self, packet: bytes, source: str) -> None:
-        reply = echo.parse_reply(self.version, packet, has_ip_header=self._raw and self.version == 4)
+        reply = network.parse_reply(self.version, packet, has_ip_header=self._raw and self.version == 4)
         if reply is None or reply.identifier != self._identifier or reply.payload != self._payload:
             return
         address, sent_at = self._sent.get(reply.sequence, ("", 0))

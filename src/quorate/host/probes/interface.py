@@ -13,7 +13,7 @@ from ipaddress import ip_address
 import msgspec
 
 from quorate.host.probes import ProbeError
-from quorate.model.network import neighbours
+from quorate.model import network
 
 _RTM_NEWROUTE, _RTM_GETROUTE, _NLM_F_REQUEST = 24, 26, 1  # linux/rtnetlink.h, linux/netlink.h
 _NLMSG_ERROR = 2
@@ -64,7 +64,7 @@ def own_macs() -> frozenset[str]:
     found = set()
     for _, name in socket.if_nameindex():
         with suppress(ProbeError):
-            found.add(neighbours.mac_text(state_of(name).mac))
+            found.add(network.mac_text(state_of(name).mac))
     return frozenset(found)
 
 

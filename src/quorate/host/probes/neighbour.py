@@ -15,7 +15,7 @@ from contextlib import contextmanager
 from ipaddress import ip_address
 
 from quorate.host.probes import ProbeError, interface, only_icmp6
-from quorate.model.network import neighbours
+from quorate.model import network
 
 TRIES = 3
 _HOLDERS_MAX = 16
@@ -85,7 +85,7 @@ class _Asking(abc.ABC):
     def send(self) -> None: ...
 
     @abc.abstractmethod
-    def _receive(self) -> neighbours.Holder | None: ...
+    def _receive(self) -> network.Holder | None: ...
 
     def close(self) -> None:
         asyncio.get_running_loop().remove_reader(self._socket.fileno())
@@ -104,7 +104,7 @@ class _Asking(abc.ABC):
                 and holder.address == str(ip_address(self._address))
                 and len(self.found) < _HOLDERS_MAX
             ):
-                if holder.mac != neighbours.mac_text(self._state.mac):
+                if holder.mac != network.mac_text(self._state.mac):
                     self.found.add(holder.mac)
                     self.heard.set()
 
@@ -112,19 +112,19 @@ class _Asking(abc.ABC):
 class _Arp(_Asking):
     def _open(self) -> socket.socket:
         kind = socket.SOCK_RAW | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC
-        opened = socket.socket(socket.AF_PACKET, kind, socket.htons(neighbours.ETHERTYPE_ARP))
-        opened.bind((self._state.name, neighbours.ETHERTYPE_ARP))
+        opened = socket.socket(socket.AF_PACKET, kind, socket.htons(network.ETHERTYPE_ARP))
+        opened.bind((self._state.name, network.ETHERTYPE_ARP))
         return opened
 
     def send(self) -> None:
         with _refused(self._state.name):
-            self._socket.send(neighbours.arp_request(self._state.mac, self._own_address, self._address))
+            self._socket.send(network.arp_request(self._state.mac, self._own_address, self._address))
 
-    def _receive(self) -> neighbours.Holder | None:
-        frame, source = self._socket.recvfrom(neighbours.FRAME_MAX)
+    def _receive(self) -> network.Holder | None:
+        frame, source = self._socket.recvfrom(network.FRAME_MAX)
         if source[2] == socket.PACKET_OUTGOING:
             return None
-        return neighbours.parse_arp(frame)
+        return network.parse_arp(frame)
 
 
 class _Discovery(_Asking):
@@ -132,24 +132,24 @@ class _Discovery(_Asking):
         kind = socket.SOCK_RAW | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC
         opened = socket.socket(socket.AF_INET6, kind, socket.IPPROTO_ICMPV6)
         opened.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, self._state.name.encode())
-        opened.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, neighbours.HOP_LIMIT)
+        opened.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, network.HOP_LIMIT)
         opened.setsockopt(socket.IPPROTO_IPV6, _IPV6_RECVHOPLIMIT, 1)
         opened.setsockopt(socket.IPPROTO_ICMPV6, _ICMP6_FILTER, only_icmp6(136))
         return opened
 
     def send(self) -> None:
-        group = neighbours.solicited_node(self._address)
+        group = network.solicited_node(self._address)
         with _refused(self._state.name):
             number = socket.if_nametoindex(self._state.name)
-            self._socket.sendto(neighbours.solicitation(self._state.mac, self._address), (group, 0, 0, number))
+            self._socket.sendto(network.solicitation(self._state.mac, self._address), (group, 0, 0, number))
 
-    def _receive(self) -> neighbours.Holder | None:
-        message, ancillary, _, _ = self._socket.recvmsg(neighbours.FRAME_MAX, 256)
+    def _receive(self) -> network.Holder | None:
+        message, ancillary, _, _ = self._socket.recvmsg(network.FRAME_MAX, 256)
         hops = 0
         for level, kind, data in ancillary:
             if level == socket.IPPROTO_IPV6 and kind == _IPV6_HOPLIMIT and len(data) >= 4:
                 hops = int.from_bytes(data[:4], sys.byteorder)
-        return neighbours.parse_advertisement(message, hops)
+        return network.parse_advertisement(message, hops)
 
 
 @contextmanager

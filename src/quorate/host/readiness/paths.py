@@ -11,8 +11,8 @@ import stat
 from collections.abc import Iterator, Sequence
 from functools import cache
 
-from quorate.model.cib.secrets import names_a_secret
 from quorate.model.readiness import Fact
+from quorate.model.secrets import names_a_secret
 
 from .reach import Reach, is_below, text_of
 

@@ -21,11 +21,11 @@ from quorate.host.agents import bundle_keys
 from quorate.host.keys import remote_key_of
 from quorate.host.secrets import SecretError, SecretStore
 from quorate.model.cib import bundles
-from quorate.model.cib.secrets import MARK, Secret
+from quorate.model.entries import ActionRequest
 from quorate.model.files import remote_key
 from quorate.model.files.authkey import AuthKeyError
 from quorate.model.messages import protocol, remote
-from quorate.model.messages.entries import ActionRequest
+from quorate.model.secrets import MARK, Secret
 from quorate.model.settings import SerialLink, Settings
 
 from .link import Broken, Link, call

@@ -7,8 +7,8 @@ import os
 import shutil
 from collections.abc import Sequence
 
-from quorate.model.files import corosync as corosync_conf
 from quorate.model.settings import Settings
+from quorate.model.settings import corosync as corosync_conf
 
 from ..lab import PATH, Laboratory
 from ..plan import Cable, Plan

@@ -13,8 +13,8 @@ from collections.abc import Mapping
 import msgspec
 from lxml import etree
 
-from quorate.model.cib.secrets import names_a_secret
 from quorate.model.reports import ExitCode, Flaw, Place
+from quorate.model.secrets import names_a_secret
 from quorate.model.sentences import Sentence, say
 from quorate.model.time import parse_interval_ms
 from quorate.model.values import is_true

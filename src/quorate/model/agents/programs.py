@@ -16,7 +16,7 @@ import msgspec
 
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import say
-from quorate.model.words.errors import SaidError
+from quorate.model.words import SaidError
 
 OCF_ROOT = "/usr/lib/ocf"
 INIT_DIRECTORY = "/etc/init.d"
@@ -83,3 +83,59 @@ def plugin(name: str) -> str | None:
     """Where a fence agent of Heartbeat's kind would be, such as external/ssh. None: no such agent can be called so."""
     parts = name.split("/")
     return f"{PLUGIN_DIRECTORY}/{name}" if len(parts) <= 2 and all(is_name("ocf", part) for part in parts) else None
+
+
+# ---- units -----------------------------------------------------------------------------------------------------------
+# Names and places of systemd's unit files, for units that are resources.
+
+
+DIRECTORIES = (  # systemd.unit(5), "Unit File Load Path": the first file of a name counts
+    "/etc/systemd/system.control", "/run/systemd/system.control", "/run/systemd/transient", "/run/systemd/generator.early",
+    "/etc/systemd/system", "/run/systemd/system", "/run/systemd/generator", "/usr/local/lib/systemd/system", "/usr/lib/systemd/system",
+    "/lib/systemd/system", "/run/systemd/generator.late",
+)  # fmt: skip
+SERVICE = ".service"
+SUFFIXES = (SERVICE, ".socket", ".mount", ".timer", ".path", ".target", ".device", ".swap", ".slice", ".automount")
+LISTED = (SERVICE, ".socket", ".mount", ".timer", ".path")  # those that people run as resources
+
+
+def unit_name(agent: str) -> str:
+    """The name of the systemd unit that an agent's name stands for. `nginx` is nginx.service."""
+    return agent if agent.endswith(SUFFIXES) else f"{agent}{SERVICE}"
+
+
+def file_names(agent: str) -> tuple[str, ...]:
+    """The names of the files that describe a unit: a template's counts for its instances."""
+    name = unit_name(agent)
+    stem, at, rest = name.partition("@")
+    return (name, f"{stem}@.{rest.rpartition('.')[2]}") if at else (name,)
+
+
+# ---- variables -------------------------------------------------------------------------------------------------------
+# Variables of a program's environment that nobody may name who only writes values into the configuration.
+# They decide which code runs before a program's own first line: libraries that the dynamic loader takes along, files that a shell or an
+# interpreter reads first, the places where it looks for modules and programs. Whoever sets one needs no other right. What has a prefix of
+# the cluster's own (OCF_RESKEY_, CRM_alert_) cannot be one of them.
+# Sources: glibc's list for set-user-ID programs (sysdeps/generic/unsecvars.h), without TMPDIR, TZDIR and where names are looked up, which
+# choose no code; sudo's list of what it removes (env_reset, env_delete); the manuals of the interpreters.
+
+
+_BEGINNINGS = (
+    "LD_", "GLIBC_TUNABLES", "MALLOC_",  # the loader, and what it hands to the C library
+    "BASH_FUNC_",  # a function of bash, which may have the name of any program
+    "PYTHON", "PERL5", "RUBYLIB", "RUBYOPT", "LUA_INIT", "LUA_PATH", "LUA_CPATH",
+)  # fmt: skip
+_NAMES = frozenset({
+    "GCONV_PATH", "GETCONF_DIR", "LOCPATH", "NLSPATH",  # the C library loads character sets, and takes formats from catalogues
+    "BASH_ENV", "ENV", "ZDOTDIR", "BASHOPTS", "SHELLOPTS", "PS4", "IFS", "CDPATH", "GLOBIGNORE", "FPATH",
+    "PATH",  # which program a name means
+    "HOME",  # Python, Ruby and others load modules from there
+    "PERLLIB", "PERLIO", "PERLIO_DEBUG", "GEM_HOME", "GEM_PATH", "NODE_OPTIONS", "NODE_PATH", "PHPRC", "PHP_INI_SCAN_DIR",
+    "CLASSPATH", "JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "_JAVA_OPTIONS", "TCLLIBPATH", "AWKPATH", "AWKLIBPATH",
+    "OPENSSL_CONF", "OPENSSL_ENGINES", "OPENSSL_MODULES",  # libssl loads what they name
+})  # fmt: skip
+
+
+def chooses_code(name: str) -> bool:
+    """Whether a variable of this name must not come from a user's text."""
+    return name in _NAMES or name.startswith(_BEGINNINGS)

@@ -5,13 +5,13 @@ Source: crm_resource(8), "--cleanup" and "--refresh"; the status sections of Pac
 
 from __future__ import annotations
 
-from quorate.model.messages.entries import HistoryCleared
+from quorate.model.entries import HistoryCleared
 from quorate.model.patterns import lazy_pattern
 
 from .document import Cib, Element
 from .holdings import forget, found_running
-from .seeking import is_sought
 from .status import PENDING, has_failed
+from .status_marks import is_sought
 
 
 def clear_history(cib: Cib, cleared: HistoryCleared) -> bool:

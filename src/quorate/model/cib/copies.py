@@ -10,7 +10,7 @@ from collections.abc import Collection
 
 import msgspec
 
-from quorate.model.messages import entries
+from quorate.model import entries
 
 from .document import Cib, Element
 from .holdings import ACTIVE_CODES, RC_NOT_RUNNING, number_in

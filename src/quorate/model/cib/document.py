@@ -21,7 +21,7 @@ from quorate.model.options import Reading
 from quorate.model.patterns import lazy_pattern
 from quorate.model.reports import ExitCode, Flaw, Place
 from quorate.model.sentences import Said, Sentence, say
-from quorate.model.words.errors import SaidError
+from quorate.model.words import SaidError
 from quorate.model.zones import Zone
 
 Element = etree._Element

@@ -12,9 +12,9 @@ from quorate.model.sentences import Said, Sentence, say
 from quorate.model.words import in_words
 
 from .document import Cib, Element
-from .exit_reasons import exit_reason
 from .holdings import NEVER_BEGUN
 from .status import COMPLETE, TIMEOUT, find_node_state, has_failed
+from .status_marks import exit_reason
 
 _REASON_CHARACTERS_MAX = 240
 _CODES = frozenset({"reasons.resource-failed", "reasons.stop-failed", "reasons.stop-failed-why", "reasons.failed", "reasons.failed-why"})

@@ -14,7 +14,7 @@ from .document import Cib, Element
 from .holdings import ARRIVING, forget_what_is_probed, newest_record, number_in
 from .private import known_attribute
 from .remotes import is_connection_element
-from .seeking import is_sought
+from .status_marks import is_sought
 
 ATTRIBUTE = "#reload"  # its value is the time at which it was set
 STOPPED, STARTED, PROMOTED = "stopped", "started", "promoted"

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from quorate.model.messages.entries import ActionRequest
+from quorate.model.entries import ActionRequest
 from quorate.model.values import is_true
 
 from .document import Cib, Element
-from .seeking import is_sought, seek
 from .status import COMPLETE, NOT_INSTALLED, PENDING, find_history, find_node_state, has_failed, set_attribute
+from .status_marks import is_sought, seek
 
 HOLDING = "holding"  # attribute of a node_state: a boot id
 UNKNOWN_BOOT = "unknown"

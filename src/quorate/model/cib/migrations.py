@@ -9,12 +9,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from quorate.model.messages.entries import ActionResult
+from quorate.model.entries import ActionResult
 
 from .document import Cib, Element
 from .holdings import ARRIVING, may_run
-from .seeking import seek
 from .status import COMPLETE, PENDING, RC_REFUSED, find_history, find_node_state
+from .status_marks import seek
 
 _WORDS = frozenset({"start", "stop", "monitor", "migrate_from"})  # by which a node says whether it has the resource
 

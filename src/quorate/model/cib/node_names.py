@@ -13,10 +13,48 @@ from collections.abc import Iterator
 import msgspec
 from lxml import etree
 
-from quorate.model.fencing import host_maps
+from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Said, say
 
 from .document import Cib, Element
+
+# ---- host maps -------------------------------------------------------------------------------------------------------
+# How nodes stand in the parameters of fence devices: a list "n1 n2,n3", a map "n1:7;n2:vm\ two".
+# A map's entries end at blanks and semicolons. A backslash before one of them keeps it in the value, and is itself no part of the value,
+# as in Pacemaker. A comma belongs to the value: plugs 2 and 3 are "n2:2,3".
+
+
+LIST_WORD = lazy_pattern(r"[^\s,;]+")
+MAP_WORD = lazy_pattern(r"(?s:\\.|[^\s;\\])+")
+
+
+def read_list(text: str) -> list[str]:
+    return [found[0] for found in LIST_WORD.finditer(text)]
+
+
+def read_map(text: str) -> dict[str, str]:
+    """The port of each node in a host map. Entries that are none are passed over."""
+    hosts = {}
+    for found in MAP_WORD.finditer(text):
+        node, *value = re.split("[:=]", found[0], maxsplit=1)
+        if node and value and value[0]:
+            hosts[node] = value[0].replace("\\", "")
+    return hosts
+
+
+def names(text: str, *, is_map: bool) -> list[str]:
+    """The nodes of a list or a map."""
+    return [re.split("[:=]", found[0])[0] for found in (MAP_WORD if is_map else LIST_WORD).finditer(text)]
+
+
+def rename(text: str, former: str, name: str, *, is_map: bool) -> str:
+    """A host list or map with a node's new name; all else stays as it was written."""
+    own = re.compile(rf"\A{re.escape(former)}(?=[:=]|\Z)")
+    return (MAP_WORD if is_map else LIST_WORD).sub(lambda found: own.sub(lambda _: name, found[0]), text)
+
+
+# ---- node names ------------------------------------------------------------------------------------------------------
+
 
 _ATTRIBUTES = {
     "node": "uname",
@@ -56,7 +94,7 @@ def _mentions(cib: Cib, name: str) -> Iterator[Mention]:
         elif element.tag != "nvpair" or not element.get("value") or key in (_ELECTORATE, "quorate-settings"):
             continue
         elif key == _LIST or key in _MAPS:
-            if name in host_maps.names(element.get("value", ""), is_map=key != _LIST):
+            if name in names(element.get("value", ""), is_map=key != _LIST):
                 yield Mention(id=_owner(element), what=say("configuration.a-device", parameter=key))
         elif name in re.split(r"[\s,;:=@/]+", element.get("value", "")):
             yield Mention(id=_owner(element), what=f"{key}={element.get('value')}", is_meant=False)
@@ -104,9 +142,9 @@ def _rename_pair(cib: Cib, pair: Element, former: str, name: str) -> None:
     if key == _ELECTORATE:
         pair.set("value", " ".join(name if word == former else word for word in text.split(" ")))
         return
-    if (key != _LIST and key not in _MAPS) or former not in host_maps.names(text, is_map=key != _LIST):
+    if (key != _LIST and key not in _MAPS) or former not in names(text, is_map=key != _LIST):
         return
-    pair.set("value", host_maps.rename(text, former, name, is_map=key != _LIST))
+    pair.set("value", rename(text, former, name, is_map=key != _LIST))
     if key == _LIST:
         _keep_alias(cib, pair, former, name)
 
@@ -119,7 +157,7 @@ def _keep_alias(cib: Cib, listed: Element, former: str, name: str) -> None:
     if known is None:
         identity = f"{holder.get('id')}-{_MAP}"
         etree.SubElement(holder, "nvpair", {"id": identity, "name": _MAP, "value": f"{name}:{former}"})
-    elif not {former, name} & set(host_maps.names(known.get("value", ""), is_map=True)):
+    elif not {former, name} & set(names(known.get("value", ""), is_map=True)):
         known.set("value", f"{known.get('value', '').rstrip('; ')};{name}:{former}")
 
 

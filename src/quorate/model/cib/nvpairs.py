@@ -13,10 +13,10 @@ from lxml import etree
 
 from quorate.model.reports import ExitCode, Flaw, Place
 from quorate.model.sentences import say
+from quorate.model.values import score
 
 from .document import Cib, CibError, Element
 from .operations import Operation
-from .scores import score
 
 BOOTSTRAP = "cib-bootstrap-options"
 

@@ -16,7 +16,8 @@ from lxml import etree
 
 from quorate.model.reports import ExitCode, Flaw, Place, Severity
 from quorate.model.sentences import Said, say
-from quorate.model.words.errors import said_by
+from quorate.model.values import expand_score
+from quorate.model.words import said_by
 
 from . import acl, schema, searches
 from .acl_changes import Judge
@@ -34,11 +35,9 @@ from .document import (
     is_comment,
     parse_fragment,
 )
-from .edit import Edit, element_path
-from .outcome import Outcome, failure
+from .edit import Edit, Outcome, element_path, failure
 from .patchset import patch_edit, reconcile
-from .scores import expand_score
-from .upgrade import upgrade
+from .schema import upgrade
 
 KINDS = ("create", "modify", "replace", "delete", "delete-all", "patch", "bump", "erase", "upgrade")
 _find_by_id = element_xpath("descendant-or-self::*[name() = $tag and @id = $id]")

@@ -8,7 +8,8 @@ finds: the first match in the order of the document. Paths of any other form are
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+from typing import TypeVar
 
 import msgspec
 from lxml import etree
@@ -139,3 +140,32 @@ def _by_xpath(root: Element, path: str) -> Element | None:
     if not isinstance(matches, list) or not matches or not isinstance(matches[0], etree._Element):
         return None
     return matches[0]
+
+
+# ---- places ----------------------------------------------------------------------------------------------------------
+# Which of some siblings changed their places, as Pacemaker's patch sets count it.
+
+
+T = TypeVar("T", bound=Hashable)
+
+
+def displaced(asked: Iterable[T], before: Sequence[T], after: Sequence[T]) -> list[T]:
+    """The siblings `asked` for whose place differs, one after the other. Of one that moved to the front its old place no longer counts for
+    the others, of one that moved to the back its new one."""
+    if before == after:
+        return []
+    left_old, left_new = list(before), list(after)
+    found = []
+    for each in asked:
+        old, new = left_old.index(each), left_new.index(each)
+        if old == new:
+            continue
+        found.append(each)
+        (left_old if old > new else left_new).pop(max(old, new))
+    return found
+
+
+def displaced_attributes(before: list[tuple[str, str]], after: list[tuple[str, str]]) -> list[str]:
+    """Names of attributes that kept their value, but stand elsewhere."""
+    kept = dict(after)
+    return displaced([name for name, value in before if kept.get(name) == value], [n for n, _ in before], [n for n, _ in after])

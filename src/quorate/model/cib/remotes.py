@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from quorate.model.messages.entries import BUNDLES, REMOTE_NODES
+from quorate.model.entries import BUNDLES, REMOTE_NODES
 
 from .bundles import has_nodes, nodes_in
 from .document import Cib, Element

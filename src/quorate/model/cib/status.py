@@ -15,18 +15,17 @@ from typing import cast
 
 from lxml import etree
 
-from quorate.model.messages.entries import ActionCancel, ActionRequest, ActionResult
+from quorate.model.entries import ActionCancel, ActionRequest, ActionResult
 from quorate.model.options import operation_value
 from quorate.model.patterns import lazy_pattern
 from quorate.model.posix import PatternError, compiled
 from quorate.model.time import parse_interval_ms
 
-from . import bundles, exit_reasons
+from . import bundles, status_marks
 from .digests import META_TIMEOUT, operation_digest
 from .document import Cib, Element, parse_fragment
 from .options import options_at
-from .seeking import is_sought, note_record, seek
-from .under_way import ORIGIN
+from .status_marks import ORIGIN, is_sought, note_record, seek
 
 FEATURE_SET = "3.16.1"  # of Pacemaker 2.1.5: what agents see, and what stands beside each operation
 
@@ -257,7 +256,7 @@ def record_result(cib: Cib, result: ActionResult, feature_set: str = FEATURE_SET
     if result.restart_digest is not None:
         values |= {"op-force-restart": result.restart_parameters or "", "op-restart-digest": result.restart_digest}
     if failed:
-        values |= {name: xml_text(value) for name, value in exit_reasons.attribute(result.said).items()}
+        values |= {name: xml_text(value) for name, value in status_marks.attribute(result.said).items()}
     if result.secure_digest is not None:
         values |= {"op-secure-params": result.secure_parameters or "", "op-secure-digest": result.secure_digest}
     resource = _resource(cib, result.node, result.resource, result.agent_class, result.provider, result.agent)

@@ -19,6 +19,7 @@ from quorate.model.posix import PatternError, compiled
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.time import parse_interval_ms
 
+from .agents import Lack, lack_of, lack_of_agent, may_end, told
 from .devices import (
     CHECK_TIMEOUT_MS,
     DELAYS,
@@ -29,7 +30,6 @@ from .devices import (
     read_devices,
     topology,
 )
-from .proof import Lack, lack_of, lack_of_agent, may_end, told
 
 ACTIONS = ("reboot", "off", "on", "list", "monitor", "status")
 _TIMEOUTS: dict[str, Said] = {

@@ -18,7 +18,7 @@ import msgspec
 
 from quorate.model.agents import parse_metadata
 from quorate.model.agents.words import causes, likeliest
-from quorate.model.cib import Cib, status
+from quorate.model.cib import Cib, node_names, status
 from quorate.model.cib.nvpairs import ordered_sets
 from quorate.model.node_names import ByNodeName, as_known, same
 from quorate.model.patterns import lazy_pattern
@@ -26,8 +26,6 @@ from quorate.model.posix import PatternError, compiled
 from quorate.model.sentences import Sentence, say
 from quorate.model.time import parse_interval_ms
 from quorate.model.values import parse_integer, whole
-
-from . import host_maps
 
 if TYPE_CHECKING:
     from quorate.model.cib.document import Element
@@ -267,8 +265,8 @@ def _role(cib: Cib, primitive: Element, meta: Mapping[str, str]) -> str:
 
 def _hosts(pairs: Mapping[str, str]) -> dict[str, str]:
     """pcmk_host_map ("node:port;node:port") and pcmk_host_list ("node node")."""
-    listed = {node: node for node in host_maps.read_list(pairs.get("pcmk_host_list", ""))}
-    mapped = host_maps.read_map(pairs.get("pcmk_host_map", ""))
+    listed = {node: node for node in node_names.read_list(pairs.get("pcmk_host_list", ""))}
+    mapped = node_names.read_map(pairs.get("pcmk_host_map", ""))
     return mapped | {node: name for node, name in listed.items() if node not in mapped}
 
 

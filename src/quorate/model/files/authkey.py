@@ -20,7 +20,7 @@ from collections.abc import Sequence
 import msgspec
 
 from quorate.model.sentences import Said, say, with_remedy
-from quorate.model.words.errors import SaidError
+from quorate.model.words import SaidError
 
 SECRET_BYTES = 32
 EPOCH_MAX = 255  # one byte in each packet

@@ -11,8 +11,8 @@ import msgspec
 from quorate.model.sentences import say
 from quorate.model.settings import NAME_PATTERN
 
+from . import mistakes
 from . import toml as toml_file
-from . import toml_lines
 
 FILE_DEFAULT = "/etc/quorate/detect.toml"
 NODES_MAX = 64
@@ -97,7 +97,7 @@ def _examine(file: DetectorFile) -> Iterator[toml_file.Finding]:
         yield ("alarm",), say("detector.no-path", value=file.alarm[0]), say("detector.begin-without-shell")
     names = [node.name for node in file.nodes]
     for number, node in enumerate(file.nodes):
-        place: toml_lines.Path = ("nodes", number)
+        place: mistakes.Path = ("nodes", number)
         if not NAME_PATTERN.fullmatch(node.name):
             yield (*place, "name"), say("detector.no-name", value=node.name), say("detector.use-letters")
         if names.index(node.name) != number:
@@ -118,7 +118,7 @@ def _examine(file: DetectorFile) -> Iterator[toml_file.Finding]:
         yield (), say("detector.nothing"), say("detector.add-something")
 
 
-def _examine_node(node: Node, place: toml_lines.Path) -> Iterator[toml_file.Finding]:
+def _examine_node(node: Node, place: mistakes.Path) -> Iterator[toml_file.Finding]:
     if not _is_address(node.address):
         yield (*place, "address"), say("detector.no-address", value=node.address), say("detector.write-address")
     for mac in node.macs:
@@ -126,7 +126,7 @@ def _examine_node(node: Node, place: toml_lines.Path) -> Iterator[toml_file.Find
             yield (*place, "macs"), say("detector.no-mac", value=mac), say("detector.write-mac")
     services = [service.name for service in node.services]
     for number, service in enumerate(node.services):
-        there: toml_lines.Path = (*place, "services", number)
+        there: mistakes.Path = (*place, "services", number)
         if services.index(service.name) != number:
             yield (*there, "name"), say("detector.twice", name=service.name), say("detector.own-service-name")
         if service.kind == "tcp" and service.port is None:

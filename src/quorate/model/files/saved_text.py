@@ -11,7 +11,7 @@ import re
 
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import say
-from quorate.model.words.errors import SaidError
+from quorate.model.words import SaidError
 
 from .invisible import visible
 

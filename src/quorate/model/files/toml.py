@@ -21,7 +21,7 @@ from quorate.model.sentences import Said, Sentence, say
 from quorate.model.settings.parts import Mistake, SettingsError
 
 from . import saved_text
-from .toml_lines import Path, key_text, line_of, lines_of
+from .mistakes import Path, key_text, line_of, lines_of
 
 FILE_BYTES_MAX = saved_text.CONFIGURATION_BYTES_MAX
 CORRECT_IT = say("mistakes.correct-it")

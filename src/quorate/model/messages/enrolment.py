@@ -21,10 +21,10 @@ from typing import Final, Union
 import msgspec
 
 from quorate.model.decoding import decoded
-from quorate.model.files.toml_lines import lines_of
+from quorate.model.files.mistakes import lines_of
 from quorate.model.sentences import say
 from quorate.model.settings import FILE_BYTES_MAX, SerialLink, Settings
-from quorate.model.words.errors import SaidError
+from quorate.model.words import SaidError
 
 PORT: Final = 5405  # TCP; the links' usual number, which is UDP
 ANSWER_BYTES_MAX: Final = FILE_BYTES_MAX + 16_384  # the file, names of nodes, packing

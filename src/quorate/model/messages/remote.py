@@ -11,11 +11,11 @@ from typing import Union
 
 import msgspec
 
-from quorate.model.cib.secrets import Secret
 from quorate.model.decoding import decoded
+from quorate.model.entries import ActionCancel, ActionRequest, ActionResult, HistoryCleared
+from quorate.model.secrets import Secret
 
 from . import protocol
-from .entries import ActionCancel, ActionRequest, ActionResult, HistoryCleared
 
 VERSION = 1  # both sides speak the lower of theirs
 PORT = 3121  # Pacemaker Remote's

@@ -9,8 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from quorate.model.cib import Cib, apply, bundles, dlm
-from quorate.model.cib.acl_searches import not_evaluated
+from quorate.model.cib import Cib, apply, bundles
+from quorate.model.cib import unsupported as dlm
+from quorate.model.cib.acl import not_evaluated
 from quorate.model.cib.document import Element
 from quorate.model.cib.holdings import HOLDING, UNKNOWN_BOOT, held
 from quorate.model.cib.nvpairs import cluster_options_place, set_pair
@@ -19,17 +20,16 @@ from quorate.model.cib.remotes import names_in
 from quorate.model.cib.status import find_node_state
 from quorate.model.cib.unsupported import unsupported
 from quorate.model.fencing.advice import ending_nobody
+from quorate.model.fencing.agents import said_of
 from quorate.model.fencing.devices import read_devices
-from quorate.model.fencing.proof import said_of
 from quorate.model.node_names import ByNodeName
 from quorate.model.options import CLUSTER
-from quorate.model.options.without_effect import SILENT, without_effect
+from quorate.model.options.cluster import SILENT, without_effect
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
 from quorate.model.time import other_day
 
-from .difference import Difference
-from .members import Member
+from .members import Difference, Member
 from .old_defaults import NEW_PLACES, moved
 
 _OWN = ("dc-version", "cluster-infrastructure", "have-watchdog")  # the cluster says them of itself

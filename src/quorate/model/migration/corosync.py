@@ -11,13 +11,12 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 
 import msgspec
 
-from quorate.model.files.corosync import Section
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
 from quorate.model.settings import Settings, SettingsError
+from quorate.model.settings.corosync import Section
 
-from .difference import CannotImport, Difference, cannot
-from .members import Known, Member, members_of
+from .members import CannotImport, Difference, Known, Member, cannot, members_of
 
 TOKEN_MS_DEFAULT, TOKEN_MS_MIN, TOKEN_MS_MAX = 1000, 200, 30_000
 PORT_DEFAULT = 5405

@@ -13,7 +13,7 @@ from lxml import etree
 from quorate.model.cib import Cib
 from quorate.model.cib.nvpairs import cluster_options_place, defaults_place, set_pair, values
 from quorate.model.cib.operations import Operation
-from quorate.model.cib.upgrade import generation
+from quorate.model.cib.schema import generation
 
 NEW_PLACES = {
     "default-resource-stickiness": ("rsc_defaults", "resource-stickiness"),

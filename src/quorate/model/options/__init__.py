@@ -6,8 +6,7 @@ tables. The keys of quorate.toml are declared in `model.settings`.
 
 from __future__ import annotations
 
-from .cluster import CLUSTER_OPTIONS
-from .fencing import FENCING_OPTIONS
+from .cluster import CLUSTER_OPTIONS, WITHOUT_EFFECT, without_effect
 from .lookup import (
     CLUSTER,
     FENCING,
@@ -24,8 +23,7 @@ from .lookup import (
 from .option import Option, OptionValue, ValueKind
 from .reading import DEFAULTS, ClusterOptions, Doubt, Reading, read_options
 from .reference import reference_page
-from .resource import OPERATION_OPTIONS, PRIMITIVE_OPTIONS, RESOURCE_OPTIONS
-from .without_effect import WITHOUT_EFFECT, without_effect
+from .resource import FENCING_OPTIONS, OPERATION_OPTIONS, PRIMITIVE_OPTIONS, RESOURCE_OPTIONS
 
 __all__ = [
     "CLUSTER",

@@ -10,7 +10,7 @@ import msgspec
 from quorate.model.sentences import say
 from quorate.model.time import parse_interval_ms
 from quorate.model.values import INFINITY, boolean, clamp, parse_integer
-from quorate.model.words.errors import SaidError
+from quorate.model.words import SaidError
 
 ANY = -(1 << 62)  # as a minimum: negative values have a meaning
 _INFINITIES = {"INFINITY": INFINITY, "+INFINITY": INFINITY, "-INFINITY": -INFINITY}

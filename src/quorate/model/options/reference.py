@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from .cluster import CLUSTER_OPTIONS
-from .fencing import FENCING_OPTIONS
+from .cluster import CLUSTER_OPTIONS, WITHOUT_EFFECT
 from .option import Option
-from .resource import OPERATION_OPTIONS, RESOURCE_OPTIONS
-from .without_effect import WITHOUT_EFFECT
+from .resource import FENCING_OPTIONS, OPERATION_OPTIONS, RESOURCE_OPTIONS
 
 _INTRODUCTION = """# Options
 

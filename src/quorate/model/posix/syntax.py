@@ -14,7 +14,7 @@ from typing import Union
 import msgspec
 
 from quorate.model.sentences import Sentence, say
-from quorate.model.words.errors import SaidError
+from quorate.model.words import SaidError
 
 DEPTH_MAX = 50  # parentheses inside each other, or repetitions of a repetition
 TIMES_DIGITS_MAX = 5

@@ -18,7 +18,7 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Said, say
 from quorate.model.time import Duration, add_duration, parse_interval_ms, parse_moment, parse_zoned
 from quorate.model.values import INTEGER_MAX, whole
-from quorate.model.words.errors import SaidError, said_by
+from quorate.model.words import SaidError, said_by
 from quorate.model.zones import UTC, LocalTime, Zone, zone_of
 
 from .date_spec import evaluate_spec
@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from lxml import etree
 
     from quorate.model.posix import Match
+
 
 _EMPTY: Mapping[str, str] = {}
 
@@ -268,3 +269,27 @@ def _date_holds(condition: etree._Element, given: RuleInput) -> bool:
             return False
         given.may_change_at(end + 1)
     return True
+
+
+# ---- unreadable ------------------------------------------------------------------------------------------------------
+# What of a rule cannot be read, whatever node and moment it is for: told to whoever writes it, before it counts for anything.
+
+
+class _EveryAttribute(dict[str, str]):
+    """A node that has all attributes, so that each condition is looked at."""
+
+    def get(self, name: str, default: object = None, /) -> str:
+        return "0"
+
+
+def unreadable(element: etree._Element, now: int) -> list[Said]:
+    """What cannot be read in the rules of an element, each problem once."""
+    found: list[Said] = []
+    for rule in element.iter("rule"):
+        holder = rule.getparent()
+        if holder is not None and holder.tag == "rule":
+            continue  # looked at with the one around it
+        given = RuleInput(now=now, node_attributes=_EveryAttribute())
+        evaluate_rule(rule, given)
+        found += given.problems
+    return list(dict.fromkeys(found))

@@ -13,7 +13,7 @@ import msgspec
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import say
 from quorate.model.time import DAY, calendar_moment
-from quorate.model.words.errors import SaidError
+from quorate.model.words import SaidError
 from quorate.model.zones import Zone
 
 LOOK_DAYS = 40  # a turn that is farther away is looked for again then

@@ -22,8 +22,6 @@ from quorate.model.files import saved_text
 from quorate.model.sentences import say
 
 from .advice import Advice, advice
-from .alerts import AlertsTable
-from .console import ConsoleTable
 from .options import BAUD_RATES as BAUD_RATES
 from .options import NODE_ID_MAX as NODE_ID_MAX
 from .options import OPTIONS as OPTIONS
@@ -45,7 +43,7 @@ from .parts import SerialLink as SerialLink
 from .parts import SettingsError as SettingsError
 from .parts import UdpLink as UdpLink
 from .parts import Watchdog as Watchdog
-from .store import StoreTable
+from .tables import AlertsTable, ConsoleTable, StoreTable
 
 CONFIG_FILE_DEFAULT = "/etc/quorate/quorate.toml"
 FILE_BYTES_MAX = saved_text.CONFIGURATION_BYTES_MAX

@@ -18,7 +18,7 @@ from quorate.model.sentences import Sentence, say, with_remedy
 from quorate.model.words import in_words
 
 from .parts import Link, Node, Quorum, SerialLink, Watchdog
-from .store import StoreTable
+from .tables import StoreTable
 
 
 class Settings(Protocol):

@@ -6,7 +6,7 @@ from abc import ABC, abstractmethod
 from typing import Any
 
 from quorate.model.arbiters import ARBITERS_MAX, NATURES, Arbiter, Nature, kinds_of, option_mistakes
-from quorate.model.files.toml_lines import Path
+from quorate.model.files.mistakes import Path
 from quorate.model.sentences import Said, say
 
 

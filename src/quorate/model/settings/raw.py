@@ -12,10 +12,10 @@ from typing import Any
 import msgspec
 
 from quorate.model.arbiters import Arbiter, Nature
-from quorate.model.files import corosync as corosync_conf
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Said, say
-from quorate.model.words.errors import SaidError, said_by
+from quorate.model.settings import corosync as corosync_conf
+from quorate.model.words import SaidError, said_by
 
 from . import Link, Mistake, Settings, SettingsError
 from .agreed import Agreed

@@ -12,8 +12,8 @@ from typing import Final, Literal, TypeVar
 
 import msgspec
 
-from quorate.model.cib.secrets import Secret
 from quorate.model.patterns import lazy_pattern
+from quorate.model.secrets import Secret
 
 USER: Final = "quorate-console"  # as which the console runs, where there is such a user
 KEYS: Final = "quorate:console"

@@ -11,7 +11,7 @@ import struct
 
 import msgspec
 
-from quorate.model.messages.entries import Position
+from quorate.model.entries import Position
 from quorate.model.patterns import lazy_pattern
 
 RECORD_BYTES_MAX = 256 * 1024 * 1024

@@ -15,7 +15,7 @@ import msgspec
 from quorate.model.decoding import decoded
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import say
-from quorate.model.words.errors import SaidError
+from quorate.model.words import SaidError
 
 DIRECTORY = "recording"  # in the state directory
 FILE_NAME = lazy_pattern(r"(\d{8})\.rec")

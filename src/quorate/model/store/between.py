@@ -9,7 +9,7 @@ from typing import Union
 
 import msgspec
 
-from .image import Crew
+from .entries import Crew
 
 View = tuple[int, ...]
 PIECE_BYTES = 48 * 1024

@@ -5,13 +5,14 @@ Each answer bears the number of its question. The questions of a connection may 
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Union
 
 import msgspec
 
-from quorate.model.sentences import Sentence
+from quorate.model.sentences import Sentence, say
 
-from .entries import Event, Refill, Row, Transaction
+from .entries import Delete, Event, Put, Refill, Row, Transaction
 
 SOCKET_NAME = "store.sock"
 ETCD_SOCKET_NAME = "store-etcd.sock"  # for the process that speaks to clients of etcd: it gets only keys that begin with `PUBLIC`
@@ -229,3 +230,49 @@ def decode_question(data: bytes) -> Question:
 def decode_answer(data: bytes) -> Answered:
     """Decode the store's answer. Raises msgspec.MsgspecError."""
     return _answer_decoder.decode(data)
+
+
+# ---- keys ------------------------------------------------------------------------------------------------------------
+# Which keys of the store a request touches: so that a program gets only those that are its own.
+
+
+def is_under(request: object, prefix: bytes) -> bool:
+    """Whether all keys of the request begin so. Leases have no keys: who knows their number may renew and end them."""
+    return all(_begins(key, end, prefix) for key, end in _ranges(request))
+
+
+def _ranges(request: object) -> Iterator[tuple[bytes, bytes]]:
+    match request:
+        case Do():
+            yield from _ranges(request.do)
+        case Read() | Watch() | Delete():
+            yield request.key, request.end
+        case Put():
+            yield request.key, b""
+        case Transaction():
+            yield from ((compare.key, b"") for compare in request.compare)
+            for step in (*request.then, *request.otherwise):
+                yield from _ranges(step)
+        case _:
+            return
+
+
+def _begins(key: bytes, end: bytes, prefix: bytes) -> bool:
+    return key.startswith(prefix) and (not end or (end != b"\0" and end <= end_of(prefix)))
+
+
+def end_of(prefix: bytes) -> bytes:
+    """The first key behind all that begin so; a zero byte where there is none."""
+    short = prefix.rstrip(b"\xff")
+    return short[:-1] + bytes((short[-1] + 1,)) if short else b"\0"
+
+
+# ---- refusals --------------------------------------------------------------------------------------------------------
+# The sentence that says why the store cannot do something now.
+
+
+def why_not(answer: Unavailable) -> Sentence:
+    why = say(f"store.{answer.code}", node=answer.about)
+    if answer.because is not None and answer.code == "not-off":
+        why = say("store.not-off-because", node=answer.about, because=answer.because)
+    return say("store.may-count", why=why) if answer.may_count else why

@@ -12,8 +12,9 @@ from typing import Final
 from lxml import etree
 
 from quorate.core.access import changes
+from quorate.model import entries
 from quorate.model.cib import Cib, CibError, acl, parse_fragment
-from quorate.model.messages import entries, protocol
+from quorate.model.messages import protocol
 from quorate.model.messages.visits import Judged
 from quorate.model.reports import ExitCode
 

@@ -10,7 +10,7 @@ import msgspec
 from quorate.core.store.effects import Replace, Save
 from quorate.core.store.events import NotSaved, Saved
 from quorate.model.ids import MILLISECOND
-from quorate.model.store.image import Image, Record, replayed
+from quorate.model.store.entries import Image, Record, replayed
 from quorate.simulation.world import World
 
 Answered = Callable[[Saved | NotSaved], None]

@@ -8,7 +8,7 @@ from quorate.core.store import effects as fx
 from quorate.core.store import events as ev
 from quorate.core.store.machine import TICK_NS, Mode, Store
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.store.image import Mark
+from quorate.model.store.entries import Mark
 
 from . import parts
 from .disk import Disk

@@ -17,8 +17,7 @@ from quorate.core.store.machine import Mode, Store
 from quorate.core.store.table import Table
 from quorate.model.ids import SECOND
 from quorate.model.store.between import Have, Message
-from quorate.model.store.entries import Event, Refill, encode
-from quorate.model.store.image import Crew, Image, Mark
+from quorate.model.store.entries import Crew, Event, Image, Mark, Refill, encode
 from quorate.simulation.daily.campaign import Bug
 
 from . import acts

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 
 from quorate.model.sentences import Field, Said, say
 from quorate.model.store import requests
-from quorate.model.store.refusals import why_not
+from quorate.model.store.requests import why_not
 from quorate.model.words import in_words
 
 INVALID, PERMISSION_DENIED, EXHAUSTED, FAILED_PRECONDITION, UNIMPLEMENTED, UNAVAILABLE = 3, 7, 8, 9, 12, 14

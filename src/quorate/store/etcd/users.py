@@ -8,8 +8,7 @@ from collections.abc import Callable, Mapping
 from quorate.host import accounts, clock
 from quorate.host.sockets.connections import user_at
 from quorate.model.ids import SECOND
-from quorate.model.store.keys import is_under
-from quorate.model.store.requests import PUBLIC
+from quorate.model.store.requests import PUBLIC, is_under
 
 from .refusals import denied
 

@@ -14,8 +14,8 @@ from typing import Any
 
 import msgspec
 
+from quorate.model.files.mistakes import Path
 from quorate.model.files.toml import NotToml, TooDeep, values_of
-from quorate.model.files.toml_lines import Path
 from quorate.model.sentences import Said, say
 from quorate.model.settings import OPTIONS, TABLES, Mistake, Settings, SettingsError, text_of_file
 from quorate.model.settings.raw import Raw

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from lxml import etree
 
 from quorate.model.cib import Cib
-from quorate.model.cib.secrets import MARK
+from quorate.model.secrets import MARK
 from quorate.model.values import is_true
 
 from ..shell.language.ids import assign

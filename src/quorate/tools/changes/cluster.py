@@ -9,9 +9,9 @@ import msgspec
 
 from quorate.model.messages import courier, protocol
 from quorate.model.messages import settings as settings_protocol
+from quorate.model.messages.courier import Fit, Fitness, Follow
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.fitness import Fit, Fitness, Follow
 
 from ..client import Connection, request_id
 from ..departure import LEAVING_SECONDS, who_stays

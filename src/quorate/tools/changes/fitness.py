@@ -15,10 +15,10 @@ from pathlib import Path
 import msgspec
 
 from quorate.model.files import authkey
+from quorate.model.messages.courier import Fitness
 from quorate.model.sentences import halves, say
 from quorate.model.settings import Link, MulticastLink, SerialLink, Settings, SettingsError, text_of_file
 from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.fitness import Fitness
 from quorate.model.settings.text import written
 from quorate.model.words import in_words
 

@@ -17,9 +17,9 @@ from quorate.core.doctor import cost_of_leaving
 from quorate.model.cib import Cib
 from quorate.model.cib.node_names import mentions
 from quorate.model.messages import courier
+from quorate.model.messages.courier import SeeOut
 from quorate.model.settings import SettingsError
 from quorate.model.settings import changes as change
-from quorate.model.settings.fitness import SeeOut
 from quorate.model.settings.raw import ChangeError
 from quorate.model.words import in_words
 

@@ -14,10 +14,10 @@ import click
 import msgspec
 
 from quorate.model.files.authkey import AuthKeyError
+from quorate.model.messages.courier import Fitness
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.agreed import Agreed, differences
 from quorate.model.settings.effect import lines, quorum_lost
-from quorate.model.settings.fitness import Fitness
 from quorate.model.settings.raw import ChangeError
 from quorate.model.words import in_words
 

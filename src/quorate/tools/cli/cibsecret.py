@@ -1,6 +1,6 @@
 """cibsecret: values of resource parameters that do not stand in the CIB.
 
-The CIB has `lrm://` in their place; the values lie in a file on each node that only root reads (`model/cib/secrets`), and get
+The CIB has `lrm://` in their place; the values lie in a file on each node that only root reads (`model/secrets`), and get
 there over the cluster's own channel. An order that keeps them safe: the value is on every node that is up before the CIB
 says that it is one, and it is taken away after the CIB has the plain value again.
 """
@@ -11,9 +11,9 @@ import time
 
 import msgspec
 
-from quorate.model.cib.secrets import ALTERED, MARK, Secret, problem_of
 from quorate.model.files.saved_text import NotText, secret_in
 from quorate.model.messages import courier
+from quorate.model.secrets import ALTERED, MARK, Secret, problem_of
 from quorate.model.words import in_words
 
 from ..backends import Backend, open_backend

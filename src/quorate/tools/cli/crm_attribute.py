@@ -120,8 +120,7 @@ def _tell_odd_option(call: Invocation, backend: Backend, name: str, value: str, 
     Other programs have sets of their own."""
     from quorate.model.cib.nvpairs import BOOTSTRAP
     from quorate.model.options import CLUSTER, check_cluster_option  # the tables are not needed by the agents' calls
-    from quorate.model.options.half_read import half_read_value
-    from quorate.model.options.lookup import overruled_options
+    from quorate.model.options.lookup import half_read_value, overruled_options
     from quorate.model.reports import Severity
     from quorate.model.words import in_words
 
@@ -139,8 +138,7 @@ def _tell_odd_option(call: Invocation, backend: Backend, name: str, value: str, 
 
 def _tell_odd_default(call: Invocation, name: str, value: str) -> None:
     from quorate.model.options import OPERATION, RESOURCE
-    from quorate.model.options.half_read import half_read_value
-    from quorate.model.options.lookup import misspelt
+    from quorate.model.options.lookup import half_read_value, misspelt
     from quorate.model.words import in_words
 
     known = RESOURCE | OPERATION

@@ -8,12 +8,11 @@ from lxml import etree
 
 from quorate.core.scheduler import schedule
 from quorate.model.cib import Cib, CibError, validate
-from quorate.model.cib.acl_searches import not_evaluated
+from quorate.model.cib.acl import not_evaluated
 from quorate.model.fencing.advice import fencing_findings
 from quorate.model.files.invisible import unseen
 from quorate.model.harmless import one_line
-from quorate.model.options.half_read import half_read
-from quorate.model.options.lookup import overruled_options
+from quorate.model.options.lookup import half_read, overruled_options
 from quorate.model.reports import Severity
 from quorate.model.words import in_words
 

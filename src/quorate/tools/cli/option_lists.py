@@ -12,7 +12,7 @@ import msgspec
 from lxml import etree
 
 from quorate.model.options import CLUSTER_OPTIONS, FENCING_OPTIONS, PRIMITIVE_OPTIONS, Option, ValueKind
-from quorate.model.options.without_effect import idle_options
+from quorate.model.options.cluster import idle_options
 
 from ..options import VERSION
 from .output import Output

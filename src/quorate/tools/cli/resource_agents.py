@@ -9,7 +9,7 @@ from quorate.core.scheduler.facts.resource_options import parameters
 from quorate.core.scheduler.working_set import Kind
 from quorate.model.cib import operation_digest, restart_digest, secure_digest
 from quorate.model.cib.digests import META_PREFIX, META_TIMEOUT
-from quorate.model.cib.secrets import names_a_secret
+from quorate.model.secrets import names_a_secret
 from quorate.model.time import parse_interval_ms
 
 from ..commands import agent_actions, agents, resources

@@ -5,8 +5,7 @@ from __future__ import annotations
 from lxml import etree
 
 from quorate.model.options import RESOURCE, check_resource_option
-from quorate.model.options.half_read import half_read_value
-from quorate.model.options.lookup import misspelt
+from quorate.model.options.lookup import half_read_value, misspelt
 from quorate.model.sentences import Said
 from quorate.model.words import in_words
 

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from html import escape
 from pathlib import Path
 
-from quorate.model.agents import units
+from quorate.model.agents import programs
 from quorate.model.agents.programs import INIT_DIRECTORY, OCF_ROOT, Folders, NoSuchAgent, folders_of, is_name, program
 
 from ..failure import CommandFailed, Exit
@@ -96,13 +96,13 @@ def _systemd_units() -> list[str]:
     """The units of a machine that runs systemd, as Pacemaker names them: a service without its suffix."""
     if not os.path.isdir(SYSTEMD_RUNS):
         return []
-    found = {name for directory in units.DIRECTORIES for name in _listing(directory) if name.endswith(units.LISTED)}
-    return sorted(name.removesuffix(units.SERVICE) for name in found)
+    found = {name for directory in programs.DIRECTORIES for name in _listing(directory) if name.endswith(programs.LISTED)}
+    return sorted(name.removesuffix(programs.SERVICE) for name in found)
 
 
 def _is_unit(kind: str) -> bool:
-    files = units.file_names(kind)
-    return os.path.isdir(SYSTEMD_RUNS) and any(os.path.exists(f"{place}/{name}") for place in units.DIRECTORIES for name in files)
+    files = programs.file_names(kind)
+    return os.path.isdir(SYSTEMD_RUNS) and any(os.path.exists(f"{place}/{name}") for place in programs.DIRECTORIES for name in files)
 
 
 def metadata(environ: Mapping[str, str], agent: str) -> str:

@@ -11,7 +11,7 @@ from lxml import etree
 
 from quorate.core.scheduler import WorkingSet
 from quorate.model.cib.status import has_failed
-from quorate.model.messages.entries import is_of
+from quorate.model.entries import is_of
 from quorate.model.values import parse_integer
 
 from ..backends import Backend

@@ -9,8 +9,7 @@ from lxml import etree
 
 from quorate.core.scheduler import WorkingSet
 from quorate.core.scheduler.working_set import Resource
-from quorate.core.scheduler.working_set.scores import parse_score, score_text
-from quorate.model.values import is_true
+from quorate.model.values import is_true, parse_score, score_text
 
 from ..monitor.status import located_resources, weights_of
 

@@ -12,8 +12,8 @@ from quorate.model.agents import fence_input
 from quorate.model.cib import Cib
 from quorate.model.cib.nvpairs import ordered_sets
 from quorate.model.fencing.devices import for_agent
-from quorate.model.fencing.record import MANUAL
 from quorate.model.messages import protocol
+from quorate.model.state.fencings import MANUAL
 from quorate.model.store import won
 
 from ..backends import Backend

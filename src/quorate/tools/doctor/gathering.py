@@ -15,13 +15,13 @@ import msgspec
 from quorate import __version__
 from quorate.core.doctor import Facts, Machine, Peer, Running, problem_of_room
 from quorate.model.cib import Cib, CibError
-from quorate.model.fencing import record as fencing_record
-from quorate.model.fencing.record import Tried
 from quorate.model.messages import courier, protocol
 from quorate.model.sentences import say
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.state import durations
+from quorate.model.state import fencings as fencing_record
 from quorate.model.state.drills import Record
+from quorate.model.state.fencings import Tried
 from quorate.model.words import in_words
 
 from .. import durations_file

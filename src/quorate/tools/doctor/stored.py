@@ -6,7 +6,7 @@ from pathlib import Path
 
 from quorate.core.replication.stored import replayed
 from quorate.model.cib import Cib, CibError
-from quorate.model.messages.entries import Position
+from quorate.model.entries import Position
 from quorate.model.state.files import GENERATION_NAME, JOURNAL_NAME, parse_journal, unsealed
 
 

@@ -16,9 +16,9 @@ from pathlib import Path
 import msgspec
 
 from quorate.model.files import authkey
-from quorate.model.files import corosync as corosync_conf
 from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings
+from quorate.model.settings import corosync as corosync_conf
 
 from ..setup.corosync import conf_path
 from ..setup.files import read_keys

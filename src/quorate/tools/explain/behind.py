@@ -16,8 +16,8 @@ from quorate.core.scheduler.outcome import primitives, will_run
 from quorate.core.scheduler.placement.promotable import agents_score
 from quorate.core.scheduler.placement.utilization import colocated_resources
 from quorate.core.scheduler.working_set import Kind, Node, Resource, WorkingSet
-from quorate.core.scheduler.working_set.scores import score_text
 from quorate.model.rules import RuleInput, evaluate_condition, evaluate_rule
+from quorate.model.values import score_text
 
 HEALTH = "#health"
 

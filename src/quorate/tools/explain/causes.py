@@ -10,7 +10,7 @@ from quorate.core.scheduler.pipeline import Schedule
 from quorate.core.scheduler.placement.colocations import node_available
 from quorate.core.scheduler.working_set import Colocation, Node, Resource, Role, WorkingSet
 from quorate.core.scheduler.working_set.reasons import Cause, Reason
-from quorate.core.scheduler.working_set.scores import INFINITY
+from quorate.model.values import INFINITY
 
 from . import behind, failures, stopped
 from .explanation import FAILURE, Because, Explanation, NodeView, kind_of, of_fencing

@@ -12,9 +12,9 @@ from lxml import etree
 
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.outcome import primitives
+from quorate.model.entries import is_of
 from quorate.model.harmless import one_line
 from quorate.model.messages import protocol
-from quorate.model.messages.entries import is_of
 from quorate.model.sentences import say
 from quorate.model.words import in_words
 from quorate.model.zones import LocalTime

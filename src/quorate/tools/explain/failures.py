@@ -13,7 +13,7 @@ from quorate.core.scheduler.facts.failcounts import fail_name
 from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.working_set import Operation, Resource
 from quorate.core.scheduler.working_set.reasons import Cause
-from quorate.model.cib.exit_reasons import exit_reason
+from quorate.model.cib.status_marks import exit_reason
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
 

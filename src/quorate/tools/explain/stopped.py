@@ -12,8 +12,7 @@ from quorate.core.scheduler.working_set import Kind, Resource, Role, TicketConst
 from quorate.core.scheduler.working_set.actions import find_actions, op_key
 from quorate.core.scheduler.working_set.flags import OPTIONAL, RUNNABLE
 from quorate.core.scheduler.working_set.reasons import Cause
-from quorate.core.scheduler.working_set.scores import INFINITY
-from quorate.model.values import is_true
+from quorate.model.values import INFINITY, is_true
 from quorate.model.words import in_words
 
 from . import behind, failures

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.core.scheduler.working_set.scores import score_text
 from quorate.model.sentences import Said, Sentence, say
+from quorate.model.values import score_text
 from quorate.model.words import in_words
 
 from .explanation import Because, Explanation, NodeView

@@ -17,7 +17,7 @@ from quorate.core.scheduler.outcome import primitives, will_run
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.core.scheduler.placement.colocations import node_available
 from quorate.core.scheduler.working_set import Resource, Role, WorkingSet
-from quorate.core.scheduler.working_set.scores import INFINITY
+from quorate.model.values import INFINITY
 from quorate.model.zones import LocalTime, zone_of
 
 from ..proposed import can_be_typed

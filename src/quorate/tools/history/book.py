@@ -15,9 +15,9 @@ import msgspec
 from lxml import etree
 
 from quorate.core.replication.stored import carry_out
+from quorate.model import entries
 from quorate.model.cib import Cib, CibError
-from quorate.model.messages import entries
-from quorate.model.messages.entries import Position
+from quorate.model.entries import Position
 from quorate.model.state import history
 from quorate.model.state.history import FILE_NAME, Step, Unreadable, Whole
 from quorate.model.update import STEP

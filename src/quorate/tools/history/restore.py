@@ -14,9 +14,9 @@ from lxml import etree
 
 from quorate.core.replication.stored import as_read, carry_out
 from quorate.core.scheduler import schedule
+from quorate.model import entries
 from quorate.model.cib import Cib, diff
 from quorate.model.cib.document import CONFIGURATION_SECTIONS
-from quorate.model.messages import entries
 from quorate.model.zones import LocalTime
 
 from ..failure import CommandFailed, Exit

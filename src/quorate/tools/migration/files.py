@@ -14,11 +14,11 @@ from pathlib import Path
 
 from quorate import directories
 from quorate.model.cib import Cib
+from quorate.model.entries import Position
 from quorate.model.files import authkey
-from quorate.model.files import corosync as corosync_conf
-from quorate.model.files.corosync import Section
-from quorate.model.messages.entries import Position
 from quorate.model.settings import Settings
+from quorate.model.settings import corosync as corosync_conf
+from quorate.model.settings.corosync import Section
 from quorate.model.state.files import GENERATION_NAME, JOURNAL_NAME, sealed, unsealed
 
 from ..failure import CommandFailed, Exit

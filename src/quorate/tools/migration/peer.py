@@ -14,10 +14,10 @@ from pathlib import Path
 import msgspec
 
 from quorate.model.cib import Cib, CibError
-from quorate.model.files import corosync as corosync_conf
-from quorate.model.files.corosync import Section
 from quorate.model.files.invisible import visible
-from quorate.model.migration.difference import CannotImport
+from quorate.model.migration.members import CannotImport
+from quorate.model.settings import corosync as corosync_conf
+from quorate.model.settings.corosync import Section
 
 from ..failure import CommandFailed, Exit
 from ..group_facts import real_command

@@ -15,14 +15,13 @@ from lxml import etree
 from quorate.core.scheduler import WorkingSet, unpack
 from quorate.core.scheduler.constraints.tickets import unpack_ticket
 from quorate.core.scheduler.working_set import Kind, Node, Resource, Ticket
-from quorate.core.scheduler.working_set.scores import parse_score
-from quorate.model.cib.exit_reasons import exit_reason
+from quorate.model.cib.status_marks import exit_reason
 from quorate.model.messages import protocol
 from quorate.model.options import odd_values
 from quorate.model.posix import PatternError, compiled
 from quorate.model.rules import RuleInput, evaluate_rule
 from quorate.model.sentences import Said
-from quorate.model.values import parse_integer, whole
+from quorate.model.values import parse_integer, parse_score, whole
 from quorate.model.words import in_words
 
 from ..commands.fencing import newest_first

@@ -1,6 +1,6 @@
 """Values that no report shows: those whose names look like a secret's, in XML, in settings and in logs alike.
 
-Which names these are, `quorate.model.cib.secrets` says. Here is how a value is found beside its name. Where its end is not certain, more
+Which names these are, `quorate.model.secrets` says. Here is how a value is found beside its name. Where its end is not certain, more
 is hidden rather than less. What was hidden is counted by name.
 """
 
@@ -12,8 +12,8 @@ from collections.abc import Sequence
 
 from lxml import etree
 
-from quorate.model.cib.secrets import MARK, MASKED, VALUE_BYTES_MAX, names_a_secret
 from quorate.model.patterns import lazy_pattern
+from quorate.model.secrets import MARK, MASKED, VALUE_BYTES_MAX, names_a_secret
 
 HIDDEN = MASKED
 PATTERN_CHARACTERS_MAX = 200

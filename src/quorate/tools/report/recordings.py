@@ -18,9 +18,9 @@ from lxml import etree
 from quorate.core.recording.masked import Unmaskable, masked
 from quorate.core.recording.moments import Moment, MomentError, decode
 from quorate.core.recording.reading import CheckpointError
-from quorate.model.cib.secrets import MARK
 from quorate.model.ids import SECOND
 from quorate.model.patterns import lazy_pattern
+from quorate.model.secrets import MARK
 from quorate.model.sentences import say
 from quorate.model.settings.agreed import SET
 from quorate.model.state.recording import DIRECTORY, FILE_NAME, Frames, Opening, RecordingError, opened

@@ -13,10 +13,10 @@ from pathlib import Path
 import click
 
 from quorate import atomic_file
-from quorate.model.files import corosync as corosync_conf
 from quorate.model.messages.courier import Problem
 from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings
+from quorate.model.settings import corosync as corosync_conf
 
 from ..failure import Exit
 from .files import write_whole

@@ -7,8 +7,8 @@ from collections.abc import Mapping
 
 from quorate.model.agents import AgentError, Metadata, parse_metadata
 from quorate.model.agents.programs import plugin
-from quorate.model.fencing.known import AGENTS as FENCE_AGENTS
-from quorate.model.fencing.known import meant_by
+from quorate.model.fencing.agents import AGENTS as FENCE_AGENTS
+from quorate.model.fencing.agents import meant_by
 
 from ..commands import agents
 from ..failure import CommandFailed

@@ -12,25 +12,18 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from quorate.model.agents.variables import chooses_code
-from quorate.model.cib import Cib, bundles, dlm, options_at, validate
+from quorate.model import rules as unreadable
+from quorate.model.agents.programs import chooses_code
+from quorate.model.cib import Cib, bundles, options_at, unsupported, validate
 from quorate.model.cib.remotes import names_in
 from quorate.model.fencing.advice import fencing_findings
 from quorate.model.migration.configuration import calls_program, unsure_dates
 from quorate.model.migration.old_defaults import NEW_PLACES
-from quorate.model.options import (
-    CLUSTER,
-    RESOURCE,
-    check_cluster_options,
-    check_resource_option,
-    without_effect,
-)
-from quorate.model.options.half_read import half_read
-from quorate.model.options.lookup import overruled_options
-from quorate.model.options.without_effect import SILENT
+from quorate.model.options import CLUSTER, RESOURCE, check_cluster_options, check_resource_option, cluster
+from quorate.model.options.cluster import SILENT
+from quorate.model.options.lookup import half_read, overruled_options
 from quorate.model.posix import PatternError, compiled
 from quorate.model.reports import Flaw, Severity
-from quorate.model.rules.unreadable import unreadable
 from quorate.model.sentences import say
 from quorate.model.values import INFINITY, is_true
 from quorate.model.words import in_words
@@ -268,7 +261,7 @@ def _object(
             yield warning(f"{found.id}: {pair.get('name')} is {HIDDEN_VALUE}, as `show` writes a secret; give the value itself")
     if found.keyword in ("primitive", "rsc_template"):
         yield from of_agent(found, lookup, book, default)
-        yield from (warning(f"{id}: {in_words(said)}") for id, said in dlm.users(found.element))
+        yield from (warning(f"{id}: {in_words(said)}") for id, said in unsupported.users(found.element))
         if calls_program(found.element):
             yield warning(f"{found.id}: {in_words(say('migration.calls-program'))}")
     if found.keyword == "bundle":
@@ -307,7 +300,7 @@ def _unknown(found: Object, known: set[str]) -> Iterator[Remark]:
         name = pair.get("name")
         if name is None or name in known:
             continue
-        answer = without_effect(name) if found.keyword == "property" else None
+        answer = cluster(name) if found.keyword == "property" else None
         if (place := NEW_PLACES.get(name.replace("_", "-"))) is not None and answer is not None:
             yield warning(f"{found.id}: {name} is old and counts only until `crm configure upgrade`; set {place[1]} in {place[0]}")
             continue

@@ -18,7 +18,7 @@ from lxml import etree
 
 from quorate.model.cib import Cib, CibError, diff
 from quorate.model.cib.remotes import names_in
-from quorate.model.cib.secrets import names_a_secret
+from quorate.model.secrets import names_a_secret
 
 from ..failure import CommandFailed, Exit
 from .agents import AgentBook

@@ -16,7 +16,7 @@ from quorate.core.scheduler.working_set import Action as SchedulerAction
 from quorate.core.scheduler.working_set import WorkingSet
 from quorate.core.scheduler.working_set.flags import ADDED
 from quorate.model.cib import Cib, validate
-from quorate.model.graph.xml import to_element, to_pieces
+from quorate.model.graph import to_element, to_pieces
 from quorate.model.reports import Severity
 from quorate.model.time import given_time, moment_text
 from quorate.model.words import in_words

@@ -10,8 +10,8 @@ from lxml import etree
 from quorate.core.scheduler.facts.digests import digest_of
 from quorate.core.scheduler.facts.failcounts import strip_instance
 from quorate.core.scheduler.working_set import WorkingSet
-from quorate.core.scheduler.working_set.scores import add_scores, parse_score, score_text
 from quorate.model.graph import Action, ActionKind, Graph, Synapse
+from quorate.model.values import add_scores, parse_score, score_text
 
 FEATURE_SET = "3.20.0"
 UUID = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx"  # as simulated histories have it: entries of theirs sort among ours

@@ -11,10 +11,10 @@ import click
 import msgspec
 
 from quorate.model.cib.nvpairs import written_parameters
-from quorate.model.cib.secrets import MARK, Secret
 from quorate.model.files.saved_text import NotText, secret_in
 from quorate.model.messages import courier
 from quorate.model.patterns import lazy_pattern
+from quorate.model.secrets import MARK, Secret
 
 from ..failure import CommandFailed, Exit
 from ..history.difference import difference

@@ -10,7 +10,7 @@ import click
 from quorate.core.scheduler import WorkingSet
 from quorate.core.scheduler.working_set import Resource
 from quorate.model.cib.document import Element
-from quorate.model.cib.scores import INFINITY, score
+from quorate.model.values import INFINITY, score
 
 from ..commands import parameters, resources
 from ..failure import CommandFailed, Exit

@@ -11,7 +11,7 @@ import msgspec
 from quorate import frames
 from quorate.model.sentences import say
 from quorate.model.store import requests
-from quorate.model.store.refusals import why_not
+from quorate.model.store.requests import why_not
 from quorate.model.words import in_words
 
 from ..client import run_dir

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from quorate.core import events as ev
 from quorate.core.arbitration.machine import Arbitration
-from quorate.model.messages import entries
+from quorate.model import entries
 
 from ..cluster import Cluster
 from ..standstill import Standstill

@@ -13,9 +13,10 @@ from quorate.core import events as ev
 from quorate.core.fencing import Fencer
 from quorate.core.fencing.wants import just_done, need_of, serves
 from quorate.core.replication.output import Output
+from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.messages import entries, protocol
+from quorate.model.messages import protocol
 from quorate.model.sentences import Said, say
 
 from ..cluster import Cluster

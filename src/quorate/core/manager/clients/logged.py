@@ -14,9 +14,9 @@ from quorate.core.access import changes
 from quorate.core.replication.machine import Replication
 from quorate.core.replication.outbox import NO_ROOM
 from quorate.core.replication.output import Output
+from quorate.model import entries
 from quorate.model.cib import acl
 from quorate.model.ids import MILLISECOND, SECOND, ViewId
-from quorate.model.messages import entries
 from quorate.model.sentences import say
 
 from ..cluster import Cluster

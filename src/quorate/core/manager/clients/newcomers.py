@@ -11,7 +11,7 @@ from lxml import etree
 from quorate.model.cib import Cib, CibError, bundles
 from quorate.model.cib.document import Element, parse_fragment
 from quorate.model.cib.remotes import GUEST, connected_in, remote_names
-from quorate.model.messages.entries import BUNDLES, REMOTE_NODES
+from quorate.model.entries import BUNDLES, REMOTE_NODES
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Said, say
 

@@ -8,9 +8,10 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.model import entries
 from quorate.model.cib import acl
 from quorate.model.ids import SECOND, ViewId
-from quorate.model.messages import entries, protocol
+from quorate.model.messages import protocol
 from quorate.model.sentences import Said, say
 
 from ..cluster import Cluster

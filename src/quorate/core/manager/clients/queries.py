@@ -19,8 +19,7 @@ from quorate.model.cib.private import known_attribute
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import Said, say
-from quorate.model.words import in_words
-from quorate.model.words.errors import said_by
+from quorate.model.words import in_words, said_by
 
 from ..cluster import Cluster
 from . import restricted

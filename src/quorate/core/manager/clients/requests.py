@@ -23,9 +23,10 @@ from quorate.core.parts import ClusterMoment, Part
 from quorate.core.remotes import rights
 from quorate.core.replication.outbox import NO_ROOM
 from quorate.core.replication.output import Output
+from quorate.model import entries
 from quorate.model.alerts import OWN_KINDS
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.messages import entries, protocol
+from quorate.model.messages import protocol
 from quorate.model.messages.rights import OPEN_TO_RESTRICTED
 from quorate.model.messages.settings import SettingsChange, SettingsReply
 from quorate.model.node_names import as_known

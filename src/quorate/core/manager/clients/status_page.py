@@ -15,8 +15,8 @@ from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import status
 from quorate.model.cib.private import known_attribute
 from quorate.model.cib.remotes import least_rules
+from quorate.model.entries import DRILLS, HANDOVERS
 from quorate.model.messages import protocol
-from quorate.model.messages.entries import DRILLS, HANDOVERS
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.settings import Link, SerialLink
 from quorate.model.state import usage

@@ -17,9 +17,9 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.replication.output import Output
+from quorate.model import entries
 from quorate.model.cib import CibError, parse_fragment
 from quorate.model.cib.document import Element
-from quorate.model.messages import entries
 from quorate.model.sentences import Sentence, say
 from quorate.model.values import is_true, whole
 

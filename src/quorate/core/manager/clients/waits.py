@@ -13,8 +13,9 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.controller import Controller
 from quorate.core.replication.output import Output
+from quorate.model import entries
 from quorate.model.ids import MILLISECOND, ViewId
-from quorate.model.messages import entries, protocol
+from quorate.model.messages import protocol
 from quorate.model.sentences import Said, say
 
 from ..cluster import Cluster

@@ -18,8 +18,9 @@ from quorate.core.attributes.machine import Attributes
 from quorate.core.replication.apply import next_value
 from quorate.core.replication.guard import CLIENT
 from quorate.core.replication.output import Output
+from quorate.model import entries
 from quorate.model.cib import status, unsupported
-from quorate.model.messages import entries, protocol
+from quorate.model.messages import protocol
 from quorate.model.patterns import lazy_pattern
 from quorate.model.posix import PatternError, compiled
 from quorate.model.sentences import Sentence, say

@@ -16,9 +16,9 @@ from quorate.core.quorum import agreement
 from quorate.core.replication import membership
 from quorate.core.replication.guard import CLIENT
 from quorate.core.replication.output import Output
+from quorate.model import entries
 from quorate.model.cib.remotes import remote_names
 from quorate.model.ids import SECOND
-from quorate.model.messages import entries
 from quorate.model.messages.settings import SettingsChange, SettingsQuery, SettingsReply
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.settings.agreed import Agreed

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from quorate.core import effects as fx
 from quorate.core.replication.output import Output
-from quorate.model.messages import entries
+from quorate.model import entries
 from quorate.model.messages.settings import NodeSettings
 from quorate.model.settings.agreed import Agreed, AgreedError
 

@@ -15,8 +15,8 @@ from quorate.core.arbitration.machine import Arbitration
 from quorate.core.executor import Executor
 from quorate.core.parts import ClusterMoment, Part
 from quorate.core.replication.output import Output
+from quorate.model import entries
 from quorate.model.engine import group
-from quorate.model.messages import entries
 from quorate.model.sentences import Sentence, say
 from quorate.model.settings.agreed import Agreed, agreed_in, differences
 

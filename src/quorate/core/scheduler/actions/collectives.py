@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from quorate.model.values import INFINITY
+
 from ..constraints.new_actions import new_action, pseudo_action
 from ..working_set import Action, Kind, Node, Resource, WorkingSet
 from ..working_set.actions import find_action, op_key, split_key
 from ..working_set.flags import MIGRATABLE, OPTIONAL, PSEUDO, RUNNABLE
 from ..working_set.methods import METHODS
 from ..working_set.parts import containers_of
-from ..working_set.scores import INFINITY
 from .notifications import create_promotion_operations, create_pseudo_operations
 
 STARTING, STOPPING, ACTIVE, RESTARTING = 1, 2, 4, 8

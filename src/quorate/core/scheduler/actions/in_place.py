@@ -12,7 +12,7 @@ Pacemaker's recorded decisions every start waits for every fencing.
 from __future__ import annotations
 
 from quorate.model.cib.holdings import may_run
-from quorate.model.cib.unseen import served_elsewhere
+from quorate.model.cib.status_marks import served_elsewhere
 
 from ..facts.connections import is_ours
 from ..facts.failcounts import strip_instance

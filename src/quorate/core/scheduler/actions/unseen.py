@@ -6,7 +6,7 @@ Nothing waits for these actions, and they wait for nothing: whatever runs elsewh
 
 from __future__ import annotations
 
-from quorate.model.cib.unseen import ASKED_AT
+from quorate.model.cib.status_marks import ASKED_AT
 
 from ..constraints.new_actions import new_action, stop_action
 from ..facts.failcounts import parse_score_integer

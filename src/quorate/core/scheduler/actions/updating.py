@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from quorate.model.values import INFINITY
+
 from ..constraints.colocations import with_this
 from ..working_set import Action, Kind, Node, Relation, Resource, Role, WorkingSet
 from ..working_set.actions import find_action, op_key, order, split_key
@@ -37,7 +39,6 @@ from ..working_set.flags import (
 )
 from ..working_set.methods import METHODS
 from ..working_set.parts import assigned_nodes, current_role, instances_of
-from ..working_set.scores import INFINITY
 from .collectives import action_flags
 from .interleave import can_interleave, update_interleaved
 

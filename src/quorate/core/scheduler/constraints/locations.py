@@ -8,13 +8,12 @@ from quorate.model.cib import update_marks
 from quorate.model.posix import PatternError, compiled
 from quorate.model.rules import RuleInput, evaluate_rule
 from quorate.model.sentences import say
-from quorate.model.values import is_true
+from quorate.model.values import is_true, parse_score
 
 from ..facts.attributes import resolve
 from ..facts.options import health_scores
 from ..facts.resource_options import parameters, parse_role
 from ..working_set import Discovery, Location, Resource, Role, WorkingSet
-from ..working_set.scores import parse_score
 from .references import expand_reference, find_resource
 
 if TYPE_CHECKING:

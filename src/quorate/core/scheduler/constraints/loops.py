@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from quorate.model.sentences import say
+from quorate.model.values import INFINITY
 
 from ..working_set import WorkingSet
 from ..working_set.flags import FIRST_IMPLIES_THEN, UNRUNNABLE_FIRST_BLOCKS
-from ..working_set.scores import INFINITY
 
 _FORWARD = ("_start_0", "_promote_0")
 Edge = tuple[str, str, str]  # from, to, constraint

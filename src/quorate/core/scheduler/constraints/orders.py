@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from quorate.model.sentences import say
-from quorate.model.values import is_true
+from quorate.model.values import is_true, parse_score
 
 from ..facts.attributes import resolve
 from ..working_set import Action, Kind, Ordering, Resource, WorkingSet
@@ -25,7 +25,6 @@ from ..working_set.flags import (
     UNLESS_FIRST_MIGRATES,
     UNRUNNABLE_FIRST_BLOCKS,
 )
-from ..working_set.scores import parse_score
 from .references import expand_reference, find_resource, set_resources
 
 if TYPE_CHECKING:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from quorate.model.values import INFINITY
+
 from ..facts.fencing import fence_action
 from ..working_set import Action, Node, Requires, Resource, Role, WorkingSet
 from ..working_set.actions import cluster_action, op_key
@@ -25,7 +27,6 @@ from ..working_set.flags import (
 )
 from ..working_set.methods import METHODS
 from ..working_set.parts import guest_connection_in, is_colocated, is_ordered
-from ..working_set.scores import INFINITY
 from .colocations import add_colocation
 from .orders import add_ordering, order_starts, order_stops, order_tasks
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from quorate.model.sentences import say
+from quorate.model.values import INFINITY
 
 from ..facts.activity import adjust
 from ..facts.attributes import resolve
 from ..facts.fencing import fence_node
 from ..facts.resource_options import parse_role
 from ..working_set import Resource, Role, Ticket, TicketConstraint, WorkingSet
-from ..working_set.scores import INFINITY
 from .references import expand_reference, find_resource, set_resources
 
 if TYPE_CHECKING:

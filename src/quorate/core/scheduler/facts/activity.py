@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from quorate.model.sentences import say
+from quorate.model.values import INFINITY, add_scores
 
 from ..working_set import Kind, MultipleActive, Node, OnFail, Requires, Resource, Role, WorkingSet
 from ..working_set.reasons import Cause, Reason
-from ..working_set.scores import INFINITY, add_scores
 from .connections import is_looked_for
 from .fencing import fence_node
 

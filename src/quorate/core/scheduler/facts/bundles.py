@@ -9,10 +9,9 @@ from lxml import etree
 
 from quorate.model.cib import bundles
 from quorate.model.sentences import say
-from quorate.model.values import is_true
+from quorate.model.values import is_true, parse_score
 
 from ..working_set import BundleInfo, BundleReplica, Discovery, NodeKind, Resource, WorkingSet
-from ..working_set.scores import parse_score
 from .connections import runs_our_daemon
 from .nodes import add_node
 from .resources import most_instances, remote_connection_xml, unpack_resource

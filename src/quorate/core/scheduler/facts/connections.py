@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.model.cib.bundles import RESTING
-from quorate.model.cib.under_way import ORIGIN
+from quorate.model.cib.status_marks import ORIGIN
 
 from ..working_set import BundleInfo, Node, Role, WorkingSet
 

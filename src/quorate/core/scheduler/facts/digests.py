@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from quorate.model.cib.digests import parameters_digest
-from quorate.model.cib.secrets import MASKED
 from quorate.model.fencing.devices import is_of_every_device
+from quorate.model.secrets import MASKED
 
 from ..working_set import Action, Node, Resource, WorkingSet
 from ..working_set.parts import current_node

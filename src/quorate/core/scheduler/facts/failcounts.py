@@ -6,10 +6,9 @@ import enum
 from typing import NamedTuple
 
 from quorate.model.patterns import lazy_pattern
-from quorate.model.values import parse_integer
+from quorate.model.values import add_scores, parse_integer, parse_score
 
 from ..working_set import ConfiguredOperation, Node, Operation, Resource, WorkingSet
-from ..working_set.scores import add_scores, parse_score
 
 
 class Count(enum.Flag):

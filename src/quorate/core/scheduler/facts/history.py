@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from quorate.model.cib import seeking
+from quorate.model.cib import status_marks as seeking
 from quorate.model.cib.holdings import FIRST, NEVER_BEGUN
 
 from ..working_set import Kind, Node, OnFail, Operation, Resource, Role, WorkingSet

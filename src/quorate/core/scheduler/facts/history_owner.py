@@ -5,9 +5,9 @@ from __future__ import annotations
 from lxml import etree
 
 from quorate.model.patterns import lazy_pattern
+from quorate.model.values import INFINITY
 
 from ..working_set import Kind, Node, NodeKind, Requires, Resource, WorkingSet
-from ..working_set.scores import INFINITY
 from . import nodes
 from .activity import note_sought
 from .options import seconds

@@ -8,10 +8,9 @@ from typing import TYPE_CHECKING
 
 from quorate.model.rules import RuleInput
 from quorate.model.sentences import say
-from quorate.model.values import whole
+from quorate.model.values import parse_score, whole
 
 from ..working_set import Node, NodeKind, WorkingSet
-from ..working_set.scores import parse_score
 from .attributes import sets_of
 
 if TYPE_CHECKING:

@@ -6,10 +6,9 @@ from quorate.model.options import resource_value
 from quorate.model.rules import RuleInput
 from quorate.model.sentences import say
 from quorate.model.time import parse_interval_ms
-from quorate.model.values import is_true
+from quorate.model.values import INFINITY, is_true, parse_score
 
 from ..working_set import Kind, MultipleActive, Node, QuorumPolicy, Requires, Resource, Role, WorkingSet
-from ..working_set.scores import INFINITY, parse_score
 from .attributes import AttributeSets, sets_of
 
 META_RENAMED = {

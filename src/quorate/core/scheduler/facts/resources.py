@@ -9,10 +9,9 @@ from lxml import etree
 from quorate.model.cib.bundles import INSTANCES_MAX
 from quorate.model.rules import RuleInput
 from quorate.model.sentences import say
-from quorate.model.values import is_true
+from quorate.model.values import is_true, parse_score
 
 from ..working_set import CloneInfo, Kind, Resource, Role, WorkingSet
-from ..working_set.scores import parse_score
 from .attributes import resolve, sets_of
 from .operations import read_operation
 from .resource_options import decode, parse_role, read_meta

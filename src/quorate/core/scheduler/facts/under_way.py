@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.model.cib.under_way import ORIGIN
+from quorate.model.cib.status_marks import ORIGIN
 
 from ..working_set import Node, Operation, Resource, Role, WorkingSet
 from .activity import set_active

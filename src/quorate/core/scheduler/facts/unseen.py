@@ -1,4 +1,4 @@
-"""What was never seen to run on a node, because its agent only fails since the node has booted (`model/cib/unseen`).
+"""What was never seen to run on a node, because its agent only fails since the node has booted (`model/cib/status_marks`).
 
 Where another node serves with it, this is no second instance: it is kept off the node and ended there (`actions/unseen`), and whatever runs
 has nothing to do with that. Otherwise it may be the only one, and its history is read like any other. If it cannot be ended, and the agent
@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from quorate.model.cib.holdings import NEVER_BEGUN
-from quorate.model.cib.unseen import ASKED, ELSEWHERE, RESTING, mark_of
+from quorate.model.cib.status_marks import ASKED, ELSEWHERE, RESTING, mark_of
 from quorate.model.sentences import say
 
 from ..working_set import Kind, Node, OnFail, Operation, Resource, WorkingSet

@@ -8,12 +8,12 @@ colocated with the clone. Here a second look is taken, in which such a clone, if
 from __future__ import annotations
 
 from quorate.model.graph import ActionKind, Graph
+from quorate.model.values import INFINITY
 
 from ..constraints.colocations import with_this
 from ..working_set import Action, Kind, Resource, WorkingSet
 from ..working_set.flags import OPTIONAL, RUNNABLE
 from ..working_set.parts import is_active_now
-from ..working_set.scores import INFINITY
 
 Bans = tuple[tuple[str, str], ...]  # clone, node
 

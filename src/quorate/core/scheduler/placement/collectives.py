@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import functools
 
+from quorate.model.values import INFINITY
+
 from ..constraints.colocations import add_colocation, this_with, with_this
 from ..facts.activity import set_next_role
 from ..working_set import BundleReplica, Colocation, Kind, Node, Resource, Role, WorkingSet
 from ..working_set.parts import containers_of, is_blocked, is_colocated, is_interleaved, replicas_of, sole_node
-from ..working_set.scores import INFINITY
 from . import assignment
 from .colocations import add_dependent_scores, colocation_attribute
 from .fail_limits import threshold_reached

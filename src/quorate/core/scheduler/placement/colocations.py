@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from quorate.model.values import INFINITY, add_scores
+
 from ..constraints.colocations import has_influence, this_with, with_this
 from ..working_set import Colocation, Kind, Node, Resource, Role, WorkingSet
 from ..working_set.parts import role_resource
 from ..working_set.reasons import Cause, Reason
-from ..working_set.scores import INFINITY, add_scores
 
 # how scores of others are gathered
 SELECT_ACTIVE = 1

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from quorate.model.values import INFINITY, add_scores
+
 from ..constraints.new_actions import new_action
 from ..facts.activity import adjust
 from ..facts.connections import is_ours
@@ -10,7 +12,6 @@ from ..working_set.actions import op_key
 from ..working_set.flags import ON_DC, RUNNABLE
 from ..working_set.parts import is_colocated, replicas_of
 from ..working_set.reasons import Cause, Reason
-from ..working_set.scores import INFINITY, add_scores
 
 
 def apply_locations(ws: WorkingSet) -> None:

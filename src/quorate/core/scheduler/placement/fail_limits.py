@@ -7,6 +7,8 @@ devices and the agents that come along are therefore tried again after `RETRY_MS
 
 from __future__ import annotations
 
+from quorate.model.values import INFINITY
+
 from ..constraints.new_actions import new_action
 from ..facts.activity import adjust
 from ..facts.connections import is_ours
@@ -14,7 +16,6 @@ from ..facts.failcounts import Count, fail_count, fail_name, fail_table, strip_i
 from ..working_set import Action, Kind, Node, Resource, WorkingSet
 from ..working_set.actions import op_key
 from ..working_set.reasons import Cause, Reason
-from ..working_set.scores import INFINITY
 
 RETRY_MS = 30_000
 OWN_PROVIDER, OWN_OTHERS = "quorate", (("heartbeat", "makeRAID"),)  # agents that come along under a name that users know

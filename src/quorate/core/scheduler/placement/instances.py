@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from quorate.model.values import INFINITY, add_scores
+
 from ..constraints.colocations import has_influence, this_with, with_this
 from ..working_set import Colocation, Kind, Node, Resource, Role, WorkingSet
 from ..working_set.parts import active_node, current_node, is_blocked, role_resource, sole_node
 from ..working_set.reasons import Cause
-from ..working_set.scores import INFINITY, add_scores
 from . import assignment
 from .colocations import SELECT_NONNEGATIVE, add_colocated_scores, colocation_attribute, node_available
 

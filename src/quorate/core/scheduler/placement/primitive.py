@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from quorate.model.values import INFINITY
+
 from ..constraints.colocations import this_with, with_this
 from ..facts.activity import set_next_role
 from ..working_set import Colocation, Kind, Node, QuorumPolicy, Resource, Role, WorkingSet
 from ..working_set.methods import METHODS
 from ..working_set.parts import current_node
 from ..working_set.reasons import Cause, Reason
-from ..working_set.scores import INFINITY
 from .assignment import apply_colocation, assign, place, show_scores, sort_nodes
 from .colocations import (
     Effect,

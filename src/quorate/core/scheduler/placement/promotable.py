@@ -12,13 +12,14 @@ from collections.abc import Iterator
 
 import msgspec
 
+from quorate.model.values import INFINITY, add_scores, parse_score, score_text
+
 from ..constraints.colocations import has_influence, this_with, with_this
 from ..facts.activity import set_next_role
 from ..facts.failcounts import strip_instance
 from ..working_set import CloneInfo, Colocation, Node, QuorumPolicy, Resource, Role, WorkingSet
 from ..working_set.parts import is_blocked, sole_node
 from ..working_set.reasons import Cause, Reason
-from ..working_set.scores import INFINITY, add_scores, parse_score, score_text
 from . import assignment
 from .colocations import (
     SELECT_ACTIVE,

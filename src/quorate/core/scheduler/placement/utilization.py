@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from quorate.model.values import INFINITY, parse_score
+
 from ..constraints.colocations import this_with, with_this
 from ..working_set import Kind, Node, Resource, Room, WorkingSet
 from ..working_set.parts import is_colocated
-from ..working_set.scores import INFINITY, parse_score
 from .colocations import Effect, effect_of, node_available
 
 

@@ -16,11 +16,11 @@ import msgspec
 from quorate.model.node_names import ByNodeName
 from quorate.model.options import DEFAULTS, ClusterOptions
 from quorate.model.sentences import Said
+from quorate.model.values import INFINITY
 from quorate.model.words import in_words
 
 from .flags import OPTIONAL, PSEUDO, RUNNABLE
 from .reasons import Ledger, Reason
-from .scores import INFINITY
 from .terms import ROLE_TEXT, Discovery, Kind, MultipleActive, NodeKind, OnFail, QuorumPolicy, Requires, Role
 
 if TYPE_CHECKING:

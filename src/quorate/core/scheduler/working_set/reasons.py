@@ -8,7 +8,7 @@ from __future__ import annotations
 import enum
 from typing import Any, NamedTuple, Protocol
 
-from .scores import INFINITY
+from quorate.model.values import INFINITY
 
 
 class Cause(enum.IntEnum):

@@ -11,11 +11,11 @@ from collections.abc import Iterator, Mapping
 import msgspec
 from lxml import etree
 
+from quorate.model import entries
 from quorate.model.cib import CibError
 from quorate.model.cib.document import parse_fragment
 from quorate.model.cib.status import COMPLETE, TIMEOUT, effective_rc, has_failed
 from quorate.model.ids import MILLISECOND
-from quorate.model.messages import entries
 from quorate.model.options import CLUSTER
 from quorate.model.sentences import Said, say
 from quorate.model.words import readable

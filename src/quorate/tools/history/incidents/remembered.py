@@ -12,14 +12,14 @@ import msgspec
 from lxml import etree
 
 from quorate.core.scheduler.working_set import WorkingSet
+from quorate.model import entries
 from quorate.model.cib.copies import copies
-from quorate.model.cib.exit_reasons import exit_reason
 from quorate.model.cib.failures import failed_resource, is_asked
 from quorate.model.cib.status import PENDING
-from quorate.model.fencing.record import MANUAL
+from quorate.model.cib.status_marks import exit_reason
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.messages import entries
 from quorate.model.messages.protocol import FenceRecord, Loss, StatusReply
+from quorate.model.state.fencings import MANUAL
 
 from .causes import SETTLED
 from .configured import Place, configured

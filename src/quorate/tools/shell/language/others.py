@@ -7,8 +7,8 @@ from collections.abc import Sequence
 
 from lxml import etree
 
-from quorate.model.cib.secrets import permission_xpath
 from quorate.model.patterns import lazy_pattern
+from quorate.model.secrets import permission_xpath
 
 from .kinds import Element
 from .resources import bare_id, description, set_id

@@ -7,7 +7,7 @@ import os
 
 from quorate.model.cib.document import SCHEMA_DEFAULT
 from quorate.model.options import CLUSTER, option_value
-from quorate.model.options.without_effect import default_of
+from quorate.model.options.cluster import default_of
 from quorate.model.values import is_true
 
 from ...failure import CommandFailed, Exit

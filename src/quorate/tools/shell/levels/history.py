@@ -15,9 +15,9 @@ import msgspec
 
 from quorate.model.cib import Cib
 from quorate.model.cib.copies import copies
-from quorate.model.fencing.record import MANUAL
 from quorate.model.messages import protocol
 from quorate.model.patterns import lazy_pattern
+from quorate.model.state.fencings import MANUAL
 from quorate.model.time import in_calendar
 
 from ...client import CONFIG_DEFAULT, raw_settings

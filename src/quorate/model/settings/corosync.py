@@ -21,12 +21,10 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 
 import msgspec
 
+from quorate.model.files.invisible import unseen
 from quorate.model.sentences import Said, Sentence, say, with_remedy
 from quorate.model.settings import SerialLink, Settings, UdpLink
-from quorate.model.words import in_words
-from quorate.model.words.errors import SaidError
-
-from .invisible import unseen
+from quorate.model.words import SaidError, in_words
 
 CONF_FILE_DEFAULT = "/etc/corosync/corosync.conf"
 KEY_FILE_DEFAULT = "/etc/corosync/authkey"

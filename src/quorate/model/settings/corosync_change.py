@@ -15,8 +15,7 @@ import msgspec
 
 from quorate.model.sentences import Sentence, say
 from quorate.model.settings import Settings, UdpLink
-
-from . import corosync as corosync_conf
+from quorate.model.settings import corosync as corosync_conf
 
 _TIMES = ("token", "token_coefficient", "token_retransmits_before_loss_const", "consensus")
 

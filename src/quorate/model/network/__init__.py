@@ -1,1 +1,0 @@
-"""Packets of the network's own protocols, as bytes."""
