@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 
-from .disks import Disks
+from .disks import STAGES, Disks
 from .exports import SET, SHELF, Export, Volume
 from .files import Files
 from .machines import CONTROLLERS
@@ -74,9 +74,11 @@ def _mishaps(takeovers: Takeovers) -> Iterator[tuple[str, Event]]:
 
 
 def aged(rounds: Rounds, count: int, words: Sequence[str] = ()) -> None:
-    """The three takeovers, `count` times at each stage of the disks. Three sets move together. Each is at another stage, and
-    all go on to the next one after two takeovers of each kind."""
-    exports = [volume(rounds), Volume(rounds.stack, "md41", SHELF[3:6], "mail"), Volume(rounds.stack, "md51", SHELF[6:9], "web")]
+    """The three takeovers, `count` times at each stage of the disks. The set goes on to the next stage after two takeovers of
+    each kind. With the word `together`, three sets move at once, each at another stage."""
+    exports = [volume(rounds)]
+    if "together" in words:
+        exports += [Volume(rounds.stack, "md41", SHELF[3:6], "mail"), Volume(rounds.stack, "md51", SHELF[6:9], "web")]
     takeovers = begin(rounds, *exports)
     disks = {export: Disks(rounds.stack, export) for export in exports}
     stages: dict[Export, str] = {}
@@ -93,7 +95,7 @@ def aged(rounds: Rounds, count: int, words: Sequence[str] = ()) -> None:
         for export in exports:
             disks[export].check(stages[export])
 
-    for _ in range(-(-count // 2)):
+    for _ in range(-(-count // 2) * len(STAGES) // len(exports)):
         rounds.watch("disks change", go_on)
         for name, event in twice(takeovers):
             rounds.watch(name, partial(checked, event), stages)
