@@ -21,7 +21,7 @@ from quorate.host import clock
 from quorate.host.arbiters import Surroundings, tls
 from quorate.host.arbiters.http import HttpAnswer, HttpClient
 from quorate.host.arbiters.lock import Driver
-from quorate.host.web.protocol import HEAD_BYTES_MAX
+from quorate.host.web.server import HEAD_BYTES_MAX
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Operation, Question, Verdict
 from tests.waiting import PATIENCE_SECONDS, until
 

@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from quorate.host.alerts.journal import NAME, Journal
-from quorate.host.alerts.requests import BODY_BYTES_MAX, Exchange, Refused
+from quorate.host.alerts.receiver import BODY_BYTES_MAX, Exchange, Refused
 from quorate.host.alerts.runner import timestamp
 from quorate.model import alerts
 from quorate.model.alerts import answers

@@ -9,7 +9,7 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.analysis.incidents.command import of_incident
-from quorate.analysis.replay.times import day
+from quorate.analysis.replay.terminal import day
 from quorate.command import quorate
 from quorate.model.ids import SECOND
 from quorate.simulation.cluster import SimulatedCluster

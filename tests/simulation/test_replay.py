@@ -14,8 +14,7 @@ from click.testing import CliRunner
 
 from quorate.analysis.replay import command
 from quorate.analysis.replay.sources import find
-from quorate.analysis.replay.terminal import say
-from quorate.analysis.replay.times import day
+from quorate.analysis.replay.terminal import day, say
 from quorate.model.ids import SECOND
 from quorate.model.state.recording import Frames, opened
 from quorate.simulation.cluster import SimulatedCluster

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.lab.story import Step, first_of_each, log_steps, switch_steps, told
+from quorate.lab.demonstration import Step, first_of_each, log_steps, story_text, switch_steps
 
 LOG = """\
 1970-01-01T00:00:01.000Z n2 manager notice view-changed: old
@@ -30,7 +30,7 @@ def test_the_switch_and_the_telling() -> None:
         {"t": 2_000_000_000, "event": "switch-order", "by": "n2", "action": "off", "plug": "n1"},
         {"t": 3_000_000_000, "event": "switch-confirmed", "by": "n2", "action": "off", "plug": "n1"},
     ]
-    assert told(switch_steps(events, since=2), zero=1_000_000_000).splitlines() == [
+    assert story_text(switch_steps(events, since=2), zero=1_000_000_000).splitlines() == [
         "    +1.000 s  n2      orders the power switch: off n1",
         "    +2.000 s  switch  confirms: off n1",
     ]

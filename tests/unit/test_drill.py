@@ -14,14 +14,14 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from lxml import etree
 
-from quorate.analysis.drill import client, command, trial
+from quorate.analysis.drill import command, trial
 from quorate.analysis.drill.check import pieces
 from quorate.analysis.drill.objections import against_power_cut, objections
 from quorate.analysis.drill.services import Service
 from quorate.analysis.drill.trial import Plan, Trial
 from quorate.core.readiness import comparison, lacks, questions
 from quorate.host.readiness import machine, paths
-from quorate.host.readiness.reach import Reach, Reached
+from quorate.host.readiness.paths import Reach, Reached
 from quorate.model.cib import Cib
 from quorate.model.cib.detour import detour
 from quorate.model.messages.courier import encode
@@ -211,9 +211,9 @@ class Turns:
         return self.left < 0
 
 
-def begun(monkeypatch: pytest.MonkeyPatch, answered: Callable[[], bool]) -> client.Client:
+def begun(monkeypatch: pytest.MonkeyPatch, answered: Callable[[], bool]) -> trial.Client:
     """It has asked once."""
-    asking = client.Client((), (), "true")
+    asking = trial.Client((), (), "true")
     monkeypatch.setattr(asking, "_is_answered", answered)
     asking._end = Turns(0)  # type: ignore[assignment]
     assert asking.begin()
@@ -228,7 +228,7 @@ def test_a_program_that_takes_its_time_is_no_outage(monkeypatch: pytest.MonkeyPa
         now[0] += 1.5
         return answers.pop(0)
 
-    monkeypatch.setattr(client, "_now", lambda: now[0])
+    monkeypatch.setattr(trial, "_now", lambda: now[0])
     asking = begun(monkeypatch, answered)
     for turns, is_served, longest_ms in ((2, True, 0), (1, False, 1500), (2, True, 3000)):
         asking._end = Turns(turns)  # type: ignore[assignment]
@@ -248,7 +248,7 @@ def test_a_program_that_waits_through_the_outage_hides_nothing(monkeypatch: pyte
                 seen.append((asking.is_served(), asking.longest_ms()))
         return True
 
-    monkeypatch.setattr(client, "_now", lambda: now[0])
+    monkeypatch.setattr(trial, "_now", lambda: now[0])
     asking = begun(monkeypatch, answered)
     asking._end = Turns(2)  # type: ignore[assignment]
     asking._ask_always()
@@ -260,7 +260,7 @@ def test_a_program_that_waits_through_the_outage_hides_nothing(monkeypatch: pyte
 def test_an_answer_from_before_the_takeover_does_not_end_the_measurement(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = Cluster(monkeypatch)
 
-    class Waiting(client.Client):
+    class Waiting(trial.Client):
         """Its question is open since just before the service has moved, and is answered 3 s after it."""
 
         def is_served(self, since: float = 0.0) -> bool:

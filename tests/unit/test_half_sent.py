@@ -21,7 +21,7 @@ from quorate.host import clock, places, sockets
 from quorate.host.log import Log
 from quorate.host.scheduler import worker
 from quorate.host.sockets.half_sent import PATIENCE_NS, Deadlines
-from quorate.host.web import protocol as arbiter
+from quorate.host.web import server as arbiter
 from quorate.model.graph import Graph
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings

@@ -9,7 +9,7 @@ from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 
 from quorate import handshake
 from quorate.handshake import Caller, Forged, Language, Seal, Secret, answered
-from quorate.host.remote import seal
+from quorate.host.remote import link
 from quorate.model.files.authkey import AuthKey
 
 LANGUAGE = Language(b"quorate-enrol-2\n", b"label\0")
@@ -83,8 +83,8 @@ def test_remote_nodes_of_released_versions_understand_it(monkeypatch: pytest.Mon
 
     monkeypatch.setattr(handshake, "X25519PrivateKey", Chosen)
     key = AuthKey(epoch=3, secret=bytes(range(32)))
-    caller = seal.Caller(key)
-    reply, there = seal.answered(caller.hello, (key,))
+    caller = link.Caller(key)
+    reply, there = link.answered(caller.hello, (key,))
     here = caller.finish(reply)
     assert [data.hex() for data in (caller.hello[-32:], reply[-32:], here.seal(b"status"), there.seal(b"served"))] == [
         "d0d879ca679d16d211e524e78259be545beaf42504f55f281a2d70c6564b6796",

@@ -37,7 +37,7 @@ JOBS = {
             "tools/server.py": "a socket",
             **dict.fromkeys(
                 (
-                    "host/engine/corosync_process.py", "host/manager/storage.py", "host/remote/container.py", "host/update/programs.py",
+                    "host/engine/corosync_process.py", "host/manager/storage.py", "host/remote/container.py", "host/update/packages.py",
                     "third_party/witness/record.py", "store/files.py", "tools/changes/leave.py", "tools/enrolment/join.py",
                     "tools/migration/files.py", "tools/store/forgetting.py",
                 ),

@@ -13,10 +13,35 @@ import msgspec
 
 from quorate import atomic_file
 from quorate.host.places import PlaceError, load_settings, places
-from quorate.host.settings_file import bring_in_line
-from quorate.model.settings import SerialLink, Settings
+from quorate.model.settings import SerialLink, Settings, text_of_file
 from quorate.model.settings.agreed import Agreed, NewerFormat, packed, unpacked
 from quorate.model.settings.options import ENGINES
+from quorate.model.settings.text import written
+
+# ---- quorate.toml ----------------------------------------------------------------------------------------------------
+# Brings quorate.toml in line with what was agreed: whole or not at all, with the rights it had, the former text beside it.
+# What the text becomes is decided in `model/settings/text`. Without a change nothing is written.
+
+
+FORMER = ".old"
+
+
+def bring_in_line(path: Path, agreed: Agreed) -> bool:
+    """Whether anything had to change. Raises OSError, and SettingsError for a file that is no configuration."""
+    target = path.resolve()  # a link to it stays one
+    data = target.read_bytes()
+    former = text_of_file(data, str(path))
+    text = written(former, agreed)
+    if text == former:
+        return False
+    as_before = atomic_file.like(target.stat())
+    atomic_file.write(target.with_name(target.name + FORMER), data, 0o600, prepare=as_before)
+    atomic_file.write(target, text.encode(), 0o600, prepare=as_before)
+    return True
+
+
+# ---- the agreed settings ---------------------------------------------------------------------------------------------
+
 
 NAME = "settings"
 PASSED = "settings.passed"  # what an edited quorate.toml said when something else was agreed: nobody's wish any more
@@ -108,7 +133,7 @@ def is_written(file: Settings) -> bool:
 
 def take(config: Path, state: Path, agreed: Agreed) -> bool:
     """Keep what was agreed, and bring quorate.toml in line with it unless somebody has edited it since. Whether it was left as it is.
-    Raises what `settings_file.bring_in_line` does."""
+    Raises what `bring_in_line` does."""
     former, file = kept(state), Agreed.of(load_settings(config))
     is_edited = not file.says_the_same(agreed) and former is not None and not file.says_the_same(former)
     if not is_edited:

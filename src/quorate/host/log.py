@@ -16,9 +16,19 @@ import select
 import time
 from collections.abc import Mapping
 
-from quorate.host.journal import is_read_by_journal
 from quorate.model.sentences import Said
 from quorate.model.words.reports import sentence
+
+
+def is_read_by_journal(descriptor: int = 2) -> bool:
+    """Whether a descriptor is read by systemd's journal, which wants a priority in front of each line and adds the time itself. The
+    variable also stands where the output has been turned elsewhere since, such as into a file: systemd.exec(5)."""
+    try:
+        told = os.fstat(descriptor)
+    except OSError:
+        return False
+    return os.environ.get("JOURNAL_STREAM") == f"{told.st_dev}:{told.st_ino}"
+
 
 _PRIORITY = {"critical": 2, "error": 3, "warning": 4, "notice": 5, "info": 6, "debug": 7}
 _LINE_BYTES_MAX = 4096  # PIPE_BUF: whole or not at all

@@ -5,10 +5,16 @@ Prints what happens and ends with `outage: N.NN s (...)` and exit code 0, or wit
 
 from __future__ import annotations
 
+import datetime
 import os
+import re
 import shutil
 import subprocess
 import time
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+import msgspec
 
 from quorate.model import python
 
@@ -19,7 +25,94 @@ from .relay import CONSOLE_PORT
 from .stacks import FLOATING, QuorateCorosyncStack, QuorateStack, StackError, web_server_files
 from .stacks.configuration import WEB_RESOURCES, plain_server, plain_server_files, web
 from .stacks.quorate import BIN
-from .story import Step, address_steps, client_steps, first_of_each, log_steps, switch_steps, told
+from .timeline import Holding, Outage
+
+# ---- the story -------------------------------------------------------------------------------------------------------
+# The story of a fault, from what the laboratory, the nodes' logs, the observers and the client wrote down. Pure.
+
+
+LOG_LINE = re.compile(r"^(\d{4}-\d\d-\d\dT[\d:.]+)Z (\S+) (\S+) (\S+) ([a-z-]+): (.*)$")
+
+# What of a node's log belongs to the story of a lost node, in the words of the log itself.
+CODES = (
+    "link-down",
+    "view-changed",
+    "quorum-lost",
+    "dc",
+    "dc-active",
+    "fencing-requested",
+    "fencing-begun",
+    "fencing-failed",
+    "fenced",
+)
+
+
+class Step(msgspec.Struct, frozen=True, order=True):
+    at: int  # BOOTTIME ns
+    who: str
+    what: str
+
+
+def log_steps(text: str, since: int, wall_minus_boottime_ns: int, codes: Iterable[str] = CODES) -> list[Step]:
+    """Lines of a node's log with one of the codes, written at or after `since`."""
+    wanted = frozenset(codes)
+    found = []
+    for line in text.splitlines():
+        match = LOG_LINE.match(line)
+        if match is None or match[5] not in wanted or match[3] == "supervisor":
+            continue
+        wall = datetime.datetime.fromisoformat(match[1] + "+00:00")
+        at = round(wall.timestamp() * 1_000_000) * 1000 - wall_minus_boottime_ns
+        if at >= since - 1_000_000:  # the log has milliseconds
+            found.append(Step(max(at, since), match[2], f"{match[5]}: {match[6]}"))
+    return found
+
+
+def first_of_each(steps: Iterable[Step]) -> list[Step]:
+    """The first of the lines that several nodes wrote about the same thing; the same node's repetitions are dropped."""
+    seen: set[str] = set()
+    kept = []
+    for step in sorted(steps):
+        if step.what not in seen:
+            seen.add(step.what)
+            kept.append(step)
+    return kept
+
+
+def switch_steps(events: Iterable[Mapping[str, Any]], since: int) -> list[Step]:
+    found = []
+    for event in events:
+        if event["t"] < since:
+            continue
+        if event["event"] == "switch-order":
+            found.append(Step(event["t"], event["by"], f"orders the power switch: {event['action']} {event['plug']}"))
+        elif event["event"] == "switch-confirmed":
+            found.append(Step(event["t"], "switch", f"confirms: {event['action']} {event['plug']}"))
+    return found
+
+
+def _address_steps(holdings: Mapping[str, Iterable[Holding]], address: str, since: int) -> list[Step]:
+    return [
+        Step(each.begin, node, f"holds {address} now")
+        for node, held in holdings.items()
+        for each in held
+        if each.begin >= since
+    ]
+
+
+def _client_steps(outage: Outage) -> list[Step]:
+    return [
+        Step(outage.last_good.ended, "client", f"last answer from {outage.last_good.answer}"),
+        Step(outage.first_good.ended, "client", f"first answer from {outage.first_good.answer}"),
+    ]
+
+
+def story_text(steps: Iterable[Step], zero: int) -> str:
+    return "\n".join(f"  {(step.at - zero) / 1e9:+8.3f} s  {step.who:7} {step.what}" for step in sorted(steps))
+
+
+# ---- the demonstration -----------------------------------------------------------------------------------------------
+
 
 NAME = "demo"
 IP_AGENT = "/usr/lib/ocf/resource.d/heartbeat/IPaddr2"
@@ -83,9 +176,9 @@ def strike(stack: QuorateStack, lab: Laboratory, victim: str) -> str:
     logged = [step for node in survivors for step in log_steps(stack.logs(lab, node), struck, wall_minus_boottime)]
     steps += first_of_each(logged)
     steps += switch_steps(lab.events(), struck)
-    steps += address_steps(lab.holdings(FLOATING), FLOATING, struck)
-    steps += client_steps(outage)
-    say(told([step for step in steps if step.at <= outage.first_good.ended], struck))
+    steps += _address_steps(lab.holdings(FLOATING), FLOATING, struck)
+    steps += _client_steps(outage)
+    say(story_text([step for step in steps if step.at <= outage.first_good.ended], struck))
     judge(lab, victim, struck)
     say("")
     say(lab.run(survivors[0], ["crm_mon", "-1"]).stdout.rstrip())

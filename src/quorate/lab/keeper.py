@@ -13,14 +13,164 @@ import json
 import os
 import signal
 import sys
+import termios
+from collections import Counter
 from collections.abc import Awaitable, Callable
 from typing import Any
 
+from quorate.host.engine.adapters.serial import make_raw
+
 from . import kernel
-from .cable import NullModem
 from .machine import HERE, LaboratoryError, Machine, Process, ip
 from .plan import Plan
-from .power_switch import PowerSwitch
+
+# ---- the power switch ------------------------------------------------------------------------------------------------
+# The power switch that fence agents talk to: it really cuts a node's power, and confirms only when nothing of it is left.
+# One Unix socket for each node (bound into it at /run/laboratory/power), so that the switch knows who asks and can be made unreachable
+# for one node. A request is a line `ACTION [PLUG]`, the answer lines: `ok`, `on`, `off`, names, or `error TEXT`. Modes of a plug, for
+# tests: ok, slow (takes 4 s), fail (says no), hang (no answer), lie (says ok, does nothing).
+
+
+MODES = ("ok", "slow", "fail", "hang", "lie")
+SLOW_SECONDS = 4.0
+
+
+class PowerSwitch:
+    def __init__(self, machines: dict[str, Machine], delay_s: float, boot_s: float, log: Callable[..., None]) -> None:
+        self._machines = machines
+        self._delay_s = delay_s
+        self._boot_s = boot_s
+        self._log = log
+        self._modes: dict[str, str] = {}
+        self._servers: list[asyncio.Server] = []
+        self._restarts: set[asyncio.Task[None]] = set()
+        self._orders: Counter[str] = Counter()  # a later order for a machine is the one that counts
+        self.unreachable: set[str] = set()
+        self.unplugged: set[str] = set()  # machines that no order can start: the switch closes, and no power comes
+
+    def set_mode(self, plug: str | None, mode: str) -> None:
+        if mode not in MODES:
+            raise ValueError(f"the switch knows {', '.join(MODES)}, not {mode}")
+        for name in [plug] if plug else list(self._machines):
+            self._modes[name] = mode
+        self._log("switch-mode", plug=plug, mode=mode)
+
+    async def listen(self, node: str, path: str) -> None:
+        async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+            words = (await reader.readline()).decode().split()
+            try:
+                answer = await self.answer(node, words)
+                writer.write(answer.encode() + b"\n")
+                await writer.drain()
+            except (ConnectionError, BrokenPipeError):
+                pass  # the asker died meanwhile, perhaps by our own hand
+            finally:
+                writer.close()
+
+        self._servers.append(await asyncio.start_unix_server(serve, path))
+
+    async def answer(self, asker: str, words: list[str]) -> str:
+        if asker in self.unreachable:
+            await asyncio.sleep(3600)
+        match words:
+            case ["list"]:
+                return "\n".join(self._machines)
+            case ["monitor"]:
+                return "ok"
+            case [("status" | "off" | "on" | "reboot") as action, plug] if plug in self._machines:
+                return await self._act(asker, action, plug)
+            case [_, plug]:
+                return f"error no plug {plug}; there are {' '.join(self._machines)}"
+        return "error expected ACTION [PLUG]"
+
+    async def _act(self, asker: str, action: str, plug: str) -> str:
+        machine = self._machines[plug]
+        if action == "status":
+            return "off" if machine.is_off else "on"
+        mode = self._modes.get(plug, "ok")
+        self._log("switch-order", by=asker, action=action, plug=plug, mode=mode)
+        if mode == "hang":
+            await asyncio.sleep(3600)
+        if mode == "fail":
+            return f"error the switch of {plug} does not move"
+        if mode in ("ok", "slow"):
+            await asyncio.sleep(self._delay_s + (SLOW_SECONDS if mode == "slow" else 0))
+            self.ordered(plug)
+            if action in ("off", "reboot"):
+                await machine.power_off()
+                self._log("power", node=plug, on=False, by=asker)
+            if action == "on":
+                await self._power_on(machine, asker)
+            elif action == "reboot":
+                task = asyncio.create_task(self._start_again(machine, asker, self._orders[plug]))
+                self._restarts.add(task)
+                task.add_done_callback(self._restarts.discard)
+        self._log("switch-confirmed", by=asker, action=action, plug=plug)
+        return "ok"
+
+    def ordered(self, plug: str) -> None:
+        """Note that somebody switches the machine on or off, here or by hand: a boot that is still to come is not wanted any more."""
+        self._orders[plug] += 1
+
+    async def _start_again(self, machine: Machine, asker: str, order: int) -> None:
+        await asyncio.sleep(self._boot_s)
+        if self._orders[machine.name] == order:
+            await self._power_on(machine, asker)
+
+    async def _power_on(self, machine: Machine, asker: str) -> None:
+        if machine.name not in self.unplugged:
+            await machine.power_on()
+            self._log("power", node=machine.name, on=True, by=asker)
+
+
+# ---- serial cables ---------------------------------------------------------------------------------------------------
+# A null-modem cable between two nodes: two pseudo-terminals and a pump that is as slow as the line.
+
+
+BYTES_PER_SECOND = 11_520  # 115,200 baud, 8N1
+CHUNK = 256
+
+
+class _NullModem:
+    """A serial cable between two nodes, made of two pseudo-terminals. `devices[node]` is the path to be bound into the node. The slaves
+    stay open here, so that a node may come and go."""
+
+    def __init__(self, name: str, ends: tuple[str, str]) -> None:
+        self.name = name
+        self.connected = True
+        self.devices: dict[str, str] = {}
+        self._masters: list[int] = []
+        self._slaves: list[int] = []
+        for node in ends:
+            master, slave = os.openpty()
+            make_raw(slave, termios.B115200)
+            os.set_blocking(master, False)
+            self._masters.append(master)
+            self._slaves.append(slave)
+            self.devices[node] = os.ttyname(slave)
+
+    def start(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._loop = loop
+        for number in (0, 1):
+            loop.add_reader(self._masters[number], self._pump, number)
+
+    def _pump(self, number: int) -> None:
+        source, target = self._masters[number], self._masters[1 - number]
+        try:
+            data = os.read(source, CHUNK)
+        except BlockingIOError:
+            return
+        if self.connected:
+            try:
+                os.write(target, data)
+            except BlockingIOError:
+                pass  # nobody reads at the other end: a line has no memory
+        self._loop.remove_reader(source)
+        self._loop.call_later(len(data) / BYTES_PER_SECOND, self._loop.add_reader, source, self._pump, number)
+
+
+# ---- the keeper ------------------------------------------------------------------------------------------------------
+
 
 Answer = Any
 
@@ -29,7 +179,7 @@ class Keeper:
     def __init__(self, directory: str, plan: Plan) -> None:
         self.directory = directory
         self.plan = plan
-        self.cables = [NullModem(cable.name, tuple(cable.ends)) for cable in plan.cables]  # type: ignore[arg-type]
+        self.cables = [_NullModem(cable.name, tuple(cable.ends)) for cable in plan.cables]  # type: ignore[arg-type]
         self.machines: dict[str, Machine] = {}
         for node in plan.nodes:
             devices = {

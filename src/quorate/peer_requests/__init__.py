@@ -2,5 +2,5 @@
 
 A process of its own beside the manager: reading logs must not hold up a decision. Its messages travel in the cluster's own
 channel as those of the group `quorate.courier` (`quorate.group`), authenticated and encrypted as all of them, and never by
-ssh. `open_requests` decides who is asked and when an answer is complete, `work` does it, `service` is the process.
+ssh. `service` is the process, which decides who is asked and when an answer is complete. `work` does what is asked.
 """

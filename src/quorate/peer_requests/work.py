@@ -6,10 +6,9 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.host.kept_settings import is_written
+from quorate.host.kept_settings import bring_in_line, is_written
 from quorate.host.places import PlaceError
 from quorate.host.secrets import SecretError, SecretStore
-from quorate.host.settings_file import bring_in_line
 from quorate.model.messages import courier
 from quorate.model.messages.courier import Fit, Fitness, Follow, SeeOut
 from quorate.model.readiness import CouldStart

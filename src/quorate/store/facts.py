@@ -1,5 +1,5 @@
 """What the store must know of the cluster, asked of this node's manager: which boot of the other node is off, and whether this side may
-take over.
+take over. Also what the manager is told of the store.
 
 Off means that the power was cut or the machine was reset, by the word of a fence device or of a person. Devices that only take a disk or a
 network port away say nothing about the memory of the node, and do not count. Neither does a lapse.
@@ -8,25 +8,104 @@ network port away say nothing about the memory of the node, and do not count. Ne
 from __future__ import annotations
 
 import asyncio
+import re
 import secrets
-from collections.abc import Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
 from pathlib import Path
 
+import msgspec
+
 from quorate import frames
 from quorate.core.store.events import Known, Leave
+from quorate.core.store.machine import Store
 from quorate.host import clock
 from quorate.model.agents import AgentError
 from quorate.model.cib import Cib, CibError, options_at
 from quorate.model.fencing.devices import node_attributes, parse_agent, read_devices, topology
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
-from quorate.model.sentences import Sentence
+from quorate.model.sentences import Sentence, say
 from quorate.model.state.fencings import MANUAL
 from quorate.model.store import won
 
-from .holdup import holdup
-from .shown import Shown, names
+# ---- what the manager is told ----------------------------------------------------------------------------------------
+# What the managers are told of the store: attributes of this node for keys that it has won there, such as `service-main-leader` for
+# Patroni's `/service/main/leader`.
+# A rule of the cluster can ask for them: so an address follows a primary that no agent of the cluster runs. Which of them there are is
+# kept in a private attribute, so that the next process deletes those whose keys have gone meanwhile.
+
+
+KEPT = "#store-shown"
+SHOWN_MAX = 10
+VALUE = "1"
+_READ_BY_THE_CLUSTER = ("fail-count-", "last-failure-", "master-")  # attributes that begin so mean something else to it
+
+Get = Callable[[str], Awaitable[str]]
+Set = Callable[[str, str | None], Awaitable[bool]]  # whether it was done; None deletes
+
+
+def won_here(store: Store) -> tuple[won.Won, list[bytes]] | None:
+    """What this node has won, why its store stays closed, and the keys of programs. None: this is not known yet, and what the managers were
+    told before still holds."""
+    why, table = store.why_not(), store.log.table
+    if not store.is_readable and not store.closed:
+        return None
+    found, keys = (table.won(store.node), table.won_by_programs(store.node)) if store.is_readable else (won.Won(), [])
+    return (msgspec.structs.replace(found, why=why, other=store.other) if why in won.LASTING else found), keys
+
+
+def attribute_names(keys: Iterable[bytes]) -> frozenset[str]:
+    """The names of the attributes for keys. Only for keys with two parts at least: an attribute such as `standby` is an order to the
+    cluster. If there are many, the leaders' come first."""
+    parts = ([part for part in key.split(b"/") if part] for key in sorted(keys, key=lambda key: (not key.endswith(b"/leader"), key)))
+    texts = (b"/".join(each).decode(errors="replace") for each in parts if len(each) > 1)
+    found = (re.sub(r"[^A-Za-z0-9_.-]+", "-", text).strip("-.") for text in texts)
+    return frozenset([name for name in found if "-" in name and not name.startswith(_READ_BY_THE_CLUSTER)][:SHOWN_MAX])
+
+
+class Shown:
+    """Shows keys of the store as attributes of this node. `wanted`: names of the attributes that should be there; None: not known yet."""
+
+    def __init__(self) -> None:
+        self.wanted: frozenset[str] | None = None
+        self._there: frozenset[str] | None = None
+
+    def forget(self) -> None:
+        """Forget which attributes are there: another manager answers, who may know more or less."""
+        self._there = None
+
+    async def tell(self, get: Get, set_: Set) -> None:
+        if self.wanted is None:
+            return
+        if self._there is None:
+            self._there = frozenset((await get(KEPT)).split())
+        there, wanted = self._there, self.wanted
+        if there == wanted:
+            return
+        if not there >= wanted and not await set_(KEPT, " ".join(sorted(there | wanted))):
+            return  # it is tried again
+        done = [await set_(name, VALUE if name in wanted else None) for name in sorted(there ^ wanted)]
+        if all(done) and await set_(KEPT, " ".join(sorted(wanted)) or None):
+            self._there = wanted
+
+
+def holdup(status: protocol.StatusReply, other: str, *, is_off: bool, is_maintenance: bool) -> Sentence | None:
+    """The manager's reason why the store has to wait while the other node is away; people are told it with each refusal. `is_off`: as the
+    store counts it. `is_maintenance`: the whole cluster is in this mode. None: the manager has no reason."""
+    presence = next((node.presence for node in status.nodes if node.name == other), "")
+    if presence == "lost" and is_maintenance:
+        return say("store.unfenced-in-maintenance", node=other)
+    if presence == "down" and not is_off:
+        return say("store.fenced-with-power", node=other)
+    if presence == "left":
+        return say("store.left-silently", node=other)
+    waiting = (each for each in status.waiting if each.stops_all or (each.said is not None and each.said.fields.get("node") == other))
+    return next((each.said for each in waiting), None)
+
+
+# ---- what the manager knows ------------------------------------------------------------------------------------------
+
 
 CLIENT = "store"
 LOOK_SECONDS = 5.0  # at the latest; a change is told at once
@@ -79,7 +158,7 @@ class Follower:
 
     def set_won(self, found: won.Won, keys: Iterable[bytes] = ()) -> None:
         """What this node has won in the store: the managers count it when both sides may fence. `keys`: those of programs, for rules."""
-        shown = names(keys)
+        shown = attribute_names(keys)
         if (found, shown) != (self._won, self._shown.wanted):
             self._won, self._shown.wanted = found, shown
             self._changed.set()
@@ -243,5 +322,3 @@ class Follower:
     def _next(self) -> int:
         self._serial += 1
         return self._serial
-
-

@@ -37,11 +37,9 @@ from quorate.model.store import backup, between, requests
 from quorate.model.store.backup import values_of
 from quorate.model.store.entries import Image, Mark
 
-from .facts import Follower
-from .files import Files
+from .facts import Follower, won_here
+from .files import Disk, Files
 from .programs import Asked, Programs
-from .shown import won_here
-from .writing import Disk
 
 GROUP = "quorate.store"
 MARK = "store.mark"

@@ -17,8 +17,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.services import known
 from quorate.host.services.groups import Groups, NoGroups, own_group
-from quorate.host.services.processes import Process, look, program_of
-from quorate.host.services.remains import Clearing
+from quorate.host.services.processes import Clearing, Process, look, program_of
 from tests.waiting import until
 
 from .conftest import AgentRig, agent

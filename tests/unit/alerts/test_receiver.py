@@ -18,8 +18,7 @@ from click.testing import CliRunner
 from quorate import frames
 from quorate.core import effects, events
 from quorate.host.alerts import command
-from quorate.host.alerts.receiver import CONNECTIONS_MAX, Receiver
-from quorate.host.alerts.requests import Exchange, Refused
+from quorate.host.alerts.receiver import CONNECTIONS_MAX, Exchange, Receiver, Refused
 from quorate.host.alerts.service import AlertService
 from quorate.host.log import Log
 from quorate.host.places import Places

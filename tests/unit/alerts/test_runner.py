@@ -20,11 +20,10 @@ import pytest
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host import clock
-from quorate.host.alerts import accounts, runner
-from quorate.host.alerts.accounts import NoUser, account_of
+from quorate.host.alerts import runner
+from quorate.host.alerts.alert_links import Links
 from quorate.host.alerts.journal import stamped
-from quorate.host.alerts.runner import AlertRunner, AlertSettings, as_user, timestamp
-from quorate.host.alerts.tokens import Links
+from quorate.host.alerts.runner import AlertRunner, AlertSettings, NoUser, account_of, as_user, timestamp
 from quorate.model import alerts
 from quorate.model.alerts import answers
 from tests.conformance.shared import shared
@@ -285,7 +284,7 @@ def test_a_directory_service_that_hangs_holds_up_alerts_only(rig: AlertRunnerRig
         assert is_back.wait(PATIENCE_SECONDS)
         return usual("nobody")
 
-    monkeypatch.setattr(accounts.pwd, "getpwnam", slow)
+    monkeypatch.setattr(runner.pwd, "getpwnam", slow)
     path = rig.agent("exit 0")
 
     async def main() -> None:

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.host.arbiters import trial
+from quorate.host.arbiters import arbiter_client
 
 from .answering import Service
 from .surroundings import arbiter, surroundings
@@ -28,7 +28,7 @@ def token(tmp_path: Path) -> str:
 
 
 def tried(tmp_path: Path, kind: str, **options: str) -> str:
-    return trial.problems((arbiter(kind, **options),), lambda: surroundings(tmp_path)).get(f"my-{kind}", "")
+    return arbiter_client.try_arbiters((arbiter(kind, **options),), lambda: surroundings(tmp_path)).get(f"my-{kind}", "")
 
 
 @pytest.mark.parametrize("kind", ["lock", "witness"])

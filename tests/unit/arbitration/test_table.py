@@ -12,7 +12,7 @@ from click.testing import CliRunner
 from quorate.core.arbitration.table import WORDS, Decision, decide, decisions, speaking
 from quorate.core.quorum.rights import POLICIES, Electorate
 from quorate.host.commands.arbiters import arbiters as command
-from quorate.host.commands.decision_table import text_of
+from quorate.host.commands.arbiters import table_text
 from quorate.model.arbiters import Arbiter, Nature
 
 LOCK = Arbiter(name="lock", kind="lock")
@@ -138,7 +138,7 @@ def test_what_a_side_does_is_a_code() -> None:
 
 
 def test_the_table_has_every_word_of_every_arbiter() -> None:
-    text = text_of(electorate((LOCK, GATE, DELAY)), (LOCK, GATE, DELAY))
+    text = table_text(electorate((LOCK, GATE, DELAY)), (LOCK, GATE, DELAY))
     for word in ("granted", "refused", "silent", "clear", "objects", "fences, then takes over", "stops what it runs"):
         assert word in text
     assert "Fencing and what follows wait for delay" in text
@@ -147,7 +147,7 @@ def test_the_table_has_every_word_of_every_arbiter() -> None:
 
 def test_the_table_is_bounded() -> None:
     many = tuple(Arbiter(name=f"a{i}", kind="lock") for i in range(7))
-    text = text_of(Electorate(votes={"n1": 9, "n2": 9}, arbiter_votes=7), many)
+    text = table_text(Electorate(votes={"n1": 9, "n2": 9}, arbiter_votes=7), many)
     assert text.splitlines()[-1] == "... more than 600 rows"
 
 

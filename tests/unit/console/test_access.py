@@ -21,7 +21,7 @@ from quorate.model.settings import Settings
 from quorate.model.state.console import BOOK, Book, Scope, Token
 from quorate.peer_requests.visitors import sessions
 from quorate.peer_requests.visitors.judge import LEFT, Refused
-from quorate.peer_requests.visitors.revoked_sessions import RevokedSessions
+from quorate.peer_requests.visitors.sessions import RevokedSessions
 from tests.unit.first_settings import first_settings
 
 from .asking import Answer, ask

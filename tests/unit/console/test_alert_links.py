@@ -20,7 +20,7 @@ from quorate.console.values import Incident, Text
 from quorate.console.web import refusal
 from quorate.console.web.guard import Guard
 from quorate.host.alerts import answering
-from quorate.host.alerts.tokens import Links
+from quorate.host.alerts.alert_links import Links
 from quorate.model.alerts import AlertEvent, answers
 from quorate.model.messages import protocol
 from quorate.model.state.console import BOOK, DAY, Book

@@ -15,9 +15,8 @@ from quorate.host.accounts import Gone
 from quorate.host.places import Places
 from quorate.model.messages import protocol, visits
 from quorate.model.state.console import BOOK, Book, Scope
-from quorate.peer_requests.visitors.accounts import Accounts
 from quorate.peer_requests.visitors.console_socket import ConsoleSocket
-from quorate.peer_requests.visitors.judge import Judge
+from quorate.peer_requests.visitors.judge import Accounts, Judge
 
 
 class Courier:

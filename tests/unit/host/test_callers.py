@@ -11,7 +11,7 @@ import pytest
 from test_ipc import House, asked, inside
 
 from quorate.host import accounts, clock
-from quorate.host.manager import callers, ipc
+from quorate.host.manager import ipc
 from quorate.model.ids import SECOND as SECONDS
 from quorate.model.messages import protocol
 from tests.waiting import PATIENCE_SECONDS
@@ -82,7 +82,7 @@ def test_a_directory_service_that_hangs_holds_up_nobody_else(tmp_path: Path, mon
 
 def test_who_is_not_known_in_time_is_cut(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     stranger(monkeypatch)
-    monkeypatch.setattr(callers.Callers, "_look_up", lambda *_: None)  # nobody answers
+    monkeypatch.setattr(ipc.Callers, "_look_up", lambda *_: None)  # nobody answers
 
     async def test(house: House) -> None:
         client = house.client()
@@ -106,7 +106,7 @@ def test_the_number_of_a_user_who_is_gone_has_his_rights_no_more(tmp_path: Path,
         raise found
 
     monkeypatch.setattr(accounts, "name_of", name_of)
-    monkeypatch.setattr(callers, "YOUNG_NS", 0)
+    monkeypatch.setattr(ipc, "YOUNG_NS", 0)
 
     async def test(house: House) -> None:
         for count in range(1, 5):

@@ -19,8 +19,7 @@ from quorate import frames
 from quorate.core import effects, events
 from quorate.host.log import Log
 from quorate.host.manager.engine_client import EngineClient
-from quorate.host.manager.killed_inputs import KEPT_MAX, KilledInputs
-from quorate.host.manager.scheduler_client import SchedulerClient
+from quorate.host.manager.scheduler_client import KILLED_INPUTS_MAX, KilledInputs, SchedulerClient
 from quorate.host.scheduler import worker
 from quorate.host.sockets import listen
 from quorate.model.cib import Cib
@@ -282,13 +281,13 @@ def test_inputs_are_numbered_round_and_go_on_after_a_restart(tmp_path: Path, mon
 def test_the_last_inputs_that_ended_the_worker_are_kept(tmp_path: Path) -> None:
     told: list[str] = []
     killed = KilledInputs(tmp_path / "pengine", lambda severity, code, fields: told.append(fields["what"]))
-    names = {killed.keep(b"%d" % number) for number in (*range(KEPT_MAX + 2), 0)}
-    assert len(names) == KEPT_MAX + 2  # the same input has the same name
+    names = {killed.keep(b"%d" % number) for number in (*range(KILLED_INPUTS_MAX + 2), 0)}
+    assert len(names) == KILLED_INPUTS_MAX + 2  # the same input has the same name
     for thread in threading.enumerate():
         if thread.name == "killed-input":
             thread.join(PATIENCE_SECONDS)
     files = list((tmp_path / "pengine").iterdir())
-    assert 0 < len(files) <= KEPT_MAX and not told
+    assert 0 < len(files) <= KILLED_INPUTS_MAX and not told
     assert all(each.stat().st_mode & 0o007 == 0 for each in files)
     (tmp_path / "file").touch()
     KilledInputs(tmp_path / "file", lambda severity, code, fields: told.append(fields["what"]))._write(tmp_path / "file" / "x.bz2", b"")
@@ -299,10 +298,10 @@ def test_a_disk_that_hangs_fills_no_memory_with_inputs(tmp_path: Path, monkeypat
     is_back = threading.Event()
     monkeypatch.setattr(KilledInputs, "_write", lambda *_: is_back.wait(PATIENCE_SECONDS))
     killed = KilledInputs(tmp_path, lambda *_: None)
-    for number in range(10 * KEPT_MAX):
+    for number in range(10 * KILLED_INPUTS_MAX):
         killed.keep(b"%d" % number)
     writers = [thread for thread in threading.enumerate() if thread.name == "killed-input"]
-    assert len(writers) == 1 and len(killed._waiting) <= KEPT_MAX
+    assert len(writers) == 1 and len(killed._waiting) <= KILLED_INPUTS_MAX
     is_back.set()
     writers[0].join(PATIENCE_SECONDS)
     assert not killed._waiting

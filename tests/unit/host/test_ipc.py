@@ -16,7 +16,7 @@ from quorate.core import events
 from quorate.host import clock
 from quorate.host.log import Log
 from quorate.host.manager import ipc
-from quorate.host.sockets import late_group
+from quorate.host.sockets import credentials
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from tests import hostile
@@ -145,7 +145,7 @@ def test_members_of_the_group_may_ask_under_their_own_name_only(
 def test_members_of_a_group_that_is_made_later_may_ask_without_a_restart(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     groups = tmp_path / "group"
     groups.write_text("root:x:0:\n")
-    monkeypatch.setattr(late_group, "FILE", groups)
+    monkeypatch.setattr(credentials, "GROUP_FILE", groups)
     monkeypatch.setattr(ipc, "group_id", lambda name: None)
 
     async def test(house: House) -> None:

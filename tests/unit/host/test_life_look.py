@@ -8,7 +8,7 @@ from collections.abc import Collection
 from quorate.core import events as ev
 from quorate.core.manager.returning import REFUSED
 from quorate.core.manager.signs import ATTRIBUTE, Sign, read
-from quorate.host.manager.life_look import AGAIN_NS, PACKETS_NS, STEADY_NS, LifeLook
+from quorate.host.manager.absent_nodes import AGAIN_NS, PACKETS_NS, STEADY_NS, LifeLook
 from quorate.model.engine import group
 from quorate.model.ids import NodeId, ViewId
 from quorate.model.messages import protocol

@@ -13,7 +13,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.host.engine.adapters import LinkError, runs, udp
+from quorate.host.engine.adapters import LinkError, udp
 from quorate.host.engine.adapters.serial import SerialLink
 from quorate.host.engine.adapters.shared import SharedLink
 from quorate.host.engine.adapters.udp import UdpLink
@@ -57,7 +57,7 @@ def test_one_datagram_goes_to_each_peer_and_tells_its_source(nodes: list[UdpLink
 @pytest.mark.parametrize("is_refused", [False, True], ids=["in one call", "where the way takes no runs"])
 def test_several_datagrams_arrive_as_they_are(nodes: list[UdpLink], monkeypatch: pytest.MonkeyPatch, is_refused: bool) -> None:
     if is_refused:
-        monkeypatch.setattr(runs, "send", lambda *_: False)
+        monkeypatch.setattr(udp, "send_run", lambda *_: False)
     one, two, three = nodes
     sizes = [1300] * 50 + [700, 1300, 1300, 20, 21, 1300]
     datagrams = [bytes([number]) * size for number, size in enumerate(sizes)]
@@ -88,7 +88,7 @@ def test_a_flood_from_other_ports_does_not_keep_the_nodes_out(nodes: list[UdpLin
 
 @given(st.lists(st.binary(min_size=1, max_size=5), max_size=120).map(lambda few: [each * 400 for each in few]))
 def test_runs_hold_the_same_datagrams_in_order(datagrams: list[bytes]) -> None:
-    parts = runs.joined(datagrams)
+    parts = udp.joined_runs(datagrams)
     assert all(len(data) <= 60_000 for data, _ in parts)
     cut = [data[at : at + (size or len(data))] for data, size in parts for at in range(0, len(data), size or len(data))]
     assert cut == datagrams

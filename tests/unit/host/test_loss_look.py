@@ -1,11 +1,11 @@
-"""host/manager/loss_look: a node says which of its forks nobody has looked at, once for each change."""
+"""host/manager/own_attributes: a node says which of its forks nobody has looked at, once for each change."""
 
 from __future__ import annotations
 
 from pathlib import Path
 
 from quorate.core import events
-from quorate.host.manager.loss_look import LossLook
+from quorate.host.manager.own_attributes import LossLook
 from quorate.model.messages import protocol
 from quorate.model.state.history import LossNote, note_text
 from tests.waiting import PATIENCE_SECONDS

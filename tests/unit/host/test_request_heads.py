@@ -11,7 +11,7 @@ from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
 from quorate.host.alerts.answering import Refused
-from quorate.host.alerts.requests import Exchange
+from quorate.host.alerts.receiver import Exchange
 from quorate.host.web.server import bind, make_server
 from tests.waiting import PATIENCE_SECONDS
 

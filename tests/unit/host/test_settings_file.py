@@ -5,7 +5,7 @@ import stat
 
 import pytest
 
-from quorate.host.settings_file import bring_in_line
+from quorate.host.kept_settings import bring_in_line
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.changes import options_set

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from quorate.host.manager.fencing_record import FencingRecord
-from quorate.host.manager.troubles import KEPT_MAX, WIRE_NS, Troubles
+from quorate.host.manager.experience import FencingRecord
+from quorate.host.manager.link_watch import KEPT_MAX, WIRE_NS, Troubles
 from quorate.model.state.fencings import NAME, Tried, parse
 
 LINK = {"peer": "n2", "link": "net"}

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from quorate.core.update.updater import Job, Result, Task
-from quorate.host.update import reboots, tasks
+from quorate.host.update import reboots, service
 from quorate.model.update import Options, Package, Survey
 from quorate.tools.doctor import patching
 
@@ -41,7 +41,7 @@ class Machine:
 
     def do(self, task: Task, survey: Survey | None = None, options: Options | None = None, kernel: str = "") -> Result:
         job = Job(survey=survey, options=options or Options(), kernel=kernel)
-        return tasks.Tasks("n1", "quorate", self.root / "output.log", {}, lambda: None).do(task, job)
+        return service.Tasks("n1", "quorate", self.root / "output.log", {}, lambda: None).do(task, job)
 
     def call(self, word: str) -> str:
         return [line for line in (self.root / "calls").read_text().splitlines() if word in line][-1]
@@ -53,8 +53,8 @@ def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Machine:
     monkeypatch.setattr(reboots, "ROOT", tmp_path)
     monkeypatch.setattr(patching, "ROOT", tmp_path)
     monkeypatch.setattr(reboots, "running_kernel", lambda: "6.1.0-9-amd64")
-    monkeypatch.setattr(tasks, "ROOM", {})
-    monkeypatch.setattr(tasks, "ROOM_FOR_A_KERNEL", {})
+    monkeypatch.setattr(service, "ROOM", {})
+    monkeypatch.setattr(service, "ROOM_FOR_A_KERNEL", {})
     return Machine(tmp_path)
 
 
@@ -88,7 +88,7 @@ def test_a_full_disk_and_a_missing_program(machine: Machine, monkeypatch: pytest
     assert "no apt, dnf or zypper" in machine.do(Task.SURVEY).problem
     assert "/no/such is missing" in machine.do(Task.SURVEY, options=Options(program=("/no/such",))).problem
     machine.program("own")
-    monkeypatch.setattr(tasks, "ROOM", {str(machine.root): 1 << 60})
+    monkeypatch.setattr(service, "ROOM", {str(machine.root): 1 << 60})
     assert "free some space" in machine.do(Task.SURVEY, options=Options(program=("own",))).problem
     assert "own" not in (machine.root / "calls").read_text()  # it is only run to install
 

@@ -15,14 +15,12 @@ import pytest
 
 from quorate.host import clock
 from quorate.host.log import Log
-from quorate.host.manager.disk_guard import EVERY_NS, DiskGuardLook
-from quorate.host.manager.watchdog_look import WatchdogLook
+from quorate.host.manager.own_attributes import GUARD_EVERY_NS, DiskGuardLook, WatchdogLook
 from quorate.host.spare import GO, WAIT, is_ready
 from quorate.host.stamp import ARMED, StampReader, StampWriter
 from quorate.host.watchdog import feeder as watchdog
-from quorate.host.watchdog.device import KernelWatchdog, WatchdogError, open_watchdog
+from quorate.host.watchdog.device import HAND_OVER, KernelWatchdog, WatchdogError, open_watchdog
 from quorate.host.watchdog.feeder import Feeder, Watched
-from quorate.host.watchdog.heir import HAND_OVER
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import Sentence, halves
 from quorate.model.settings import Settings
@@ -392,12 +390,12 @@ def test_a_node_whose_disks_may_be_taken_away_says_when_nothing_looks_for_that(t
     scripts.mkdir(parents=True)
     (scripts / "fence_scsi_check").write_text("#!/bin/sh\n")
     (scripts / "fence_scsi_check").chmod(0o755)
-    looking.look(1 + EVERY_NS)
+    looking.look(1 + GUARD_EVERY_NS)
     assert told == ["fence_mpath fence_scsi"]  # the daemon that would run the script does not run
     (tmp_path / "run").mkdir()
     (tmp_path / "run/watchdog.pid").write_text(f"{os.getpid()}\n")
-    looking.look(1 + 2 * EVERY_NS)
+    looking.look(1 + 2 * GUARD_EVERY_NS)
     assert told == ["fence_mpath fence_scsi", "fence_mpath"]
     looking.forget()  # the view has changed
-    looking.look(1 + 3 * EVERY_NS)
+    looking.look(1 + 3 * GUARD_EVERY_NS)
     assert told[2:] == ["fence_mpath"]

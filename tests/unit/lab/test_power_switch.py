@@ -8,9 +8,9 @@ from typing import cast
 
 import pytest
 
+from quorate.lab.keeper import PowerSwitch
 from quorate.lab.machine import Machine
 from quorate.lab.plan import Plan
-from quorate.lab.power_switch import PowerSwitch
 
 
 def test_a_node_is_off_when_nothing_of_it_is_left(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -15,8 +15,7 @@ from quorate.core.locks.plain import Wish
 from quorate.core.locks.table import Lock, Outcome, Request
 from quorate.model.arbiters import Operation
 from quorate.third_party.lock_service.config import Client, Configuration
-from quorate.third_party.lock_service.metrics import Metrics
-from quorate.third_party.lock_service.service import LockService, Unavailable
+from quorate.third_party.lock_service.service import LockService, Metrics, Unavailable
 from quorate.third_party.lock_service.sqlite_store import SqliteStore
 from quorate.third_party.lock_service.store import Batch, Contents, StoreError
 from tests.waiting import PATIENCE_SECONDS

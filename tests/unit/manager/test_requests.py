@@ -16,7 +16,7 @@ from quorate.core.parts import Moment
 from quorate.core.quorum.agreement import settings_xml
 from quorate.core.recording import moments
 from quorate.core.replication.stored import replayed
-from quorate.host.manager.own_word import OwnWord
+from quorate.host.manager.own_attributes import OwnWord
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.patchset import diff

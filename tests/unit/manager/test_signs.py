@@ -24,7 +24,7 @@ KEY = Sign(kind="key", node="n3", link="net0", address="10.0.0.3")
 
 
 def sees(nodes: Several, member: str, *signs: Sign) -> None:
-    """As the manager's process of this member tells it (`host/manager/life_look`)."""
+    """As the manager's process of this member tells it (`host/manager/absent_nodes`)."""
     nodes.now += 1
     said = protocol.AttributeSet(serial=1, request=f"sees-{member}-{nodes.now}", name=ATTRIBUTE, value=written(signs), private=True)
     assert nodes.ask(member, said).rc == 0

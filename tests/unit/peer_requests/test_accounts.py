@@ -9,8 +9,8 @@ from typing import NoReturn
 import pytest
 
 from quorate.host.accounts import Gone, Silent, groups_of, name_of
-from quorate.peer_requests.visitors import accounts
-from quorate.peer_requests.visitors.accounts import KEPT_NS, YOUNG_NS, Accounts
+from quorate.peer_requests.visitors import judge
+from quorate.peer_requests.visitors.judge import KEPT_NS, YOUNG_NS, Accounts
 
 
 class Directory:
@@ -64,7 +64,7 @@ def test_a_silent_directory_takes_nothing_from_who_was_known_lately() -> None:
 
 
 def test_a_directory_that_hangs_is_asked_once_and_holds_up_nobody_else(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(accounts, "DIRECTORY_SECONDS", 0.05)
+    monkeypatch.setattr(judge, "DIRECTORY_SECONDS", 0.05)
     directory = Directory()
 
     async def run() -> None:

@@ -15,7 +15,7 @@ from quorate.console.cluster import Refused, Scope, Visitor
 from quorate.console.live.status_cache import seconds
 from quorate.console.manager import LiveCluster
 from quorate.console.values import Act, Answer, Cleanup, Clear, Maintenance, Move, Run, Standby
-from quorate.host.alerts.alert_links import link
+from quorate.host.alerts.alert_links import incident_link
 from quorate.host.web.access import token_hash
 from quorate.model.alerts import AlertEvent
 from quorate.model.messages import protocol, visits
@@ -151,7 +151,7 @@ def test_the_link_of_an_alert_gives_the_one_answer(tmp_path: Path) -> None:
     alert = AlertEvent(sequence=1, id="1", kind="node", at=0, wall=BEGAN, values={"node": "n3"})
 
     async def work(courier: Courier, found: LiveCluster) -> None:
-        given = link(BOOK, alert, BEGAN).partition("t=")[2]
+        given = incident_link(BOOK, alert, BEGAN).partition("t=")[2]
         (incident,) = await found.incidents()
         (question,) = (await found.status(visitor("root", "read"))).questions
         who = Visitor("", incident=incident.id, proof=f"session {courier.judge.begin_duty(given, incident.id).cookie}")

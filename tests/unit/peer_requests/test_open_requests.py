@@ -6,7 +6,7 @@ import pytest
 
 from quorate.model.messages import courier
 from quorate.model.messages.courier import NodeAnswer, Piece
-from quorate.peer_requests.open_requests import ERRANDS_MAX, OpenPeerRequests, pieces_of
+from quorate.peer_requests.service import ERRANDS_MAX, OpenPeerRequests, pieces_of
 
 
 @pytest.fixture

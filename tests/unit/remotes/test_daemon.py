@@ -21,8 +21,7 @@ from quorate.host.manager.inbox import Inbox
 from quorate.host.remote import daemon
 from quorate.host.remote.calls import Calls
 from quorate.host.remote.daemon import CALLERS_MAX, Daemon, run
-from quorate.host.remote.link import Broken, Link
-from quorate.host.remote.seal import Caller
+from quorate.host.remote.link import Broken, Caller, Link
 from quorate.host.secrets import SecretStore
 from quorate.model.entries import ActionRequest
 from quorate.model.files import authkey, remote_key

@@ -16,7 +16,7 @@ import pytest
 from quorate.host.arbiters.lock import read_token
 from quorate.model.files.invisible import unseen, visible
 from quorate.model.files.saved_text import secret_in, text_of
-from quorate.third_party.lock_service import etcd_gateway
+from quorate.third_party.lock_service import etcd_store
 from quorate.third_party.witness.config import Power
 from quorate.third_party.witness.power import parameters
 
@@ -76,7 +76,7 @@ def read_by_the_lock(path: Path) -> str:
 READERS: dict[str, Callable[[Path], str]] = {
     "all": lambda path: secret_in(path.read_bytes()),
     "alerts": read_by_alerts,
-    "etcd": lambda path: etcd_gateway._password(str(path)),
+    "etcd": lambda path: etcd_store._password(str(path)),
     "witness": lambda path: parameters(Power(agent="fence_ipmilan", parameters={"password": f"@{path}"}))["password"],
 }
 

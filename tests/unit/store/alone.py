@@ -23,9 +23,8 @@ from quorate.host import clock
 from quorate.host.web.server import bind, make_server
 from quorate.model.ids import SECOND
 from quorate.model.store.entries import Image
-from quorate.store.etcd.application import Application
+from quorate.store.etcd.application import Application, Users
 from quorate.store.etcd.link import Link
-from quorate.store.etcd.users import Users
 from quorate.store.programs import Programs
 
 ME = pwd.getpwuid(os.getuid()).pw_name

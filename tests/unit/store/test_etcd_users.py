@@ -12,7 +12,7 @@ from quorate.host.sockets.connections import user_at
 from quorate.model.store import requests as rq
 from quorate.model.store.entries import Change, Delete, Image, Put, Transaction
 from quorate.model.store.requests import end_of, is_under
-from quorate.store import watching
+from quorate.store import programs
 
 
 @pytest.mark.parametrize("address", ["127.0.0.1", "::1"])
@@ -44,9 +44,9 @@ def test_a_range_that_reaches_beyond_its_prefix_is_not_under_it() -> None:
 
 
 def test_a_watch_is_ended_where_changes_are_forgotten_and_never_skips_one(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(watching, "EVENTS_MAX", 4)
+    monkeypatch.setattr(programs, "EVENTS_MAX", 4)
     table, told = Table(Image()), list[object]()
-    changes = watching.Changes(table)
+    changes = programs.Changes(table)
     changes.watch("all", rq.Watch(b"/", b"0"), told.append)
     for number in range(6):
         _, events = table.apply(Change(Transaction(then=(Put(b"/a", b"%d" % number), Put(b"/b", b"")))))

@@ -17,8 +17,7 @@ from quorate.model.sentences import say
 from quorate.model.store import won
 from quorate.model.store.requests import Unavailable, why_not
 from quorate.model.words import in_words
-from quorate.store.facts import ANSWER_SECONDS, Follower, known
-from quorate.store.holdup import holdup
+from quorate.store.facts import ANSWER_SECONDS, Follower, holdup, known
 
 
 def status(presence: str, device: str = "power", state: str = "success", boot: str = "b2") -> StatusReply:

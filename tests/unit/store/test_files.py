@@ -10,8 +10,7 @@ import pytest
 from quorate.core.store.effects import Replace, Save
 from quorate.core.store.events import NotSaved, Saved
 from quorate.model.store.entries import Added, Crew, Image, Manned
-from quorate.store.files import Files, Writer
-from quorate.store.writing import Disk
+from quorate.store.files import Disk, Files, Writer
 
 IMAGE = Image(cluster=9, crew=Crew(1, ("d1", "d2")))
 NEWER = Image(cluster=9, crew=Crew(7, ("d1",)))

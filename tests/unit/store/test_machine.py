@@ -13,7 +13,7 @@ from quorate.model.store.between import Aside, Have, Hello, Piece, Proposed, Tak
 from quorate.model.store.entries import Crew, Image, Lease, Mark, Row
 from quorate.model.store.entries import encode as encode_image
 from quorate.model.store.won import Won
-from quorate.store.shown import won_here
+from quorate.store.facts import won_here
 
 CREW = Crew(3, ("d1", "d2"))
 LOST = ev.Known(boot="b2", is_off=True, may_take_over=True)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from quorate.store.shown import KEPT, Shown, names
+from quorate.store.facts import KEPT, Shown, attribute_names
 
 LEADER = "service-main-leader"
 
@@ -35,17 +35,17 @@ def tell(shown: Shown, manager: Manager) -> dict[str, str]:
 
 
 def test_a_key_has_a_name_that_rules_can_ask_for() -> None:
-    assert names([b"/service/main/leader", b"/a b/\xff", b"/"]) == {LEADER, "a-b"}
+    assert attribute_names([b"/service/main/leader", b"/a b/\xff", b"/"]) == {LEADER, "a-b"}
 
 
 def test_many_locks_do_not_push_out_the_leader() -> None:
-    found = names([*(b"/locks/%d" % number for number in range(100)), b"/service/main/leader"])
+    found = attribute_names([*(b"/locks/%d" % number for number in range(100)), b"/service/main/leader"])
     assert len(found) == 10 and LEADER in found
 
 
 def test_no_key_becomes_an_order_to_the_cluster() -> None:
     keys = b"/standby", b"/maintenance/", b"//shutdown", b"/terminate/\xff", b"/master/db", b"/fail/count/db", b"/fail-count/db"
-    assert names(keys) == frozenset()
+    assert attribute_names(keys) == frozenset()
 
 
 def test_nothing_is_deleted_before_it_is_known_what_counts() -> None:

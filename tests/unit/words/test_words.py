@@ -22,7 +22,7 @@ SOURCE = Path(quorate.__path__[0])
 PARTS = {
     "advice": ("model/settings/advice.py", "core/doctor/bonds.py", "core/doctor/databases.py"),
     "agents": ("model/agents",),
-    "answers": ("model/alerts", "host/alerts/tokens.py", "core/manager/clients/doubts.py"),
+    "answers": ("model/alerts", "host/alerts/alert_links.py", "core/manager/clients/doubts.py"),
     "changes": ("model/settings",),
     "conf": ("model/settings/corosync.py", "model/settings/corosync_change.py"),
     "configuration": ("model/cib",),

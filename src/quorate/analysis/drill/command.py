@@ -29,13 +29,11 @@ from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import from_process
 from quorate.tools.setup.files import config_path, read_settings
 
-from . import report, text
+from . import text
 from .check import Checked, check, remember
-from .client import Client
-from .objections import against_power_cut, objections
-from .prospects import able, hindrances
+from .objections import able, against_power_cut, hindrances, objections
 from .services import Service, place_of, services
-from .trial import DOWN, Plan, Trial
+from .trial import DOWN, Client, Plan, Trial
 
 LIMIT_SECONDS, HARD_LIMIT_SECONDS = 300, 900
 REFUSED, NOT_DONE = 1, 2  # exit codes
@@ -246,7 +244,7 @@ def _announcement(plan: Plan) -> Iterator[str]:
         yield f"Until then {name} has one node less to run on."
     else:
         yield f"{name} will move from {home} to {target}, and back."
-    yield f"Predicted: no answer for {report.seconds(plan.there_ms)} on the way there, {report.seconds(plan.back_ms)} on the way back."
+    yield f"Predicted: no answer for {text.seconds(plan.there_ms)} on the way there, {text.seconds(plan.back_ms)} on the way back."
     yield f"After {plan.limit_s} s it goes back to {home} by itself. Ctrl-C and `crm resource clear {name}` end the drill."
 
 
@@ -295,11 +293,11 @@ def _carried_out(cluster: Cluster, plan: Plan, checked: Checked, program: str, f
         client.close()
     record.tell(cluster.environ, Record(drills=(done,)), nodes)
     for step in done.steps:
-        what, origin, target, predicted, measured, took = report.row(step)
+        what, origin, target, predicted, measured, took = text.row(step)
         _say(f"{what + ':':<10} {origin} to {target}: no answer for {measured} (predicted {predicted}), complete after {took}")
     _say(f"Done: {plan.service.id} is back on {plan.home}" if done.is_done else f"NOT DONE: {done.outcome}")
     if file is not None:
-        write = report.as_html if file.endswith((".html", ".htm")) else report.as_text
+        write = text.as_html if file.endswith((".html", ".htm")) else text.as_text
         try:
             atomic_file.write(Path(file), write(done, cluster.status.cluster, checked).encode(), 0o644, durable=False)
         except OSError as error:

@@ -46,14 +46,14 @@ def found_in(films: Sequence[Film], at_ns: int | None, resource: str | None) -> 
 
 def about(found: Found, at: str, resource: str | None, node: str | None) -> tuple[str, Incident]:
     """The incident, and the node whose recording tells of it. Raises CommandFailed."""
-    from quorate.analysis.replay import times, together
+    from quorate.analysis.replay import sources, terminal
     from quorate.tools.history.incidents.causes import Cause
 
     if node is not None and node not in found.films:
         raise CommandFailed(Exit.NOSUCH, f"there is no recording of {node}; there are: {', '.join(sorted(found.films))}")
-    ends = {name: together.ends_ns(films[-1]) for name, films in sorted(found.films.items())}
+    ends = {name: sources.ends_ns(films[-1]) for name, films in sorted(found.films.items())}
     tellers = [node] if node else sorted(ends, key=lambda name: -ends[name])  # whoever was there to the end has heard the most
-    at_ns = None if at == LAST else times.moment(at, ends[tellers[0]])
+    at_ns = None if at == LAST else terminal.moment(at, ends[tellers[0]])
     first: tuple[str, Incident] | None = None
     for teller in tellers:
         incident = found_in(found.films[teller], at_ns, resource)

@@ -11,8 +11,7 @@ from collections.abc import Iterable, Iterator
 import msgspec
 from msgspec.structs import replace
 
-from quorate.analysis.replay.sources import Film
-from quorate.analysis.replay.together import moments_of
+from quorate.analysis.replay.sources import Film, moments_of
 from quorate.core import events as ev
 from quorate.core.manager import Manager
 from quorate.core.recording import moments

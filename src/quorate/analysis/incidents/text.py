@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from quorate.analysis.replay.times import clock, day
+from quorate.analysis.replay.terminal import clock, day
 from quorate.core.replication.refuted import RAN_ON
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.tools.history.incidents.account import Incident

@@ -9,7 +9,7 @@ import msgspec
 from msgspec.structs import replace
 
 from quorate.analysis.drill.check import check
-from quorate.analysis.drill.prospects import able
+from quorate.analysis.drill.objections import able
 from quorate.analysis.drill.services import Service, services
 from quorate.core.doctor.departure import quorum_without
 from quorate.core.scheduler import unpack

@@ -12,10 +12,8 @@ import msgspec
 from quorate.analysis.incidents.command import LAST, about
 from quorate.analysis.replay.command import own_recording
 from quorate.analysis.replay.player import CheckpointError, Player
-from quorate.analysis.replay.sources import find
-from quorate.analysis.replay.terminal import say
-from quorate.analysis.replay.times import day
-from quorate.analysis.replay.together import covering
+from quorate.analysis.replay.sources import covering, find
+from quorate.analysis.replay.terminal import day, say
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.state import durations
 from quorate.model.state.durations import Durations, Took

@@ -13,8 +13,8 @@ from starlette.responses import JSONResponse, Response
 from starlette.routing import BaseRoute, Route
 
 from quorate.host.alerts import answering
-from quorate.host.alerts.alert_links import PATH as DUTY_PATH
-from quorate.host.alerts.tokens import PATH as ANSWER_PATH
+from quorate.host.alerts.alert_links import DUTY_PATH
+from quorate.host.alerts.alert_links import PATH as ANSWER_PATH
 from quorate.model.sentences import say
 from quorate.model.state.console import Duty
 

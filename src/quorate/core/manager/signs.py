@@ -1,7 +1,7 @@
 """Signs that a node outside the cluster is alive, and what keeps it out.
 
-Each member notes what it sees of the absent nodes (`host/manager/life_look`) and tells all by a private attribute of its own, so a person's
-word is judged alike wherever it is typed. What arbiters have granted, every member knows from the log.
+Each member notes what it sees of the absent nodes (`host/manager/absent_nodes`) and tells all by a private attribute of its own, so a
+person's word is judged alike wherever it is typed. What arbiters have granted, every member knows from the log.
 
 Decided here: what counts as a sign, and of what it tells the cause. A member of an earlier release tells nothing; then the others' signs
 are all there is.

@@ -1,4 +1,4 @@
-"""What agents write to their log, kept for a while, so that a failure can name its cause.
+"""What agents and units write to their logs, so that a failure can name its cause. The log of the agents is kept for a while.
 
 Many agents tell it only there (`ocf_log err`, `ocf_run`). `ocf-shellfuncs` gives each line to syslog, and appends it to the file that
 HA_DEBUGLOG names. Without that variable the file is /dev/null, so an agent needs no more processes than before. All agents of a node share
@@ -9,11 +9,15 @@ Source: `__ha_log` in `ocf-shellfuncs`, and `ocf.py`, both of resource-agents 4.
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import os
 import re
-from collections.abc import Iterator
+import shutil
+from collections.abc import Iterator, Mapping
 from pathlib import Path
+
+from .process import Exit, Loop, RunningProcess, SpawnError
 
 VARIABLE = "HA_DEBUGLOG"
 BYTES_MAX = 1024 * 1024  # of the file; looked at before each action
@@ -78,3 +82,33 @@ def _entries(text: str) -> Iterator[tuple[str, str, str]]:
         entry = [begin["resource"], begin["level"], begin["text"]]
     if entry:
         yield entry[0], entry[1], entry[2]
+
+
+# ---- systemd's journal -----------------------------------------------------------------------------------------------
+# What a systemd unit wrote before its start failed. systemd itself says only that the unit has failed.
+
+
+JOURNAL_LINES_MAX = 5
+JOURNAL_PATIENCE_S = 1.0  # the cluster waits for it before it tries another node; a journal in memory answers in some milliseconds
+
+
+async def journal_lines(loop: Loop, environment: Mapping[str, str], unit: str, since: int) -> str:
+    """The last lines of the unit's own processes since a wall time; "" where the journal has none or does not answer in time."""
+    program = shutil.which("journalctl", path=environment.get("PATH"))
+    if program is None:
+        return ""
+    ended: asyncio.Future[Exit] = asyncio.get_running_loop().create_future()
+    argv = (program, "--quiet", "--no-pager", "--output=cat", f"--lines={JOURNAL_LINES_MAX}", f"--since=@{since}", f"_SYSTEMD_UNIT={unit}")
+    try:
+        process = RunningProcess(
+            loop, argv, environment, directory=Path("/"), timeout_s=JOURNAL_PATIENCE_S,
+            on_exit=lambda exit: None if ended.done() else ended.set_result(exit),
+        )  # fmt: skip
+    except SpawnError:
+        return ""
+    try:
+        exit = await ended
+    except asyncio.CancelledError:
+        process.kill()
+        raise
+    return exit.output.decode("utf-8", "replace") if exit.code == 0 else ""

@@ -21,18 +21,17 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.secrets import SecretError, SecretStore, with_secrets
 from quorate.host.services.known import BRINGING, Services
-from quorate.host.services.remains import Remains
+from quorate.host.services.processes import Remains
 from quorate.model.agents import AgentError, parse_metadata
 from quorate.model.agents.programs import NoSuchAgent, is_name
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import SaidError
 
-from . import bundle_keys, journal
+from . import agents_log, bundle_keys
 from .agents_log import AgentsLog
 from .environment import shared_environment
 from .ledger import MARK, Ledger, Orphan
 from .looks import Looks, Subject
-from .lsb_metadata import lsb_metadata
 from .plans import (
     OCF_ERROR,
     OCF_NOT_CONFIGURED,
@@ -46,6 +45,7 @@ from .plans import (
     UnknownAction,
     fence_plan,
     find,
+    lsb_metadata,
     lsb_plan,
     ocf_metadata_plan,
     ocf_plan,
@@ -231,7 +231,7 @@ class AgentRunner:
             elif effect.operation == "stop" and rc == OCF_OK:
                 self.services.runs_in(effect.resource, "")
             is_failed_start = effect.operation == "start" and rc != OCF_OK and not missing
-            said = await journal.last_lines(self._loop, self._shared, operation.unit, wall) if is_failed_start else ""
+            said = await agents_log.journal_lines(self._loop, self._shared, operation.unit, wall) if is_failed_start else ""
             if is_failed_start and not said:
                 reason = f"{reason}: see `journalctl -u {operation.unit}`"
             return ev.AgentExited(key=effect.key, rc=rc, missing=missing, reason=reason, errors=said)

@@ -21,8 +21,7 @@ import msgspec
 
 from quorate.model.agents.programs import DIRECTORIES, SERVICE, file_names, unit_name
 
-from .lsb_metadata import service_metadata
-from .plans import OCF_ERROR, OCF_NOT_INSTALLED, OCF_NOT_RUNNING, OCF_OK, OCF_UNIMPLEMENTED
+from .plans import OCF_ERROR, OCF_NOT_INSTALLED, OCF_NOT_RUNNING, OCF_OK, OCF_UNIMPLEMENTED, service_metadata
 from .settings import AgentSettings
 from .systemd_bus import MANAGER, MANAGER_PATH, PROPERTIES, SERVICE_UNIT, UNIT, SystemdBus, SystemdError, Unanswered
 

@@ -14,10 +14,13 @@ from __future__ import annotations
 import asyncio
 import os
 import pwd
+import threading
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
+from typing import Any, Protocol
 
 import msgspec
 
@@ -35,9 +38,105 @@ from quorate.model.sentences import say
 from quorate.model.words.reports import sentence
 
 from . import launch
-from .accounts import Account, Accounts, Silent
+from .alert_links import ANSWER_SECONDS, Links
 from .journal import stamped
-from .tokens import ANSWER_SECONDS, Links
+
+# ---- the agents' user ------------------------------------------------------------------------------------------------
+# Whose rights an alert agent gets.
+# The user's name may come from a directory service, which is slow or silent when the network is. So a thread looks it up, and only the
+# alerts wait. A user that was found is kept: an alert about a lost network must not need it.
+
+
+USERS = ("hacluster", "nobody")
+
+_Account = pwd.struct_passwd | None  # None: the rights of this process
+
+
+class NoUser(Exception):
+    """The configured user cannot be used; one sentence."""
+
+
+class _Silent(Exception):
+    """The directory service has not said in time whether there is such a user."""
+
+
+Then = Callable[[_Account | Exception], None]
+
+
+class Timer(Protocol):
+    def cancel(self) -> None: ...
+
+
+class Loop(Protocol):
+    def call_soon_threadsafe(self, callback: Callable[..., Any], *args: Any) -> Any: ...
+
+    def call_later(self, delay: float, callback: Callable[..., Any], *args: Any) -> Timer: ...
+
+
+def account_of(name: str) -> _Account:
+    """The account under which alert agents run; None: no change of user is needed or possible. `name` "": the usual user. Raises NoUser."""
+    if os.geteuid() != 0:
+        return None
+    for candidate in (name,) if name else USERS:
+        try:
+            found = pwd.getpwnam(candidate)
+        except KeyError:
+            continue
+        return found if found.pw_uid != 0 else None
+    raise NoUser(
+        f"there is no user {name or ' or '.join(USERS)}; make it, or name another as alerts.user in quorate.toml"
+    )
+
+
+class _Accounts:
+    """The account of one name. Used by the event loop's thread only."""
+
+    def __init__(self, loop: Loop, name: str) -> None:
+        self._loop = loop
+        self._name = name
+        self._known: list[_Account] = []
+        self._waiting: dict[int, tuple[Then, Timer]] = {}
+        self._number = 0
+        self._is_asked = False
+
+    def find(self, then: Then, patience_s: float) -> None:
+        """Look the account up. `then` gets the account or what is wrong with it, once: inside this call if it is known, else after
+        `patience_s` at most."""
+        if self._known:
+            then(self._known[0])
+            return
+        self._number += 1
+        self._waiting[self._number] = then, self._loop.call_later(patience_s, self._give_up, self._number)
+        if not self._is_asked:
+            self._is_asked = True
+            threading.Thread(target=self._look_up, name="alert-user", daemon=True).start()
+
+    def _give_up(self, number: int) -> None:
+        then, _ = self._waiting.pop(number)
+        name = self._name or " or ".join(USERS)
+        then(_Silent(f"this machine does not tell who {name} is; ask it with: getent passwd {name.split()[0]}"))
+
+    def _look_up(self) -> None:
+        found: _Account | Exception
+        try:
+            found = account_of(self._name)
+        except Exception as error:
+            found = error
+        with suppress(RuntimeError):  # the loop has ended meanwhile
+            self._loop.call_soon_threadsafe(self._found, found)
+
+    def _found(self, found: _Account | Exception) -> None:
+        self._is_asked = False
+        if not isinstance(found, Exception):
+            self._known = [found]
+        waiting, self._waiting = self._waiting, {}
+        for then, timer in waiting.values():
+            timer.cancel()
+            then(found)
+
+
+# ---- running agents --------------------------------------------------------------------------------------------------
+
 
 SETPRIV = "/usr/bin/setpriv"
 NOT_RUN = 69  # EX_UNAVAILABLE: told in the report; another call would not help
@@ -70,19 +169,19 @@ class AlertRunner:
         self._refused: set[tuple[str, str]] = set()  # (alert, attribute) that were told; as many as the configuration has
         self._ledger = Ledger(settings.run_directory / "ledger")
         self._running: dict[str, RunningProcess] = {}
-        self._accounts = Accounts(loop, settings.user)
+        self._accounts = _Accounts(loop, settings.user)
 
     def perform(self, effect: fx.RunAlert) -> None:
         """Run an alert agent. Exactly one AlertExited follows, never from inside this call."""
         self._accounts.find(partial(self._run, effect), effect.recipient.timeout_ms / 1000)
 
-    def _run(self, effect: fx.RunAlert, account: Account | Exception) -> None:
+    def _run(self, effect: fx.RunAlert, account: _Account | Exception) -> None:
         try:
             if isinstance(account, Exception):
                 raise account
             self._start(effect, self._program(effect.path), account)
         except Exception as error:  # nothing in one alert may end the manager: the next one would run it again
-            reason, is_late = f"{effect.path} cannot be run: {error}", isinstance(error, Silent)
+            reason, is_late = f"{effect.path} cannot be run: {error}", isinstance(error, _Silent)
             self._loop.call_soon(self._deliver, ev.AlertExited(key=effect.key, rc=NOT_RUN, timed_out=is_late, reason=reason))
 
     def _program(self, path: str) -> Path:
@@ -96,7 +195,7 @@ class AlertRunner:
             raise SpawnError(say("reasons.not-executable"), forbidden=True)
         return found
 
-    def _start(self, effect: fx.RunAlert, path: Path, account: Account) -> None:
+    def _start(self, effect: fx.RunAlert, path: Path, account: _Account) -> None:
         environment = self._environment(effect)
         attributes = self._attributes(effect, environment)
         argv, stdin = [str(path)], None

@@ -17,9 +17,9 @@ from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.state.console import BOOK
 
+from .alert_links import Links
 from .journal import Journal
 from .runner import AlertRunner, AlertSettings
-from .tokens import Links
 
 _RC = {"malformed": 64, "forged": 4, "foreign": 4, "late": 124}  # Pacemaker's exit codes
 

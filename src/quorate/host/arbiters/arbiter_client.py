@@ -1,4 +1,5 @@
-"""Carries the core's questions to the arbiters' drivers and their answers back, one task for each question.
+"""Asks the arbiters: carries the core's questions to their drivers and the answers back, one task for each question. It can also try each
+arbiter once, without a cluster.
 
 Bounds: the core asks each arbiter one question at a time; a question that outlives the arbiter's `timeout_ms` by
 `MARGIN_SECONDS` is cut and answered with SILENT. A driver that cannot be opened, or that raises, is silent, and says why.
@@ -17,7 +18,7 @@ from quorate.host import clock
 from quorate.host.arbiters import Driver, Surroundings, open_driver
 from quorate.host.keys import load_keys
 from quorate.host.places import Places
-from quorate.model.arbiters import Arbiter, ArbiterAnswer, Question, Verdict
+from quorate.model.arbiters import Arbiter, ArbiterAnswer, Nature, Operation, Question, Verdict
 from quorate.model.files.authkey import AuthKeyError
 from quorate.model.settings import SerialLink, Settings
 
@@ -139,3 +140,56 @@ def _silent(question: Question, detail: str) -> events.ArbiterAnswered:
     return events.ArbiterAnswered(
         answer=ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=Verdict.SILENT, detail=detail)
     )
+
+
+# ---- trying them -----------------------------------------------------------------------------------------------------
+# Tries each arbiter once from this node, whether the cluster runs or not: can it be used, and does it answer?
+# Only looks are taken (`Operation.LOOK`): nothing is granted, nothing is recorded. Drivers are opened outside of a running loop, so that
+# none of them begins, or ends, what it does for a node that runs (a witness would take that for the node's departure).
+
+
+NOT_ASKED = ("disk",)  # its process answers only while the node runs; `quorate disk check` reads the device itself
+
+
+def try_arbiters(arbiters: tuple[Arbiter, ...], surroundings: Callable[[], Surroundings]) -> dict[str, str]:
+    """Try the arbiters. Returns one sentence, by name, for each that cannot be used or gives no answer."""
+    found: dict[str, str] = {}
+    drivers: list[tuple[Arbiter, Driver]] = []
+    for arbiter in arbiters:
+        if arbiter.nature is Nature.POSTPONE or arbiter.kind in NOT_ASKED:
+            continue
+        try:
+            drivers.append((arbiter, open_driver(arbiter, surroundings())))
+        except (ValueError, OSError) as error:
+            found[arbiter.name] = str(error).removeprefix(f"arbiter {arbiter.name}: ")
+    return found | asyncio.run(_asked(drivers, surroundings)) if drivers else found
+
+
+async def _asked(drivers: list[tuple[Arbiter, Driver]], surroundings: Callable[[], Surroundings]) -> dict[str, str]:
+    answers = await asyncio.gather(*(_ask(arbiter, driver, surroundings()) for arbiter, driver in drivers))
+    return {arbiter.name: problem for (arbiter, _), problem in zip(drivers, answers, strict=True) if problem}
+
+
+async def _ask(arbiter: Arbiter, driver: Driver, here: Surroundings) -> str:
+    look = Question(
+        arbiter=arbiter.name,
+        key=1,
+        operation=Operation.LOOK,
+        cluster=here.cluster,
+        holder=here.node,
+        epoch=0,
+        lineage=0,
+        lease_ms=arbiter.lease_ms,
+        members=(here.node,),
+    )
+    try:
+        answer = await asyncio.wait_for(driver.ask(look), arbiter.timeout_ms / 1000 + MARGIN_SECONDS)
+    except TimeoutError:
+        return f"no answer within {arbiter.timeout_ms} ms"
+    except OSError as error:
+        return str(error)
+    finally:
+        await driver.close()
+    if answer.verdict is Verdict.SILENT:
+        return answer.detail or "no answer"
+    return f"it objects: {answer.detail}" if answer.verdict is Verdict.OBJECTS else ""

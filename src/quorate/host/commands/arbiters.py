@@ -6,25 +6,69 @@ cluster: it is generated from quorate.toml by the functions that decide.
 
 from __future__ import annotations
 
+import itertools
 import json
+from collections.abc import Sequence
 from typing import Any
 
 import click
 
+from quorate.core.arbitration.table import decisions, speaking
 from quorate.core.quorum.rights import POLICIES, Electorate
 from quorate.host import places
-from quorate.host.arbiters import trial
+from quorate.host.arbiters import arbiter_client
 from quorate.host.arbiters.arbiter_client import surroundings
 from quorate.host.disk import command as disk_command
 from quorate.host.manager.daemon import manager_configuration
 from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning
 from quorate.model import settings
-from quorate.model.arbiters import Arbiter
+from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.harmless import one_line
 from quorate.model.messages import protocol
+from quorate.model.words import in_words
 
-from .decision_table import text_of
+# ---- the decision table ----------------------------------------------------------------------------------------------
+# The decision table as text, for `quorate arbiters --table`.
+
+
+ROWS_MAX = 600
+
+
+def table_text(electorate: Electorate, arbiters: Sequence[Arbiter], policy: str = "stop") -> str:
+    """The table as text, one row for each decision; at most ROWS_MAX."""
+    rows = list(itertools.islice(decisions(electorate, arbiters, policy), ROWS_MAX + 1))
+    names = [arbiter.name for arbiter in speaking(arbiters)]
+    head = ["members", f"votes ({electorate.needed} needed)", *names, "moment", "keep", "fence", "take over once settled", "so this side"]
+    table = [head]
+    for row in rows[:ROWS_MAX]:
+        standing_votes = sum(
+            a.weight for a, (_, w) in zip(speaking(arbiters), row.words, strict=True) if w == "granted"
+        )
+        table.append(
+            [
+                " ".join(row.members),
+                str(electorate.count(row.members) + standing_votes),
+                *(word for _, word in row.words),
+                "yes" if row.thinking else "over",
+                *("yes" if has else "-" for has in (row.lost.keep, row.lost.fence, row.settled.take_over)),
+                in_words(row.outcome),
+            ]
+        )
+    widths = [max(len(line[column]) for line in table) for column in range(len(head))]
+    lines = ["  ".join(cell.ljust(width) for cell, width in zip(line, widths, strict=True)).rstrip() for line in table]
+    lines.insert(1, "  ".join("-" * width for width in widths))
+    if len(rows) > ROWS_MAX:
+        lines.append(f"... more than {ROWS_MAX} rows")
+    postponing = [arbiter.name for arbiter in arbiters if arbiter.nature is Nature.POSTPONE]
+    if postponing:
+        words = "`quorate takeover now NODE` or `quorate takeover no NODE`"
+        lines.append(f"Fencing and what follows wait for {', '.join(postponing)}, {words}.")
+    return "\n".join(lines) + "\n"
+
+
+# ---- the command -----------------------------------------------------------------------------------------------------
+
 
 # What --table shows where no node is set up yet: the two natures of word that a row can hold.
 EXAMPLE = (Arbiter(name="lock", kind="lock"), Arbiter(name="gateway", kind="reference"))
@@ -55,7 +99,7 @@ def arbiters(config: str | None, table: bool, policy: str, as_json: bool, is_tri
     path = places.config_path(config)
     if table and config is None and not path.exists():
         click.echo(f"{path} does not exist yet. As an example, two nodes with a lock service and a reference address:\n")
-        click.echo(text_of(Electorate(votes={"n1": 1, "n2": 1}, arbiter_votes=1), EXAMPLE, policy), nl=False)
+        click.echo(table_text(Electorate(votes={"n1": 1, "n2": 1}, arbiter_votes=1), EXAMPLE, policy), nl=False)
         return 0
     try:
         chosen = places.load_settings(path)
@@ -64,7 +108,7 @@ def arbiters(config: str | None, table: bool, policy: str, as_json: bool, is_tri
         return _EXIT_CONFIGURATION
     if table:
         configuration = manager_configuration(chosen)
-        click.echo(text_of(configuration.electorate, configuration.arbiters, policy), nl=False)
+        click.echo(table_text(configuration.electorate, configuration.arbiters, policy), nl=False)
         return 0
     if is_trial:
         return _try(chosen, as_json)
@@ -83,7 +127,7 @@ def arbiters(config: str | None, table: bool, policy: str, as_json: bool, is_tri
 def faults(chosen: settings.Settings) -> dict[str, str]:
     """What is wrong with each that does not help this node. All are asked."""
     where = places.places(chosen)
-    found = trial.problems(chosen.arbiters, lambda: surroundings(chosen, where))
+    found = arbiter_client.try_arbiters(chosen.arbiters, lambda: surroundings(chosen, where))
     for arbiter in chosen.arbiters:
         if arbiter.kind == "disk" and (wrong := disk_command.faults(chosen, arbiter)):
             found[arbiter.name] = "; ".join(wrong)

@@ -49,29 +49,21 @@ from quorate.model.state.history import FORKS
 from quorate.model.state.recording import DIRECTORY as RECORDING
 
 from . import reserve
-from .agent_times import AgentTimes
+from .absent_nodes import LifeLook, Refusals
 from .at_work import AtWork
-from .disk_guard import DiskGuardLook
 from .disk_health import DiskHealth, Disks
 from .engine_client import EngineClient
-from .fencing_record import FencingRecord
+from .experience import AgentTimes, FencingRecord
 from .following import Following
-from .history import History
 from .inbox import Inbox, of_remote
 from .ipc import IpcServer
-from .killed_inputs import KilledInputs
-from .life_look import LifeLook
-from .link_watch import LinkWatch
-from .loss_look import LossLook
-from .own_word import Look
+from .link_watch import LinkWatch, Troubles
+from .own_attributes import DiskGuardLook, Look, LossLook, WatchdogLook
 from .recorder import Recorder
-from .refusals import Refusals
-from .scheduler_client import SchedulerClient
+from .scheduler_client import KilledInputs, SchedulerClient
 from .storage import Storage, StorageError
-from .troubles import Troubles
 from .usage_look import UsageLook
-from .watchdog_look import WatchdogLook
-from .writer import Disk, Writer
+from .writer import Disk, History, Writer
 
 if TYPE_CHECKING:
     from quorate.host.remote.calls import Calls

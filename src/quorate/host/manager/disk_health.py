@@ -24,7 +24,7 @@ from quorate.host import clock
 from quorate.model.ids import SECOND
 from quorate.model.mounts import Mount, holding, on_disks
 
-from .own_word import OwnWord
+from .own_attributes import OwnWord
 
 ATTRIBUTE = "#health-disk"
 EVERY_S = 10.0

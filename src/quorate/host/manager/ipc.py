@@ -15,7 +15,9 @@ from __future__ import annotations
 import asyncio
 import os
 import socket
+import threading
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
@@ -23,16 +25,101 @@ import msgspec
 
 from quorate import frames
 from quorate.core import events
-from quorate.host import clock
+from quorate.host import accounts, clock
 from quorate.host.log import Log
 from quorate.host.sockets import listen_for_group
-from quorate.host.sockets.credentials import GROUP, group_id, groups_of, is_in_group, peer_of
+from quorate.host.sockets.credentials import GROUP, LateGroup, group_id, groups_of, is_in_group, peer_of
 from quorate.host.sockets.half_sent import Deadlines, Room, user_with_most
-from quorate.host.sockets.late_group import LateGroup
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
+from quorate.model.messages.request import Asked
 
-from .callers import Caller, Callers
+# ---- callers ---------------------------------------------------------------------------------------------------------
+# Who asks, by name, and the groups that count for him: access lists give rights to both.
+# Of who asks for himself, what the kernel knows of the process, supplementary groups included. Of a user that root names, root says the
+# groups, too. Groups without a name here are left out.
+# Names may come from a directory service, which is slow or silent when the network is. So a thread looks them up, and only who asks
+# waits.
+
+
+class _Caller(msgspec.Struct, frozen=True, kw_only=True):
+    user: str
+    groups: tuple[str, ...] = ()
+
+    def asking(self, request: Asked, *, is_trusted: bool) -> _Caller:
+        """Whose rights count for a request. `is_trusted`: this one may name another user."""
+        return _Caller(user=request.user, groups=request.groups) if request.user and is_trusted else self
+
+
+Then = Callable[[_Caller], None]
+Key = tuple[int, frozenset[int]]  # user and groups by number
+YOUNG_NS = 10 * SECOND
+KNOWN_SECONDS = 0.5
+KNOWN_MAX = 1_000
+
+
+class Callers:
+    """A cache of the names of callers and their groups. Names that were found are asked for again after `YOUNG_NS`: a number may have got
+    to another user. Who was known before waits for that no longer than `KNOWN_SECONDS`. Used by the event loop's thread only."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._loop = loop
+        self._known: dict[Key, tuple[int, _Caller]] = {}  # when it was found
+        self._waiting: dict[Key, list[Then]] = {}
+        self._asked: set[Key] = set()
+
+    def find(self, uid: int, groups: frozenset[int], then: Then) -> None:
+        """Find the names of a caller's user and groups. `then` is called at once if the names are known, later if they must be looked up,
+        and never if nobody answers."""
+        key = (uid, groups)
+        if uid == 0:  # whatever a directory service says
+            then(_Caller(user="root"))
+            return
+        known = self._known.get(key)
+        if known is not None and clock.now() - known[0] < YOUNG_NS:
+            then(known[1])
+            return
+        self._waiting.setdefault(key, []).append(then)
+        if known is not None:
+            self._loop.call_later(KNOWN_SECONDS, self._tell, key, known[1])
+        if key not in self._asked:
+            self._asked.add(key)
+            threading.Thread(target=self._look_up, args=key, name="names", daemon=True).start()
+
+    def _look_up(self, uid: int, groups: frozenset[int]) -> None:
+        found: _Caller | None = None
+        try:
+            user = accounts.name_of(uid)
+        except accounts.Gone:
+            user = str(uid)
+        except accounts.Silent:
+            user = ""
+        if user:
+            names = (accounts.group_name(id) for id in sorted(groups))
+            found = _Caller(user=user, groups=tuple(name for name in names if name is not None))
+        with suppress(RuntimeError):  # the loop has ended meanwhile
+            self._loop.call_soon_threadsafe(self._found, (uid, groups), found)
+
+    def _found(self, key: Key, found: _Caller | None) -> None:
+        """Take the result of a look-up. None: nobody can say. Then a user who was known stays who he was, and another one has a number for
+        a name."""
+        self._asked.discard(key)
+        if found is None:
+            found = self._known[key][1] if key in self._known else _Caller(user=str(key[0]))
+        else:
+            self._known.pop(key, None)
+            self._known[key] = (clock.now(), found)
+            while len(self._known) > KNOWN_MAX:
+                del self._known[next(iter(self._known))]
+        self._tell(key, found)
+
+    def _tell(self, key: Key, caller: _Caller) -> None:
+        for then in self._waiting.pop(key, ()):
+            then(caller)
+
+
+# ---- the socket ------------------------------------------------------------------------------------------------------
+
 
 _CONNECTIONS_MAX = 256
 _UNANSWERED_MAX = 64
@@ -53,7 +140,7 @@ class Client:
         self.number = number
         self.uid = uid
         self.is_trusted = uid in (0, os.geteuid())
-        self.caller: Caller | None = None  # not known yet: nothing is read from it
+        self.caller: _Caller | None = None  # not known yet: nothing is read from it
         self.connection = connection
         self.descriptor = connection.fileno()
         self.reader = frames.FrameReader(protocol.FRAME_BYTES_MAX)
@@ -181,7 +268,7 @@ class IpcServer:
         self._send_away(gone, _RC_BUSY, f"{_CONNECTIONS_MAX} clients are connected; try again later")
         return gone is not client
 
-    def _hear(self, client: Client, caller: Caller) -> None:
+    def _hear(self, client: Client, caller: _Caller) -> None:
         if client.number in self._clients:
             client.caller = caller
             self._loop.add_reader(client.descriptor, self._readable, client)

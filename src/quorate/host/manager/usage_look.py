@@ -18,7 +18,7 @@ from quorate.host.services.usage import Place, Usage, room, usage_of
 from quorate.model.ids import SECOND
 from quorate.model.state.usage import ATTRIBUTE, NodeUsage, ServiceUsage, written
 
-from .own_word import OwnWord
+from .own_attributes import OwnWord
 
 FIRST_S, EVERY_S = 10.0, 60.0
 HOUR_NS, HOURS = 3600 * SECOND, 24

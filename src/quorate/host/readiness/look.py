@@ -18,10 +18,9 @@ from quorate.model.readiness import FACTS_MAX, Candidate, Fact, Look, Readiness,
 from quorate.model.sentences import Sentence, say
 from quorate.model.values import boolean
 
-from . import guards, machine, network, packages, people, stage
-from .paths import Contents, all_facts, facts, folders_above, kind_of
+from . import machine, network, packages, permissions, stage
+from .paths import Contents, Reach, all_facts, facts, folders_above, is_below, kind_of, text_of
 from .programs import output
-from .reach import Reach, is_below, text_of
 
 _PROGRAMS_MAX = 20
 _ASKED_FOR = re.compile(r"\b(?:check_binary|have_binary)\s+[\"']?(\$?\{?[\w./-]+\}?)")
@@ -53,8 +52,8 @@ def _named(wanted: Iterable[tuple[str, str]], contents: Contents) -> Iterator[Fa
             continue
         told: list[Fact] = []
         if kind in ("user", "group"):
-            told += people.facts((name,), ())
-            told += guards.limits((name,))
+            told += permissions.user_facts((name,), ())
+            told += permissions.limits((name,))
         elif kind == "host":
             told += network.names((name,))
         elif kind == "locale":
@@ -71,7 +70,7 @@ class _Around:
         self.sockets = network.sockets()
         self.cards = network.cards()
         self.settings = tuple(machine.settings())
-        self.firewall = tuple(guards.firewall())
+        self.firewall = tuple(permissions.firewall())
         self.way_out = tuple(network.way_out())
         self.packages = packages.installed()
 
@@ -97,10 +96,10 @@ def _of_one(look: Look, candidate: Candidate, contents: Contents, around: _Aroun
     found += _libraries(programs)
     texts = [*reach.texts.values()]
     owners = dict.fromkeys(fact.value for fact in found if fact.kind == "owner")
-    users = people.named(given, texts)
-    found += people.facts(users, owners)
-    found += guards.limits(users)
-    found += guards.confinement(programs)
+    users = permissions.named_users(given, texts)
+    found += permissions.user_facts(users, owners)
+    found += permissions.limits(users)
+    found += permissions.confinement(programs)
     found += _network(candidate, reach, processes, programs, around, texts)
     if candidate.agent == "Filesystem":
         found += machine.file_system(given)

@@ -12,7 +12,7 @@ import asyncio
 import os
 import signal
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 import click
@@ -25,12 +25,12 @@ from quorate.core.remotes.hosts import port_of
 from quorate.core.remotes.node import Leave, Out, Say
 from quorate.host import clock, facts_file, places
 from quorate.host.agents import AgentRunner, AgentSettings, bundle_keys
-from quorate.host.alarm import Alarm
 from quorate.host.keys import read_private
 from quorate.host.log import Log
 from quorate.host.manager.ipc import IpcServer
 from quorate.host.secrets import SecretError, SecretStore
 from quorate.host.sockets import connect
+from quorate.host.timers import Timers
 from quorate.model.cib import bundles
 from quorate.model.files import remote_key
 from quorate.model.files.authkey import AuthKey, AuthKeyError
@@ -40,6 +40,48 @@ from quorate.model.sentences import say
 
 from . import container
 from .link import GREETING_BYTES_MAX, GREETING_S, Broken, Link, answer
+
+# ---- timers ----------------------------------------------------------------------------------------------------------
+# Timers by name on an asyncio loop, by the core's clock.
+
+
+_ALARM_LOOK_S = 1.0  # asyncio's clock stands still while the machine sleeps
+
+
+class Alarm:
+    """Named timers on the event loop. `fire` gets the name of each timer that is due, never from inside a call."""
+
+    def __init__(self, fire: Callable[[str], None]) -> None:
+        self._fire = fire
+        self._timers = Timers()
+        self._loop = asyncio.get_running_loop()
+        self._handle: asyncio.TimerHandle | None = None
+
+    def set(self, name: str, at: int) -> None:
+        self._timers.set(name, at)
+        self._arm()
+
+    def cancel(self, name: str) -> None:
+        self._timers.cancel(name)
+
+    def close(self) -> None:
+        if self._handle is not None:
+            self._handle.cancel()
+
+    def _arm(self) -> None:
+        at = self._timers.next_at()
+        self.close()
+        if at is not None:
+            self._handle = self._loop.call_later(min(_ALARM_LOOK_S, max(0, at - clock.now()) / SECOND), self._look)
+
+    def _look(self) -> None:
+        while (name := self._timers.pop_due(clock.now())) is not None:
+            self._fire(name)
+        self._arm()
+
+
+# ---- the daemon ------------------------------------------------------------------------------------------------------
+
 
 KEY_FILE = "/etc/quorate/remotekey"
 RUN_DIR = "/run/quorate"
@@ -333,5 +375,3 @@ def run(key_file: str, address: str | None, port: int, run_dir: str, log_file: s
         why = os.strerror(error.errno) if error.errno and error.errno > 0 else str(error)
         click.echo(f"error: {address or 'any address'}, port {port}: cannot listen: {why}; choose another --port or --address", err=True)
         return 1
-
-

@@ -21,8 +21,7 @@ from quorate.model import python
 
 from . import keeper_program
 from .groups import Groups, NoGroups, place_of
-from .processes import Process, line_below, topmost
-from .remains import Clearing, Remains
+from .processes import Clearing, Process, Remains, line_below, topmost
 from .usage import Place
 from .watching import Watch
 

@@ -14,8 +14,8 @@ import sys
 import time
 from typing import Any
 
-from . import locks, places, sockets, tasks
-from .calls import DESCRIPTOR, POLLS
+from . import places, sockets, tasks
+from .tasks import DESCRIPTOR, POLLS
 
 MOMENTS = 8
 OPERATION_MAX = 200  # processes
@@ -101,8 +101,8 @@ class Look:
         told: dict[str, Any] = {}
         if moment.call in _SLEEPS:
             told["sleeps_s"] = _length(pid, moment)
-        elif locks.is_lock(moment):
-            told |= {"is_lock": True, "holders": [[each, tasks.name(each)] for each in locks.holders(pid, moment)]}
+        elif places.is_lock(moment):
+            told |= {"is_lock": True, "holders": [[each, tasks.name(each)] for each in places.lock_holders(pid, moment)]}
         elif moment.call in ("wait4", "waitid"):
             wanted = moment.arguments[0 if moment.call == "wait4" else 1] % (1 << 32)
             told["ends"] = [wanted] if 0 < wanted < 1 << 31 and (moment.call == "wait4" or moment.arguments[0] == 1) else []
@@ -146,7 +146,7 @@ class Look:
         near = [each for each in dict.fromkeys((*self._known(), *tasks.tree([listener] if listener else []))) if each != pid]
         found = sockets.owners(inodes, near) or ([listener] if listener and listener != pid and tasks.stat(listener) else [])
         if not found and inodes:
-            found = sockets.owners(inodes, locks.all_processes(most=2000))
+            found = sockets.owners(inodes, places.all_processes(most=2000))
         return self._link(found)
 
     def _link(self, found: list[int]) -> list[int]:

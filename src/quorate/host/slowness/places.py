@@ -1,6 +1,7 @@
-"""Files, the file systems on which they are, and the devices below.
+"""Files, their locks, the file systems on which they are, and the devices below.
 
-A file that a process waits for is never asked itself: it would not answer."""
+A file that a process waits for is never asked itself: it would not answer.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +9,7 @@ import os
 from typing import Any, NamedTuple
 
 from . import tasks
-from .calls import DESCRIPTOR, PATH_FIRST, PATH_SECOND
+from .tasks import DESCRIPTOR, PATH_FIRST, PATH_SECOND
 
 LINKS_MAX = 40  # of symbolic ones in a path, as in the kernel
 FULL_MAX = 3
@@ -188,3 +189,60 @@ def _is_full(point: str) -> bool:
     except OSError:
         return False
     return found.f_blocks > 0 and found.f_bavail == 0 or found.f_files > 0 and found.f_favail == 0
+
+
+# ---- locks -----------------------------------------------------------------------------------------------------------
+# Who holds the lock on a file for which a process waits.
+# `/proc/locks` names who took a `flock`, which may have ended since, while a program that it has started holds it on. So the open files
+# of the others are asked, as far as there is time.
+
+
+LOCKS_LOOK_S = 0.6
+HOLDERS_MAX = 3
+_SET_AND_WAIT = {7, 38}  # F_SETLKW, F_OFD_SETLKW; on all machines that `tasks` knows
+
+
+def is_lock(moment: tasks.Moment) -> bool:
+    return moment.call == "flock" or moment.call == "fcntl" and moment.arguments[1] in _SET_AND_WAIT
+
+
+def lock_holders(pid: int, moment: tasks.Moment) -> list[int]:
+    """The process itself does not count, even if it has the file locked in another way."""
+    number = moment.arguments[0] % (1 << 32)
+    path, kind = tasks.link(f"/proc/{pid}/fd/{number}"), "FLOCK" if moment.call == "flock" else "POSIX"
+    inode = next((line.split()[1] for line in tasks.text(f"/proc/{pid}/fdinfo/{number}").splitlines() if line.startswith("ino:")), "")
+    if not path or not inode:
+        return []
+    named = [each for each in _named(inode) if each != pid]
+    found: list[int] = []
+    end = tasks.now_s() + LOCKS_LOOK_S
+    for other in dict.fromkeys((*named, *all_processes())):
+        if tasks.now_s() > end or len(found) == HOLDERS_MAX:
+            break
+        if other not in (pid, os.getpid()) and _holds(other, path, inode, kind):
+            found.append(other)
+    return found
+
+
+def _named(inode: str) -> list[int]:
+    lines = [line.split() for line in tasks.text("/proc/locks", 1024 * 1024).splitlines()]
+    return [int(each[4]) for each in lines if len(each) > 5 and each[1] != "->" and each[5].endswith(f":{inode}") and int(each[4]) > 0]
+
+
+def all_processes(most: int = 200_000) -> list[int]:
+    """The youngest first: who holds a lock for a short work has not been there for long."""
+    return sorted((int(each) for each in os.listdir("/proc") if each.isdigit()), reverse=True)[:most]
+
+
+def _holds(pid: int, path: str, inode: str, kind: str) -> bool:
+    try:
+        numbers = os.listdir(f"/proc/{pid}/fd")
+    except OSError:
+        return False
+    for number in numbers[:5000]:
+        if tasks.link(f"/proc/{pid}/fd/{number}") == path:
+            lines = tasks.text(f"/proc/{pid}/fdinfo/{number}").splitlines()
+            locks = [line.split() for line in lines if line.startswith("lock:")]
+            if any(each[2] in (kind, "OFDLCK") and each[-3].endswith(f":{inode}") for each in locks if len(each) > 6):
+                return True
+    return False

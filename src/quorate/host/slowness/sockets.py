@@ -15,7 +15,7 @@ import termios
 from typing import Any, NamedTuple
 
 from . import tasks
-from .calls import POLLS
+from .tasks import POLLS
 
 PIDFD_GETFD = 438
 WAITED_MAX = 64  # descriptors of one poll

@@ -12,7 +12,7 @@ from collections.abc import Callable, Generator
 
 from quorate.host.spare import GO, WAIT, is_ready
 from quorate.host.stamp import StampReader
-from quorate.host.watchdog.heir import HAND_OVER
+from quorate.host.watchdog.device import HAND_OVER
 from quorate.model.ids import MILLISECOND, SECOND
 
 from .child import Child, send

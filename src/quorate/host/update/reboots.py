@@ -1,17 +1,27 @@
-"""Whether this machine needs a reboot, and which kernel is to run after it. No single source knows, so all are asked."""
+"""Reboots after updates: whether this machine needs one, which kernel is to run after it, and the lock that makes it wait for its turn.
+
+No single source knows whether one is needed, so all are asked.
+"""
 
 from __future__ import annotations
 
+import asyncio
 import os
 import re
 import shutil
-from collections.abc import Sequence
+import threading
+from collections.abc import Callable, Sequence
 from pathlib import Path
+from typing import TYPE_CHECKING, Any
 
 from quorate.model.patterns import lazy_pattern
 from quorate.model.update import Package
 
-from .programs import Programs
+from .packages import Programs
+
+if TYPE_CHECKING:
+    from dbus_fast.aio import MessageBus
+
 
 ROOT = Path("/")
 FILES = ("run/reboot-required", "run/reboot-needed")  # Debian's and SUSE's
@@ -59,3 +69,105 @@ def _numbers(release: str) -> tuple[list[int], ...]:
     """The numbers of a kernel release, for comparing. Of `5.14.0-427.13.1.el9_4.x86_64` first those before the letters: a later build may
     have more of them."""
     return tuple([int(number) for number in re.findall(r"\d+", part)] for part in re.split(r"[a-z]+", release))
+
+
+# ---- the lock --------------------------------------------------------------------------------------------------------
+# A lock of systemd-logind that delays the end of the machine, so that a reboot after an automatic update can wait for its turn.
+# The lock is of the kind `delay`: root passes through one that blocks. logind waits for `InhibitDelayMaxSec` at most. Only a reboot that
+# a package has asked for waits. A power-off never does: there may be a battery that runs out. Source: org.freedesktop.login1(5).
+
+
+SYSTEMD = Path("/run/systemd/system")
+AGAIN_SECONDS = 60.0
+ANSWER_SECONDS = 20.0
+_LOGIND, _PATH, _MANAGER = "org.freedesktop.login1", "/org/freedesktop/login1", "org.freedesktop.login1.Manager"
+_SIGNAL = f"type='signal',sender='{_LOGIND}',interface='{_MANAGER}',member='PrepareForShutdown'"
+_FOR_GOOD = ("poweroff", "halt")
+
+
+class Inhibitor:
+    """Holds logind's lock that delays a reboot. `is_waiting`: a reboot is held up, until `release`. `tell` hears why there is no lock,
+    once."""
+
+    def __init__(self, tell: Callable[[str], None]) -> None:
+        self._tell = tell
+        self._told = ""
+        self._descriptor: int | None = None
+        self._guard = threading.Lock()
+        self.is_waiting = False
+
+    def begin(self) -> None:
+        if SYSTEMD.is_dir():
+            threading.Thread(target=lambda: asyncio.run(self._serve()), daemon=True).start()
+
+    def release(self) -> None:
+        with self._guard:
+            descriptor, self._descriptor, self.is_waiting = self._descriptor, None, False
+        if descriptor is not None:
+            os.close(descriptor)
+
+    async def _serve(self) -> None:
+        from dbus_fast import DBusFastError
+
+        while True:
+            try:
+                await self._hold()
+            except (OSError, EOFError, TimeoutError, DBusFastError) as error:
+                if (text := str(error) or type(error).__name__) != self._told:
+                    self._told = text
+                    self._tell(text)
+            if not self.is_waiting:
+                self.release()
+            await asyncio.sleep(AGAIN_SECONDS)
+
+    async def _hold(self) -> None:
+        """Hold the lock until the bus ends. A shutdown that has failed is told with False: then the lock is taken again."""
+        from dbus_fast import BusType
+        from dbus_fast.aio import MessageBus
+
+        bus = await asyncio.wait_for(MessageBus(bus_type=BusType.SYSTEM, negotiate_unix_fd=True).connect(), ANSWER_SECONDS)
+        news: asyncio.Queue[bool | None] = asyncio.Queue()
+        bus.add_message_handler(lambda message: news.put_nowait(message.body[0]) if message.member == "PrepareForShutdown" else None)
+        ended = asyncio.ensure_future(bus.wait_for_disconnect())  # type: ignore[no-untyped-call]
+        ended.add_done_callback(lambda _: news.put_nowait(None))
+        try:
+            await _call(bus, "org.freedesktop.DBus", "/org/freedesktop/DBus", "org.freedesktop.DBus", "AddMatch", _SIGNAL)
+            is_ending: bool | None = False
+            while is_ending is not None:
+                if not is_ending:
+                    await self._take(bus)
+                elif await _is_to_wait(bus):
+                    self.is_waiting = self._descriptor is not None
+                else:
+                    self.release()
+                is_ending = await news.get()
+            await ended
+        finally:
+            bus.disconnect()
+
+    async def _take(self, bus: MessageBus) -> None:
+        self.release()
+        why = "A reboot after an update waits for its turn in the cluster"
+        answer = await _call(bus, _LOGIND, _PATH, _MANAGER, "Inhibit", "shutdown", "quorate", why, "delay")
+        os.set_inheritable(answer.unix_fds[0], False)
+        self._descriptor = answer.unix_fds[0]
+
+
+async def _is_to_wait(bus: MessageBus) -> bool:
+    """Whether the shutdown that begins has to wait. logind before version 251 names only a shutdown that was scheduled."""
+    if not is_asked_for():
+        return False
+    answer = await _call(bus, _LOGIND, _PATH, "org.freedesktop.DBus.Properties", "Get", _MANAGER, "ScheduledShutdown")
+    kind: str = answer.body[0].value[0]
+    return bool(kind) and kind not in _FOR_GOOD
+
+
+async def _call(bus: MessageBus, destination: str, path: str, interface: str, member: str, *texts: str) -> Any:
+    """Call a method on the bus. Raises OSError."""
+    from dbus_fast import Message, MessageType
+
+    message = Message(destination=destination, path=path, interface=interface, member=member, signature="s" * len(texts), body=[*texts])
+    answer = await asyncio.wait_for(bus.call(message), ANSWER_SECONDS)
+    if answer is None or answer.message_type is not MessageType.METHOD_RETURN:
+        raise OSError(f"{member}: {' '.join(map(str, answer.body)) if answer is not None else 'no answer'}")
+    return answer

@@ -4,7 +4,7 @@ It feeds while everything it watches has stamped lately: the manager (within `ma
 is content (`core/arbitration/disk`). The watchdog is armed when all of them have stamped for the first time: a node that
 cannot even start holds nothing and need not die for it. From then on there is no way back but a clean departure (SIGTERM from
 the supervisor: the watchdog is disarmed); killed in any other way, it leaves the watchdog armed, and the node goes down. At a reload
-the next feeder takes the armed watchdog over (`heir`).
+the next feeder takes the armed watchdog over (`device.take_over`).
 
 A machine that was suspended or stood still finds every stamp old when it wakes. That accuses nobody and feeds nothing either: the
 next stamps are a moment away, and what was dead before the pause makes none. But one that should have struck by now and has not
@@ -32,8 +32,7 @@ from quorate.model import settings
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.words import LANGUAGES, table
 
-from .device import Watchdog, WatchdogError, open_watchdog
-from .heir import HAND_OVER, hand_over, take_over
+from .device import HAND_OVER, Watchdog, WatchdogError, hand_over, open_watchdog, take_over
 
 EXIT_CONFIGURATION = 78
 _OPEN_AGAIN_NS = 5 * SECOND

@@ -2,22 +2,145 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import os
 import socket
 import ssl
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, MutableMapping
 from functools import partial
 from typing import Any
 
+import httptools
 import uvicorn
+from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
 from quorate.host.arbiters import tls
 
-from .entrance import Entrance
+from .entrance import Entrance, offer
 from .entrance import bind as bind
 from .entrance import let_in as let_in
-from .protocol import BoundedProtocol
+
+# ---- bounds of a connection ------------------------------------------------------------------------------------------
+# What a stranger may make a server hold for one connection: the head of a request is bounded in bytes and in time.
+# A head that a proxy before us could read in another way than we do is refused (RFC 9112, 3.2 and 11.2), most of them by the parser.
+
+
+HEAD_BYTES_MAX = 16_384
+HEAD_SECONDS_MAX = 10.0
+BODY_SECONDS_MAX = 15.0  # after the head: longer than the interface waits, which answers then
+_CUT = "cut"  # in the state of a request
+_ONCE = (b"host", b"authorization")
+
+
+class Ambiguous(Exception):
+    """The head of a request can be read in two ways. The text is for who sent it."""
+
+
+def cut(scope: MutableMapping[str, Any]) -> None:
+    """End the connection of this request at once: its client does not read."""
+    scope["state"][_CUT]()
+
+
+class BoundedProtocol(HttpToolsProtocol):
+    """A connection whose next request has not told all its headers, and then its body, within the bounds is cut: also where nobody reads
+    the body, since the request was answered without it."""
+
+    _head_bytes = 0
+    _is_in_head = True
+    _mistake = ""  # why the request is refused
+    _timer: asyncio.TimerHandle | None = None
+
+    def __init__(self, *, entrances: list[Entrance], **given: Any) -> None:  # noqa: ANN401 - uvicorn's own
+        super().__init__(**given)
+        self._entrances = entrances
+
+    def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
+        super().connection_made(transport)
+        self._begin_head()
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._end_wait()
+        super().connection_lost(exc)
+
+    def on_message_begin(self) -> None:
+        super().on_message_begin()
+        offer(self.scope["state"], self._entrances, self.client)
+        self.scope["state"][_CUT] = self.transport.abort
+        self._begin_head()
+
+    def on_headers_complete(self) -> Any:
+        try:
+            self._check_head()
+        except Ambiguous as error:
+            self._mistake = str(error)
+            raise  # to the parser, which ends with it
+        for entrance in self._entrances:
+            entrance.heard(self.client)
+        if any(name in (b"content-length", b"transfer-encoding") for name, _ in self.headers):
+            self._acknowledge()
+        self._is_in_head = False
+        self._wait(BODY_SECONDS_MAX)
+        return super().on_headers_complete()
+
+    def on_message_complete(self) -> None:
+        self._end_wait()
+        super().on_message_complete()
+
+    def on_response_complete(self) -> None:
+        for entrance in self._entrances:
+            entrance.answered(self.client)
+        super().on_response_complete()
+
+    def _acknowledge(self) -> None:
+        """Have the kernel acknowledge the head of a request at once. Many clients send the body apart, and only when the head is
+        acknowledged: the kernel waits 40 ms with that."""
+        if (connection := self.transport.get_extra_info("socket")) is not None:
+            with contextlib.suppress(OSError):  # it has just ended
+                connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 1)
+
+    def _check_head(self) -> None:
+        """Check that the head of a request can be read in one way only. Raises Ambiguous."""
+        names = [name for name, _ in self.headers]
+        for name in _ONCE:
+            if names.count(name) > 1:
+                raise Ambiguous(f"This request has {names.count(name)} headers `{name.decode().title()}`: send one.")
+        version = self.parser.get_http_version()
+        if version not in ("1.0", "1.1"):
+            raise Ambiguous(f"This server speaks HTTP/1.1, and not HTTP/{version}.")
+        if version == "1.1" and b"host" not in names:
+            raise Ambiguous("This request has no header `Host`: HTTP/1.1 wants one.")
+        if not self.url.startswith((b"/", b"*")) and (called := httptools.parse_url(self.url)).host:
+            host = called.host + (b":%d" % called.port if called.port else b"")  # it counts instead of the header
+            self.headers[:] = [(b"host", host), *(each for each in self.headers if each[0] != b"host")]
+
+    def send_400_response(self, msg: str) -> None:
+        super().send_400_response(self._mistake or msg)
+
+    def data_received(self, data: bytes) -> None:
+        super().data_received(data)
+        if self._is_in_head:
+            self._head_bytes += len(data)
+            if self._head_bytes > HEAD_BYTES_MAX:
+                self.transport.abort()
+
+    def _begin_head(self) -> None:
+        self._is_in_head = True
+        self._head_bytes = 0
+        self._wait(HEAD_SECONDS_MAX)
+
+    def _wait(self, seconds: float) -> None:
+        self._end_wait()
+        self._timer = asyncio.get_running_loop().call_later(seconds, self.transport.abort)
+
+    def _end_wait(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+
+
+# ---- the server ------------------------------------------------------------------------------------------------------
+
 
 KEEP_ALIVE_SECONDS = 60
 END_SECONDS = 5

@@ -1,8 +1,7 @@
 """Cluster stacks that can be put on a laboratory's nodes: this project's, with either group layer."""
 
 from .configuration import FLOATING, Configuration, web_server_files
-from .quorate import QuorateStack
-from .quorate_corosync import QuorateCorosyncStack
+from .quorate import QuorateCorosyncStack, QuorateStack
 from .stack import Stack, StackError
 
 __all__ = [

@@ -1,8 +1,10 @@
-"""This project's own stack, from the installation that runs."""
+"""This project's own stack, from the installation that runs, with its own engine or with Corosync."""
 
 from __future__ import annotations
 
+import dataclasses
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -11,6 +13,8 @@ from pathlib import Path
 
 from quorate.host.agents.settings import command_directory
 from quorate.model import python
+from quorate.model.settings import Settings
+from quorate.model.settings import corosync as corosync_conf
 from quorate.tools.cli import COMMANDS
 
 from ..lab import PATH, Laboratory
@@ -120,3 +124,45 @@ def new_key() -> str:
             raise StackError(f"quorate keygen: {done.stderr.strip()}")
         with open(f"{place}/authkey") as file:
             return file.read()
+
+
+# ---- with Corosync ---------------------------------------------------------------------------------------------------
+# This project's stack with Corosync as its group layer.
+
+
+COROSYNC_LOG = "/var/log/corosync.log"
+
+
+class QuorateCorosyncStack(QuorateStack):
+    name = "quorate on corosync"
+    engine = ("corosync", "-f")
+
+    def missing(self) -> str | None:
+        if shutil.which("corosync", path=PATH) is None:
+            return "Corosync is not installed: as root, apt-get install --no-install-recommends corosync."
+        return super().missing()
+
+    def plan(
+        self, nodes: Sequence[str], *, token_ms: int = 1000, heartbeat_networks: Sequence[str] = ("net0", "net1"),
+        networks: Sequence[str] = ("net0", "net1"), cables: Sequence[Cable] = (), two_node: bool = False,
+        observe: Sequence[str] = (), files: dict[str, tuple[str, int]] | None = None, as_real: bool = False,
+    ) -> Plan:  # fmt: skip
+        if cables:
+            raise StackError("Corosync has no serial links; plan it without cables")
+        plan = super().plan(
+            nodes, token_ms=token_ms, heartbeat_networks=heartbeat_networks, networks=networks, two_node=two_node,
+            observe=observe, files=files, as_real=as_real,
+        )  # fmt: skip
+        text, mode = plan.files["/etc/quorate/quorate.toml"]
+        text = text.replace('engine = "heartbeat"', 'engine = "corosync"')
+        settings = Settings.parse(text.replace("{node}", nodes[0]), "quorate.toml")
+        conf = corosync_conf.write(settings, log_file=COROSYNC_LOG)
+        added = {
+            "/etc/quorate/quorate.toml": (text, mode),
+            "/etc/corosync/corosync.conf": (conf, 0o644),
+            "/etc/corosync/authkey": (os.urandom(corosync_conf.KEY_BYTES // 2).hex(), 0o400),
+        }
+        return dataclasses.replace(plan, files={**plan.files, **added})
+
+    def logs(self, lab: Laboratory, node: str) -> str:
+        return super().logs(lab, node) + lab.read(node, COROSYNC_LOG)

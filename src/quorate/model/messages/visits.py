@@ -2,8 +2,8 @@
 
 The console cannot say who somebody is. It hands on what a browser or a program has sent, the `proof`: `session` and its cookie, or `token`
 and the token. A request to the manager goes with it as `For`. Without it the console asks for itself, and gets what
-`peer_requests/visitors/scopes` lists. Frames as in `model/messages/protocol`, whose replies come back; `Reply.data` has what the requests
-below name.
+`peer_requests/visitors/console_socket` lists. Frames as in `model/messages/protocol`, whose replies come back; `Reply.data` has what the
+requests below name.
 """
 
 from __future__ import annotations

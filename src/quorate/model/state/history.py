@@ -1,6 +1,6 @@
 """The history of the configuration as it is stored: records, their frames, and the notes beside forks.
 
-`host/manager/history` writes it, `tools/history` reads it; nothing is opened here. A file is a row of frames, each with its own
+`host/manager/writer` writes it, `tools/history` reads it; nothing is opened here. A file is a row of frames, each with its own
 checksum behind a mark by which the next one is found when one is damaged. The first record of a file is a whole
 configuration.
 """

@@ -27,8 +27,7 @@ from quorate.model.messages.visits import Open, Opened
 from quorate.model.settings import Settings
 from quorate.model.state.console import AUTHORITY_FILE, CERTIFICATE
 
-from .accounts import looked_up
-from .judge import Judge
+from .judge import Judge, looked_up
 
 QUESTION_BYTES_MAX = 4096
 QUESTION_SECONDS = 10.0

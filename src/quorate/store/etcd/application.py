@@ -1,23 +1,81 @@
-"""The addresses of etcd's JSON interface, as an application for the HTTP server (ASGI)."""
+"""The addresses of etcd's JSON interface, as an application for the HTTP server (ASGI), and who may use them."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
 import hashlib
-from collections.abc import Awaitable, Callable, MutableMapping
+from collections.abc import Awaitable, Callable, Mapping, MutableMapping
 from typing import Any, TypeVar
 
 import msgspec
 
+from quorate.host import accounts, clock
+from quorate.host.sockets.connections import user_at
 from quorate.host.web.entrance import greet
-from quorate.host.web.protocol import cut
+from quorate.host.web.server import cut
+from quorate.model.ids import SECOND
 from quorate.model.store import requests
+from quorate.model.store.requests import PUBLIC, is_under
 
 from . import messages as etcd
 from .link import Link
-from .refusals import FAILED_PRECONDITION, INVALID, Refusal, denied, missing, of
-from .users import Users
+from .messages import FAILED_PRECONDITION, INVALID, Refusal, denied, missing, refusal_of
+
+# ---- users -----------------------------------------------------------------------------------------------------------
+# Who asks, and which keys are his. On loopback the kernel knows which user has the other end of a connection: there are no passwords.
+
+
+ROOT = "root"
+KNOWN_NS = 60 * SECOND  # the name of a user; a directory service may be slow
+
+Place = tuple[str, int]
+
+
+class Users:
+    """Finds out which user asks, and checks which keys that user may use. `allow`: how the keys of each user begin. `complain`: told the
+    name of a user who is refused, once."""
+
+    def __init__(self, allow: Mapping[str, str], complain: Callable[[str], None]) -> None:
+        self._allow = {ROOT: PUBLIC, **{user: prefix.encode() for user, prefix in allow.items()}}
+        self._complain = complain
+        self._names: dict[int, tuple[str, int]] = {}
+        self._refused: set[str] = set()
+
+    async def who(self, client: Place, server: Place) -> str:
+        """The user at the other end of a connection. Raises Refusal."""
+        try:
+            number = user_at(client, server)
+        except OSError:
+            number = None
+        if number is None:
+            raise denied("unknown-user")
+        return ROOT if number == 0 else await self._name(number)
+
+    def check(self, user: str, request: object) -> None:
+        """Check a user's right to make a request. Raises Refusal where the request is about keys of others."""
+        prefix = self._allow.get(user)
+        if prefix is None or not is_under(request, prefix):
+            if user not in self._refused:
+                self._refused.add(user)
+                self._complain(user)
+            raise denied("not-allowed", user=user)
+
+    async def _name(self, number: int) -> str:
+        name, since = self._names.get(number, ("", 0))
+        if not name or clock.now() - since > KNOWN_NS:
+            try:
+                name = await asyncio.to_thread(accounts.name_of, number)
+            except accounts.Gone:
+                name = f"#{number}"
+            except accounts.Silent:
+                name = name or f"#{number}"
+            self._names[number] = name, clock.now()
+        return name
+
+
+# ---- the application -------------------------------------------------------------------------------------------------
+
 
 BODY_BYTES_MAX = 128 * 1024  # a request of 60 KiB in base64, and more
 UNREAD_SECONDS = 30.0  # so long a client may read nothing of what it watches
@@ -101,7 +159,7 @@ class Application:
         answered = await self._link.ask(request)
         answer = answered.answer
         if isinstance(answer, requests.Unavailable | requests.Refused):
-            raise of(answer)
+            raise refusal_of(answer)
         assert isinstance(answer, wanted)
         return self._head(answered), answer
 
@@ -136,7 +194,7 @@ class Application:
             async for answered in told:
                 answer = answered.answer
                 if isinstance(answer, requests.Unavailable | requests.Refused):
-                    raise of(answer)
+                    raise refusal_of(answer)
                 if not has_begun:
                     has_begun = True
                     await send({"type": "http.response.start", "status": 200, "headers": [_JSON]})
@@ -145,7 +203,7 @@ class Application:
                 if isinstance(answer, requests.Ended):
                     break
         if not has_begun:
-            raise of(requests.Unavailable("not-now"))
+            raise refusal_of(requests.Unavailable("not-now"))
         await _send_in_time(send, b"", is_last=True)
 
 

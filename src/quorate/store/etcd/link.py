@@ -16,7 +16,7 @@ from quorate import frames
 from quorate.model.sentences import say
 from quorate.model.store import requests
 
-from .refusals import unavailable
+from .messages import unavailable
 
 AGAIN_SECONDS = 0.2
 PATIENCE_SECONDS = 2.0  # for a store that is being replaced

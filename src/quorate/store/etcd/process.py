@@ -18,9 +18,8 @@ from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.model.store.requests import ETCD_SOCKET_NAME, ETCD_USER
 
-from .application import Application
+from .application import Application, Users
 from .link import Link
-from .users import Users
 
 CONNECTIONS_MAX = 512
 EXIT_CONFIGURATION = 78

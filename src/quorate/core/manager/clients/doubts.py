@@ -22,7 +22,7 @@ from ..cluster import Cluster
 from ..settings import AgreedSettings
 from ..signs import Signs
 
-MOMENT_NS = 6 * SECOND  # two looks of `host/manager/life_look`, and their way through the log
+MOMENT_NS = 6 * SECOND  # two looks of `host/manager/absent_nodes`, and their way through the log
 HELD_MAX = 100  # for one more, the oldest is refused
 
 

@@ -13,10 +13,86 @@ import fcntl
 import os
 import struct
 import termios
+import zlib
 from collections import deque
 from collections.abc import Sequence
 
-from . import Link, LinkError, cobs
+from . import Link, LinkError
+
+# ---- COBS frames -----------------------------------------------------------------------------------------------------
+# Frames on a byte stream that may lose and damage bytes: COBS with a checksum, zero bytes between frames.
+# Source: Cheshire and Baker, Consistent Overhead Byte Stuffing (1997). The checksum (CRC-32) keeps line noise from the cipher;
+# authenticity is not its business. A frame that is damaged is dropped and counted, the next zero starts afresh.
+
+
+_CHECK_BYTES = 4
+
+
+def cobs_encode(payload: bytes) -> bytes:
+    """One frame, with its delimiters."""
+    data = payload + zlib.crc32(payload).to_bytes(_CHECK_BYTES, "big")
+    out = bytearray(b"\0")
+    runs = data.split(b"\0")
+    for index, run in enumerate(runs):
+        while len(run) >= 254:
+            out.append(255)
+            out += run[:254]
+            run = run[254:]
+            if not run and index == len(runs) - 1:
+                break
+        else:
+            out.append(len(run) + 1)
+            out += run
+    out.append(0)
+    return bytes(out)
+
+
+def cobs_decode(frame: bytes) -> bytes | None:
+    """The payload of what stood between two delimiters; None if it is damaged."""
+    out = bytearray()
+    at, end = 0, len(frame)
+    while at < end:
+        code = frame[at]
+        stop = at + code
+        if code == 0 or stop > end:
+            return None
+        out += frame[at + 1 : stop]
+        at = stop
+        if code != 255 and at < end:
+            out.append(0)
+    if len(out) < _CHECK_BYTES or zlib.crc32(out[:-_CHECK_BYTES]).to_bytes(_CHECK_BYTES, "big") != out[-_CHECK_BYTES:]:
+        return None
+    return bytes(out[:-_CHECK_BYTES])
+
+
+class CobsDecoder:
+    """Collects bytes into frames. Bounded: a run of bytes without a delimiter longer than a frame is dropped."""
+
+    def __init__(self, payload_bytes_max: int) -> None:
+        self._limit = payload_bytes_max + payload_bytes_max // 254 + 16
+        self._buffer = bytearray()
+        self.damaged = 0
+
+    def feed(self, data: bytes) -> list[bytes]:
+        payloads: list[bytes] = []
+        *whole, rest = bytes(self._buffer + data).split(b"\0")
+        for piece in whole:
+            if not piece:
+                continue
+            payload = cobs_decode(piece) if len(piece) <= self._limit else None
+            if payload is None:
+                self.damaged += 1
+            else:
+                payloads.append(payload)
+        if len(rest) > self._limit:
+            self.damaged += 1
+            rest = b""
+        self._buffer = bytearray(rest)
+        return payloads
+
+
+# ---- the link --------------------------------------------------------------------------------------------------------
+
 
 _QUEUE_BYTES_MAX = 16 * 1024
 _AHEAD_SECONDS = 0.025
@@ -48,7 +124,7 @@ class SerialLink:
         self._baud = baud
         self._ahead = max(_AHEAD_BYTES_MIN, int(baud / 10 * _AHEAD_SECONDS))
         self._descriptor = -1
-        self._decoder = cobs.Decoder(_PACKET_BYTES_MAX)
+        self._decoder = CobsDecoder(_PACKET_BYTES_MAX)
         self._queues: list[deque[bytes]] = [deque() for _ in range(_PRIORITIES)]
         self._waiting = 0  # bytes in the queues
         self._rest = b""  # of a frame begun
@@ -71,7 +147,7 @@ class SerialLink:
             place = f"link {self.name}: {self._device}"
             raise LinkError(f"{place} is not a serial line ({text}); correct `devices`") from None
         self._descriptor = descriptor
-        self._decoder = cobs.Decoder(_PACKET_BYTES_MAX)
+        self._decoder = CobsDecoder(_PACKET_BYTES_MAX)
 
     def close(self) -> None:
         if self._descriptor >= 0:
@@ -126,7 +202,7 @@ class SerialLink:
         if self._descriptor < 0:
             return f"{self._device} is closed"
         for datagram in datagrams:
-            frame = cobs.encode(datagram)
+            frame = cobs_encode(datagram)
             self._queues[min(priority, _PRIORITIES - 1)].append(frame)
             self._waiting += len(frame)
         while self._waiting > _QUEUE_BYTES_MAX:

@@ -12,12 +12,68 @@ from __future__ import annotations
 import errno
 import os
 import socket
+import struct
 from collections.abc import Mapping, Sequence
 
 from quorate.host import clock, listening
 from quorate.model.ids import SECOND
 
-from . import Link, LinkError, runs
+from . import Link, LinkError
+
+# ---- runs of datagrams -----------------------------------------------------------------------------------------------
+# Several datagrams to one place in one system call: the kernel cuts them apart again (`UDP_SEGMENT` in man 7 udp).
+# All datagrams of a run have the same size; the last one may be smaller. The receiver sees single datagrams. With packets of 1,400 bytes,
+# a call for each of them costs more than everything else that the engine does for them.
+
+
+_UDP_SEGMENT = 103  # linux/udp.h; the socket module does not name it
+_NO_RUNS = (errno.EIO, errno.EINVAL, errno.EMSGSIZE, errno.EOPNOTSUPP)
+_RUN_DATAGRAMS_MAX = 40
+_RUN_BYTES_MAX = 60_000  # the kernel takes the run as one packet, of 65,535 bytes with all headers
+
+
+def _takes_runs(made: socket.socket) -> bool:
+    """Whether the kernel knows this. One that does not would send the run as one large datagram."""
+    try:
+        made.getsockopt(socket.IPPROTO_UDP, _UDP_SEGMENT)
+    except OSError:
+        return False
+    return True
+
+
+def joined_runs(datagrams: Sequence[bytes]) -> list[tuple[bytes, int]]:
+    """The same data in order, as (run, size of its datagrams), or (datagram, 0) for one that stands alone."""
+    if len(datagrams) == 1:
+        return [(datagrams[0], 0)]
+    parts: list[tuple[bytes, int]] = []
+    start = 0
+    while start < len(datagrams):
+        size = len(datagrams[start])
+        most = start + max(1, min(_RUN_DATAGRAMS_MAX, _RUN_BYTES_MAX // max(1, size)))
+        end = start + 1
+        while end < min(most, len(datagrams)) and len(datagrams[end]) == size:
+            end += 1
+        if end < min(most, len(datagrams)) and 0 < len(datagrams[end]) < size:
+            end += 1
+        parts.append((b"".join(datagrams[start:end]), size) if end > start + 1 else (datagrams[start], 0))
+        start = end
+    return parts
+
+
+def send_run(by: socket.socket, run: bytes, size: int, place: tuple[str, int]) -> bool:
+    """Send a run of datagrams in one call. False if the way to this place takes no runs, such as a tunnel. Raises OSError for every other
+    cause."""
+    try:
+        by.sendmsg((run,), ((socket.IPPROTO_UDP, _UDP_SEGMENT, struct.pack("=H", size)),), 0, place)
+    except OSError as error:
+        if error.errno in _NO_RUNS:
+            return False
+        raise
+    return True
+
+
+# ---- the link --------------------------------------------------------------------------------------------------------
+
 
 _RECEIVE_BUFFER = 4 * 1024 * 1024
 _SEND_BUFFER = 2 * 1024 * 1024
@@ -61,7 +117,7 @@ class UdpLink:
             raise LinkError(self._explain(error)) from None
         enlarge(made)
         mark_urgent(made)
-        self._takes_runs = runs.are_taken_by(made)
+        self._takes_runs = _takes_runs(made)
         self._socket = made
 
     def close(self) -> None:
@@ -132,14 +188,14 @@ class UdpLink:
 
     def _parts_of(self, datagrams: Sequence[bytes]) -> list[tuple[bytes, int]]:
         """What goes in one call each, as `_send_part` takes it."""
-        return runs.joined(datagrams) if self._takes_runs else [(datagram, 0) for datagram in datagrams]
+        return joined_runs(datagrams) if self._takes_runs else [(datagram, 0) for datagram in datagrams]
 
     def _send_part(self, by: socket.socket, data: bytes, size: int, place: tuple[str, int]) -> None:
         """One datagram, or with `size` a run of them. Raises OSError if the system refuses it."""
         try:
             if not size:
                 by.sendto(data, place)
-            elif not runs.send(by, data, size, place):
+            elif not send_run(by, data, size, place):
                 self._takes_runs = False
                 for start in range(0, len(data), size):
                     by.sendto(data[start : start + size], place)

@@ -1,4 +1,7 @@
-"""Keeps on this node's disk how long its agents need (`model/state/durations`): it stands between the manager and who runs the agents.
+"""What this node has seen of its agents and fence devices, kept on its disk: how long agents need (`model/state/durations`), and when each
+node was last fenced.
+
+`AgentTimes` stands between the manager and what runs the agents.
 
 Written now and then in a thread, and at the end. What is lost with a machine is an hour of times.
 """
@@ -7,15 +10,19 @@ from __future__ import annotations
 
 import contextlib
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, Protocol
 
 from quorate import atomic_file
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.fencing.virtual import WATCHDOG
+from quorate.core.replication.apply import LAPSE
+from quorate.core.replication.refuted import RAN_ON
 from quorate.host import clock
 from quorate.model.state import durations
+from quorate.model.state.fencings import MANUAL, NAME, Tried, merged, parse, render
 
 FIRST_S, EVERY_S, LAST_S = 300.0, 3600.0, 1.0
 GOOD = (0, 8)  # exit codes of an agent that has done what it was asked for: 8 of a monitor, it runs promoted
@@ -90,3 +97,42 @@ class AgentTimes:
     def _write(self, found: durations.Durations) -> None:
         with contextlib.suppress(OSError):  # nothing is decided by it, and others say that the disk is full
             atomic_file.write(self._file, durations.render(found), 0o644, durable=False)
+
+
+# ---- fencings --------------------------------------------------------------------------------------------------------
+# Keeps on this node's disk when each node was last fenced and whether it worked (`model/state/fencings`).
+# Only what a device has done counts: neither a person's word nor the end of a wait says that a device works.
+
+
+_NO_DEVICES = frozenset({MANUAL, WATCHDOG, LAPSE})
+
+
+class FencingRecord:
+    def __init__(self, state: Path) -> None:
+        self._file = state / NAME
+
+    def heard(self, code: str, fields: Mapping[str, str], wall: int) -> None:
+        """Note the result of a fencing. Called with every report. Raises OSError when it cannot be kept."""
+        if code == "fencing-refuted":
+            reason = f"{fields.get('device', '')}: {RAN_ON}"
+            self._write(render(merged(self._read(), fields.get("target", ""), Tried(failed_at=wall, reason=reason))))
+            return
+        if code not in ("fenced", "fencing-failed") or fields.get("action") not in ("off", "reboot"):
+            return
+        if fields.get("by_hand") == "true" or fields.get("device") in _NO_DEVICES:
+            return
+        took = fields.get("took_s", "")
+        if code == "fenced":
+            later = Tried(worked_at=wall, device=fields.get("device", ""), took_s=int(took) if took.isdecimal() else 0)
+        else:
+            later = Tried(failed_at=wall, reason=fields.get("reason", ""))
+        self._write(render(merged(self._read(), fields.get("target", ""), later)))
+
+    def _read(self) -> dict[str, Tried]:
+        try:
+            return parse(self._file.read_bytes()) or {}
+        except FileNotFoundError:
+            return {}
+
+    def _write(self, data: bytes) -> None:
+        atomic_file.write(self._file, data, 0o644, durable=False)  # nothing is decided by it

@@ -1,0 +1,160 @@
+"""What may keep a service from working though all of it is there: the firewall, AppArmor and SELinux, and its users and groups with their
+limits."""
+
+from __future__ import annotations
+
+import grp
+import os
+import pwd
+import re
+import shutil
+import time
+from collections.abc import Iterable, Iterator, Mapping
+from pathlib import Path
+
+from quorate.model.readiness import Fact
+
+from .programs import output
+
+PROFILES = Path("/sys/kernel/security/apparmor/profiles")
+SELINUX = Path("/sys/fs/selinux/enforce")
+LIMITS = ("/etc/security/limits.conf", "/etc/security/limits.d")
+_COUNTED = re.compile(r"\s*counter packets \d+ bytes \d+|\[\d+:\d+\]\s*|\s*# handle \d+")
+_RULES_MAX = 500
+
+
+def firewall() -> Iterator[Fact]:
+    """The rules for packets that come in, without counters: a line for each. Sets are not read: programs fill them while they run."""
+    if shutil.which("nft"):
+        rules = list(_of_nftables(output(["nft", "list", "ruleset"])))
+    elif shutil.which("iptables-save"):
+        told = output(["iptables-save", "-t", "filter"]).splitlines()
+        rules = [_COUNTED.sub("", line).strip() for line in told if line.startswith((":INPUT", "-A INPUT"))]
+    else:
+        return
+    yield Fact("firewall", "input", "\n".join(rules[:_RULES_MAX]))
+
+
+def _of_nftables(text: str) -> Iterator[str]:
+    """The rules of all chains that packets go through on their way in."""
+    chain: list[str] = []
+    for line in text.splitlines():
+        plain = _COUNTED.sub("", line).strip()
+        if plain.startswith("chain "):
+            chain = []
+        elif plain == "}":
+            if any("hook input" in each for each in chain):
+                yield from chain
+            chain = []
+        elif plain:
+            chain.append(plain)
+
+
+def confinement(programs: Iterable[str]) -> Iterator[Fact]:
+    """Whether AppArmor or SELinux keeps them from what they are not known to do."""
+    try:
+        modes = dict(re.findall(r"^(\S+) \((\w+)\)$", PROFILES.read_text(), re.MULTILINE))
+    except OSError:
+        modes = {}
+    for program in programs:
+        mode = modes.get(program) or modes.get(program.rpartition("/")[2])
+        yield Fact("confined", program, "enforce" if mode == "enforce" else "no")
+    try:
+        yield Fact("confined", "SELinux", "enforce" if SELINUX.read_text().strip() == "1" else "no")
+    except OSError:
+        yield Fact("confined", "SELinux", "no")
+
+
+def limits(users: Iterable[str]) -> Iterator[Fact]:
+    """The limits that pam_limits sets for each user by name."""
+    places = [Path(LIMITS[0]), *sorted(Path(LIMITS[1]).glob("*.conf"))]
+    rows: list[list[str]] = []
+    for place in places:
+        try:
+            rows += [line.partition("#")[0].split() for line in place.read_text(errors="replace").splitlines()]
+        except OSError:
+            continue
+    for user in users:
+        found = {(row[1], row[2]): row[3] for row in rows if len(row) == 4 and row[0] in ("*", user)}
+        yield Fact("limits", user, ", ".join(f"{kind} {name} {value}" for (kind, name), value in sorted(found.items())) or "none")
+
+
+# ---- users and groups ------------------------------------------------------------------------------------------------
+# Users and groups that a service needs: they exist, their numbers, their other groups, their shell, and whether they may still log in.
+
+
+_PARAMETER = re.compile(
+    r"(?:^|_)(?:user|runas|pgdba|owner|group)$|^(?:db|os|run)?(?:user|group)(?:name)?$", re.IGNORECASE
+)
+_LINE = re.compile(
+    r"^\s*(?:user|group|run_?as_?user|run_?as_?group)\b[\s=]+[\"']?([a-z_][\w-]*)(?:\s+([a-z_][\w-]*))?",
+    re.IGNORECASE | re.MULTILINE,
+)
+_NAME = re.compile(r"[A-Za-z_][\w.-]*\$?")
+_NOBODY = ("root", "nobody", "nogroup")
+_DAY = 86_400
+
+
+def named_users(parameters: Mapping[str, str], texts: Iterable[str]) -> tuple[str, ...]:
+    """The users and groups that are named by parameters, and by lines such as `user www-data;`. Variables of the shell are no names."""
+    found = [
+        value.partition(":")[0]
+        for name, value in parameters.items()
+        if _PARAMETER.search(name) and _NAME.fullmatch(value.partition(":")[0])
+    ]
+    for text in texts:
+        found += [name for match in _LINE.finditer(text) for name in match.groups() if name]
+    return tuple(dict.fromkeys(name for name in found if name not in _NOBODY))
+
+
+def user_facts(names: Iterable[str], owners: Iterable[str]) -> Iterator[Fact]:
+    """The facts of a service's users and groups. `names`: of users or groups; `owners`: "user:group" of the files that were reached."""
+    users = dict.fromkeys(names)
+    groups = dict.fromkeys(users)
+    for owner in owners:
+        user, _, group = owner.partition(":")
+        users[user] = groups[group] = None
+    for name in groups:
+        if name not in _NOBODY and (number := _group_number(name)) is not None:
+            yield Fact("group", name, "present")
+            yield Fact("group-number", name, str(number))
+    for name in users:
+        if name in _NOBODY:
+            continue
+        try:
+            found = pwd.getpwnam(name)
+        except KeyError:
+            continue
+        yield Fact("user", name, "present")
+        yield Fact("user-number", name, str(found.pw_uid))
+        yield Fact("shell", name, found.pw_shell)
+        member = sorted(
+            {grp_name for number in os.getgrouplist(name, found.pw_gid) if (grp_name := _group_name(number))}
+        )
+        yield Fact("groups-of", name, " ".join(member))
+        if _has_ended(name):
+            yield Fact("account-ended", name, "ended")
+
+
+def _group_number(name: str) -> int | None:
+    try:
+        return grp.getgrnam(name).gr_gid
+    except KeyError:
+        return None
+
+
+def _group_name(number: int) -> str:
+    try:
+        return grp.getgrgid(number).gr_name
+    except KeyError:
+        return ""
+
+
+def _has_ended(name: str) -> bool:
+    """The account's own end (`chage -E`): then `su` to it fails."""
+    try:
+        with open("/etc/shadow", encoding="utf-8", errors="replace") as file:
+            row = next((fields for line in file if (fields := line.rstrip("\n").split(":"))[0] == name), None)
+    except OSError:
+        return False
+    return row is not None and len(row) > 7 and row[7].isdigit() and int(row[7]) * _DAY <= time.time()
