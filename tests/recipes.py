@@ -6,6 +6,8 @@ import re
 import shlex
 from pathlib import Path
 
+from tests.build import primitive
+
 PAGE = Path(__file__).parents[1] / "docs" / "access.md"
 READER = "reader"
 
@@ -23,10 +25,6 @@ def recipes() -> dict[str, list[str]]:
     _, _, table = PAGE.read_text().partition("| What the user may do | Permissions |\n|---|---|\n")
     rows = [line.strip("| ").split(" | ") for line in table.partition("\n\n")[0].splitlines()]
     return {what: shlex.split(permissions.replace("`", "").replace(", write", " write")) for what, permissions in rows}
-
-
-def primitive(name: str, spec: str = 'class="ocf" provider="pacemaker" type="Dummy"') -> str:
-    return f'<primitive id="{name}" {spec}/>'
 
 
 KEY = 'transition-key="1:1:0:u" transition-magic="0:0;1:1:0:u"'

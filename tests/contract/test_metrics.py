@@ -20,6 +20,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from quorate.console.metrics.drbd import Drbd, resources_of
 from quorate.console.metrics.page import text, text_of_durations
 from quorate.model.messages.protocol import OpenQuestion, StatusReply
+from tests.build import monitored
 from tests.unit.console import clusters
 from tests.unit.console.clusters import CHANGED_AT, DRBD, HEALTHY, NODE_LOST, STOPPED, facts
 from tests.unit.doctor.test_verdict import MATRIX
@@ -55,7 +56,7 @@ def troubles() -> Iterator[bytes]:
     drbd = Drbd(resources=resources_of(DRBD), split_brains=(("data", "0"),))
     yield text(facts(ill, missing=frozenset({"/dev/shared"}), drbd=drbd))
     states = clusters.state(1, clusters.ON_DB1) + clusters.state(2, clusters.ON_DB2)
-    maintained = clusters.cib(states, options=clusters.pair("maintenance-mode", "true"))
+    maintained = clusters.demo_cib(states, options=clusters.pair("maintenance-mode", "true"))
     upgraded = msgspec.structs.replace(STOPPED, cluster="upgraded", cib=maintained, fences=(clusters.fence("success"),))
     yield text(facts(upgraded))
     yield text(facts(msgspec.structs.replace(upgraded, node="db2", version="0.2.0")))
@@ -70,8 +71,8 @@ def with_a_set_away() -> bytes:
     agent = 'class="ocf" provider="heartbeat" type="makeRAID"'
     ran = clusters.history("md11", ("start", 0), ("monitor", 190)).replace('type="Dummy" class="ocf" provider="pacemaker"', agent)
     given = f'<instance_attributes id="md11-a">{clusters.pair("set", "md11")}</instance_attributes>'
-    made = clusters.primitive("md11", given).replace('class="ocf" provider="pacemaker" type="Dummy"', agent)
-    found = clusters.cib(clusters.state(1, clusters.ON_DB1) + clusters.state(2, clusters.ON_DB2 + ran)).decode()
+    made = monitored("md11", given, "ocf:heartbeat:makeRAID")
+    found = clusters.demo_cib(clusters.state(1, clusters.ON_DB1) + clusters.state(2, clusters.ON_DB2 + ran)).decode()
     home = '<rsc_location id="md11-home" rsc="md11" node="db1" score="100"/>'
     return found.replace("</resources><constraints>", f"{made}</resources><constraints>{home}").encode()
 

@@ -18,8 +18,8 @@ from quorate.model.arbiters import ArbiterAnswer, Verdict
 from quorate.model.engine import group
 from quorate.model.ids import NodeId
 from quorate.model.settings import Settings
+from tests import build
 from tests.unit.arbiters.surroundings import arbiter, look, surroundings
-from tests.unit.first_settings import first_settings
 from tests.waiting import PATIENCE_SECONDS, until
 
 from .networks import Network, address, address6
@@ -161,7 +161,7 @@ def test_two_links_over_one_switch_are_no_address_used_twice(
         network.run("switch", "ip", "link", "set", f"{machine}2", "master", "br0", "up")
         network.run(machine, "ip", "address", "add", f"{own}/24", "dev", "eth1")
         network.run(machine, "ip", "link", "set", "eth1", "up")
-    text = first_settings("token_ms = 200\n", network="10.92.0")
+    text = build.settings_toml("token_ms = 200\n", network="10.92.0")
 
     async def told_cause() -> str:
         told: asyncio.Future[str] = asyncio.get_running_loop().create_future()

@@ -33,6 +33,7 @@ from quorate.model.state.drills import BYTES_MAX, Check, Drill, KeepDrills, Lack
 from quorate.model.state.fencings import Tried
 from quorate.model.words import fields_of, table
 from quorate.tools.failure import CommandFailed
+from tests import build
 
 T = 1_800_000_000
 WEB = Service(id="web", parts=("server",), nodes=("n1", "n2"), active=("n1",))
@@ -47,12 +48,9 @@ def status(*nodes: NodeFacts, quorate: bool = True) -> StatusReply:
     return StatusReply(serial=1, quorate=quorate, nodes=nodes)
 
 
-def cib(constraints: str = "", options: str = "") -> Cib:
-    crm_config = f'<crm_config><cluster_property_set id="o">{options}</cluster_property_set></crm_config>'
-    return Cib.parse(
-        f'<cib admin_epoch="0" epoch="1" num_updates="0"><configuration>{crm_config}<nodes/><resources/>'
-        f"<constraints>{constraints}</constraints></configuration><status/></cib>".encode()
-    )
+def no_nodes(constraints: str = "", options: str = "") -> Cib:
+    """A CIB with nothing but these constraints and options."""
+    return build.cib(constraints=constraints, options=options, nodes=0, header=build.VERSION)
 
 
 # ---- what it refuses -------------------------------------------------------------------------------------------------
@@ -61,13 +59,13 @@ def cib(constraints: str = "", options: str = "") -> Cib:
 @pytest.mark.parametrize(
     ("service", "told", "configuration", "words"),
     [
-        (WEB, status(node("n1"), node("n2"), quorate=False), cib(), "no quorum"),
-        (WEB, status(node("n1"), node("n2", is_there=False)), cib(), "n2 is not in the cluster"),
-        (Service(id="web", parts=(), nodes=("n1",), active=("n1",)), status(node("n1")), cib(), "no other node may run web"),
-        (Service(id="web", parts=(), nodes=("n1", "n2"), active=()), status(node("n1")), cib(), "does not run on exactly one node"),
-        (Service(id="c", parts=(), nodes=("n1",), active=("n1",), is_clone=True), status(node("n1")), cib(), "several nodes at once"),
-        (WEB, status(node("n1")), cib('<rsc_location id="cli-prefer-web" rsc="web" node="n1" score="1"/>'), "crm resource clear web"),
-        (WEB, status(node("n1")), cib(options='<nvpair id="m" name="maintenance-mode" value="true"/>'), "maintenance mode"),
+        (WEB, status(node("n1"), node("n2"), quorate=False), no_nodes(), "no quorum"),
+        (WEB, status(node("n1"), node("n2", is_there=False)), no_nodes(), "n2 is not in the cluster"),
+        (Service(id="web", parts=(), nodes=("n1",), active=("n1",)), status(node("n1")), no_nodes(), "no other node may run web"),
+        (Service(id="web", parts=(), nodes=("n1", "n2"), active=()), status(node("n1")), no_nodes(), "does not run on exactly one node"),
+        (Service(id="c", parts=(), nodes=("n1",), active=("n1",), is_clone=True), status(node("n1")), no_nodes(), "several nodes at once"),
+        (WEB, status(node("n1")), no_nodes('<rsc_location id="cli-prefer-web" rsc="web" node="n1" score="1"/>'), "crm resource clear web"),
+        (WEB, status(node("n1")), no_nodes(options='<nvpair id="m" name="maintenance-mode" value="true"/>'), "maintenance mode"),
     ],
 )
 def test_no_drill_without_a_second_place_or_beside_something_else(
@@ -77,7 +75,7 @@ def test_no_drill_without_a_second_place_or_beside_something_else(
 
 
 def test_a_sound_cluster_has_no_objection() -> None:
-    assert list(objections(WEB, status(node("n1"), node("n2")), cib(), T)) == []
+    assert list(objections(WEB, status(node("n1"), node("n2")), no_nodes(), T)) == []
 
 
 def test_power_is_cut_only_by_a_device_that_has_worked_lately() -> None:
@@ -129,7 +127,7 @@ class Cluster:
         self.looks += 1
         if self.looks == self.fails_at:
             self.happens()
-        return cib(self.way.decode())
+        return no_nodes(self.way.decode())
 
     def change(self, kind: str, *, section: str, xml: bytes) -> None:
         assert section == "constraints"

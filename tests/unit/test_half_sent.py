@@ -24,10 +24,9 @@ from quorate.host.sockets.half_sent import PATIENCE_NS, Deadlines
 from quorate.host.web import server as arbiter
 from quorate.model.graph import Graph
 from quorate.model.ids import SECOND
-from quorate.model.settings import Settings
 from quorate.peer_requests import service as courier
 from quorate.tools import server as tools
-from tests.unit.first_settings import first_settings
+from tests import build
 from tests.waiting import PATIENCE_SECONDS
 
 SHORT = 0.2
@@ -98,7 +97,7 @@ def test_the_lock_service_and_the_witness(monkeypatch: pytest.MonkeyPatch) -> No
 
 def test_the_courier(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(courier, "_ERRAND_SECONDS", SHORT)
-    chosen = Settings.parse(first_settings(f'state_dir = "{tmp_path}"\nrun_dir = "{tmp_path}"\n'), "quorate.toml")
+    chosen = build.settings(f'state_dir = "{tmp_path}"\nrun_dir = "{tmp_path}"\n')
     path = tmp_path / "courier.sock"
 
     async def run() -> bytes:

@@ -11,11 +11,12 @@ from quorate.model.fencing.advice import fencing_findings
 from quorate.model.fencing.devices import read_devices
 from quorate.model.messages import protocol
 from quorate.model.node_names import ByNodeName, as_known
+from tests.build import live_cib as scheduled
+from tests.build import primitive
 from tests.unit.controller.bench import cib_with, device
 from tests.unit.fencing.test_fencer import bench_with, lost, results, want
 from tests.unit.manager.test_requests import Alone
-from tests.unit.scheduler.test_schedule import actions, primitive
-from tests.unit.scheduler.test_schedule import cib as scheduled
+from tests.unit.scheduler.test_schedule import actions
 
 
 def test_each_name_is_found_in_whatever_letters() -> None:

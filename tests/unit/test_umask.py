@@ -15,7 +15,7 @@ from quorate.host.scheduler import worker
 from quorate.model.words import in_words
 from quorate.tools import cli
 from quorate.tools.setup import check
-from tests.unit.first_settings import first_settings
+from tests import build
 from tests.unit.tools.fake_manager import CIB, FakeManager
 from tests.waiting import PATIENCE_SECONDS
 
@@ -47,7 +47,7 @@ def test_the_first_files_of_a_node(tmp_path: Path, umask: int) -> None:
 def test_a_daemon_makes_its_places_as_they_should_be(tmp_path: Path, umask: int) -> None:
     """It ends there: it has no key."""
     head = f'state_dir = "{tmp_path}/var/lib"\nrun_dir = "{tmp_path}/run/q"\nkey_file = "{tmp_path}/none"\n'
-    (tmp_path / "quorate.toml").write_text(first_settings(head))
+    (tmp_path / "quorate.toml").write_text(build.settings_toml(head))
     ended = run(umask, "quorate.command", "run", "--config", str(tmp_path / "quorate.toml"))
     assert ended.returncode == 78 and "there is no key file" in ended.stderr
     (tmp_path / "quorate.toml").unlink()

@@ -18,6 +18,7 @@ from quorate.model.messages.protocol import NodeFacts, StatusReply
 from quorate.model.settings import Settings
 from quorate.model.update import Options, Run, Survey, Turn
 from quorate.model.words import in_words
+from tests import build
 
 NOW = 1_700_000_000
 NAMES = ("n1", "n2", "n3")
@@ -34,8 +35,8 @@ FACTS = tuple(
 STATUS = StatusReply(serial=1, node="n1", dc="n2", quorate=True, votes=3, expected_votes=3, nodes=FACTS)
 
 
-def primitive(id: str, agent: str = "Dummy") -> str:
-    return f'<primitive id="{id}" class="ocf" provider="heartbeat" type="{agent}"/>'
+def service(id: str, agent: str = "Dummy") -> str:
+    return build.primitive(id, agent=f"ocf:heartbeat:{agent}")
 
 
 def cluster(resources: str, running: dict[str, dict[str, str]], constraints: str = "", scores: tuple[str, ...] = ()) -> Cib:
@@ -54,12 +55,8 @@ def cluster(resources: str, running: dict[str, dict[str, str]], constraints: str
             f'<transient_attributes id="{i}">{score}</transient_attributes><lrm><lrm_resources>{history}</lrm_resources></lrm></node_state>'
         )
     nodes = "".join(f'<node id="{i}" uname="{name}"/>' for i, name in enumerate(NAMES, 1))
-    options = '<cluster_property_set id="o"><nvpair id="o-1" name="stonith-enabled" value="false"/></cluster_property_set>'
-    return Cib.parse(
-        f'<cib validate-with="pacemaker-3.9" admin_epoch="0" epoch="1" num_updates="0" have-quorum="1"><configuration><crm_config>{options}'
-        f"</crm_config><nodes>{nodes}</nodes><resources>{resources}</resources><constraints>{constraints}</constraints></configuration>"
-        f"<status>{states}</status></cib>".encode()
-    )
+    header = build.VALIDATED | {"have-quorum": "1"}
+    return build.cib(resources, constraints, options={"stonith-enabled": "false"}, nodes=nodes, status=states, header=header)
 
 
 def ban(resource: str, *nodes: str) -> str:
@@ -68,7 +65,7 @@ def ban(resource: str, *nodes: str) -> str:
 
 def test_idle_nodes_come_first_and_try_one_service_of_each_kind() -> None:
     running = {"n1": dict.fromkeys(("one", "two", "web"), "start")}
-    cib = cluster(primitive("one") + primitive("two") + primitive("web", "apache"), running, ban("web", "n3"))
+    cib = cluster(service("one") + service("two") + service("web", "apache"), running, ban("web", "n3"))
     run = Run(id="r", by="root", began_at=NOW, turns=tuple(Turn(node=name) for name in NAMES), options=Options(hold_after=1))
     plan = planned(run, dict.fromkeys(NAMES, Survey(manager="apt", count=20)), STATUS, cib, SETTINGS, NOW)
     assert [(turn.node, turn.trials) for turn in plan.turns] == [("n3", ("one",)), ("n2", ("web",)), ("n1", ())]
@@ -77,7 +74,7 @@ def test_idle_nodes_come_first_and_try_one_service_of_each_kind() -> None:
 
 
 def test_a_service_without_a_second_node() -> None:
-    cib = cluster(primitive("one"), {"n1": {"one": "start"}}, ban("one", "n2", "n3"))
+    cib = cluster(service("one"), {"n1": {"one": "start"}}, ban("one", "n2", "n3"))
     assert "one can run on no other node than n1" in in_words(against_leaving(cib, STATUS, SETTINGS, "n1", NOW, ()))
     assert not against_leaving(cib, STATUS, SETTINGS, "n1", NOW, ("one",)) and not against_leaving(cib, STATUS, SETTINGS, "n2", NOW, ())
 
@@ -85,7 +82,7 @@ def test_a_service_without_a_second_node() -> None:
 @pytest.mark.parametrize(("scores", "is_refused"), [(("n1",), True), (("n1", "n2"), False)])
 def test_a_database_whose_replica_is_not_ready(scores: tuple[str, ...], is_refused: bool) -> None:
     meta = '<meta_attributes id="m"><nvpair id="p" name="promotable" value="true"/></meta_attributes>'
-    clone = f'<clone id="ms">{meta}{primitive("db")}</clone>'
+    clone = f'<clone id="ms">{meta}{service("db")}</clone>'
     cib = cluster(clone, {"n1": {"db": "promote"}, "n2": {"db": "start"}, "n3": {"db": "start"}}, scores=scores)
     assert ("ms can be promoted on no other node" in in_words(against_leaving(cib, STATUS, SETTINGS, "n1", NOW, ()))) == is_refused
 
@@ -107,7 +104,7 @@ def test_bad_options(words: list[str], sentence: str) -> None:
 
 def test_the_simulator_plays_the_plan_from_where_the_services_are() -> None:
     home = '<rsc_location id="home" rsc="one" node="n2" score="100"/>'
-    cib = cluster(primitive("one"), {"n2": {"one": "start"}}, home)
+    cib = cluster(service("one"), {"n2": {"one": "start"}}, home)
     run = Run(id="r", by="root", began_at=NOW, turns=tuple(Turn(node=name) for name in NAMES))
     plan = planned(run, dict.fromkeys(NAMES, Survey(manager="apt", count=1)), STATUS, cib, SETTINGS, NOW)
     prediction = predicted(Inputs(settings=SETTINGS, cib=cib), plan, NOW)

@@ -11,6 +11,8 @@ from quorate.console.metrics.facts import Facts
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
 from quorate.tools.monitor.words import calendar
+from tests import build
+from tests.build import meta, monitored
 
 NOW = 1_800_000_000
 FENCED_AT = NOW - 600
@@ -52,7 +54,7 @@ device = "/dev/shared"
 """
 
 
-def settings() -> Settings:
+def demo_settings() -> Settings:
     return Settings.parse(SETTINGS, "quorate.toml")
 
 
@@ -84,35 +86,22 @@ def pair(name: str, value: str) -> str:
     return f'<nvpair id="{name}-{value}" name="{name}" value="{value}"/>'
 
 
-def primitive(name: str, inner: str = "") -> str:
-    monitor = f'<operations><op id="{name}-m" name="monitor" interval="10s"/></operations>'
-    return f'<primitive id="{name}" class="ocf" provider="pacemaker" type="Dummy">{inner}{monitor}</primitive>'
-
-
-def meta(name: str, **values: str) -> str:
-    pairs = "".join(pair(key.replace("_", "-"), value) for key, value in values.items())
-    return f'<meta_attributes id="{name}-meta">{pairs}</meta_attributes>'
-
-
-def cib(states: str, *, pg: str = "", options: str = "") -> bytes:
+def demo_cib(states: str, *, pg: str = "", options: str = "") -> bytes:
     """`pg`: the target role of the promotable clone."""
     target = {"target_role": pg} if pg else {}
     resources = (
-        f'<group id="web">{primitive("vip")}{primitive("site")}</group>'
-        f'<clone id="pg-clone">{meta("pg-clone", promotable="true", **target)}{primitive("pg")}</clone>'
-        f'<clone id="ping-clone">{primitive("ping")}</clone>{primitive("report", meta("report", target_role="Stopped"))}'
+        f'<group id="web">{monitored("vip")}{monitored("site")}</group>'
+        f'<clone id="pg-clone">{meta("pg-clone", promotable="true", **target)}{monitored("pg")}</clone>'
+        f'<clone id="ping-clone">{monitored("ping")}</clone>{monitored("report", meta("report", target_role="Stopped"))}'
     )
     constraints = (
         '<rsc_location id="prefer" rsc="web" node="db1" score="100"/>'
         '<rsc_location id="never" rsc="report" node="db2" score="-INFINITY"/>'
     )
-    return (
-        '<cib crm_feature_set="3.20.1" validate-with="pacemaker-3.9" epoch="7" num_updates="0" admin_epoch="0" have-quorum="1" '
-        f'dc-uuid="1" cib-last-written="{calendar(CHANGED_AT)}"><configuration><crm_config><cluster_property_set id="o">'
-        f"{pair('stonith-enabled', 'true')}{options}</cluster_property_set></crm_config>"
-        '<nodes><node id="1" uname="db1"/><node id="2" uname="db2"/></nodes>'
-        f"<resources>{resources}</resources><constraints>{constraints}</constraints></configuration><status>{states}</status></cib>"
-    ).encode()
+    header = {"crm_feature_set": "3.20.1"} | build.VALIDATED | build.QUORATE | {"epoch": "7", "cib-last-written": calendar(CHANGED_AT)}
+    nodes = '<node id="1" uname="db1"/><node id="2" uname="db2"/>'
+    options = pair("stonith-enabled", "true") + options
+    return build.cib_xml(resources, constraints, options=options, nodes=nodes, status=states, header=header).encode()
 
 
 STARTED = (("start", 0), ("monitor", 0))
@@ -153,7 +142,7 @@ HEALTHY = protocol.StatusReply(
     serial=1, cluster="shop", node="db1", node_id=1, engine="heartbeat", version="0.1.0", dc="db1", quorate=True, votes=3, expected_votes=3,
     rights=("keep", "fence", "write", "take-over"), view=(4, 1, 0), nodes=nodes("db1", "db2"), links=links(True, True),
     controller_state="S_IDLE", configuration_synced=True, arbiters=(arbiter("granted"),),
-    cib=cib(
+    cib=demo_cib(
         state(1, ON_DB1, pair("pgsql-status", "PRI") + pair("api-token", "hidden-value"))
         + state(2, ON_DB2, pair("pgsql-status", "HS"))
     ),
@@ -163,12 +152,12 @@ NODE_LOST = msgspec.structs.replace(
     HEALTHY, votes=2, view=(5, 1, 0), nodes=nodes("db1"), links=links(False, False), fences=(fence("pending"),),
     rights=("keep", "fence", "write"), banners=("db2 IS LOST",), controller_state="S_TRANSITION_ENGINE",
     waiting=(protocol.Waiting(code="fencing", text="db2 IS LOST"),),
-    cib=cib(state(1, SITE_FAILED, pair("fail-count-site#monitor_10000", "2")) + state(2, ON_DB2, is_up=False)),
+    cib=demo_cib(state(1, SITE_FAILED, pair("fail-count-site#monitor_10000", "2")) + state(2, ON_DB2, is_up=False)),
 )  # fmt: skip
 # `crm resource stop pg-clone`: two instances without a node
 STOPPED = msgspec.structs.replace(
     HEALTHY, links=links(True, False),
-    cib=cib(state(1, DATABASE_OFF) + state(2, history("pg", ("stop", 0)) + history("ping", *STARTED)), pg="Stopped"),
+    cib=demo_cib(state(1, DATABASE_OFF) + state(2, history("pg", ("stop", 0)) + history("ping", *STARTED)), pg="Stopped"),
 )  # fmt: skip
 
 
@@ -181,4 +170,4 @@ DRBD = b"""[{"name": "data", "node-id": 0, "role": "Primary", "suspended": false
 
 
 def facts(reply: protocol.StatusReply | None = HEALTHY, **more: object) -> Facts:
-    return Facts(**{"now": NOW, "reply": reply, "settings": settings()} | more)  # type: ignore[arg-type]
+    return Facts(**{"now": NOW, "reply": reply, "settings": demo_settings()} | more)  # type: ignore[arg-type]

@@ -17,12 +17,11 @@ from quorate.host import places
 from quorate.host.listening import name_place
 from quorate.host.log import Log
 from quorate.host.web.access import token_hash
-from quorate.model.settings import Settings
 from quorate.model.state.console import BOOK, Book, Scope, Token
 from quorate.peer_requests.visitors import sessions
 from quorate.peer_requests.visitors.judge import LEFT, Refused
 from quorate.peer_requests.visitors.sessions import RevokedSessions
-from tests.unit.first_settings import first_settings
+from tests import build
 
 from .asking import Answer, ask
 from .visiting import Courier
@@ -37,7 +36,7 @@ class House:
 
     def __init__(self, directory: Path) -> None:
         head = f'state_dir = "{directory}"\nrun_dir = "{directory}"\n[console]\nlisten = "10.0.0.1:7480"\n'
-        chosen = Settings.parse(first_settings(head), "quorate.toml")
+        chosen = build.settings(head)
         self.now = 1_000
         self.directory = directory
         self.courier = Courier(directory, lambda: self.now)

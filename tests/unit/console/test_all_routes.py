@@ -15,14 +15,13 @@ from quorate.host import places
 from quorate.host.log import Log
 from quorate.host.web.access import token_hash
 from quorate.model.messages import protocol, visits
-from quorate.model.settings import Settings
 from quorate.model.state.console import Book, Token
-from tests.unit.first_settings import first_settings
+from tests import build
 
 from .asking import ask
 from .visiting import Courier
 
-CHOSEN = Settings.parse(first_settings('run_dir = "/nonexistent"\n[console]\nlisten = "10.0.0.1:7480"\n'), "quorate.toml")
+CHOSEN = build.settings('run_dir = "/nonexistent"\n[console]\nlisten = "10.0.0.1:7480"\n')
 
 
 async def nobody(request: visits.Request) -> protocol.Answer:

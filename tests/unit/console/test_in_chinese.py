@@ -29,7 +29,7 @@ from quorate.model.zones import UTC, LocalTime
 from tests.console.standin import StandIn
 
 from .test_pages import CHINESE, page
-from .test_readings import AT, FENCED, GONE, LOST, POWER, RUNNING, TAKEN_OVER, history, node, operation, reply
+from .test_readings import AT, FENCED, GONE, LOST, POWER, RUNNING, TAKEN_OVER, history, node, recorded, reply
 
 AGENTS = "no route to host"  # what an agent has written
 ENGLISH = re.compile(r"[A-Za-z']{2,}(?:[ ,:;]+[a-z']{2,}){2,}")
@@ -79,10 +79,10 @@ def read_all(cluster: Seen) -> list[str]:
 
 def failed(said: Said, rc: int = 1, op_status: int = 0) -> str:
     """The start of `server`, as the status section has it."""
-    record = operation("server", "start", AT, rc=rc, status=op_status, reason=escape(in_words(said)))
+    record = recorded("server", "start", AT, rc=rc, status=op_status, reason=escape(in_words(said)))
     more = "".join(f'{name}="{escape(value)}" ' for name, value in attribute(entries.coded(said)).items())
     record = record.replace("exit-reason", f"{more}exit-reason")
-    return node(1, POWER, history("ip", operation("ip", "start", AT - 300)), history("server", record))
+    return node(1, POWER, history("ip", recorded("ip", "start", AT - 300)), history("server", record))
 
 
 @pytest.mark.parametrize(

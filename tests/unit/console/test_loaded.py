@@ -12,7 +12,7 @@ import pytest
 
 from quorate.host.web.access import token_hash
 from quorate.model.state.console import Book, Token
-from tests.unit.first_settings import first_settings
+from tests import build
 
 from . import standing
 from .visiting import Courier
@@ -80,7 +80,7 @@ def test_what_it_does_not_need_is_not_loaded(room: str) -> None:
 
 def test_it_imports_nothing_itself(tmp_path: Path) -> None:
     head = f'state_dir = "{tmp_path}"\nrun_dir = "{tmp_path}"\n[console]\nlisten = "10.0.0.1:7480"\n'
-    (tmp_path / "quorate.toml").write_text(first_settings(head))
+    (tmp_path / "quorate.toml").write_text(build.settings_toml(head))
     assert asyncio.run(_imported(tmp_path)) == (0, "", "")
 
 

@@ -23,12 +23,13 @@ from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import say
 from quorate.model.store.won import Won
 from quorate.tools.monitor.status import build
+from tests.build import monitored
 from tests.unit.doctor.states import AT
 from tests.unit.doctor.test_verdict import MATRIX
 from tests.unit.tools.printed import parse_command
 
 from . import clusters
-from .clusters import HEALTHY, NODE_LOST, STOPPED, cib, facts, history, primitive, state
+from .clusters import HEALTHY, NODE_LOST, STOPPED, demo_cib, facts, history, state
 
 ROOT = Path(__file__).parents[3]
 ALERTS, DASHBOARD = ROOT / "share/quorate/prometheus/alerts.yml", ROOT / "share/quorate/grafana/dashboard.json"
@@ -89,10 +90,10 @@ def test_a_closed_store_has_a_row_with_its_reason() -> None:
 
 
 def test_members_of_a_cloned_group_and_of_a_bundle_have_rows() -> None:
-    group = f'<clone id="c"><group id="g">{primitive("a")}</group></clone>'
+    group = f'<clone id="c"><group id="g">{monitored("a")}</group></clone>'
     bundle = '<bundle id="b"><podman image="i" replicas="1"/></bundle>'
     states = state(1, history("a", ("start", 0)) + history("b-podman-0", ("start", 0))) + state(2)
-    document = re.sub(rb"<resources>.*</resources>", f"<resources>{group}{bundle}</resources>".encode(), cib(states))
+    document = re.sub(rb"<resources>.*</resources>", f"<resources>{group}{bundle}</resources>".encode(), demo_cib(states))
     found = rows(msgspec.structs.replace(HEALTHY, cib=document))
     assert resources(found) == {("db1", "a", "started", "g", "c"), ("db1", "b-podman-0", "started", "", "b")}
     assert found["quorate_resource_up"] == {("shop", "c"): 1, ("shop", "b"): 1}
@@ -136,13 +137,13 @@ def test_a_service_is_up_or_not_and_what_is_disabled_has_no_row(reply: StatusRep
 
 def test_a_promotable_clone_without_a_promoted_instance_is_down() -> None:
     both = clusters.ON_DB2
-    found = rows(msgspec.structs.replace(HEALTHY, cib=cib(state(1, both) + state(2, both))))
+    found = rows(msgspec.structs.replace(HEALTHY, cib=demo_cib(state(1, both) + state(2, both))))
     assert found["quorate_resource_up"][("shop", "pg-clone")] == 0
 
 
 def test_the_warnings_are_those_of_crm_mon() -> None:
     both = clusters.ON_DB2
-    down = msgspec.structs.replace(HEALTHY, cib=cib(state(1, both) + state(2, both)), banners=("FENCING IS SWITCHED OFF",))
+    down = msgspec.structs.replace(HEALTHY, cib=demo_cib(state(1, both) + state(2, both)), banners=("FENCING IS SWITCHED OFF",))
     found = build(parse_fragment(down.cib or b""), clusters.NOW, reply=down)
     assert any("pg-clone" in line for line in found.headlines)
     assert rows(down)["quorate_warnings"] == {("shop",): len(found.headlines) + 1}
@@ -165,7 +166,7 @@ def test_the_verdict_stands_there_with_its_sentence(name: str, first: tuple[str,
 
 
 def test_a_pair_needs_one_vote_and_links_to_a_lost_node_are_not_faulty() -> None:
-    pair = clusters.settings()
+    pair = clusters.demo_settings()
     pair = msgspec.structs.replace(pair, quorum=msgspec.structs.replace(pair.quorum, two_node=True))
     found = rows(NODE_LOST, settings=pair)
     assert found["ha_cluster_corosync_quorum_votes"][("quorum",)] == 1
@@ -231,7 +232,7 @@ class FakeCluster:
 
 def get(cluster: Any, times: int = 1, method: str = "GET") -> tuple[int, bytes]:
     """Status and body of the last answer. `cluster`: or the routes."""
-    app, sent = Starlette(routes=cluster if isinstance(cluster, list) else routes(cluster, clusters.settings())), []
+    app, sent = Starlette(routes=cluster if isinstance(cluster, list) else routes(cluster, clusters.demo_settings())), []
 
     async def receive() -> dict[str, Any]:
         return {"type": "http.request", "body": b"", "more_body": False}
@@ -275,7 +276,7 @@ def test_a_page_is_made_anew_only_for_news(monkeypatch: pytest.MonkeyPatch) -> N
     monkeypatch.setattr(module, "KEPT_NS", 0)
     monkeypatch.setattr(clock, "wall", lambda: clusters.NOW)
     cluster = FakeCluster()
-    served = routes(cluster, clusters.settings())  # type: ignore[arg-type]
+    served = routes(cluster, clusters.demo_settings())  # type: ignore[arg-type]
     assert read(get(served)[1])["quorate_up"] == {("shop", "db1"): 1}
     get(served)
     assert (cluster.asked, len(made)) == (2, 1)
@@ -300,7 +301,7 @@ def test_a_manager_that_hangs_is_told_in_time(monkeypatch: pytest.MonkeyPatch) -
 
 
 def test_settings_that_can_no_longer_be_read_are_remembered(tmp_path: Path) -> None:
-    served = routes(FakeCluster(), clusters.settings())  # type: ignore[arg-type]
+    served = routes(FakeCluster(), clusters.demo_settings())  # type: ignore[arg-type]
     (tmp_path / "quorate.toml").unlink()
     assert "ha_cluster_sbd_devices" in read(get(served)[1])
 

@@ -21,6 +21,7 @@ from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
 from quorate.model.zones import UTC, LocalTime
+from tests import build
 from tests.unit.doctor.states import NOW
 from tests.unit.doctor.test_verdict import MATRIX
 
@@ -31,13 +32,8 @@ LOST = 'in_ccm="false" crmd="offline" join="down" expected="member"'
 GONE = 'in_ccm="false" crmd="offline" join="down" expected="down"'
 
 
-def operation(name: str, task: str, at: int, *, rc: int = 0, status: int = 0, reason: str = "") -> str:
-    key = f"{name}_{task}_0"
-    return (
-        f'<lrm_rsc_op id="{key}" operation_key="{key}" operation="{task}" transition-key="1:1:0:u" call-id="{at % 1000}" '
-        f'transition-magic="{status}:{rc};1:1:0:u" rc-code="{rc}" op-status="{status}" interval="0" last-rc-change="{at}" '
-        f'exec-time="700" exit-reason="{reason}"/>'
-    )
+def recorded(name: str, task: str, at: int, *, rc: int = 0, status: int = 0, reason: str = "") -> str:
+    return build.lrm_rsc_op(name, task, rc, status=status, call=at % 1000, at=at, exec_time=700, exit_reason=reason)
 
 
 def history(name: str, *operations: str, agent: str = 'type="Dummy" class="ocf" provider="pacemaker"') -> str:
@@ -75,13 +71,13 @@ def read(given: protocol.StatusReply, at: int = AT + 60) -> Status:
     return status(look(given, LocalTime(at, UTC)), {})
 
 
-POWER = history("power", operation("power", "start", AT - 500), agent='type="fence_test" class="stonith"')
+POWER = history("power", recorded("power", "start", AT - 500), agent='type="fence_test" class="stonith"')
 FENCED = protocol.FenceRecord(
     id="f1", target="n2", action="off", origin="n1", client="controller", executor="n1", device="power", state="success", reason="",
     cause="the node is gone without a word", began_at=AT, ended_at=AT + 2, boot_id="boot-2-long",
 )  # fmt: skip
-RUNNING = node(1, POWER, history("ip", operation("ip", "start", AT - 300)), history("server", operation("server", "start", AT - 299)))
-TAKEN_OVER = node(1, POWER, history("ip", operation("ip", "start", AT + 3)), history("server", operation("server", "start", AT + 4)))
+RUNNING = node(1, POWER, history("ip", recorded("ip", "start", AT - 300)), history("server", recorded("server", "start", AT - 299)))
+TAKEN_OVER = node(1, POWER, history("ip", recorded("ip", "start", AT + 3)), history("server", recorded("server", "start", AT + 4)))
 
 
 def test_a_takeover_is_told_from_the_loss_to_the_last_start() -> None:
@@ -97,7 +93,7 @@ def test_a_takeover_is_told_from_the_loss_to_the_last_start() -> None:
 @pytest.mark.parametrize("began", [f'last-rc-change="{AT}"', ""])
 def test_a_takeover_is_not_over_while_a_service_is_being_started(began: str) -> None:
     """What is under way has no time in the status, as a rule."""
-    start = operation("ip", "start", AT, rc=193, status=-1).replace(f'last-rc-change="{AT}"', began)
+    start = recorded("ip", "start", AT, rc=193, status=-1).replace(f'last-rc-change="{AT}"', began)
     fenced = msgspec.structs.replace(FENCED, ended_at=AT)
     seen = look(reply(node(1, POWER, history("ip", start)), node(2, state=GONE), presences=("online", "down"), fences=(fenced,)),
                 LocalTime(AT + 1, UTC))  # fmt: skip
@@ -106,7 +102,7 @@ def test_a_takeover_is_not_over_while_a_service_is_being_started(began: str) -> 
 
 
 def test_what_a_lost_node_had_begun_keeps_no_incident_open() -> None:
-    stop = operation("ip", "stop", AT, rc=193, status=-1).replace(f'last-rc-change="{AT}"', "")
+    stop = recorded("ip", "stop", AT, rc=193, status=-1).replace(f'last-rc-change="{AT}"', "")
     seen = look(reply(TAKEN_OVER, node(2, history("ip", stop), state=GONE), presences=("online", "down"), fences=(FENCED,)),
                 LocalTime(AT + 60, UTC))  # fmt: skip
     (case,) = cases(seen, tuple(resources(seen)))
@@ -145,20 +141,20 @@ def test_what_is_over_leaves_the_verdict() -> None:
 
 
 def test_what_may_still_run_on_a_lost_node_is_not_called_down() -> None:
-    lost = node(2, history("ip", operation("ip", "start", AT)), history("server", operation("server", "start", AT)), state=LOST)
+    lost = node(2, history("ip", recorded("ip", "start", AT)), history("server", recorded("server", "start", AT)), state=LOST)
     found = read(reply(node(1), lost, presences=("online", "lost")))
     assert found.resources[0].state == "unknown"
     assert found.verdict.text == "n2 is lost. Nobody knows whether web still runs there, so it is not started elsewhere"
 
 
 def test_a_group_that_is_being_started_is_not_called_partly_running() -> None:
-    starting = node(1, history("ip", operation("ip", "start", AT)), history("server", operation("server", "start", AT, rc=193, status=-1)))
+    starting = node(1, history("ip", recorded("ip", "start", AT)), history("server", recorded("server", "start", AT, rc=193, status=-1)))
     found = read(reply(starting, node(2)))
     assert found.resources[0].state == "starting" and found.verdict.text == "web is being started" and not found.is_idle
 
 
 def test_a_failure_names_its_reason_and_hides_its_secrets() -> None:
-    broken = node(1, history("ip", operation("ip", "start", AT, rc=1, reason="&lt;img src=x onerror=alert(1)&gt; password=s3cret")))
+    broken = node(1, history("ip", recorded("ip", "start", AT, rc=1, reason="&lt;img src=x onerror=alert(1)&gt; password=s3cret")))
     found = read(reply(broken, node(2)))
     group = found.resources[0]
     assert found.verdict.level == "error" and "web" in found.verdict.text
@@ -221,7 +217,7 @@ def test_a_document_with_everything_in_it_can_be_read() -> None:
 
 def test_remote_nodes_are_nodes_without_a_vote() -> None:
     connection = '<primitive id="far" class="ocf" provider="pacemaker" type="remote"/>'
-    started = history("far", operation("far", "start", AT), agent='type="remote" class="ocf" provider="pacemaker"')
+    started = history("far", recorded("far", "start", AT), agent='type="remote" class="ocf" provider="pacemaker"')
     remote = '<node_state id="far" uname="far" remote_node="true" in_ccm="true"/>'
     found = read(reply(node(1, started), node(2), remote, resources=RESOURCES + connection))
     assert [(each.name, each.kind, each.votes, each.state) for each in found.nodes] == [

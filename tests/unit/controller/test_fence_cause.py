@@ -14,7 +14,7 @@ from quorate.model.cib.failures import failed_resource
 from quorate.model.graph import Action
 from quorate.model.sentences import Said
 from quorate.model.words import in_words
-from tests.unit.scheduler.test_schedule import NOW, cib, history, primitive
+from tests.build import NOW, history, live_cib, primitive
 
 DEVICE = '<primitive id="f" class="stonith" type="fence_test"/>'
 
@@ -35,7 +35,8 @@ def with_failed(*operations: tuple[str, int, int], inner: str = "", **values: st
     """A node on which the last operation of `a` has failed, and a stop of `b` some time ago that nobody was fenced for."""
     blocked = '<operations><op id="b-stop" name="stop" interval="0" on-fail="block"/></operations>'
     status = history("b", ("start", 0, 0), ("stop", 0, 1)) + history("a", ("start", 0, 0), *operations)
-    root = cib(primitive("a", inner) + primitive("b", blocked) + DEVICE, nodes=2, status={1: status}, options={"fencing-enabled": "true"})
+    resources = primitive("a", inner) + primitive("b", blocked) + DEVICE
+    root = live_cib(resources, nodes=2, status={1: status}, options={"fencing-enabled": "true"})
     for name, value in values.items():
         root.findall(".//lrm_resource[@id='a']/lrm_rsc_op")[-1].set(name.replace("_", "-"), value)
     return root

@@ -13,7 +13,7 @@ from quorate.model.settings import Node, Quorum, Settings, UdpLink
 from quorate.model.settings import corosync as corosync_conf
 from quorate.model.settings.corosync_change import corrected, plan
 
-from .test_corosync_conf import settings
+from .test_corosync_conf import parsed
 
 EXTRA = """
 quorum {
@@ -26,7 +26,7 @@ quorum {
 
 
 def with_links(*links: UdpLink) -> Settings:
-    return msgspec.structs.replace(settings(), links=links)
+    return msgspec.structs.replace(parsed(), links=links)
 
 
 def moved(link: UdpLink, port: int = 0) -> UdpLink:
@@ -34,21 +34,21 @@ def moved(link: UdpLink, port: int = 0) -> UdpLink:
     return msgspec.structs.replace(link, addresses=addresses, port=port or link.port)
 
 
-NET0, NET1 = (link for link in settings().links if isinstance(link, UdpLink))
-FILE = corosync_conf.write(settings()) + EXTRA
+NET0, NET1 = (link for link in parsed().links if isinstance(link, UdpLink))
+FILE = corosync_conf.write(parsed()) + EXTRA
 
 
 def test_what_is_so_already_is_left_alone() -> None:
-    assert plan(FILE, settings(), settings()).steps == ()
+    assert plan(FILE, parsed(), parsed()).steps == ()
 
 
 def test_nodes_links_and_times_are_written_and_the_rest_stays() -> None:
     four = msgspec.structs.replace(
-        settings(2000),
-        nodes=(*settings().nodes, Node(name="d", id=4)),
+        parsed(2000),
+        nodes=(*parsed().nodes, Node(name="d", id=4)),
         links=(msgspec.structs.replace(NET0, addresses={**NET0.addresses, "d": "10.0.0.4"}),),
     )
-    made = plan(FILE, settings(), four)
+    made = plan(FILE, parsed(), four)
     assert made.steps == (made.final,) and made.problem is None
     assert corosync_conf.check(made.final, four) == []
     assert "model: net" in made.final and "# of the house" in made.final and "crypto_hash: sha256" in made.final
@@ -58,7 +58,7 @@ def test_nodes_links_and_times_are_written_and_the_rest_stays() -> None:
 
 def test_an_arbiter_takes_the_veto_from_votequorum() -> None:
     """It would stop the node that the arbiter lets go on. Without the arbiter, it counts again."""
-    alone = msgspec.structs.replace(settings(links=1), nodes=settings().nodes[:2], quorum=Quorum())
+    alone = msgspec.structs.replace(parsed(links=1), nodes=parsed().nodes[:2], quorum=Quorum())
     helped = msgspec.structs.replace(alone, arbiters=(Arbiter(name="q", kind="lock"),))
     file = corosync_conf.write(alone)
     (made,) = plan(file, alone, helped).steps
@@ -69,33 +69,33 @@ def test_an_arbiter_takes_the_veto_from_votequorum() -> None:
 
 def test_a_link_with_other_addresses_goes_and_comes_while_another_stays() -> None:
     following = with_links(moved(NET0), NET1)
-    first, last = plan(FILE, settings(), following).steps
+    first, last = plan(FILE, parsed(), following).steps
     assert "ring0_addr" not in first and "ring1_addr: 10.1.0.1" in first and "expected_votes: 3" in first
     assert corosync_conf.check(last, following) == [] and "expected_votes" not in last
 
 
 @pytest.mark.parametrize("following", [with_links(moved(NET0), moved(NET1)), with_links(moved(NET0))])
 def test_without_another_link_it_waits_for_the_next_start(following: Settings) -> None:
-    made = plan(FILE, settings(), following)
+    made = plan(FILE, parsed(), following)
     assert made.steps == () and made.problem == say("conf.link-moved", links=tuple(link.name for link in following.links))
     assert corosync_conf.check(made.final, following) == []
 
 
 def test_link_0_cannot_go() -> None:
     with pytest.raises(ValueError, match="cannot start without its link 0"):
-        plan(FILE, settings(), with_links(NET1))
+        plan(FILE, parsed(), with_links(NET1))
 
 
 def test_the_users_own_times_stay_while_the_token_does() -> None:
     own = FILE.replace("token: 454", "token: 700")
-    made = plan(own, settings(), with_links(NET0))
+    made = plan(own, parsed(), with_links(NET0))
     assert "token: 700" in made.final
-    assert "token: 700" not in plan(own, settings(), msgspec.structs.replace(settings(), token_ms=3000)).final
+    assert "token: 700" not in plan(own, parsed(), msgspec.structs.replace(parsed(), token_ms=3000)).final
 
 
 def former(token_ms: int = 1000, links: int = 2) -> str:
     """As earlier versions wrote it."""
-    text = corosync_conf.write(settings(token_ms, links)) + EXTRA
+    text = corosync_conf.write(parsed(token_ms, links)) + EXTRA
     text = re.sub(r"    (link_mode|token_retransmits_before_loss_const): .*\n", "", text)
     timeout = min(250, token_ms // 4)
     text = re.sub(r"knet_ping_timeout: .*", f"knet_ping_timeout: {timeout}", text)
@@ -105,7 +105,7 @@ def former(token_ms: int = 1000, links: int = 2) -> str:
 @pytest.mark.parametrize("links", [1, 2])
 @pytest.mark.parametrize("token_ms", [200, 500, 1000, 3000])
 def test_the_times_of_an_earlier_version_are_corrected(token_ms: int, links: int) -> None:
-    chosen = settings(token_ms, links)
+    chosen = parsed(token_ms, links)
     text = corrected(former(token_ms, links), chosen)
     assert {each.what.code for each in corosync_conf.check(text, chosen)} <= {"conf.switched-off"}
     assert "link_mode: active" in text and "model: net" in text and "# of the house" in text and text.count(" token:") == 1
@@ -115,21 +115,21 @@ def test_the_times_of_an_earlier_version_are_corrected(token_ms: int, links: int
 
 def test_times_of_a_person_stay_at_a_start() -> None:
     own = FILE.replace("knet_ping_timeout: 700", "knet_ping_timeout: 400")
-    assert corrected(own, settings()) == own
-    assert corrected("totem {", settings()) == "totem {"
+    assert corrected(own, parsed()) == own
+    assert corrected("totem {", parsed()) == "totem {"
     broken = former().replace("aes256", "none")
-    assert corrected(broken, settings()) == broken
+    assert corrected(broken, parsed()) == broken
 
 
 def test_pings_fit_the_number_of_links() -> None:
-    one = plan(FILE, settings(), settings(links=1)).final
+    one = plan(FILE, parsed(), parsed(links=1)).final
     assert "knet_ping_timeout: 2000" in one
-    two = plan(one, settings(links=1), settings()).final
+    two = plan(one, parsed(links=1), parsed()).final
     assert two.count("knet_ping_timeout: 700") == 2
     own = FILE.replace("knet_ping_timeout: 700", "knet_ping_timeout: 600")
-    longer = settings(3000)
-    assert plan(own, settings(), longer).final.count("knet_ping_timeout: 600") == 2, "a person's own serve as well"
-    assert "knet_ping_timeout: 400" not in plan(own.replace("600", "400"), settings(), longer).final
+    longer = parsed(3000)
+    assert plan(own, parsed(), longer).final.count("knet_ping_timeout: 600") == 2, "a person's own serve as well"
+    assert "knet_ping_timeout: 400" not in plan(own.replace("600", "400"), parsed(), longer).final
 
 
 def test_corosync_is_found_among_the_sockets() -> None:
@@ -148,7 +148,7 @@ def test_corosync_is_found_where_its_sockets_are_files(place: str) -> None:
 
 
 def pair(quorum: Quorum) -> Settings:
-    whole = settings()
+    whole = parsed()
     links = tuple(msgspec.structs.replace(each, addresses={name: each.addresses[name] for name in "ab"}) for each in (NET0, NET1))
     return msgspec.structs.replace(whole, nodes=whole.nodes[:2], links=links, quorum=quorum)
 

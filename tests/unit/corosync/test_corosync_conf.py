@@ -40,24 +40,24 @@ addresses = {{ a = "10.1.0.1", b = "10.1.0.2", c = "10.1.0.3" }}
 """
 
 
-def settings(token_ms: int = 1000, links: int = 2) -> Settings:
+def parsed(token_ms: int = 1000, links: int = 2) -> Settings:
     chosen = Settings.parse(TOML.format(token_ms=token_ms), "quorate.toml")
     return msgspec.structs.replace(chosen, links=chosen.links[:links])
 
 
 def found(text: str, severity: str = "error", token_ms: int = 1000) -> list[str]:
-    return [str(each) for each in corosync_conf.check(text, settings(token_ms), "c.conf") if each.severity == severity]
+    return [str(each) for each in corosync_conf.check(text, parsed(token_ms), "c.conf") if each.severity == severity]
 
 
 def codes(text: str) -> list[str]:
-    return [each.what.code for each in corosync_conf.check(text, settings(), "c.conf")]
+    return [each.what.code for each in corosync_conf.check(text, parsed(), "c.conf")]
 
 
 @pytest.mark.parametrize("token_ms", [200, 1000, 30_000])
 def test_what_is_written_is_sound(token_ms: int) -> None:
-    text = corosync_conf.write(settings(token_ms))
-    assert [each.what.code for each in corosync_conf.check(text, settings(token_ms))] == (["conf.switched-off"] if token_ms < 1000 else [])
-    assert corosync_conf.check(corosync_conf.write(settings(token_ms, links=1)), settings(token_ms, links=1)) == []
+    text = corosync_conf.write(parsed(token_ms))
+    assert [each.what.code for each in corosync_conf.check(text, parsed(token_ms))] == (["conf.switched-off"] if token_ms < 1000 else [])
+    assert corosync_conf.check(corosync_conf.write(parsed(token_ms, links=1)), parsed(token_ms, links=1)) == []
     token, consensus = corosync_conf.effective_times(corosync_conf.parse(text, ""))
     assert token + consensus == token_ms and consensus * 10 >= token * 12
 
@@ -67,7 +67,7 @@ def test_what_is_written_is_sound(token_ms: int) -> None:
 def test_times_are_possible_for_libknet_and_corosync(token_ms: int, links: int) -> None:
     """libknet asks at its links every 200 ms, whatever it is told, and from 1.27 on takes no shorter time-out; Corosync sends a token
     again after 30 ms or later (totemconfig.c, MINIMUM_TIMEOUT)."""
-    totem = corosync_conf.parse(corosync_conf.write(settings(token_ms, links)), "").merged("totem")
+    totem = corosync_conf.parse(corosync_conf.write(parsed(token_ms, links)), "").merged("totem")
     for interface in totem.all("interface"):
         interval, timeout = (int(interface.values[key]) for key in ("knet_ping_interval", "knet_ping_timeout"))
         lost = (timeout - 1) // 200  # answers in a row that may be missing
@@ -85,7 +85,7 @@ def test_corosync_takes_it(tmp_path: Path, token_ms: int) -> None:
         pytest.skip("Corosync is not installed")
     key, conf = tmp_path / "authkey", tmp_path / "corosync.conf"
     key.write_bytes(bytes(corosync_conf.KEY_BYTES))
-    text = corosync_conf.write(settings(token_ms), key_file=str(key))
+    text = corosync_conf.write(parsed(token_ms), key_file=str(key))
     conf.write_text(text.replace("10.0.0.", "127.0.0.").replace("10.1.0.", "127.0.1."))  # it looks for itself
     done = subprocess.run([program, "-t", "-c", str(conf)], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
@@ -113,34 +113,34 @@ def test_corosync_takes_it(tmp_path: Path, token_ms: int) -> None:
     ],
 )
 def test_faults_are_named(before: str, after: str, code: str) -> None:
-    text = corosync_conf.write(settings())
+    text = corosync_conf.write(parsed())
     assert before in text
     assert f"conf.{code}" in codes(text.replace(before, after, 1))
 
 
 def test_times_that_corosync_cannot_keep_are_named() -> None:
-    text = corosync_conf.write(settings())
+    text = corosync_conf.write(parsed())
     shaky = text.replace("_timeout: 700", "_timeout: 250", 1).replace("_interval: 200", "_interval: 50", 1)
     assert found(shaky) == [] and found(shaky, "warning") == [
         "c.conf: totem.interface 0: one lost packet is enough to take link net0 down: Corosync waits 250 ms for an answer, and asks every "
         "200 ms; write knet_ping_interval: 200, knet_ping_timeout: 700 and knet_pong_count: 2 on all nodes, then run `corosync-cfgtool -R`"
     ]
-    assert found(corosync_conf.write(settings(500)), "warning", 500) == [
+    assert found(corosync_conf.write(parsed(500)), "warning", 500) == [
         "c.conf: totem.token: if the interface of a link is switched off, a healthy node can be lost although another link works: Corosync "
         "needs up to 1000 ms to use the other one alone, and a peer is lost after 500 ms; set token_ms to 1000 or more (`quorate set "
         "token_ms=1000`)"
     ]
     late = text.replace("knet_ping_timeout: 700", "knet_ping_timeout: 900").replace("    link_mode: active\n", "")
     assert codes(late) == ["conf.takeover-late"]
-    refused = corosync_conf.write(settings(200, links=1)).replace("    token_retransmits_before_loss_const: 2\n", "")
-    assert [str(each) for each in corosync_conf.check(refused, settings(200, links=1), "c.conf")] == [
+    refused = corosync_conf.write(parsed(200, links=1)).replace("    token_retransmits_before_loss_const: 2\n", "")
+    assert [str(each) for each in corosync_conf.check(refused, parsed(200, links=1), "c.conf")] == [
         "c.conf: totem.token: Corosync does not start with a token of 90 ms: it would send it again after 21 ms, and takes 30 ms or more; "
         "write token_retransmits_before_loss_const: 2"
     ]
 
 
 def test_a_fault_is_told_with_its_place_and_remedy() -> None:
-    text = corosync_conf.write(settings())
+    text = corosync_conf.write(parsed())
     short = (
         "c.conf: totem.token: is shorter than the manager can keep: a peer is lost after 846 ms (token 300 and consensus 546), and "
         "quorate.toml says token_ms = 1000; write token: 454, token_coefficient: 0, consensus: 546, or change token_ms in quorate.toml on "
@@ -148,12 +148,12 @@ def test_a_fault_is_told_with_its_place_and_remedy() -> None:
     )
     assert found(text.replace("token: 454", "token: 300")) == [short]
     assert found("a {") == ["c.conf, line 1: section a is not closed; add a brace"]
-    [problem] = corosync_conf.check("a {", settings(), "c.conf")
+    [problem] = corosync_conf.check("a {", parsed(), "c.conf")
     assert in_words(problem.said, "chinese") == "c.conf，第 1 行：段 a 没有结束；请添加右花括号"
 
 
 def test_corosyncs_own_defaults_are_slow_not_wrong() -> None:
-    text = corosync_conf.write(settings())
+    text = corosync_conf.write(parsed())
     for line in ("    token: 454\n", "    token_coefficient: 0\n", "    consensus: 546\n"):
         text = text.replace(line, "")
     assert found(text) == []
@@ -186,7 +186,7 @@ def test_the_key_is_private_and_long_enough() -> None:
 
 def test_what_an_editor_puts_before_the_first_line() -> None:
     """Corosync takes a byte order mark for a part of the first word, and says nothing: it would run without its section totem."""
-    text = corosync_conf.write(settings())
+    text = corosync_conf.write(parsed())
     assert found("\ufeff" + text.replace("\n", "\r\n")) == [], "a comment comes first"
     assert codes("\ufeff" + text.partition("\n")[2]) == ["conf.marked"]
     assert codes(text.replace("version: 2", "version:\u00a02")) == ["conf.unseen"]

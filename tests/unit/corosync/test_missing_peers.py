@@ -14,9 +14,9 @@ from quorate.host.sockets import listen
 from quorate.host.stamp import StampReader
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
-from tests.unit.first_settings import first_settings
+from tests import build
 
-TEXT = first_settings('engine = "corosync"\n', nodes=3)
+TEXT = build.settings_toml('engine = "corosync"\n', nodes=3)
 WAIT = 31 * SECOND
 
 

@@ -12,9 +12,9 @@ from quorate.host.engine import corosync, corosync_process
 from quorate.host.places import PlaceError
 from quorate.model.settings import Settings, UdpLink
 from quorate.model.settings import corosync as corosync_conf
-from tests.unit.first_settings import first_settings
+from tests import build
 
-TEXT = first_settings('engine = "corosync"\ntoken_ms = 1000\n')
+TEXT = build.settings_toml('engine = "corosync"\ntoken_ms = 1000\n')
 SETTINGS = Settings.parse(TEXT, "quorate.toml")
 SOUND = {"totem.crypto_cipher": "aes256", "runtime.config.totem.token": 454, "runtime.config.totem.consensus": 546}
 

@@ -11,6 +11,8 @@ from quorate.model.cib import Cib
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
 from quorate.model.state.fencings import Tried
+from tests import build
+from tests.build import device, op, operations, parameters, primitive
 
 NOW = 1_800_000_000
 DAY = 86_400
@@ -67,37 +69,16 @@ def three(text: str = SETTINGS) -> str:
     )
 
 
-def pairs(owner: str, **values: str) -> str:
-    return "".join(
-        f'<nvpair id="{owner}-{name}" name="{name.replace("_", "-")}" value="{value}"/>'
-        for name, value in values.items()
-    )
-
-
-def device(name: str, agent: str = "fence_apc", **values: str) -> str:
-    inside = "".join(f'<nvpair id="{name}-{n}" name="{n}" value="{v}"/>' for n, v in values.items())
-    return (
-        f'<primitive id="{name}" class="stonith" type="{agent}"><instance_attributes id="{name}-a">{inside}'
-        "</instance_attributes></primitive>"
-    )
-
-
 def service(name: str, *, monitor: bool = True, stop: str = "") -> str:
-    operations = f'<op id="{name}-m" name="monitor" interval="10s"/>' if monitor else ""
-    operations += f'<op id="{name}-s" name="stop" interval="0" timeout="{stop}"/>' if stop else ""
-    return f'<primitive id="{name}" class="ocf" provider="heartbeat" type="IPaddr2"><operations>{operations}</operations></primitive>'
+    ops = (op(name) if monitor else "") + (op(name, "stop", "0", timeout=stop) if stop else "")
+    return primitive(name, operations(ops), "ocf:heartbeat:IPaddr2")
 
 
 def lock(**values: str) -> str:
-    inside = "".join(f'<nvpair id="lock-{n}" name="{n}" value="{v}"/>' for n, v in values.items())
-    return (
-        '<primitive id="lock" class="ocf" provider="quorate" type="lock">'
-        f'<instance_attributes id="lock-a">{inside}</instance_attributes>'
-        '<operations><op id="lock-m" name="monitor" interval="1s"/></operations></primitive>'
-    )
+    return primitive("lock", parameters("lock", **values) + operations(op("lock", interval="1s")), "ocf:quorate:lock")
 
 
-POWER = device("power", pcmk_host_list="n1 n2")
+POWER = device("power", "fence_apc", pcmk_host_list="n1 n2")
 WEB = service("web")
 STICKY = '<rsc_defaults><meta_attributes id="d"><nvpair id="d-s" name="resource-stickiness" value="100"/></meta_attributes></rsc_defaults>'
 
@@ -117,16 +98,11 @@ def _serving(resources: str) -> str:
     )
 
 
-def cib(*resources: str, status: str = "", constraints: str = "", defaults: str = STICKY, **options: str) -> Cib:
-    options = {"priority_fencing_delay": "2s"} | options
-    text = (
-        '<cib validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0"><configuration>'
-        f'<crm_config><cluster_property_set id="cib-bootstrap-options">{pairs("o", **options)}</cluster_property_set></crm_config>'
-        '<nodes><node id="1" uname="n1"/><node id="2" uname="n2"/></nodes>'
-        f"<resources>{''.join(resources)}</resources><constraints>{constraints}</constraints>{defaults}</configuration>"
-        f"<status>{status}{_serving(''.join(resources))}</status></cib>"
-    )
-    return Cib.parse(text.encode())
+def pair_cib(*resources: str, status: str = "", constraints: str = "", defaults: str = STICKY, **options: str) -> Cib:
+    """Two nodes, of which n2 runs all services."""
+    all_resources = "".join(resources)
+    chosen = build.dashed({"priority_fencing_delay": "2s"} | options)
+    return build.cib(all_resources, constraints, options=chosen, sections=defaults, status=status + _serving(all_resources))
 
 
 def started(name: str) -> str:
@@ -162,7 +138,7 @@ def facts(text: str = SETTINGS, configuration: Cib | None = None, **changes: obj
     """Sound, but for what is given."""
     found = Facts(
         settings=Settings.parse(text, "quorate.toml"),
-        cib=configuration or cib(POWER, WEB, status=started("power")),
+        cib=configuration or pair_cib(POWER, WEB, status=started("power")),
         now=NOW,
         tried=tried(),
         running=Running(status=status()),

@@ -10,6 +10,7 @@ import msgspec
 from quorate.model.arbiters import Arbiter
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol
+from tests import build
 
 from . import managed
 
@@ -18,38 +19,22 @@ NOW = AT + 60
 
 DUMMY = 'class="ocf" provider="pacemaker" type="Dummy"'
 DEVICE = 'class="stonith" type="fence_test"'
-_JOINED = 'in_ccm="true" crmd="online" join="member" expected="member"'
-_LOST = 'in_ccm="false" crmd="offline" join="down" expected="member"'
-_OFF = 'in_ccm="false" crmd="offline" join="down" expected="down"'
-STATES = {"online": _JOINED, "lost": _LOST, "down": _OFF, "left": _OFF}  # by the words of `Presence`
+STATES = {"online": build.ONLINE, "lost": build.LOST, "down": build.OFFLINE, "left": build.OFFLINE}  # by the words of `Presence`
 
 
 # ---- the configuration ----------------------------------------------------------------------------------------------
 
 
-def _pairs(owner: str, values: Mapping[str, str]) -> str:
-    return "".join(f'<nvpair id="{owner}-{i}" name="{name}" value="{value}"/>' for i, (name, value) in enumerate(values.items()))
+def resource(name: str, agent: str = build.DUMMY, **meta: str) -> str:
+    """A primitive with these meta attributes and a monitor."""
+    return build.primitive(name, build.meta(name, **meta) + build.operations(build.op(name, interval="9s")), agent)
 
 
-def _meta(owner: str, values: Mapping[str, str]) -> str:
-    given = {name.replace("_", "-"): value for name, value in values.items()}
-    return f'<meta_attributes id="{owner}-m">{_pairs(f"{owner}-m", given)}</meta_attributes>'
-
-
-def primitive(name: str, agent: str = DUMMY, **meta: str) -> str:
-    monitor = f'<operations><op id="{name}-o" name="monitor" interval="9s"/></operations>'
-    return f'<primitive id="{name}" {agent}>{_meta(name, meta)}{monitor}</primitive>'
-
-
-def clone(inside: str, name: str, **meta: str) -> str:
-    return f'<clone id="{name}">{_meta(name, meta)}{inside}</clone>'
-
-
-APP = primitive("app")
-WEB = f'<group id="web">{primitive("ip")}{primitive("server")}</group>'
-DB = clone(primitive("db"), "db-clone", promotable="true")
-PING = clone(primitive("ping"), "ping-clone")
-POWER = primitive("power", DEVICE)
+APP = resource("app")
+WEB = f'<group id="web">{resource("ip")}{resource("server")}</group>'
+DB = build.clone("db-clone", resource("db"), promotable="true")
+PING = build.clone("ping-clone", resource("ping"))
+POWER = resource("power", "stonith:fence_test")
 
 
 # ---- what was run ---------------------------------------------------------------------------------------------------
@@ -59,12 +44,10 @@ def ran(name: str, task: str, rc: int = 0, *, at: int = AT, interval_ms: int = 0
     """One record of a history. What was later has a higher number."""
     key = f"{name}_{task}_{interval_ms}"
     id = f"{name}_last_failure_0" if rc not in (0, 8, 193) and task != "stop" else key
-    target = 8 if rc == 8 else 0
-    return (
-        f'<lrm_rsc_op id="{id}" operation_key="{key}" operation="{task}" transition-key="1:1:{target}:u" call-id="{at - AT + 100}" '
-        f'transition-magic="{status}:{rc};1:1:{target}:u" rc-code="{rc}" op-status="{status}" interval="{interval_ms}" '
-        f'last-rc-change="{at}" exec-time="7" exit-reason="{reason}"/>'
-    )
+    return build.lrm_rsc_op(
+        name, task, rc, interval_ms=interval_ms, status=status, target=8 if rc == 8 else 0, call=at - AT + 100, at=at, id=id,
+        exec_time=7, exit_reason=reason,
+    )  # fmt: skip
 
 
 def history(name: str, *records: str, agent: str = DUMMY) -> str:
@@ -123,23 +106,14 @@ def cluster(
         known = dict((attributes or {}).get(i, {})) | {f"fail-count-{name}#start_0": "INFINITY" for name in names}
         began = {"power": NOW - 20}  # a fence device is tried again every 30 s
         inside = "".join(histories[i - 1 : i]) + "".join(failed(name, at=began.get(name, AT) + i) for name in names)
-        states += (
-            f'<node_state id="{i}" uname="n{i}" {STATES[presence]}><lrm id="{i}"><lrm_resources>{inside}</lrm_resources></lrm>'
-            f'<transient_attributes id="{i}"><instance_attributes id="t{i}">{_pairs(f"t{i}", known)}</instance_attributes>'
-            "</transient_attributes></node_state>"
-        )
-        rests = f'<instance_attributes id="s{i}">{_pairs(f"s{i}", {"standby": "on"})}</instance_attributes>' if i in standby else ""
+        transient = f'<transient_attributes id="{i}">{build.attribute_set("instance_attributes", f"t{i}", known)}</transient_attributes>'
+        states += build.node_state(i, build.lrm(i, inside) + transient, STATES[presence])
+        rests = build.attribute_set("instance_attributes", f"s{i}", {"standby": "on"}) if i in standby else ""
         nodes += f'<node id="{i}" uname="n{i}">{rests}</node>'
-    given = {name.replace("_", "-"): value for name, value in options.items()}
-    text = (
-        '<cib crm_feature_set="3.19.0" validate-with="pacemaker-3.9" epoch="5" num_updates="1" admin_epoch="0" have-quorum="1" dc-uuid="1">'
-        f'<configuration><crm_config><cluster_property_set id="o">{_pairs("o", given)}</cluster_property_set></crm_config>'
-        f"<nodes>{nodes}</nodes><resources>{resources}</resources><constraints>{constraints}</constraints>"
-        f'<rsc_defaults><meta_attributes id="d">{_pairs("d", {"resource-stickiness": "100"})}</meta_attributes></rsc_defaults>'
-        "</configuration>"
-        f"<status>{states}</status></cib>"
-    )
-    return State(cib=Cib.parse(text.encode()), presences=presences)
+    defaults = f"<rsc_defaults>{build.meta('d', resource_stickiness=100)}</rsc_defaults>"
+    header = {"crm_feature_set": "3.19.0"} | build.VALIDATED | build.QUORATE | {"epoch": "5", "num_updates": "1"}
+    cib = build.cib(resources, constraints, options=build.dashed(options), nodes=nodes, sections=defaults, status=states, header=header)
+    return State(cib=cib, presences=presences)
 
 
 def fence(target: str, state: str = "pending", *, boot_id: str = "") -> protocol.FenceRecord:

@@ -5,16 +5,14 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.doctor.bonds import Bond, Early, bonds_to_devices, findings, started_early
+from tests.build import parameters, primitive
 
-from .clusters import POWER, cib, facts, service, started
+from .clusters import POWER, facts, pair_cib, service, started
 
 
-def primitive(name: str, agent: str, **parameters: str) -> str:
-    pairs = "".join(f'<nvpair id="{name}-{key}" name="{key}" value="{value}"/>' for key, value in parameters.items())
-    return (
-        f'<primitive id="{name}" class="ocf" provider="heartbeat" type="{agent}">'
-        f'<instance_attributes id="{name}-a">{pairs}</instance_attributes></primitive>'
-    )
+def heartbeat(name: str, agent: str, **values: str) -> str:
+    """A primitive with an agent of the provider heartbeat, and these parameters."""
+    return primitive(name, parameters(name, **values), f"ocf:heartbeat:{agent}")
 
 
 def colocation(one: str, other: str, score: str = "INFINITY") -> str:
@@ -48,17 +46,17 @@ VM = service("vm")
     ],
 )
 def test_a_service_needs_no_fence_device(constraint: str, by: str) -> None:
-    assert bonds_to_devices(cib(POWER, VM, constraints=constraint)) == ((Bond(by=by, service="vm", device="power"),) if by else ())
+    assert bonds_to_devices(pair_cib(POWER, VM, constraints=constraint)) == ((Bond(by=by, service="vm", device="power"),) if by else ())
 
 
 def test_a_device_in_a_group_stops_what_comes_after_it() -> None:
-    configuration = cib(f'<group id="g">{POWER}{VM}{service("web")}</group>', status=started("power"))
+    configuration = pair_cib(f'<group id="g">{POWER}{VM}{service("web")}</group>', status=started("power"))
     (finding,) = findings(facts(configuration=configuration))
     assert (finding.code, finding.lines) == ("bound-to-device", ("crm configure edit",))
 
 
-DATA = primitive("fs", "Filesystem", device="/dev/drbd0", directory="/srv/db/")
-MYSQL = primitive("db", "mysql", datadir="/srv/db/mysql", config="/etc/my.cnf")
+DATA = heartbeat("fs", "Filesystem", device="/dev/drbd0", directory="/srv/db/")
+MYSQL = heartbeat("db", "mysql", datadir="/srv/db/mysql", config="/etc/my.cnf")
 
 
 @pytest.mark.parametrize(
@@ -71,24 +69,24 @@ MYSQL = primitive("db", "mysql", datadir="/srv/db/mysql", config="/etc/my.cnf")
         (f'<group id="g">{DATA}{MYSQL}</group>', "", False),
         (f'<group id="g">{MYSQL}{DATA}</group>', "", True),
         (f'<clone id="c">{DATA}</clone>{MYSQL}', order("c", "db"), False),
-        (DATA + primitive("db", "mysql", datadir="/srv/dbase"), "", False),
-        (DATA + primitive("db", "apache", options="-f /srv/db/x"), "", False),
+        (DATA + heartbeat("db", "mysql", datadir="/srv/dbase"), "", False),
+        (DATA + heartbeat("db", "apache", options="-f /srv/db/x"), "", False),
     ],
 )
 def test_data_on_a_file_system_wait_until_it_is_mounted(resources: str, constraints: str, early: bool) -> None:
-    found = started_early(cib(POWER, resources, constraints=constraints))
+    found = started_early(pair_cib(POWER, resources, constraints=constraints))
     assert found == ((Early(service="db", disk="fs", path="/srv/db/mysql"),) if early else ())
 
 
 def test_a_file_system_within_another_one_waits_for_it_and_data_for_the_nearest() -> None:
-    inner = primitive("inner", "Filesystem", device="/dev/sdb", directory="/srv/db/mysql")
-    assert started_early(cib(DATA, inner, MYSQL)) == (
+    inner = heartbeat("inner", "Filesystem", device="/dev/sdb", directory="/srv/db/mysql")
+    assert started_early(pair_cib(DATA, inner, MYSQL)) == (
         Early(service="inner", disk="fs", path="/srv/db/mysql"),
         Early(service="db", disk="inner", path="/srv/db/mysql"),
     )
 
 
 def test_the_remedy_orders_the_groups() -> None:
-    configuration = cib(POWER, f'<group id="disks">{DATA}</group>', MYSQL, status=started("power"))
+    configuration = pair_cib(POWER, f'<group id="disks">{DATA}</group>', MYSQL, status=started("power"))
     (finding,) = findings(facts(configuration=configuration))
     assert finding.lines == ("crm configure order disks-then-db Mandatory: disks db",)

@@ -7,10 +7,10 @@ import pytest
 from quorate.core.doctor.databases import findings, left_behind
 from quorate.core.doctor.resources import all_primitives
 
-from .clusters import cib, facts
-from .test_bonds import colocation, order, primitive
+from .clusters import facts, pair_cib
+from .test_bonds import colocation, heartbeat, order
 
-DB, DISK, ADDRESS = primitive("db", "pgsql"), primitive("disk", "Filesystem", directory="/srv"), primitive("address", "IPaddr2")
+DB, DISK, ADDRESS = heartbeat("db", "pgsql"), heartbeat("disk", "Filesystem", directory="/srv"), heartbeat("address", "IPaddr2")
 UNIT = '<primitive id="db" class="systemd" type="{}"/>'
 PROMOTABLE = '<meta_attributes id="c-m"><nvpair id="c-p" name="promotable" value="true"/></meta_attributes>'
 
@@ -31,6 +31,6 @@ PROMOTABLE = '<meta_attributes id="c-m"><nvpair id="c-p" name="promotable" value
     (ADDRESS, "", False),
 ])  # fmt: skip
 def test_a_database_needs_its_data_where_it_runs(resources: str, constraints: str, found: bool) -> None:
-    configuration = cib(resources, constraints=constraints)
+    configuration = pair_cib(resources, constraints=constraints)
     assert left_behind(configuration, all_primitives(configuration)) == (("db",) if found else ())
     assert [each.code for each in findings(facts(configuration=configuration))] == ["data-stays"] * found

@@ -12,8 +12,9 @@ from quorate.model.messages import protocol
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.model.words import in_words
+from tests import build
 
-from .clusters import LOCK, NOW, SETTINGS, pairs, service, three
+from .clusters import LOCK, NOW, SETTINGS, service, three
 
 NAMES = ("n1", "n2", "n3", "n4")
 FOUR = three().replace("[[links]]", '[[nodes]]\nname = "n4"\nid = 4\n[[links]]', 1).replace(
@@ -37,13 +38,9 @@ def running(*where: tuple[str, str], count: int = 4, constraints: str = "", **op
         f'<lrm id="{number}"><lrm_resources>{history[name]}</lrm_resources></lrm></node_state>'
         for number, name in enumerate(names, start=1)
     )
-    given = {"stonith_enabled": "false"} | options
-    return Cib.parse(
-        '<cib validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0" have-quorum="1"><configuration>'
-        f'<crm_config><cluster_property_set id="cib-bootstrap-options">{pairs("o", **given)}</cluster_property_set></crm_config>'
-        f"<nodes>{nodes}</nodes><resources>{''.join(service(rsc) for rsc, _ in where)}</resources>"
-        f"<constraints>{constraints}</constraints></configuration><status>{states}</status></cib>".encode()
-    )
+    resources = "".join(service(rsc) for rsc, _ in where)
+    chosen = build.dashed({"stonith_enabled": "false"} | options)
+    return build.cib(resources, constraints, options=chosen, nodes=nodes, status=states, header=build.VALIDATED | {"have-quorum": "1"})
 
 
 def status(count: int = 4, up: tuple[str, ...] = NAMES, *, granted: int = 0, arbiters: int = 0) -> protocol.StatusReply:

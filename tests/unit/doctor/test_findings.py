@@ -32,6 +32,7 @@ from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings
 from quorate.model.state.fencings import Tried
 from quorate.model.words import in_words
+from tests.build import device
 
 from .clusters import (
     ARBITRATED,
@@ -44,12 +45,11 @@ from .clusters import (
     SETTINGS,
     WATCHDOG,
     WEB,
-    cib,
     codes,
-    device,
     diagnosed,
     facts,
     lock,
+    pair_cib,
     service,
     started,
     status,
@@ -84,14 +84,14 @@ NO_ARBITER = SETTINGS.replace("two_node = true", "")
 ONE_PATH = SETTINGS[: SETTINGS.rindex("[[links]]")]
 UNFENCED = {"stonith_enabled": "false"}
 CONTROLLERS = tuple(device(f"bmc{n}", "fence_ipmilan", pcmk_host_list=f"n{n}") for n in (1, 2))
-SPARE = device("spare", pcmk_host_list="n1 n2")
+SPARE = device("spare", "fence_apc", pcmk_host_list="n1 n2")
 FENCE_DISK = device("fd", "fence_quorate_disk", pcmk_off_timeout="5s", pcmk_reboot_timeout="5s")
 GROUP = '<group id="g">{}</group>'
 
 
 
 def locked(stop: str = "1s", **values: str) -> Cib:
-    return cib(POWER, GROUP.format(lock(**values) + service("web", stop=stop)), status=started("power"))
+    return pair_cib(POWER, GROUP.format(lock(**values) + service("web", stop=stop)), status=started("power"))
 
 
 REFERENCES = '<resource_ref id="c1"/><resource_ref id="c2"/>'
@@ -100,7 +100,7 @@ UNTIL = '<rule id="r" score="INFINITY"><date_expression id="e" operation="lt" en
 
 def placed(constraints: str, inside: str = "") -> Facts:
     clones = "".join(f'<clone id="c{n}">{inside.format(n)}{service(f"s{n}")}</clone>' for n in (1, 2))
-    return facts(configuration=cib(POWER, WEB, clones, constraints=constraints, status=started("power")))
+    return facts(configuration=pair_cib(POWER, WEB, clones, constraints=constraints, status=started("power")))
 
 
 INTERLEAVED = '<meta_attributes id="i{0}"><nvpair id="iv{0}" name="interleave" value="true"/></meta_attributes>'
@@ -109,8 +109,8 @@ MATTERS = WEB.replace("</primitive>", '<meta_attributes id="m"><nvpair id="p" na
 
 
 def delayed(base: str, *resources: str, priority_fencing_delay: str = "60s", **values: str) -> Cib:
-    power = device("power", pcmk_host_list="n1 n2", pcmk_delay_base=base, **values)
-    return cib(power, *resources, status=started("power"), priority_fencing_delay=priority_fencing_delay)
+    power = device("power", "fence_apc", pcmk_host_list="n1 n2", pcmk_delay_base=base, **values)
+    return pair_cib(power, *resources, status=started("power"), priority_fencing_delay=priority_fencing_delay)
 
 LOSS = (
     '<node_state id="2" uname="n2"><transient_attributes id="2"><instance_attributes id="status-2">'
@@ -128,37 +128,38 @@ BITES: list[tuple[str, Severity, Facts]] = [
     ("disk-full", W, facts(machine=machine("disk-full"))),
     ("watchdog-missing", U, facts(machine=machine("watchdog-missing"))),
     ("watchdog-unfit", U, facts(machine=machine("watchdog-unfit"))),
-    ("no-fencing", U, facts(configuration=cib(WEB))),
+    ("no-fencing", U, facts(configuration=pair_cib(WEB))),
     ("no-fencing", U, facts(cib=None, running=None, tried=None)),
-    ("fencing-disabled", U, facts(configuration=cib(WEB, **UNFENCED))),
-    ("fencing-disabled", U, facts(three(), cib(POWER, WEB, **UNFENCED), running=None)),
-    ("no-watchdog", W, facts(ARBITRATED, cib(WEB, **UNFENCED))),
-    ("node-without-device", U, facts(configuration=cib(device("p", pcmk_host_list="n1"), status=started("p")))),
-    ("device-for-anybody", U, facts(configuration=cib(device("p", "fence_ipmilan"), status=started("p")))),
-    ("device-for-anybody", U, facts(configuration=cib(device("p", "fence_ipmilan", pcmk_host_list="n1 n2"), status=started("p")))),
-    ("device-for-anybody", U, facts(configuration=cib(device("p", port="1", pcmk_host_map="n1:1;n2:2"), status=started("p")))),
-    ("device-stopped", U, facts(configuration=cib(POWER, WEB))),
-    ("device-stopped", W, facts(configuration=cib(POWER, SPARE, WEB, status=started("power")))),
-    ("fencing-options", W, facts(configuration=cib(device("p", pcmk_host_list="n1 n2 n9"), status=started("p")))),
+    ("fencing-disabled", U, facts(configuration=pair_cib(WEB, **UNFENCED))),
+    ("fencing-disabled", U, facts(three(), pair_cib(POWER, WEB, **UNFENCED), running=None)),
+    ("no-watchdog", W, facts(ARBITRATED, pair_cib(WEB, **UNFENCED))),
+    ("node-without-device", U, facts(configuration=pair_cib(device("p", "fence_apc", pcmk_host_list="n1"), status=started("p")))),
+    ("device-for-anybody", U, facts(configuration=pair_cib(device("p", "fence_ipmilan"), status=started("p")))),
+    ("device-for-anybody", U, facts(configuration=pair_cib(device("p", "fence_ipmilan", pcmk_host_list="n1 n2"), status=started("p")))),
+    ("device-for-anybody", U,
+     facts(configuration=pair_cib(device("p", "fence_apc", port="1", pcmk_host_map="n1:1;n2:2"), status=started("p")))),
+    ("device-stopped", U, facts(configuration=pair_cib(POWER, WEB))),
+    ("device-stopped", W, facts(configuration=pair_cib(POWER, SPARE, WEB, status=started("power")))),
+    ("fencing-options", W, facts(configuration=pair_cib(device("p", "fence_apc", pcmk_host_list="n1 n2 n9"), status=started("p")))),
     ("fencing-failed", U, facts(tried=tried(n2=Tried(worked_at=NOW - 2 * DAY, failed_at=NOW - DAY)))),
     ("fencing-untested", W, facts(tried=tried(n2=Tried()))),
     ("fencing-untested", W, facts(tried={})),
-    ("address-twice", U, facts(configuration=cib(POWER, *ADDRESSES, status=started("power")))),
-    ("needs-dlm", U, facts(configuration=cib(POWER, WEB.replace("IPaddr2", "controld"), status=started("power")))),
-    ("needs-dlm", W, facts(configuration=cib(POWER, WEB.replace("IPaddr2", "lvmlockd"), status=started("power")))),
+    ("address-twice", U, facts(configuration=pair_cib(POWER, *ADDRESSES, status=started("power")))),
+    ("needs-dlm", U, facts(configuration=pair_cib(POWER, WEB.replace("IPaddr2", "controld"), status=started("power")))),
+    ("needs-dlm", W, facts(configuration=pair_cib(POWER, WEB.replace("IPaddr2", "lvmlockd"), status=started("power")))),
     ("fencing-test-old", A, facts(tried=tried(n1=Tried(worked_at=NOW - 200 * DAY)))),
     ("head-start-short", W, facts(tried=tried(n2=Tried(worked_at=NOW - DAY, took_s=9)))),  # and nobody remembers it
     ("head-start-short", W, facts(configuration=delayed("5s"), tried={})),  # each waits as long as the other
     ("head-start-short", W, facts(configuration=delayed("n1:5s;n2:1s"), tried=TOOK_4_S)),
     ("head-start-short", W, facts(configuration=delayed("n1:9s;n2:0s", pcmk_delay_max="5s"), tried=TOOK_4_S)),
-    ("head-start-short", W, facts(configuration=cib(POWER, priority_fencing_delay="500ms", status=started("power")))),
-    ("shared-power", A, facts(configuration=cib(*CONTROLLERS))),
-    ("policy-ignore", U, facts(three(), cib(WEB, no_quorum_policy="ignore", **UNFENCED), running=None)),
-    ("policy-ignore", W, facts(three(), cib(POWER, WEB, no_quorum_policy="ignore"), running=None)),
-    ("policy-ignore", A, facts(NO_ARBITER, cib(POWER, WEB, no_quorum_policy="ignore", status=started("power")))),
-    ("policy-overrides-arbiter", U, facts(ARBITRATED, cib(WEB, no_quorum_policy="ignore", **UNFENCED))),
-    ("no-deciding-arbiter", U, facts(SETTINGS + GATEWAY, cib(WEB, **UNFENCED))),
-    ("no-deciding-arbiter", U, facts(SETTINGS + DELAY, cib(WEB, **UNFENCED))),
+    ("head-start-short", W, facts(configuration=pair_cib(POWER, priority_fencing_delay="500ms", status=started("power")))),
+    ("shared-power", A, facts(configuration=pair_cib(*CONTROLLERS))),
+    ("policy-ignore", U, facts(three(), pair_cib(WEB, no_quorum_policy="ignore", **UNFENCED), running=None)),
+    ("policy-ignore", W, facts(three(), pair_cib(POWER, WEB, no_quorum_policy="ignore"), running=None)),
+    ("policy-ignore", A, facts(NO_ARBITER, pair_cib(POWER, WEB, no_quorum_policy="ignore", status=started("power")))),
+    ("policy-overrides-arbiter", U, facts(ARBITRATED, pair_cib(WEB, no_quorum_policy="ignore", **UNFENCED))),
+    ("no-deciding-arbiter", U, facts(SETTINGS + GATEWAY, pair_cib(WEB, **UNFENCED))),
+    ("no-deciding-arbiter", U, facts(SETTINGS + DELAY, pair_cib(WEB, **UNFENCED))),
     ("no-majority-of-two", W, facts(NO_ARBITER)),
     ("no-wait-for-all", W, facts(SETTINGS.replace("two_node = true", "two_node = true\nwait_for_all = false"))),
     ("last-man-without-wait", W, facts(three().replace("[quorum]", "[quorum]\nlast_man_standing = true"), running=None)),
@@ -166,8 +167,8 @@ BITES: list[tuple[str, Severity, Facts]] = [
     ("one-node", A, facts('cluster = "demo"\nnode = "n1"\n[[nodes]]\nname = "n1"\nid = 1\n', running=None)),
     ("one-path", W, facts(ONE_PATH)),
     ("store-nodes", W, facts(SETTINGS + '\n[store]\nnodes = ["n1", "former"]\n')),
-    ("store-no-power", W, facts(SETTINGS + '\n[store]\nnodes = ["n1", "n2"]\n', cib(WEB, **UNFENCED))),
-    ("store-no-power", W, facts(SETTINGS + '\n[store]\nnodes = ["n1", "n2"]\n', cib(POWER.replace("fence_apc", "fence_scsi"), WEB))),
+    ("store-no-power", W, facts(SETTINGS + '\n[store]\nnodes = ["n1", "n2"]\n', pair_cib(WEB, **UNFENCED))),
+    ("store-no-power", W, facts(SETTINGS + '\n[store]\nnodes = ["n1", "n2"]\n', pair_cib(POWER.replace("fence_apc", "fence_scsi"), WEB))),
     ("store-no-wait", W, facts(SETTINGS.replace("[quorum]", "[quorum]\nwait_for_all = false") + '[store]\nnodes = ["n1", "n2"]')),
     ("store-impatient", W, facts(machine=machine("store-impatient"))),
     ("store-trouble", W, facts(machine=machine("store-trouble"))),
@@ -181,17 +182,17 @@ BITES: list[tuple[str, Severity, Facts]] = [
     ("arbiter-is-node", U, facts(ARBITRATED.replace("192.0.2.9", "localhost"))),
     ("grace-short", W, facts(SETTINGS.replace('node = "n1"', 'node = "n1"\nmanager_grace_ms = 500', 1))),
     ("watchdog-short", W, facts(SETTINGS + WATCHDOG + "timeout_ms = 9000\n")),
-    ("watchdog-wait-short", U, facts(ARBITRATED, cib(POWER, have_watchdog="true", stonith_watchdog_timeout="10s"))),
-    ("watchdog-wait-short", U, facts(ARBITRATED + WATCHDOG, cib(POWER, have_watchdog="true", stonith_watchdog_timeout="10s"))),
-    ("watchdog-wait-short", W, facts(ARBITRATED + WATCHDOG, cib(POWER, have_watchdog="true", stonith_watchdog_timeout="20s"))),
-    ("watchdog-wait-unused", W, facts(SETTINGS + WATCHDOG, cib(POWER, have_watchdog="true", stonith_watchdog_timeout="40s"))),
+    ("watchdog-wait-short", U, facts(ARBITRATED, pair_cib(POWER, have_watchdog="true", stonith_watchdog_timeout="10s"))),
+    ("watchdog-wait-short", U, facts(ARBITRATED + WATCHDOG, pair_cib(POWER, have_watchdog="true", stonith_watchdog_timeout="10s"))),
+    ("watchdog-wait-short", W, facts(ARBITRATED + WATCHDOG, pair_cib(POWER, have_watchdog="true", stonith_watchdog_timeout="20s"))),
+    ("watchdog-wait-unused", W, facts(SETTINGS + WATCHDOG, pair_cib(POWER, have_watchdog="true", stonith_watchdog_timeout="40s"))),
     ("lease-long", A, facts(ARBITRATED.replace('kind = "lock"', 'kind = "lock"\nlease_ms = 60000'))),
     ("lease-long", A, facts(three(ARBITRATED).replace('node = "n1"', 'node = "n1"\ntoken_ms = 30000', 1), running=None)),
     ("lease-long", W, facts(ARBITRATED + DELAY)),
-    ("disk-times", W, facts(NO_ARBITER + DISK + WATCHDOG, cib(FENCE_DISK, WEB, status=started("fd")))),
-    ("odd-value", W, facts(configuration=cib(POWER, WEB, no_quorum_policy="frezee", status=started("power")))),
-    ("no-monitor", W, facts(configuration=cib(POWER, service("web", monitor=False), status=started("power")))),
-    ("lock-guards-nothing", W, facts(configuration=cib(POWER, lock(), WEB, status=started("power")))),
+    ("disk-times", W, facts(NO_ARBITER + DISK + WATCHDOG, pair_cib(FENCE_DISK, WEB, status=started("fd")))),
+    ("odd-value", W, facts(configuration=pair_cib(POWER, WEB, no_quorum_policy="frezee", status=started("power")))),
+    ("no-monitor", W, facts(configuration=pair_cib(POWER, service("web", monitor=False), status=started("power")))),
+    ("lock-guards-nothing", W, facts(configuration=pair_cib(POWER, lock(), WEB, status=started("power")))),
     ("lock-lease-short", U, facts(configuration=locked("60s"))),
     ("lock-lease-short", U, facts(configuration=locked(lease_ms="3000"))),
     ("lock-lease-short", U, facts(configuration=locked(stop_ms="60000", on_loss="reboot"))),
@@ -200,18 +201,18 @@ BITES: list[tuple[str, Severity, Facts]] = [
     ("move-left", A, placed('<rsc_location id="cli-prefer-web" rsc="web" node="n1" score="INFINITY"/>')),
     ("not-interleaved", W, placed('<rsc_order id="o" first="c1" then="c2"/>')),
     ("not-interleaved", W, placed(f'<rsc_order id="o"><resource_set id="s">{REFERENCES}</resource_set></rsc_order>')),
-    ("no-stickiness", A, facts(configuration=cib(POWER, WEB, status=started("power"), defaults=""))),
+    ("no-stickiness", A, facts(configuration=pair_cib(POWER, WEB, status=started("power"), defaults=""))),
     ("node-absent", W, facts(running=running(nodes=(*status().nodes[:1], NodeFacts(
         id=2, name="n2", in_view=False, manager=False, synced=False, boot_id="", feature_set="", votes=1))))),
     ("waiting", U, facts(running=running(waiting=(Waiting(code="nodes", text="WAITING FOR n2. Start it", stops_all=True),)))),
     ("waiting", W, facts(running=running(waiting=(Waiting(code="engine", text="n2 answers"),)))),
-    ("changes-lost", W, facts(configuration=cib(POWER, WEB, status=started("power") + LOSS), running=running())),
+    ("changes-lost", W, facts(configuration=pair_cib(POWER, WEB, status=started("power") + LOSS), running=running())),
     ("path-down", W, facts(running=running(links=(LinkState(peer="n2", link="net1", kind="udp", address="", up=False),)))),
     ("settings-differ", W, facts(running=of_peer(digest="another"))),
     ("versions-differ", A, facts(running=Running(status=status(), peers={"n2": Peer(version="2")}))),
-    ("versions-differ", U, facts(configuration=cib(POWER, WEB, FAR, status=started("power")), running=running(nodes=(
+    ("versions-differ", U, facts(configuration=pair_cib(POWER, WEB, FAR, status=started("power")), running=running(nodes=(
         *status().nodes[:1], replace(status().nodes[1], knows_remotes=False))))),
-    ("versions-differ", U, facts(configuration=cib(POWER, WEB, FAR, status=started("power")), running=running(nodes=(
+    ("versions-differ", U, facts(configuration=pair_cib(POWER, WEB, FAR, status=started("power")), running=running(nodes=(
         *status().nodes[:1], replace(status().nodes[1], knows_remotes=False, synced=False))))),
     ("clocks-differ", W, facts(running=of_peer(ahead_ms=-9000, within_ms=100))),
     ("zones-differ", A, facts(machine=Machine(zone="UTC", offsets=(0,)), running=of_peer(zone="Asia/Shanghai", offsets=(28_800,)))),
@@ -240,26 +241,26 @@ SOUND = {
     "stopped": facts(running=None),
     "three nodes": facts(three(), running=None),
     "an arbiter and a power switch": facts(ARBITRATED),
-    "an arbiter and watchdogs in place of a power switch": facts(ARBITRATED + WATCHDOG, cib(WEB, **UNFENCED)),
+    "an arbiter and watchdogs in place of a power switch": facts(ARBITRATED + WATCHDOG, pair_cib(WEB, **UNFENCED)),
     "the gateway beside fencing": facts(SETTINGS + GATEWAY),
     "the gateway in one of two heartbeat networks": facts(SETTINGS + GATEWAY.replace("192.0.2.1", "10.0.0.254")),
     "ignore with two_node and fencing": facts(
-        configuration=cib(POWER, WEB, no_quorum_policy="ignore", status=started("power"))
+        configuration=pair_cib(POWER, WEB, no_quorum_policy="ignore", status=started("power"))
     ),
     "two cards in two networks": facts(machine=cards("10.0.0.0/24", "10.0.1.0/24", "eth1")),
     "watchdogs waited for long enough": facts(
-        ARBITRATED + WATCHDOG, cib(WEB, have_watchdog="true", stonith_watchdog_timeout="30s")
+        ARBITRATED + WATCHDOG, pair_cib(WEB, have_watchdog="true", stonith_watchdog_timeout="30s")
     ),
     "a slow device with a long lead": facts(
-        configuration=cib(POWER, WEB, priority_fencing_delay="10s", status=started("power")), tried=TOOK_4_S
+        configuration=pair_cib(POWER, WEB, priority_fencing_delay="10s", status=started("power")), tried=TOOK_4_S
     ),
     "a slow device with a delay of its own": facts(configuration=delayed("n1:6s;n2:0s"), tried=TOOK_4_S),
     "a random delay below that for priorities": facts(
         configuration=delayed("0s", MATTERS, pcmk_delay_max="15s", priority_fencing_delay="30s"), tried=TOOK_4_S
     ),
-    "controllers with a second way": facts(configuration=cib(*CONTROLLERS, POWER), running=None),
+    "controllers with a second way": facts(configuration=pair_cib(*CONTROLLERS, POWER), running=None),
     "one device for all controllers": facts(
-        configuration=cib(
+        configuration=pair_cib(
             device("bmc", "fence_ipmilan", port_as_ip="1", pcmk_host_map="n1:10.9.0.1;n2:10.9.0.2"), POWER
         ),
         running=None,
@@ -269,7 +270,7 @@ SOUND = {
     "a trial on one machine": facts(
         ARBITRATED.replace("10.0.0.", "127.0.0.").replace("192.0.2.9", "127.0.0.9"), running=None
     ),
-    "a quorum disk": facts(NO_ARBITER + DISK + WATCHDOG, cib(POWER, WEB, status=started("power"))),
+    "a quorum disk": facts(NO_ARBITER + DISK + WATCHDOG, pair_cib(POWER, WEB, status=started("power"))),
     "a clock that may be right": facts(running=of_peer(ahead_ms=2500, within_ms=600)),
     "a failure that was mended": facts(tried=tried(n2=Tried(worked_at=NOW - DAY, failed_at=NOW - 2 * DAY))),
     "clones that wait for their neighbours": placed('<rsc_order id="o" first="c1" then="c2"/>', INTERLEAVED),
@@ -279,7 +280,7 @@ SOUND = {
     "clones that are ordered if they change together": placed('<rsc_order id="o" first="c1" then="c2" kind="Optional"/>'),
     "a move that ends by itself": placed(f'<rsc_location id="cli-prefer-web" rsc="web">{UNTIL}</rsc_location>'),
     "a cloned service without monitor": facts(
-        configuration=cib(POWER, f'<clone id="c">{service("web", monitor=False)}</clone>', status=started("power"))
+        configuration=pair_cib(POWER, f'<clone id="c">{service("web", monitor=False)}</clone>', status=started("power"))
     ),
 }
 
@@ -293,7 +294,7 @@ def test_a_sound_cluster_has_no_findings(name: str) -> None:
 
 
 def test_the_worst_stands_first() -> None:
-    given = facts(ONE_PATH, cib(WEB, **UNFENCED), machine=machine("machine", fatal=True), running=None)
+    given = facts(ONE_PATH, pair_cib(WEB, **UNFENCED), machine=machine("machine", fatal=True), running=None)
     severities = [finding.severity for finding in diagnosed(given).findings]
     assert severities == sorted(severities, reverse=True) and severities[0] is B and len(severities) > 2
 
@@ -324,10 +325,10 @@ def test_a_cause_takes_the_place_of_the_silent_path_and_ends_with_it() -> None:
 
 def test_a_device_that_fences_nobody_is_neither_switched_on_nor_tried() -> None:
     useless = device("sbd", "external/sbd")
-    found = diagnosed(facts(configuration=cib(useless, WEB, **UNFENCED))).findings
+    found = diagnosed(facts(configuration=pair_cib(useless, WEB, **UNFENCED))).findings
     (disabled,) = [each for each in found if each.code == "fencing-disabled"]
     assert "crm configure primitive fence-n1 " in disabled.lines[0]
-    names = codes(facts(configuration=cib(useless, WEB, status=started("sbd")), tried={}))
+    names = codes(facts(configuration=pair_cib(useless, WEB, status=started("sbd")), tried={}))
     assert "node-without-device" in names and "fencing-untested" not in names
 
 
@@ -386,18 +387,18 @@ def test_a_node_of_an_earlier_release_has_sent_a_text() -> None:
 @pytest.mark.parametrize("watchdog", [WATCHDOG, ""])
 def test_watchdogs_that_are_waited_for_must_be_said_to_be_there(watchdog: str) -> None:
     """Nobody but the operator knows whether every node has one."""
-    configuration = cib(WEB, have_watchdog="false", stonith_watchdog_timeout="40s")
+    configuration = pair_cib(WEB, have_watchdog="false", stonith_watchdog_timeout="40s")
     (found,) = diagnosed(facts(three() + watchdog, configuration, running=None)).findings
     written = () if watchdog else tuple(WATCHDOG.splitlines())
     assert (found.code, found.lines) == ("no-fencing", (*written, "crm configure property have-watchdog=true"))
-    mended = cib(WEB, have_watchdog="true", stonith_watchdog_timeout="40s")
+    mended = pair_cib(WEB, have_watchdog="true", stonith_watchdog_timeout="40s")
     assert codes(facts(three() + WATCHDOG, mended, running=None)) == []
     (two,) = diagnosed(facts(configuration=configuration)).findings  # each may go on alone: no wait is long enough
     assert "primitive fence-n1" in two.lines[0]
 
 
 def test_a_way_of_fencing_that_an_arbiter_offers_is_proposed_whole() -> None:
-    disk = diagnosed(facts(NO_ARBITER + DISK + WATCHDOG, cib(WEB)))
+    disk = diagnosed(facts(NO_ARBITER + DISK + WATCHDOG, pair_cib(WEB)))
     assert "stonith:fence_quorate_disk" in next(f for f in disk.findings if f.code == "no-fencing").lines[0]
 
 
@@ -415,16 +416,16 @@ def test_lines_for_the_file_can_be_written_into_it() -> None:
 @pytest.mark.parametrize(
     ("configuration", "line"),
     [
-        (cib(device("p", pcmk_host_list="n1")), "DEVICE --set-parameter pcmk_host_list --parameter-value 'NODE ... n2'"),
+        (pair_cib(device("p", "fence_apc", pcmk_host_list="n1")), "DEVICE --set-parameter pcmk_host_list --parameter-value 'NODE ... n2'"),
         (
-            cib(device("p", pcmk_host_list="n1"), have_watchdog="true", stonith_watchdog_timeout="40s"),
+            pair_cib(device("p", "fence_apc", pcmk_host_list="n1"), have_watchdog="true", stonith_watchdog_timeout="40s"),
             "DEVICE --set-parameter pcmk_host_list --parameter-value 'NODE ... n2'",  # two_node does not count on watchdogs
         ),
         (
-            cib(device("p", pcmk_host_map="n1:1;n22:2")),
+            pair_cib(device("p", "fence_apc", pcmk_host_map="n1:1;n22:2")),
             "p --set-parameter pcmk_host_map --parameter-value 'NODE:PORT;...;n2:PORT'",
         ),
-        (cib(POWER, constraints='<rsc_location id="b" rsc="power" node="n1" score="-INFINITY"/>'), "edit"),
+        (pair_cib(POWER, constraints='<rsc_location id="b" rsc="power" node="n1" score="-INFINITY"/>'), "edit"),
     ],
 )
 def test_the_remedy_for_a_node_without_device_follows_from_the_reason(configuration: Cib, line: str) -> None:
@@ -439,7 +440,7 @@ def test_delays_that_are_in_the_way_of_the_head_start_are_taken_out() -> None:
         "crm_resource --resource power --delete-parameter pcmk_delay_base",
         "crm configure property priority-fencing-delay=6s",
     )
-    assert codes(facts(configuration=cib(POWER, priority_fencing_delay="6s", status=started("power")), tried=TOOK_4_S)) == []
+    assert codes(facts(configuration=pair_cib(POWER, priority_fencing_delay="6s", status=started("power")), tried=TOOK_4_S)) == []
 
 
 def test_orders_and_sets_count_towards_the_slowest_stop() -> None:
@@ -448,7 +449,7 @@ def test_orders_and_sets_count_towards_the_slowest_stop() -> None:
         '<rsc_order id="p"><resource_set id="s"><resource_ref id="a"/><resource_ref id="b"/></resource_set></rsc_order>'
     )
     resources = (POWER, lock(stop_ms="25000", lease_ms="40000"), service("a", stop="10s"), service("b", stop="20s"))
-    found = diagnosed(facts(configuration=cib(*resources, constraints=order, status=started("power")))).findings
+    found = diagnosed(facts(configuration=pair_cib(*resources, constraints=order, status=started("power")))).findings
     assert [(each.code, "30 s" in in_words(each.what)) for each in found] == [("lock-lease-short", True)]
 
 
@@ -471,11 +472,11 @@ def remedies(code: str, about: Facts) -> list[tuple[str, tuple[str, ...]]]:
 
 
 def test_a_remedy_changes_the_option_under_the_name_that_counts() -> None:
-    older = facts(configuration=cib(POWER, WEB, stonith_enabled="false", status=started("power")))
-    newer = facts(configuration=cib(POWER, WEB, fencing_enabled="false", status=started("power")))
+    older = facts(configuration=pair_cib(POWER, WEB, stonith_enabled="false", status=started("power")))
+    newer = facts(configuration=pair_cib(POWER, WEB, fencing_enabled="false", status=started("power")))
     assert remedies("fencing-disabled", older)[0][1] == ("crm configure property stonith-enabled=true",)
     assert remedies("fencing-disabled", newer)[0][1] == ("crm configure property fencing-enabled=true",)
-    wait = facts(ARBITRATED + WATCHDOG, cib(POWER, have_watchdog="true", fencing_watchdog_timeout="10s"))
+    wait = facts(ARBITRATED + WATCHDOG, pair_cib(POWER, have_watchdog="true", fencing_watchdog_timeout="10s"))
     assert remedies("watchdog-wait-short", wait)[0][1][0].startswith("crm configure property fencing-watchdog-timeout=")
 
 
@@ -486,7 +487,7 @@ def test_a_fence_device_that_is_just_starting_is_no_finding() -> None:
     def found(*records: str) -> list[str]:
         history = f'<lrm id="1"><lrm_resources><lrm_resource id="power">{"".join(records)}</lrm_resource></lrm_resources></lrm>'
         state = f'<node_state id="1" uname="n1">{history}</node_state>'
-        seen = facts(configuration=cib(POWER, WEB, status=state), running=running(quorate=True))
+        seen = facts(configuration=pair_cib(POWER, WEB, status=state), running=running(quorate=True))
         return [each.code for each in diagnosed(seen).findings if each.code == "device-stopped"]
 
     assert (found(), found(begun), found(begun, failed)) == (["device-stopped"], [], ["device-stopped"])
@@ -494,7 +495,7 @@ def test_a_fence_device_that_is_just_starting_is_no_finding() -> None:
 
 def test_what_is_down_now_stands_before_what_could_be_safer() -> None:
     lost = Waiting(code="fencing", text="n2 is alive, but not in the cluster. Look at the firewalls")
-    found = diagnosed(facts(configuration=cib(WEB), running=running(waiting=(lost,)))).findings
+    found = diagnosed(facts(configuration=pair_cib(WEB), running=running(waiting=(lost,)))).findings
     assert [each.code for each in found][:2] == ["waiting", "no-fencing"]
 
 
@@ -522,7 +523,7 @@ def test_two_nodes_without_any_defence_are_told_what_is_not_started() -> None:
     found = {
         word: next(
             in_words(finding.what)
-            for finding in examine(facts(configuration=cib(WEB, two_nodes_without_defence=word, **UNFENCED))).findings
+            for finding in examine(facts(configuration=pair_cib(WEB, two_nodes_without_defence=word, **UNFENCED))).findings
             if finding.code == "fencing-disabled"
         )
         for word in ("refused", "accepted")

@@ -13,7 +13,7 @@ from quorate.core.doctor import Card, Problem
 from quorate.model.settings import Settings
 from quorate.model.words import in_words
 from quorate.tools.firewall import problems as firewall
-from tests.unit.first_settings import first_settings
+from tests import build
 
 CARDS = {"10.0.0.1": Card(interface="eth0", network="10.0.0.0/24", carrier="eth0")}
 UFW = """*filter
@@ -46,7 +46,7 @@ OWN = """table inet filter {
 
 
 def found(answers: Mapping[str, str], head: str = "") -> list[Problem]:
-    settings = Settings.parse_bytes(first_settings(head).encode(), "quorate.toml")
+    settings = Settings.parse_bytes(build.settings_toml(head).encode(), "quorate.toml")
     return list(firewall.problems(settings, CARDS, lambda name, *_: answers.get(name, "")))
 
 

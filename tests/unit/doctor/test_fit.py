@@ -7,7 +7,7 @@ from quorate.core.doctor.fit import Crowded, crowded
 from quorate.model.state.usage import NodeUsage, ServiceUsage
 from quorate.model.words import in_words
 
-from .states import APP, NOW, POWER, State, cluster, history, primitive, ran, up
+from .states import APP, NOW, POWER, State, cluster, history, ran, resource, up
 
 GIB = 1024
 
@@ -22,7 +22,7 @@ def found(state: State, *usage: NodeUsage) -> list[tuple[str, str, str, str, tup
     return [(each.lost, each.node, each.needs, each.has, each.services) for each in crowded(state.cib, NOW, usage)]
 
 
-TWO = cluster(up("power", "app"), up("db"), size=2, resources=APP + primitive("db") + POWER)
+TWO = cluster(up("power", "app"), up("db"), size=2, resources=APP + resource("db") + POWER)
 
 
 def test_two_services_that_do_not_fit_on_one_node() -> None:
@@ -40,10 +40,10 @@ def test_the_verdict_says_it_before_it_happens() -> None:
 def test_only_where_the_scheduler_would_start_it() -> None:
     """n2 has no room, but the service goes to n3, which runs less."""
     away = '<rsc_location id="far" rsc="app" node="n2" score="-INFINITY"/>'
-    state = cluster(up("power", "app"), up("db"), resources=APP + primitive("db") + POWER, constraints=away)
+    state = cluster(up("power", "app"), up("db"), resources=APP + resource("db") + POWER, constraints=away)
     usage = node("n1", app=30), node("n2", db=37), node("n3", total=128)
     assert found(state, *usage) == []
-    assert found(cluster(up("power", "app"), up("db"), size=2, resources=APP + primitive("db") + POWER), *usage[:2]) != []
+    assert found(cluster(up("power", "app"), up("db"), size=2, resources=APP + resource("db") + POWER), *usage[:2]) != []
 
 
 def test_what_a_service_needed_on_another_node_counts_too() -> None:
@@ -59,12 +59,12 @@ def test_without_measurements_nothing_is_said() -> None:
 
 
 def test_a_service_that_runs_on_both_nodes_does_not_move() -> None:
-    state = cluster(up("power", "ping"), up("ping"), size=2, resources=f'<clone id="c">{primitive("ping")}</clone>' + POWER)
+    state = cluster(up("power", "ping"), up("ping"), size=2, resources=f'<clone id="c">{resource("ping")}</clone>' + POWER)
     assert found(state, node("n1", total=8, ping=5), node("n2", total=8, ping=5)) == []
 
 
 def test_a_stopped_service_needs_nothing() -> None:
-    resources = primitive("app", target_role="Stopped") + primitive("db") + POWER
+    resources = resource("app", target_role="Stopped") + resource("db") + POWER
     state = cluster(history("app", ran("app", "stop")) + up("power"), up("db"), size=2, resources=resources)
     assert found(state, node("n1", app=60), node("n2", db=37)) == []
 

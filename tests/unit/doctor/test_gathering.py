@@ -20,7 +20,7 @@ from quorate.tools.doctor import cards, gathering
 from quorate.tools.doctor.stored import read_configuration
 from quorate.tools.installation import accounts
 
-from .clusters import POWER, SETTINGS, WEB, cib
+from .clusters import POWER, SETTINGS, WEB, pair_cib
 
 Run = Callable[..., tuple[int, str, str]]
 
@@ -80,7 +80,7 @@ def test_a_stored_configuration_is_read_with_its_journal_and_nothing_is_changed(
     assert read_configuration(tmp_path / "cib") is None
     storage = Storage(tmp_path / "cib")
     storage.load()
-    storage.save_state(3, Position(3, 7), cib(POWER).serialize())
+    storage.save_state(3, Position(3, 7), pair_cib(POWER).serialize())
     storage.append([(Position(3, 8), change(f"<resources>{WEB}</resources>".encode()))])
     storage.close()
     files = {path: path.read_bytes() for path in (tmp_path / "cib").iterdir()}
@@ -92,8 +92,8 @@ def test_a_stored_configuration_is_read_with_its_journal_and_nothing_is_changed(
 def test_a_damaged_generation_is_passed_over(tmp_path: Path) -> None:
     storage = Storage(tmp_path)
     storage.load()
-    storage.save_state(3, Position(3, 7), cib(POWER).serialize())
-    storage.save_state(3, Position(3, 8), cib(POWER, WEB).serialize())
+    storage.save_state(3, Position(3, 7), pair_cib(POWER).serialize())
+    storage.save_state(3, Position(3, 8), pair_cib(POWER, WEB).serialize())
     storage.close()
     newest = max(tmp_path.glob("cib-*.xml"), key=lambda path: int(path.stem[4:]))
     newest.write_bytes(newest.read_bytes()[:100])
@@ -126,7 +126,7 @@ def test_commands_are_printed_as_they_are_typed(home: Path, quorate: Run) -> Non
 
 def test_a_given_configuration_is_judged(home: Path, quorate: Run) -> None:
     assert quorate("keygen")[0] == 0
-    (home / "good.xml").write_bytes(cib(POWER, WEB).serialize())
+    (home / "good.xml").write_bytes(pair_cib(POWER, WEB).serialize())
     (home / "bad.xml").write_bytes(b"<cib>")
     code, out, _ = quorate("doctor", "--cib", str(home / "good.xml"))
     assert code == 1 and "fencing-untested" in out and "stonith_admin --reboot n1" in out
@@ -143,7 +143,7 @@ def test_a_given_configuration_is_judged(home: Path, quorate: Run) -> None:
 
 def test_what_is_too_large_for_a_cluster_is_not_read(home: Path, quorate: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(invocation, "INPUT_BYTES_MAX", 100)
-    (home / "good.xml").write_bytes(cib(POWER, WEB).serialize())
+    (home / "good.xml").write_bytes(pair_cib(POWER, WEB).serialize())
     code, _, err = quorate("doctor", "--cib", str(home / "good.xml"))
     assert code == 3 and err == f"error: {home / 'good.xml'} is larger than 0 MiB\n"
 
@@ -226,7 +226,7 @@ def test_what_only_root_may_see_is_no_fault_of_the_node(
     quorate("keygen")
     refused = Problem(fatal=True, place="/etc/quorate/authkey", said=say("keys.unread", error="Permission denied"), is_refused=True)
     monkeypatch.setattr(gathering, "examine_machine", lambda settings: [refused])
-    (home / "good.xml").write_bytes(cib(POWER, WEB).serialize())
+    (home / "good.xml").write_bytes(pair_cib(POWER, WEB).serialize())
     monkeypatch.setattr(os, "geteuid", lambda: 0)
     assert quorate("doctor", "--cib", str(home / "good.xml"))[0] == 2
     monkeypatch.setattr(os, "geteuid", lambda: 1000)

@@ -6,7 +6,7 @@ import pytest
 
 from quorate.core.doctor import services
 
-from .clusters import POWER, cib, facts, service, started
+from .clusters import POWER, facts, pair_cib, service, started
 
 ROLE = 'role="Promoted" name="monitor"'
 
@@ -28,5 +28,5 @@ def promotable(inner: str) -> str:
     ],
 )
 def test_a_promoted_instance_needs_a_monitor_of_its_own(resource: str, lines: tuple[str, ...]) -> None:
-    found = services.findings(facts(configuration=cib(POWER, resource, status=started("power"))))
+    found = services.findings(facts(configuration=pair_cib(POWER, resource, status=started("power"))))
     assert [finding.lines for finding in found if finding.code == "no-monitor"] == ([lines] if lines else [])

@@ -9,7 +9,7 @@ import pytest
 from quorate.core.doctor import next_loss
 from quorate.core.scheduler.working_set import Node
 
-from .states import NOW, cluster, primitive, up
+from .states import NOW, cluster, resource, up
 
 
 def test_each_service_is_looked_at_once_though_many_ways_lead_to_it(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -19,7 +19,7 @@ def test_each_service_is_looked_at_once_though_many_ways_lead_to_it(monkeypatch:
     pairs = [pair for one, other in pairwise(levels) for pair in product(one, other)]
     constraints = [f'<rsc_colocation id="{a}-{b}" rsc="{a}" with-rsc="{b}" score="INFINITY"/>' for a, b in pairs]
     constraints.append(f'<rsc_location id="l" rsc="{names[-1]}" node="n2" score="-INFINITY"/>')
-    found = cluster(up(*names), resources="".join(map(primitive, names)), constraints="".join(constraints), size=2)
+    found = cluster(up(*names), resources="".join(map(resource, names)), constraints="".join(constraints), size=2)
     ws = next_loss.constrained(found.cib, NOW)
     looks: list[str] = []
     see = next_loss.node_available

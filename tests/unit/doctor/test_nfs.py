@@ -9,9 +9,9 @@ from quorate.model.cib import Cib
 from quorate.tools.storage.wanted import Export
 from tests.unit.storage_sets.configuration import with_set
 
-from .clusters import POWER, WEB, cib, diagnosed, facts, started
+from .clusters import POWER, WEB, diagnosed, facts, pair_cib, started
 
-BARE = cib(POWER, WEB, status=started("power"))
+BARE = pair_cib(POWER, WEB, status=started("power"))
 
 
 def found(configuration: Cib) -> list[tuple[Severity, tuple[str, ...]]]:

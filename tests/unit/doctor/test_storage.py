@@ -13,10 +13,10 @@ from quorate.model.cib import Cib
 from quorate.tools.doctor.storage_files import has_sets, is_admitted, problems
 from tests.unit.storage_sets.configuration import with_set
 
-from .clusters import POWER, WEB, cib, diagnosed, facts, started
+from .clusters import POWER, WEB, diagnosed, facts, pair_cib, started
 
 NODES = ("n1", "n2")
-BARE = cib(POWER, WEB, status=started("power"))
+BARE = pair_cib(POWER, WEB, status=started("power"))
 
 
 def storage(changes: dict[str, str] | None = None, *, without: tuple[str, ...] = ()) -> Cib:

@@ -35,9 +35,9 @@ from .states import (
     failed,
     fence,
     history,
-    primitive,
     promoted,
     ran,
+    resource,
     up,
 )
 
@@ -77,9 +77,9 @@ MATRIX: dict[str, Row] = {
     "all is well": (cluster(ALL_UP), {}, "well"),
     "nothing is configured": (cluster(resources=""), {}, "nothing-unfenced"),
     "somebody has stopped the only service": (
-        cluster(up("power"), resources=primitive("app", target_role="Stopped") + POWER), {}, "none-wanted"),
+        cluster(up("power"), resources=resource("app", target_role="Stopped") + POWER), {}, "none-wanted"),
     "the last member of a group is disabled": (
-        cluster(up("power", "ip"), resources=WEB.replace(primitive("server"), primitive("server", target_role="Stopped")) + POWER), {},
+        cluster(up("power", "ip"), resources=WEB.replace(resource("server"), resource("server", target_role="Stopped")) + POWER), {},
         "in-part"),
     # ---- a service is down
     "the server of a group starts nowhere": (cluster(up("power", "ip"), fails={"server": EVERYWHERE}), {}, "down-part"),
@@ -132,7 +132,7 @@ MATRIX: dict[str, Row] = {
         "next-unhealthy"),
     "it is configured for one node": (cluster(ONE_UP, constraints=kept_from("n2", "n3", id="no"), **ONE), {}, "next-configured"),
     "it runs with what has failed on the others": (
-        cluster(up("power", "app", "disk"), fails={"disk": (2, 3)}, resources=APP + primitive("disk") + POWER, constraints=WITH_DISK), {},
+        cluster(up("power", "app", "disk"), fails={"disk": (2, 3)}, resources=APP + resource("disk") + POWER, constraints=WITH_DISK), {},
         "next-failed"),
     "two of two services must be apart": (
         cluster(ALL_UP, up("app"), size=2, resources=APP + WEB + POWER, constraints=APART), {}, "next-apart"),
@@ -148,7 +148,7 @@ MATRIX: dict[str, Row] = {
     "one is off, the other in standby": (cluster(ALL_UP, standby=(2,), away={3: "down"}), {}, "next-quorum next-resting"),
     "one more lost node costs the quorum": (cluster(ALL_UP, away={3: "down"}), {}, "next-quorum"),
     "the cluster is in maintenance": (cluster(ALL_UP, maintenance_mode="true"), {}, "unwatched"),
-    "nobody watches one service": (cluster(ONE_UP, resources=primitive("app", is_managed="false") + POWER), {}, "unmanaged"),
+    "nobody watches one service": (cluster(ONE_UP, resources=resource("app", is_managed="false") + POWER), {}, "unmanaged"),
     # ---- the rest
     "one instance of a clone has failed": (
         cluster(up("power", "ping"), up("ping"), fails={"ping": (3,)}, resources=PING + POWER), {}, "partly"),
@@ -215,7 +215,7 @@ def test_what_an_agent_has_written_ends_with_one_full_stop() -> None:
 def test_a_node_in_maintenance_goes_on_serving() -> None:
     """So it is not said that all services run on the other one."""
     rests = b'<instance_attributes id="m"><nvpair id="m-m" name="maintenance" value="true"/></instance_attributes>'
-    state = cluster(ONE_UP, up("other"), size=2, resources=APP + primitive("other") + POWER)
+    state = cluster(ONE_UP, up("other"), size=2, resources=APP + resource("other") + POWER)
     node = b'<node id="2" uname="n2"'
     cib = Cib.parse(state.cib.serialize().replace(node + b"/>", node + b">" + rests + b"</node>"))
     assert [in_words(point.said) for point in verdict(cib, NOW, state.reply())] == [
@@ -233,7 +233,7 @@ def test_who_may_read_only_the_configuration_is_not_told_that_all_is_down() -> N
 
 
 def test_nobody_is_told_to_manage_what_is_blocked() -> None:
-    state = cluster(ONE_UP, up("app"), resources=primitive("app", multiple_active="block") + POWER)
+    state = cluster(ONE_UP, up("app"), resources=resource("app", multiple_active="block") + POWER)
     assert [point.code for point in verdict(state.cib, NOW, state.reply())] == ["found-twice"]
 
 
@@ -244,7 +244,7 @@ def test_nobody_is_told_to_manage_what_is_blocked() -> None:
     ({"is_managed": "false"}, "The cluster does nothing about it, because app is not managed: end one by hand"),
 ])  # fmt: skip
 def test_of_two_copies_it_is_said_who_ends_them(meta: dict[str, str], step: str) -> None:
-    state = cluster(ONE_UP, up("app"), resources=primitive("app", **meta) + POWER)
+    state = cluster(ONE_UP, up("app"), resources=resource("app", **meta) + POWER)
     assert in_words(verdict(state.cib, NOW, state.reply())[0].step).startswith(step)
 
 
@@ -269,7 +269,7 @@ def test_who_is_not_heard_is_named(dead: tuple[str, ...], said: str) -> None:
 def test_after_a_cleanup_a_service_may_move_at_once() -> None:
     """As it is said beside the command: to a node that has less to do, where nothing keeps it."""
     def places(**more: Any) -> set[str]:
-        state = cluster(up("power", "app", "disk"), resources=APP + primitive("disk") + POWER, **more)
+        state = cluster(up("power", "app", "disk"), resources=APP + resource("disk") + POWER, **more)
         cib = Cib.parse(state.cib.serialize().replace(b'name="resource-stickiness" value="100"', b'name="resource-stickiness" value="0"'))
         found = schedule(cib.root, NOW).working_set
         assert found is not None
@@ -280,7 +280,7 @@ def test_after_a_cleanup_a_service_may_move_at_once() -> None:
 
 
 def test_remote_nodes_count_as_nodes() -> None:
-    far = primitive("far", 'class="ocf" provider="pacemaker" type="remote"')
+    far = resource("far", "ocf:pacemaker:remote")
     state = cluster(ONE_UP, resources=APP + far + POWER)  # nobody is connected to it
     assert [in_words(point.said) for point in verdict(state.cib, NOW, state.reply())] == ["far is lost. All services run"]
 

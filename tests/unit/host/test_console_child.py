@@ -18,7 +18,7 @@ from quorate.host.supervisor.notify import Notifier
 from quorate.model.arbiters import COMING, Arbiter
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import Agreed
-from tests.unit.first_settings import first_settings
+from tests import build
 
 TABLE = '[console]\nlisten = "127.0.0.1:7480"\n'
 
@@ -27,7 +27,7 @@ TABLE = '[console]\nlisten = "127.0.0.1:7480"\n'
 def config(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.delenv("QUORATE_RUN", raising=False)
     path = tmp_path / "quorate.toml"
-    path.write_text(first_settings(f'state_dir = "{tmp_path}"\nrun_dir = "{tmp_path}"\n'))
+    path.write_text(build.settings_toml(f'state_dir = "{tmp_path}"\nrun_dir = "{tmp_path}"\n'))
     return path
 
 
@@ -57,7 +57,7 @@ def test_only_the_table_starts_it_and_a_change_counts_at_once(config: Path) -> N
 
 def test_a_quorum_disk_does_not_mind(tmp_path: Path) -> None:
     disk = '[[arbiters]]\nname = "d"\nkind = "disk"\noptions = { device = "/dev/null" }\n'
-    with_it, without = (Settings.parse(first_settings() + disk + table, "f") for table in (TABLE, ""))
+    with_it, without = (Settings.parse(build.settings_toml() + disk + table, "f") for table in (TABLE, ""))
     held = [{child.name: child.held for child in children_of(chosen, tmp_path)}["disk-d"] for chosen in (with_it, without)]
     assert held[0] == held[1]
 

@@ -21,10 +21,10 @@ from quorate.model.entries import Position
 from quorate.model.ids import MILLISECOND, ViewId
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
-from tests.unit.first_settings import first_settings
+from tests import build
 from tests.waiting import PATIENCE_SECONDS
 
-SETTINGS = first_settings(
+SETTINGS = build.settings_toml(
     """
 key_file = "{0}/authkey"
 state_dir = "{0}/state"

@@ -7,7 +7,7 @@ import pytest
 from quorate.host.log import Log
 from quorate.host.places import load_settings, make_places, places
 from quorate.host.supervisor.engine_switch import UNAGREED_NS, EngineSwitch, Wanted, want
-from tests.unit.first_settings import first_settings
+from tests import build
 
 SETTINGS = """
 key_file = "{0}/authkey"
@@ -20,7 +20,7 @@ run_dir = "{0}/run"
 def config(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.delenv("QUORATE_RUN", raising=False)
     path = tmp_path / "quorate.toml"
-    path.write_text(first_settings(SETTINGS, nodes=1, network="127.0.0").format(tmp_path))
+    path.write_text(build.settings_toml(SETTINGS, nodes=1, network="127.0.0").format(tmp_path))
     make_places(places(load_settings(path)))
     return path
 

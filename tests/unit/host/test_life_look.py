@@ -13,7 +13,7 @@ from quorate.model.engine import group
 from quorate.model.ids import NodeId, ViewId
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
-from tests.unit.first_settings import first_settings
+from tests import build
 
 CABLE = """
 [[links]]
@@ -29,7 +29,7 @@ class LifeLookRig:
         self.answering: set[str] = set()
         self.asked: list[str] = []
         self.now = 10**12
-        self.settings = Settings.parse(first_settings() + CABLE, "quorate.toml")
+        self.settings = Settings.parse(build.settings_toml() + CABLE, "quorate.toml")
         self.look = LifeLook(self.settings, self._post, self._ask, lambda: self.now)
 
     def _post(self, event: ev.Event) -> None:

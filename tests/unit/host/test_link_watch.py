@@ -14,10 +14,10 @@ from quorate.host.probes import ProbeError, interface, neighbour
 from quorate.model.engine import group
 from quorate.model.ids import SECOND, NodeId
 from quorate.model.settings import Settings
-from tests.unit.first_settings import first_settings
+from tests import build
 from tests.waiting import come
 
-TEXT = first_settings() + """
+TEXT = build.settings_toml() + """
 [[links]]
 name = "cable"
 kind = "serial"

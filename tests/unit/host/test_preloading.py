@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 from quorate.host.supervisor import preloading
-from tests.unit.first_settings import first_settings
+from tests import build
 from tests.waiting import PATIENCE_SECONDS
 
 # The tool server, as the supervisor forks it, until it listens. Prints what it has imported itself.
@@ -36,7 +36,7 @@ server.run({}, run)
 
 
 def test_the_tool_server_imports_nothing_itself(tmp_path: Path) -> None:
-    (tmp_path / "quorate.toml").write_text(first_settings(f'state_dir = "{tmp_path}"\nrun_dir = "{tmp_path}"\n'))
+    (tmp_path / "quorate.toml").write_text(build.settings_toml(f'state_dir = "{tmp_path}"\nrun_dir = "{tmp_path}"\n'))
     done = subprocess.run(
         [sys.executable, "-c", SERVER, str(tmp_path)], capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False
     )

@@ -21,7 +21,7 @@ from quorate.host.supervisor import handover, reloading, trial
 from quorate.host.supervisor.child import Child
 from quorate.host.supervisor.replacement import Replacement
 from quorate.model.entries import Position
-from tests.unit.first_settings import first_settings
+from tests import build
 from tests.waiting import PATIENCE_SECONDS, until
 
 SETTINGS = """
@@ -38,7 +38,7 @@ def config(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Of a node whose supervisor can be reloaded: this process."""
     monkeypatch.delenv("QUORATE_RUN", raising=False)
     path = tmp_path / "quorate.toml"
-    path.write_text(first_settings(SETTINGS, nodes=1, network="127.0.0").format(tmp_path))
+    path.write_text(build.settings_toml(SETTINGS, nodes=1, network="127.0.0").format(tmp_path))
     subprocess.run([sys.executable, "-m", "quorate.command", "keygen", str(tmp_path / "authkey")], check=True, capture_output=True)
     where = places.places(places.load_settings(path))
     places.make_places(where)

@@ -12,10 +12,10 @@ from pathlib import Path
 import pytest
 
 from quorate.host.supervisor import supervisor
-from tests.unit.first_settings import first_settings
+from tests import build
 from tests.waiting import PATIENCE_SECONDS, until
 
-SETTINGS = first_settings(
+SETTINGS = build.settings_toml(
     """
 key_file = "{0}/authkey"
 state_dir = "{0}/state"

@@ -8,11 +8,11 @@ from pathlib import Path
 
 from quorate.host.supervisor import preloading
 from quorate.model.settings import Settings
-from tests.unit.first_settings import first_settings
+from tests import build
 from tests.waiting import PATIENCE_SECONDS
 
 SETTINGS = (
-    first_settings("", nodes=2, network="127.0.0")
+    build.settings_toml("", nodes=2, network="127.0.0")
     + """
 [[arbiters]]
 name = "gateway"

@@ -26,10 +26,10 @@ from quorate.model.sentences import Sentence, halves
 from quorate.model.settings import Settings
 from quorate.model.watchdog_driver import Driver, problem_of_stopping, problem_of_time
 from quorate.tools.setup import check
-from tests.unit.first_settings import first_settings
+from tests import build
 from tests.waiting import PATIENCE_SECONDS, until
 
-SETTINGS = first_settings(
+SETTINGS = build.settings_toml(
     """
 key_file = "{0}/authkey"
 state_dir = "{0}/state"

@@ -12,7 +12,8 @@ from quorate.model.messages import protocol
 from quorate.model.secrets import SECRET_NAMES, names_a_secret
 from quorate.tools import cli
 from quorate.tools.invocation import captured
-from tests.recipes import HARM, PROMISED, READER, history, options, primitive, reader, recipes, record, transient
+from tests.build import primitive
+from tests.recipes import HARM, PROMISED, READER, history, options, reader, recipes, record, transient
 
 from .test_requests import Alone
 
@@ -50,7 +51,7 @@ def lists(tmp_path_factory: pytest.TempPathFactory) -> str:
 
 
 SWITCH = options('<nvpair id="e" name="enable-acl" value="true"/><nvpair id="s" name="stonith-enabled" value="false"/>')
-RESOURCES = f"""<resources>{primitive("web")}{primitive("db")}{primitive("power", 'class="stonith" type="fence_x"')}</resources>"""
+RESOURCES = f"""<resources>{primitive("web")}{primitive("db")}{primitive("power", agent="stonith:fence_x")}</resources>"""
 
 
 @pytest.fixture

@@ -18,13 +18,13 @@ from quorate.simulation.group_changes import ChangingCluster, agreed
 ME = NodeId(1)
 
 
-def settings(nodes: tuple[int, ...] = (1, 2, 3), token_ms: int = 1000, epoch: int = 1, **networks: str) -> EngineConfiguration:
+def configuration(nodes: tuple[int, ...] = (1, 2, 3), token_ms: int = 1000, epoch: int = 1, **networks: str) -> EngineConfiguration:
     links = {int(name[1:]): network for name, network in networks.items()} or {0: "blue"}
     return configuration_of(agreed(nodes, links, token_ms, epoch), ME)
 
 
 def test_meanwhile_it_works_by_all_nodes_and_links_of_both() -> None:
-    union = both(settings((1, 2), _0="blue", _1="green"), settings((1, 3), _1="red", _2="blue", epoch=2))
+    union = both(configuration((1, 2), _0="blue", _1="green"), configuration((1, 3), _1="red", _2="blue", epoch=2))
     assert [node.id for node in union.nodes] == [1, 3, 2] and union.leaving == (2,)
     assert [(link.number, link.is_leaving) for link in union.links] == [(1, False), (2, False), (0, True)]
     assert [peer for peer, _ in union.links[0].peers] == [3, 2]
@@ -32,8 +32,8 @@ def test_meanwhile_it_works_by_all_nodes_and_links_of_both() -> None:
 
 @pytest.mark.parametrize(("former", "following"), [(1000, 4000), (4000, 1000)])
 def test_the_beat_is_the_faster_and_the_patience_the_longer_until_all_have_it(former: int, following: int) -> None:
-    changeover = Changeover(settings(token_ms=former))
-    changeover.begin(settings(token_ms=following, epoch=2), 0)
+    changeover = Changeover(configuration(token_ms=former))
+    changeover.begin(configuration(token_ms=following, epoch=2), 0)
     assert changeover.present.token_ms == 4000 and changeover.present.beat_ns == SECOND // 10
     assert not changeover.proceed((NodeId(2),), (), 9 * SECOND)
     assert not changeover.proceed((), (), 10 * SECOND)
@@ -43,27 +43,27 @@ def test_the_beat_is_the_faster_and_the_patience_the_longer_until_all_have_it(fo
 
 @pytest.mark.parametrize(("former", "following", "meanwhile"), [(250, 400, 400), (400, 250, 400), (0, 250, 0), (250, 0, 0)])
 def test_the_token_adapts_meanwhile_only_as_far_as_both_allow(former: int, following: int, meanwhile: int) -> None:
-    first, second = (configuration_of(msgspec.structs.replace(settings().agreed, token_min_ms=ms), ME) for ms in (former, following))
+    first, second = (configuration_of(msgspec.structs.replace(configuration().agreed, token_min_ms=ms), ME) for ms in (former, following))
     changeover = Changeover(first)
     changeover.begin(second, 0)
     assert not changeover.is_over and changeover.present.token_min_ms == meanwhile
 
 
 def test_what_is_no_business_of_an_engine_is_no_change() -> None:
-    present = settings()
+    present = configuration()
     assert changed(present, msgspec.structs.replace(present.agreed, identity="other", watchdog_ms=15_000)) == present
 
 
 def test_a_change_during_another_goes_on_from_both() -> None:
-    changeover = Changeover(settings(_0="blue"))
-    changeover.begin(settings(_1="green", epoch=2), 0)
-    changeover.begin(settings(_2="red", epoch=3), 1)
+    changeover = Changeover(configuration(_0="blue"))
+    changeover.begin(configuration(_1="green", epoch=2), 0)
+    changeover.begin(configuration(_2="red", epoch=3), 1)
     assert {link.number for link in changeover.present.links} == {0, 1, 2}
 
 
 def test_a_removed_node_is_known_until_no_view_has_it() -> None:
-    changeover = Changeover(settings())
-    changeover.begin(settings((1, 2), epoch=2), 0)
+    changeover = Changeover(configuration())
+    changeover.begin(configuration((1, 2), epoch=2), 0)
     changeover.proceed((), (1, 2, 3), 0)
     assert changeover.proceed((), (1, 2, 3), SECOND)
     assert changeover.present.leaving == (3,) and [peer for peer, _ in changeover.present.links[0].peers] == [2]
@@ -72,19 +72,19 @@ def test_a_removed_node_is_known_until_no_view_has_it() -> None:
 
 
 def test_settings_that_change_nothing_here_are_taken_at_once() -> None:
-    changeover = Changeover(settings())
-    changeover.begin(settings(epoch=7), 0)
+    changeover = Changeover(configuration())
+    changeover.begin(configuration(epoch=7), 0)
     assert changeover.is_over and changeover.present.epoch == 7
 
 
 def test_it_is_said_once_that_somebody_is_late() -> None:
-    changeover = Changeover(settings())
-    changeover.begin(settings(_0="green", epoch=2), 0)
+    changeover = Changeover(configuration())
+    changeover.begin(configuration(_0="green", epoch=2), 0)
     assert [changeover.is_late(second * SECOND) for second in (1, 11, 12)] == [False, True, False]
 
 
 def test_what_a_running_engine_cannot_take() -> None:
-    present = settings()
+    present = configuration()
     with pytest.raises(NotForThisNode, match="not in these settings"):
         changed(present, agreed((2, 3), {0: "blue"}, 1000, 2))
     other = msgspec.structs.replace(agreed((1, 2), {0: "blue"}, 1000, 2), cluster="another")
@@ -108,7 +108,7 @@ def test_a_serial_line_that_does_not_end_here_is_none_of_ours() -> None:
 
 
 def test_what_a_node_with_other_settings_sends_is_told_when_it_lasts() -> None:
-    engine = HeartbeatEngine(settings())
+    engine = HeartbeatEngine(configuration())
     engine.handle(Started(incarnation=1, counter_floor=0), 0)
     engine.handle(ManagerRequest(request=group.Join(incarnation=5)), 0)
     trouble = LinkTrouble(code="unknown-node", peer=None, link="link0")

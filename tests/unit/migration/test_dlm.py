@@ -6,13 +6,12 @@ import pytest
 
 from quorate.model.cib import parse_fragment, unsupported
 from quorate.model.words import in_words
+from tests.build import parameters, primitive
 from tests.unit.manager.test_requests import Alone, change
 
 
-def resource(agent: str, **parameters: str) -> bytes:
-    pairs = "".join(f'<nvpair id="p-{name}" name="{name}" value="{value}"/>' for name, value in parameters.items())
-    given = f'<instance_attributes id="p">{pairs}</instance_attributes>'
-    return f'<resources><primitive id="it" class="ocf" provider="heartbeat" type="{agent}">{given}</primitive></resources>'.encode()
+def resource(agent: str, **values: str) -> bytes:
+    return f"<resources>{primitive('it', parameters('p', **values), f'ocf:heartbeat:{agent}')}</resources>".encode()
 
 
 @pytest.mark.parametrize(

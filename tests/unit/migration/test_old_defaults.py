@@ -12,6 +12,7 @@ from quorate.model.migration.members import Member
 from quorate.model.migration.old_defaults import old_defaults, old_sets
 from quorate.tools import cli
 from quorate.tools.invocation import captured
+from tests import build
 
 OPTIONS = {
     "default-resource-stickiness": "100",
@@ -27,12 +28,7 @@ MEMBERS = (Member(name="n1", id=1, former_id="1", votes=1, addresses={}),)
 
 
 def document(schema: str = "pacemaker-2.0", defaults: str = "", **options: str) -> Cib:
-    pairs = "".join(f'<nvpair id="o-{name}" name="{name}" value="{value}"/>' for name, value in (options or OPTIONS).items())
-    return Cib.parse(
-        f'<cib validate-with="{schema}" admin_epoch="0" epoch="1" num_updates="0"><configuration><crm_config>'
-        f'<cluster_property_set id="o">{pairs}</cluster_property_set></crm_config><nodes><node id="1" uname="n1"/></nodes>'
-        f"<resources/><constraints/>{defaults}</configuration><status/></cib>".encode()
-    )
+    return build.cib(options=options or OPTIONS, nodes=1, sections=defaults, header=build.VALIDATED | {"validate-with": schema})
 
 
 def written(cib: Cib) -> dict[str, dict[str, str]]:

@@ -13,17 +13,16 @@ from quorate.host import clock, places
 from quorate.host.arbiters.tls import TlsError
 from quorate.host.secrets import SecretStore
 from quorate.host.web.certificate import make
-from quorate.model.settings import Settings
 from quorate.model.state.console import AUTHORITY_FILE, BOOK, CERTIFICATE, Book, Closed, Token
 from quorate.peer_requests import console as courier_console
 from quorate.peer_requests.console import ConsoleFiles
-from tests.unit.first_settings import first_settings
+from tests import build
 
 
 class Node:
     def __init__(self, directory: Path, table: str = 'listen = "0.0.0.0:7480"\n') -> None:
         head = f'state_dir = "{directory}"\nrun_dir = "{directory}"\n[console]\n{table}'
-        self.chosen = Settings.parse(first_settings(head), "quorate.toml")
+        self.chosen = build.settings(head)
         directory.mkdir(exist_ok=True)
         self.store = SecretStore(directory / "secrets")
         self.place = directory / "console"

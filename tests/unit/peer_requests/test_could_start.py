@@ -18,7 +18,7 @@ from quorate.model.readiness import CouldStart, Look, Readiness, decode_readines
 from quorate.peer_requests import readiness
 from quorate.peer_requests.work import Worker
 from quorate.tools.failure import CommandFailed
-from tests.unit.doctor.clusters import NOW, POWER, cib, started
+from tests.unit.doctor.clusters import NOW, POWER, pair_cib, started
 from tests.unit.peer_requests.test_work import FILE
 
 pytestmark = pytest.mark.namespaces
@@ -33,7 +33,7 @@ def told() -> StatusReply:
         NodeFacts(id=n, name=f"n{n}", in_view=True, manager=True, synced=True, boot_id="", feature_set="", votes=1, knows_drills=n < 3)
         for n in (1, 2, 3)
     )
-    return StatusReply(serial=1, cib=cib(POWER, DUMMY, status=started("power")).serialize(), nodes=nodes, quorate=True)
+    return StatusReply(serial=1, cib=pair_cib(POWER, DUMMY, status=started("power")).serialize(), nodes=nodes, quorate=True)
 
 
 class Manager:
@@ -83,7 +83,7 @@ def test_the_names_of_a_node_differ_by_nature_although_a_fence_device_has_them(w
     device = '<primitive id="power-1" class="stonith" type="fence_ipmilan"><instance_attributes id="p">' + "".join(
         f'<nvpair id="p-{name}" name="{name}" value="{value}"/>' for name, value in (("pcmk_host_list", "n2"), ("ip", "127.0.0.2"))
     ) + "</instance_attributes></primitive>"  # fmt: skip
-    reply = msgspec.structs.replace(told(), cib=cib(device, DUMMY, status=started("power")).serialize())
+    reply = msgspec.structs.replace(told(), cib=pair_cib(device, DUMMY, status=started("power")).serialize())
     monkeypatch.setattr(Manager, "ask", lambda *_: reply)
     for asked in (CouldStart(services=("goods",), salt=b"s"), CouldStart(services=(), salt=b"s", also={"goods": (("path", "/etc/x"),)})):
         assert worker.do(asked).problem == ""
@@ -97,7 +97,7 @@ def test_the_command_compares_the_nodes_that_can_answer(worker: Worker, monkeypa
 
     monkeypatch.setattr(checking, "run_errand", run_errand)
     status = told()
-    checked = checking.check({}, status, cib(POWER, DUMMY, status=started("power")))
+    checked = checking.check({}, status, pair_cib(POWER, DUMMY, status=started("power")))
     assert [service.id for service in checked.services] == ["shop"]
     found = [(lack.node, lack.services, lack.said.code) for lack in checked.lacks]
     assert found == [(name, ("gone",), "drill.no-agent") for name in ("n1", "n2")]
@@ -105,7 +105,7 @@ def test_the_command_compares_the_nodes_that_can_answer(worker: Worker, monkeypa
 
 
 def test_services_are_named_by_their_parts() -> None:
-    configuration = cib(POWER, DUMMY, status=started("power"))
+    configuration = pair_cib(POWER, DUMMY, status=started("power"))
     (found,) = services(configuration, NOW, ("goods",))
     assert (found.id, found.parts, found.active) == ("shop", ("goods", "gone"), ("n2",))
     with pytest.raises(CommandFailed, match="There is no service x; there are: shop"):

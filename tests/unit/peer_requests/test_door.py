@@ -19,12 +19,11 @@ from quorate.console.access import command
 from quorate.frames import frame
 from quorate.host.listening import forget_place, name_place
 from quorate.host.places import Places
-from quorate.model.settings import Settings
 from quorate.model.state.console import AUTHORITY_FILE, BOOK, CERTIFICATE, Book
 from quorate.peer_requests.visitors import login_socket
 from quorate.peer_requests.visitors.judge import Judge, Refused
 from quorate.peer_requests.visitors.login_socket import LoginSocket
-from tests.unit.first_settings import first_settings
+from tests import build
 from tests.waiting import PATIENCE_SECONDS
 
 PEM = ssl.DER_cert_to_PEM_cert(b"abc")
@@ -36,7 +35,7 @@ RUNNER = CliRunner(**{word: False for word in inspect.signature(CliRunner).param
 
 def house(directory: Path, table: str = TABLE) -> LoginSocket:
     """The desk of a node whose console listens."""
-    chosen = Settings.parse(first_settings(table), "quorate.toml")
+    chosen = build.settings(table)
     where = Places(run=directory, state=directory)
     where.console.mkdir(exist_ok=True)
     (where.console / CERTIFICATE).write_text(PEM)
@@ -96,7 +95,7 @@ def test_what_is_not_ready_says_so(node: Path, monkeypatch: pytest.MonkeyPatch) 
     (node / "door.sock").unlink()
     done = RUNNER.invoke(command.console, ["open"], standalone_mode=False)
     assert done.return_value != 0 and "under [console]" in done.stderr
-    (node / "quorate.toml").write_text(first_settings() + '[console]\nlisten = "127.0.0.1:7480"\n')
+    (node / "quorate.toml").write_text(build.settings_toml() + '[console]\nlisten = "127.0.0.1:7480"\n')
     monkeypatch.setenv("QUORATE_CONFIG", str(node / "quorate.toml"))
     done = RUNNER.invoke(command.console, ["open"], standalone_mode=False)
     assert done.return_value != 0 and "does not run yet" in done.stderr

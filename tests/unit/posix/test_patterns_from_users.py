@@ -9,26 +9,27 @@ from quorate.model.cib import Cib, status
 from quorate.model.fencing.devices import topology
 from quorate.tools.commands.attributes import Selection
 from quorate.tools.monitor.status import located_resources
+from tests import build
 
 COSTLY = "^(a|a|aa)+$"
 NAME = "a" * 60 + "-b"
 
 
-def cib(constraints: str, node: str = "n1") -> Cib:
-    return Cib.parse(
-        f"""<cib><configuration><crm_config><cluster_property_set id="o"><nvpair id="s" name="stonith-enabled" value="false"/>
-</cluster_property_set></crm_config><nodes><node id="1" uname="{node}"><instance_attributes id="i">
-<nvpair id="i1" name="weight-b" value="7"/></instance_attributes></node></nodes>
-<resources><primitive id="{NAME}" class="ocf" provider="pacemaker" type="Dummy"/></resources>
-<constraints>{constraints}</constraints>
-<fencing-topology><fencing-level id="f" target-pattern="{COSTLY}" index="1" devices="d"/>
-<fencing-level id="g" target-pattern="^N[1-9]$" index="2" devices="e"/></fencing-topology></configuration>
-<status><node_state id="1" uname="{node}" in_ccm="true" crmd="online" join="member" expected="member"/></status></cib>""".encode()
+def with_patterns(constraints: str, node: str = "n1") -> Cib:
+    """One node and one resource, and two fencing levels that choose their targets by a pattern."""
+    levels = (
+        f'<fencing-topology><fencing-level id="f" target-pattern="{COSTLY}" index="1" devices="d"/>'
+        '<fencing-level id="g" target-pattern="^N[1-9]$" index="2" devices="e"/></fencing-topology>'
     )
+    return build.cib(
+        build.primitive(NAME), constraints, options={"stonith-enabled": "false"}, sections=levels, header={},
+        nodes=f'<node id="1" uname="{node}">{build.parameters("i", **{"weight-b": 7})}</node>',
+        status=f'<node_state id="1" uname="{node}" {build.ONLINE}/>',
+    )  # fmt: skip
 
 
 def test_in_a_location_constraint() -> None:
-    found = cib(f'<rsc_location id="l" rsc-pattern="!{COSTLY}" node="n1" score="5"/>')
+    found = with_patterns(f'<rsc_location id="l" rsc-pattern="!{COSTLY}" node="n1" score="5"/>')
     ws = schedule(found.root, 0).working_set
     assert ws is not None and [location.scores for location in ws.locations] == [{0: 5}]
     assert [rsc.id for rsc in located_resources(ws, found.configuration.find("constraints/rsc_location"))] == [NAME]
@@ -36,24 +37,24 @@ def test_in_a_location_constraint() -> None:
 
 def test_what_it_found_is_part_of_an_attributes_name() -> None:
     rule = '<rule id="r" score-attribute="weight-%1"><expression id="e" attribute="weight-%1" operation="eq" value="7"/></rule>'
-    ws = schedule(cib(f'<rsc_location id="l" rsc-pattern="-([a-z])$">{rule}</rsc_location>').root, 0).working_set
+    ws = schedule(with_patterns(f'<rsc_location id="l" rsc-pattern="-([a-z])$">{rule}</rsc_location>').root, 0).working_set
     assert ws is not None and [location.scores for location in ws.locations] == [{0: 7}]
 
 
 def test_what_is_no_pattern_is_said_and_passed_over() -> None:
-    found = cib('<rsc_location id="l" rsc-pattern="(a" node="n1" score="5"/>')
+    found = with_patterns('<rsc_location id="l" rsc-pattern="(a" node="n1" score="5"/>')
     ws = unpack(found.root, 0)
     assert located_resources(ws, etree.fromstring('<rsc_location id="l" rsc-pattern="(a"/>')) == []
     assert "'(a' is not a pattern (character 1: this ( is not closed)" in " ".join(m.text for m in schedule(found.root, 0).messages)
 
 
 def test_in_a_fencing_level() -> None:
-    assert topology(cib("", NAME), NAME, {}) == ()
-    assert topology(cib(""), "n1", {}) == (("e",),)  # whatever the case, as in Pacemaker
+    assert topology(with_patterns("", NAME), NAME, {}) == ()
+    assert topology(with_patterns(""), "n1", {}) == (("e",),)  # whatever the case, as in Pacemaker
 
 
 def test_in_the_names_of_attributes() -> None:
-    found = cib("")
+    found = with_patterns("")
     status.set_attribute(found, "n1", NAME, "1")
     assert not status.delete_attributes(found, "n1", COSTLY)
     assert status.delete_attributes(found, "n1", "^a+-b$")

@@ -14,6 +14,7 @@ from quorate.model import entries
 from quorate.model.cib import Cib, status
 from quorate.model.cib.digests import operation_digest
 from quorate.model.cib.holdings import held
+from tests.build import clone, primitive
 
 KINDS = [{}, {"clone_max": "2"}, {"promotable": "true"}, {"promotable": "true", "clone_max": "2", "notify": "true"}]
 RULES = Rules(feature_set="3.16.1", lineage_reached=True)
@@ -25,13 +26,8 @@ SVC = '<primitive id="svc" class="ocf" provider="p" type="d"/>'
 STICKY = '<meta_attributes id="r"><nvpair id="r-s" name="resource-stickiness" value="100"/></meta_attributes>'
 
 
-def primitive(name: str) -> str:
-    return f'<primitive id="{name}" class="ocf" provider="p" type="d"/>'
-
-
-def clone(name: str, inside: str, **meta: str) -> str:
-    pairs = "".join(f'<nvpair id="{name}-{key}" name="{key.replace("_", "-")}" value="{value}"/>' for key, value in meta.items())
-    return f'<clone id="{name}"><meta_attributes id="{name}-m">{pairs}</meta_attributes>{inside}</clone>'
+def service(name: str) -> str:
+    return primitive(name, agent="ocf:p:d")
 
 
 class Cluster:
@@ -241,7 +237,7 @@ def test_a_node_that_leaves_does_not_hold_what_was_never_seen_there() -> None:
 
 
 def test_members_of_a_group_run_on() -> None:
-    cluster = Cluster(f'<group id="g">{primitive("fs")}{primitive("ip")}{primitive("db")}</group>')
+    cluster = Cluster(f'<group id="g">{service("fs")}{service("ip")}{service("db")}</group>')
     cluster.serves("n2", "fs", "ip", "db")
     cluster.did("monitor", "n1", "ip", rc=7)
     for name in ("fs", "db"):
@@ -259,7 +255,7 @@ def test_other_instances_of_a_clone_and_what_needs_them_run_on(meta: dict[str, s
     promoted = "promotable" in meta
     order = '<rsc_order id="o" first="c" then="app"/>' + (
         '<rsc_colocation id="w" rsc="app" with-rsc="c" with-rsc-role="Promoted" score="INFINITY"/>' if promoted else "")
-    cluster = Cluster(clone("c", primitive("s"), **meta) + primitive("app"), order)
+    cluster = Cluster(clone("c", service("s"), **meta) + service("app"), order)
     for name in ("n2", "n3"):
         cluster.did("start", name, "s")
     if promoted:

@@ -6,9 +6,9 @@ import pytest
 from lxml import etree
 
 from quorate.model.cib.holdings import AWAITED
+from tests.build import history, live_cib, primitive
 from tests.unit.scheduler.test_colocated_clones import clone, ordered, promotion
 from tests.unit.scheduler.test_in_place import DIED, LOST, NEVER, OPTIONS, POWER, cluster, waits, watched
-from tests.unit.scheduler.test_schedule import cib, history, primitive
 from tests.unit.scheduler.test_under_way import Plan, begun
 
 ON_LOST = {1: history("base", NEVER), 2: history("base", NEVER), 3: history("base", ("start", 0, 0))}
@@ -78,7 +78,7 @@ def test_the_fencing_stays_in_the_plan_and_starts_wait_for_it() -> None:
 def test_so_it_does_where_nothing_else_is_managed() -> None:
     """The watchdog fences, so there is no device either."""
     options = {"stonith-watchdog-timeout": "10s", "have-watchdog": "true", "fencing-enabled": "true", "dc-version": "quorate-0.1.0"}
-    plan = Plan(awaited(cib(watched("base"), options=options, status=ON_LOST, states=LOST)))
+    plan = Plan(awaited(live_cib(watched("base"), options=options, status=ON_LOST, states=LOST)))
     assert [(one.operation, one.node) for one in plan.actions] == [("stonith", "n3")]
 
 
@@ -111,7 +111,7 @@ def test_the_services_of_a_node_that_is_joining_run_on_there(fenced: str) -> Non
     """After `quorate reload`. Nobody starts them a second time, or makes room for them: with no stickiness, others would be displaced."""
     place = {"power": 1, "a": 2, "b": 3, "c": 1}
     status = {node: "".join(history(name, ("start", 0, 0) if place[name] == node else NEVER) for name in place) for node in (1, 2, 3)}
-    root = cib(POWER + "".join(map(primitive, "abc")), options=OPTIONS | {"fencing-enabled": fenced}, status=status)
+    root = live_cib(POWER + "".join(map(primitive, "abc")), options=OPTIONS | {"fencing-enabled": fenced}, status=status)
     for device in root.iterfind(".//lrm_resource[@id='power']"):
         device.attrib.update({"class": "stonith", "type": "fence_x"})
         device.attrib.pop("provider")

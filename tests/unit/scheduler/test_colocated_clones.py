@@ -14,15 +14,10 @@ from quorate.core.scheduler.working_set import Resource, Role, WorkingSet
 from quorate.model.values import INFINITY
 from quorate.tools.invocation import Invocation
 from quorate.tools.simulate import main
-from tests.unit.scheduler.test_schedule import DUMMY, NOW, actions, cib, history, primitive
+from tests.build import NOW, history, live_cib, meta, primitive
+from tests.unit.scheduler.test_schedule import DUMMY, actions
 
 STOPPED = '<meta_attributes id="stop-{0}"><nvpair id="stop-{0}-v" name="target-role" value="Stopped"/></meta_attributes>'
-
-
-def meta(name: str, **values: str) -> str:
-    pairs = "".join(f'<nvpair id="{name}-{key}" name="{key.replace("_", "-")}" value="{value}"/>' for key, value in
-                    values.items())
-    return f'<meta_attributes id="{name}-meta">{pairs}</meta_attributes>'
 
 
 def clone(name: str, inner: str, **values: str) -> str:
@@ -80,7 +75,7 @@ def promotion(root: etree._Element, attributes: dict[int, dict[str, str]]) -> et
 
 def test_a_stop_tells_the_start_that_cannot_be() -> None:
     status = {1: history("a", ("start", 0, 0)) + history("b", ("start", 0, 0))}
-    root = cib(primitive("a", STOPPED.format("a")) + primitive("b"), ordered("a", "b"), nodes=1, status=status)
+    root = live_cib(primitive("a", STOPPED.format("a")) + primitive("b"), ordered("a", "b"), nodes=1, status=status)
     told = reasons(root)
     assert told["b_start_0"] == "required a start"
     assert told.get("b_stop_0") is None
@@ -90,7 +85,7 @@ def test_a_required_stop_does_not_ask_for_the_stop_of_what_is_unmanaged() -> Non
     """A new member before unmanaged ones: their stop stays optional, so the group has nothing to stop."""
     held = meta("b", is_managed="false")
     status = {1: history("b", ("start", 0, 0))}
-    root = cib(f'<group id="g">{primitive("a")}{primitive("b", held)}</group>', nodes=1, status=status)
+    root = live_cib(f'<group id="g">{primitive("a")}{primitive("b", held)}</group>', nodes=1, status=status)
     assert ("g_stop_0", None) not in actions(root)
     assert reasons(root)["a_start_0"] == "unrunnable b stop"
 
@@ -99,7 +94,7 @@ def test_later_members_tell_the_member_before_them() -> None:
     status = {1: history("a", ("start", 0, 0), ("monitor", 10_000, 1)) + history("b", ("start", 0, 0))
               + history("c", ("start", 0, 0))}
     monitor = '<operations><op id="o" name="monitor" interval="10s"/></operations>'
-    root = cib(f'<group id="g">{primitive("a", monitor)}{primitive("b")}{primitive("c")}</group>', nodes=1, status=status)
+    root = live_cib(f'<group id="g">{primitive("a", monitor)}{primitive("b")}{primitive("c")}</group>', nodes=1, status=status)
     told = reasons(root)
     assert told["b_start_0"] == "required a start"
     assert told["c_start_0"] == "required b start"
@@ -107,7 +102,7 @@ def test_later_members_tell_the_member_before_them() -> None:
 
 def test_an_order_with_a_whole_is_an_order_with_its_end_alone() -> None:
     """An optional order after a group that will not be complete orders nothing."""
-    root = cib(f'<group id="g">{primitive("a")}{primitive("b", STOPPED.format("b"))}</group>{primitive("z")}',
+    root = live_cib(f'<group id="g">{primitive("a")}{primitive("b", STOPPED.format("b"))}</group>{primitive("z")}',
                ordered("g", "z", 'kind="Optional"'), nodes=1)
     graph = schedule(root, NOW).graph
     ids = {action.key: action.id for synapse in graph.synapses for action in synapse.actions}
@@ -117,7 +112,7 @@ def test_an_order_with_a_whole_is_an_order_with_its_end_alone() -> None:
 
 def test_an_unordered_group_does_not_restart_its_members() -> None:
     status = {1: history("a", ("start", 0, 0)) + history("b", ("monitor", 0, 7))}
-    root = cib(f'<group id="g">{meta("g", ordered="false")}{primitive("a")}{primitive("b")}</group>', nodes=1,
+    root = live_cib(f'<group id="g">{meta("g", ordered="false")}{primitive("a")}{primitive("b")}</group>', nodes=1,
                status=status)
     assert ("b_start_0", "n1") in actions(root)
     assert ("a_stop_0", "n1") not in actions(root)
@@ -125,7 +120,7 @@ def test_an_unordered_group_does_not_restart_its_members() -> None:
 
 def test_a_group_takes_ordered_from_its_clone() -> None:
     inner = f'<group id="g">{primitive("a")}{primitive("b")}</group>'
-    root = cib(clone("k", inner, ordered="false"), nodes=1)
+    root = live_cib(clone("k", inner, ordered="false"), nodes=1)
     graph = schedule(root, NOW).graph
     ids = {action.key: action.id for synapse in graph.synapses for action in synapse.actions}
     waits = {action.key: synapse.inputs for synapse in graph.synapses for action in synapse.actions}
@@ -137,7 +132,7 @@ def test_a_group_takes_ordered_from_its_clone() -> None:
 def test_what_must_be_with_a_blocked_start_stops() -> None:
     """The primary cannot start anywhere: a running dependent stops and tells why."""
     status = {1: history("b", ("start", 0, 0))}
-    root = cib(primitive("a") + primitive("b") + primitive("gate", STOPPED.format("gate")),
+    root = live_cib(primitive("a") + primitive("b") + primitive("gate", STOPPED.format("gate")),
                colocated("b", "a", "INFINITY") + ordered("gate", "a"), nodes=1, status=status)
     assert ("b_stop_0", "n1") in actions(root)
     assert "colocation with a" in (reasons(root)["b_start_0"] or "")
@@ -145,7 +140,7 @@ def test_what_must_be_with_a_blocked_start_stops() -> None:
 
 def test_a_cloned_group_that_cannot_start_keeps_the_next_from_starting() -> None:
     groups = clone("k1", f'<group id="g1">{primitive("a")}</group>') + clone("k2", f'<group id="g2">{primitive("b")}</group>')
-    root = cib(primitive("gate", STOPPED.format("gate")) + groups, ordered("gate", "k1") + ordered("k1", "k2"), nodes=2)
+    root = live_cib(primitive("gate", STOPPED.format("gate")) + groups, ordered("gate", "k1") + ordered("k1", "k2"), nodes=2)
     assert not any(key.startswith("b") and key.endswith("_start_0") for key, _ in actions(root))
 
 
@@ -153,7 +148,7 @@ def test_a_cloned_group_that_cannot_start_keeps_the_next_from_starting() -> None
 
 
 def test_dependents_count_by_name() -> None:
-    root = cib(primitive("p") + primitive("zed") + primitive("ann"),
+    root = live_cib(primitive("p") + primitive("zed") + primitive("ann"),
                '<rsc_colocation id="1" rsc="zed" with-rsc="p" score="5"/>'
                '<rsc_colocation id="2" rsc="ann" with-rsc="p" score="5"/>')
     primary = settled(root).resource_by_id["p"]
@@ -165,7 +160,7 @@ def test_two_collections_are_not_colocated() -> None:
     templates = f'<template id="t1" {DUMMY}/><template id="t2" {DUMMY}/>'
     members = "".join(f'<primitive id="{name}" template="{template}"/>' for name, template in
                       (("a", "t1"), ("b", "t2")))
-    ws = settled(cib(templates + members, colocated("t1", "t2", "INFINITY"), nodes=2))
+    ws = settled(live_cib(templates + members, colocated("t1", "t2", "INFINITY"), nodes=2))
     assert any(message.code == "colocation-collections" for message in ws.messages)
     assert not ws.resource_by_id["a"].this_with
 
@@ -173,7 +168,7 @@ def test_two_collections_are_not_colocated() -> None:
 def test_a_later_member_is_wanted_where_its_group_is() -> None:
     """The primary of a later member avoids the node that the group must avoid."""
     status = {1: history("p", ("start", 0, 0)), 2: history("p", ("monitor", 0, 7))}
-    ws = settled(cib(primitive("p") + f'<group id="g">{primitive("a")}{primitive("b")}</group>',
+    ws = settled(live_cib(primitive("p") + f'<group id="g">{primitive("a")}{primitive("b")}</group>',
                      colocated("b", "p", "INFINITY") + located("g", 1, "-INFINITY"), nodes=2, status=status))
     assert (place(ws, "p"), place(ws, "a"), place(ws, "b")) == ("n2", "n2", "n2")
 
@@ -182,7 +177,7 @@ def test_a_group_stands_for_itself_by_its_first_member() -> None:
     """Its first member speaks for a group that something depends on, its last one when its own wishes are asked."""
     status = {1: history("a", ("start", 0, 0)) + history("b", ("start", 0, 0))}
     sticky = meta("g", resource_stickiness="10")
-    ws = settled(cib(primitive("z") + f'<group id="g">{sticky}{primitive("a")}{primitive("b")}</group>',
+    ws = settled(live_cib(primitive("z") + f'<group id="g">{sticky}{primitive("a")}{primitive("b")}</group>',
                      colocated("z", "g", "INFINITY"), nodes=2, status=status))
     group, other = ws.resource_by_id["g"], ws.resource_by_id["z"]
     for rsc in (group, *group.children, other):
@@ -199,7 +194,7 @@ def test_blocked_instances_are_no_company() -> None:
     """What must be with a clone does not go where its only instance is blocked."""
     failed = history("i", ("start", 0, 0), ("stop", 0, 1))
     status = {1: failed, 2: history("i", ("start", 0, 0))}
-    ws = settled(cib(clone("k", primitive("i")) + primitive("d"),
+    ws = settled(live_cib(clone("k", primitive("i")) + primitive("d"),
                      colocated("d", "k", "INFINITY") + located("d", 1, "100"), nodes=2, status=status))
     assert place(ws, "d") == "n2"
 
@@ -208,22 +203,22 @@ def test_blocked_instances_are_no_company() -> None:
 
 
 def test_an_instance_moves_when_no_other_is_left_for_the_better_node() -> None:
-    root = cib(clone("k", primitive("i"), clone_max="1", resource_stickiness="0"), located("k", 2, "INFINITY"), nodes=2,
+    root = live_cib(clone("k", primitive("i"), clone_max="1", resource_stickiness="0"), located("k", 2, "INFINITY"), nodes=2,
                status={1: history("i", ("start", 0, 0)), 2: history("i", ("monitor", 0, 7))})
     assert {("i_stop_0", "n1"), ("i_start_0", "n2")} <= actions(root)
 
 
 def test_several_instances_on_a_node_are_unique() -> None:
-    ws = settled(cib(clone("k", primitive("i"), clone_max="4", clone_node_max="2"), nodes=2))
+    ws = settled(live_cib(clone("k", primitive("i"), clone_max="4", clone_node_max="2"), nodes=2))
     assert ws.resource_by_id["k"].unique
     assert sorted(str(place(ws, f"i:{number}")) for number in range(4)) == ["n1", "n1", "n2", "n2"]
 
 
 def test_an_inner_name_counts_where_a_history_knows_it() -> None:
     inner = clone("k", primitive("i"), clone_max="1")
-    cold = settled(cib(inner, located("i", 2, "INFINITY"), nodes=2))
+    cold = settled(live_cib(inner, located("i", 2, "INFINITY"), nodes=2))
     assert any(message.code == "constraint-resource" for message in cold.messages)
-    known = settled(cib(inner, located("i", 2, "INFINITY"), nodes=2, status={1: history("i", ("monitor", 0, 7))}))
+    known = settled(live_cib(inner, located("i", 2, "INFINITY"), nodes=2, status={1: history("i", ("monitor", 0, 7))}))
     assert place(known, "i:0") == "n2"
 
 
@@ -231,7 +226,7 @@ def test_left_over_histories_share_one_left_over_instance() -> None:
     group = f'<group id="g">{primitive("a")}{primitive("b")}</group>'
     probes = history("a", ("monitor", 0, 7)) + history("b", ("monitor", 0, 7))
     running = history("a", ("start", 0, 0)) + history("b", ("start", 0, 0))
-    ws = settled(cib(clone("k", group, clone_max="1"), nodes=2, status={1: running, 2: probes}))
+    ws = settled(live_cib(clone("k", group, clone_max="1"), nodes=2, status={1: running, 2: probes}))
     assert len(ws.resource_by_id["k"].children) == 2
 
 
@@ -248,7 +243,7 @@ def chances(root: etree._Element) -> dict[str, int]:
 
 def test_a_role_colocation_counts_once() -> None:
     status = {1: history("i", ("start", 0, 0)), 2: history("i", ("start", 0, 0)) + history("p", ("start", 0, 0))}
-    root = promotion(cib(primitive("p") + promotable("k", "i"),
+    root = promotion(live_cib(primitive("p") + promotable("k", "i"),
                          colocated("k", "p", "60", 'rsc-role="Promoted"') + located("p", 2, "INFINITY"), nodes=2,
                          status=status), {1: {"master-i": "150"}, 2: {"master-i": "100"}})
     assert sorted(chances(root).values()) == [150, 160]
@@ -258,7 +253,7 @@ def test_a_role_colocation_follows_the_node_attribute() -> None:
     nodes = (1, 2, 3)
     status = {number: history("p", ("start", 0, 0)) + history("d", ("start", 0, 0)) for number in nodes}
     root = promotion(
-        cib(promotable("kp", "p") + clone("kd", primitive("d"), promotable="true", promoted_max="2"),
+        live_cib(promotable("kp", "p") + clone("kd", primitive("d"), promotable="true", promoted_max="2"),
             colocated("kd", "kp", "INFINITY", 'rsc-role="Promoted" with-rsc-role="Promoted" node-attribute="site"'),
             status=status),
         {1: {"master-p": "10", "master-d": "5", "site": "A"}, 2: {"master-p": "5", "master-d": "5", "site": "A"},
@@ -271,7 +266,7 @@ def test_a_role_colocation_follows_the_node_attribute() -> None:
 
 def test_nothing_is_promoted_beside_what_is_nowhere() -> None:
     status = {1: history("i", ("start", 0, 0))}
-    root = promotion(cib(primitive("p", STOPPED.format("p")) + promotable("k", "i"),
+    root = promotion(live_cib(primitive("p", STOPPED.format("p")) + promotable("k", "i"),
                          colocated("k", "p", "INFINITY", 'rsc-role="Promoted"'), nodes=1, status=status),
                      {1: {"master-i": "100"}})
     assert chances(root)["i:0"] == -INFINITY
@@ -294,14 +289,14 @@ UTILIZATION = {"placement-strategy": "utilization"}
 
 
 def test_room_is_sought_for_all_that_is_colocated() -> None:
-    root = roomy(cib(primitive("a", use("a", 2)) + primitive("b", use("b", 4)), colocated("b", "a", "INFINITY"), nodes=2,
+    root = roomy(live_cib(primitive("a", use("a", 2)) + primitive("b", use("b", 4)), colocated("b", "a", "INFINITY"), nodes=2,
                      options=UTILIZATION), 4, 6)
     ws = settled(root)
     assert (place(ws, "a"), place(ws, "b")) == ("n2", "n2")
 
 
 def test_a_group_needs_room_for_every_member() -> None:
-    root = roomy(cib(f'<group id="g">{primitive("a", use("a", 2))}{primitive("b", use("b", 4))}</group>', nodes=2,
+    root = roomy(live_cib(f'<group id="g">{primitive("a", use("a", 2))}{primitive("b", use("b", 4))}</group>', nodes=2,
                      options=UTILIZATION), 4, 6)
     ws = settled(root)
     first = ws.resource_by_id["a"]
@@ -310,13 +305,13 @@ def test_a_group_needs_room_for_every_member() -> None:
 
 
 def test_without_a_node_for_all_the_emptiest_is_preferred() -> None:
-    root = roomy(cib(primitive("a", use("a", 3)) + primitive("b", use("b", 9)), colocated("b", "a", "INFINITY"), nodes=2,
+    root = roomy(live_cib(primitive("a", use("a", 3)) + primitive("b", use("b", 9)), colocated("b", "a", "INFINITY"), nodes=2,
                      options=UTILIZATION), 4, 6)
     assert place(settled(root), "a") == "n2"
 
 
 def test_room_does_not_count_by_default() -> None:
-    ws = settled(roomy(cib(primitive("a", use("a", 5)), nodes=1), 1))
+    ws = settled(roomy(live_cib(primitive("a", use("a", 5)), nodes=1), 1))
     rsc: Resource = ws.resource_by_id["a"]
     assert ban_insufficient_capacity(ws, rsc) is None and place(ws, "a") == "n1"
 
@@ -346,7 +341,7 @@ def test_a_target_that_was_cleaned_up_is_probed() -> None:
     """It left for a node whose history of it is gone: nothing is known to run there until a probe says so."""
     status = {1: with_operations("vm", migration("vm", "migrate_to", 1, 2, 5)), 2: "",
               3: history("vm", ("start", 0, 0))}
-    ws = settled(cib(primitive("vm", LIVE), status=status))
+    ws = settled(live_cib(primitive("vm", LIVE), status=status))
     assert "n2" not in [node.name for node in ws.resource_by_id["vm"].running_on]
     assert any(action.key == "vm_monitor_0" and action.node is not None and action.node.name == "n2"
                for action in ws.actions)
@@ -356,7 +351,7 @@ def test_a_lone_order_with_a_migration_is_kept_when_the_first_only_stops() -> No
     status = {1: history("a", ("start", 0, 0)), 2: history("b", ("start", 0, 0)) + history("a", ("monitor", 0, 7))}
     both = primitive("a", meta("a", allow_migrate="true")) + primitive(
         "b", meta("b", allow_migrate="true", target_role="Stopped"))
-    root = cib(both, ordered("a", "b") + located("a", 2, "INFINITY"), nodes=2, status=status)
+    root = live_cib(both, ordered("a", "b") + located("a", 2, "INFINITY"), nodes=2, status=status)
     graph = schedule(root, NOW).graph
     ids = {action.key: action.id for synapse in graph.synapses for action in synapse.actions}
     waits = {action.key: synapse.inputs for synapse in graph.synapses for action in synapse.actions}
@@ -366,7 +361,7 @@ def test_a_lone_order_with_a_migration_is_kept_when_the_first_only_stops() -> No
 def test_an_instance_that_restarts_ends_the_migration_of_what_needs_it() -> None:
     status = {1: history("i", ("start", 0, 0)) + history("vm", ("start", 0, 0)),
               2: history("i", ("monitor", 0, 7)) + history("vm", ("monitor", 0, 7))}
-    root = cib(clone("k", primitive("i"), clone_max="1") + primitive("vm", LIVE),
+    root = live_cib(clone("k", primitive("i"), clone_max="1") + primitive("vm", LIVE),
                ordered("k", "vm") + colocated("vm", "k", "INFINITY") + located("k", 2, "INFINITY"), nodes=2, status=status)
     done = {key for key, _ in actions(root)}
     assert "vm_migrate_to_0" not in done and {"vm_stop_0", "vm_start_0"} <= done
@@ -376,7 +371,7 @@ def test_an_instance_that_restarts_ends_the_migration_of_what_needs_it() -> None
 
 
 def test_a_promotion_that_cannot_be_is_shown() -> None:
-    root = cib(promotable("k", "i"), nodes=1, options={"no-quorum-policy": "stop"})
+    root = live_cib(promotable("k", "i"), nodes=1, options={"no-quorum-policy": "stop"})
     root.set("have-quorum", "0")
     root = promotion(root, {1: {"master-i": "10"}})
     assert any("Promote" in line and "i:0" in line and "blocked" in line for line in summary(root))

@@ -6,7 +6,8 @@ from __future__ import annotations
 from lxml import etree
 
 from quorate.core.scheduler import schedule, unpack
-from tests.unit.scheduler.test_schedule import DUMMY, NOW, actions, cib, history, primitive
+from tests.build import NOW, history, live_cib, primitive
+from tests.unit.scheduler.test_schedule import DUMMY, actions
 
 OURS = {"dc-version": "quorate-0.1.0", "fencing-enabled": "true"}
 DEVICE = '<primitive id="power" class="stonith" type="fence_x"/>'
@@ -23,7 +24,7 @@ def status(*names: str) -> dict[int, str]:
 
 
 def test_what_is_inside_a_bundle_of_rkt_is_left_alone() -> None:
-    root = cib(DEVICE + primitive("a") + INSIDE, options=OURS, status=status("a"))
+    root = live_cib(DEVICE + primitive("a") + INSIDE, options=OURS, status=status("a"))
     done = {key for key, _ in actions(root)}
     assert {"a_start_0", "power_start_0"} <= done
     assert not any(key.startswith(("web", "b-0_", "stonith")) for key in done)
@@ -31,13 +32,13 @@ def test_what_is_inside_a_bundle_of_rkt_is_left_alone() -> None:
 
 
 def test_connections_to_remote_and_guest_nodes_are_made() -> None:
-    root = cib(DEVICE + REMOTE + GUEST + INSIDE, options=OURS, status=status("far", "vm"))
+    root = live_cib(DEVICE + REMOTE + GUEST + INSIDE, options=OURS, status=status("far", "vm"))
     done = {key for key, _ in actions(root)}
     assert {"far_start_0", "vm_start_0", "inside_start_0"} <= done and not any("stonith" in key for key in done)
 
 
 def test_files_of_pacemakers_clusters_are_planned_as_pacemaker_does() -> None:
-    root = cib(DEVICE + INSIDE, options={**OURS, "dc-version": "2.1.5"}, status=status())
+    root = live_cib(DEVICE + INSIDE, options={**OURS, "dc-version": "2.1.5"}, status=status())
     assert any(key.startswith("b-0_") for key, _ in actions(root))
     assert unpack(root, NOW).node_by_name["b-0"].is_remote_or_guest
 
@@ -46,7 +47,7 @@ def test_services_are_sought_over_an_unmanaged_connection_without_quorum() -> No
     unmanaged = '<meta_attributes id="u"><nvpair id="u1" name="is-managed" value="false"/></meta_attributes>'
     remote = REMOTE.replace("/>", f">{unmanaged}</primitive>")
     found = history("a", ("monitor", 0, 7)) + history("far", ("monitor", 0, 0)) + history("power", ("monitor", 0, 7))
-    root = cib(DEVICE + remote + primitive("a"), options=OURS, status={**status("a", "far"), 1: found})
+    root = live_cib(DEVICE + remote + primitive("a"), options=OURS, status={**status("a", "far"), 1: found})
     root.set("have-quorum", "0")
     assert ("a_monitor_0", "far") in actions(root)
 
@@ -55,7 +56,7 @@ def with_far(resources: str, constraints: str, here: str, there: str) -> etree._
     """One node, which is connected to the remote node `far`; what runs on each."""
     connected = history("far", ("start", 0, 0)).replace(DUMMY, 'class="ocf" provider="pacemaker" type="remote"')
     options = {**OURS, "no-quorum-policy": "freeze", "fencing-enabled": "false"}
-    root = cib(REMOTE + resources, constraints, options=options, nodes=1, status={1: here + connected})
+    root = live_cib(REMOTE + resources, constraints, options=options, nodes=1, status={1: here + connected})
     known = f'<lrm id="far"><lrm_resources>{there}</lrm_resources></lrm>'
     root.find("status").append(etree.fromstring(f'<node_state id="far" uname="far" remote_node="true" in_ccm="true">{known}</node_state>'))
     return root

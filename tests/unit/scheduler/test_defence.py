@@ -10,16 +10,17 @@ from quorate.tools.explain import causes, trials
 from quorate.tools.explain.text import sentence
 from quorate.tools.shell.agents import AgentBook
 from quorate.tools.shell.checks import check
+from tests.build import NOW, history, live_cib, primitive
 from tests.unit.doctor.clusters import WEB
-from tests.unit.doctor.clusters import cib as document
-from tests.unit.scheduler.test_schedule import NOW, actions, cib, history, primitive
+from tests.unit.doctor.clusters import pair_cib as document
+from tests.unit.scheduler.test_schedule import actions
 
 REFUSED = {OPTION: "refused"}
 LOCK = '<primitive id="lock" class="ocf" provider="quorate" type="lock"/>'
 
 
 def started(resources: str, constraints: str = "", **more: object) -> set[str]:
-    root = cib(resources, constraints, nodes=2, **{"options": REFUSED, **more})  # type: ignore[arg-type]
+    root = live_cib(resources, constraints, nodes=2, **{"options": REFUSED, **more})  # type: ignore[arg-type]
     found = [key.removesuffix("_start_0") for key, node in actions(root) if key.endswith("_start_0") and node is not None]
     return {name.partition(":")[0] for name in found}
 
@@ -48,7 +49,7 @@ def test_a_promotion_is_exclusive() -> None:
     text = f'<clone id="c">{meta}{primitive("s")}</clone>'
     status = {n: history("s", ("start", 0, 0)) for n in (1, 2)}
     promoted = {
-        value: {key for key, _ in actions(cib(text, promoting, nodes=2, options={OPTION: value}, status=status)) if "_promote_" in key}
+        value: {key for key, _ in actions(live_cib(text, promoting, nodes=2, options={OPTION: value}, status=status)) if "_promote_" in key}
         for value in ("refused", "accepted")
     }
     assert "s_promote_0" not in promoted["refused"] and "s_promote_0" in promoted["accepted"]
@@ -83,8 +84,8 @@ def test_what_depends_on_what_is_defended_is_defended_too() -> None:
 
 def test_the_refused_are_named_by_the_configuration_alone() -> None:
     text = f'<group id="g">{LOCK}{primitive("a")}</group><group id="h">{primitive("b")}{primitive("c")}</group>{primitive("d")}'
-    assert refused_resources(cib(text, nodes=2, options=REFUSED), NOW) == ("h", "d")
-    assert refused_resources(cib(text, nodes=2), NOW) == ()
+    assert refused_resources(live_cib(text, nodes=2, options=REFUSED), NOW) == ("h", "d")
+    assert refused_resources(live_cib(text, nodes=2), NOW) == ()
 
 
 def test_what_stands_before_the_lock_in_a_group_is_not_defended() -> None:
@@ -92,7 +93,7 @@ def test_what_stands_before_the_lock_in_a_group_is_not_defended() -> None:
 
 
 def test_the_refusal_is_explained_and_its_end_was_tried() -> None:
-    done = schedule(cib(primitive("a"), nodes=2, options=REFUSED), NOW, explained=True)
+    done = schedule(live_cib(primitive("a"), nodes=2, options=REFUSED), NOW, explained=True)
     assert done.working_set is not None
     rsc = done.working_set.resource_by_id["a"]
     view = causes.explain(done, rsc)

@@ -8,7 +8,8 @@ from lxml import etree
 from quorate.core.scheduler import schedule, unpack
 from quorate.core.scheduler.working_set import Role
 from quorate.model.graph import Action
-from tests.unit.scheduler.test_schedule import DUMMY, NOW, actions, cib, history, primitive
+from tests.build import NOW, history, live_cib, primitive
+from tests.unit.scheduler.test_schedule import DUMMY, actions
 
 REMOTE = 'class="ocf" provider="pacemaker" type="remote"'
 FENCER = '<primitive id="f" class="stonith" type="null"/>'
@@ -44,7 +45,7 @@ def with_remote(inner: str = "", *, running: bool = True, attributes: str = "") 
     """A remote node `r`, connected through n1, with a history; its state stands before those of the cluster nodes."""
     connection = f'<primitive id="r" {REMOTE}>{attributes}</primitive>'
     entries = history("r", ("start", 0, 0)).replace(DUMMY, REMOTE) if running else ""
-    root = cib(connection + primitive("a") + FENCER, options=FENCING, nodes=2, status={2: entries})
+    root = live_cib(connection + primitive("a") + FENCER, options=FENCING, nodes=2, status={2: entries})
     status = root.find("status")
     assert status is not None
     status.insert(0, etree.fromstring(remote_state("r", inner)))
@@ -61,7 +62,7 @@ def test_history_of_a_remote_node_waits_for_its_connection() -> None:
 
 
 def test_remote_node_never_seen_is_unclean_until_it_is_connected() -> None:
-    root = cib(f'<primitive id="r" {REMOTE}/>' + FENCER, options=FENCING, nodes=1)
+    root = live_cib(f'<primitive id="r" {REMOTE}/>' + FENCER, options=FENCING, nodes=1)
     assert unpack(root, NOW).node_by_name["r"].unclean
     assert not any(key.startswith("stonith-") for key, _ in actions(root))
 
@@ -88,7 +89,7 @@ def test_unmanaged_connection_is_a_node_in_maintenance() -> None:
 
 def test_guest_whose_host_is_in_a_group_is_no_member_of_it() -> None:
     host = primitive("vm", '<meta_attributes id="m"><nvpair id="p" name="remote-node" value="g"/></meta_attributes>')
-    ws = unpack(cib(f'<group id="grp">{primitive("x")}{host}</group>', nodes=2), NOW)
+    ws = unpack(live_cib(f'<group id="grp">{primitive("x")}{host}</group>', nodes=2), NOW)
     assert [rsc.id for rsc in ws.resource_by_id["grp"].children] == ["x", "vm"]
     assert ws.resource_by_id["g"].container is ws.resource_by_id["vm"]
 
@@ -97,7 +98,7 @@ def test_order_between_a_guests_resource_and_its_host_is_dropped() -> None:
     host = primitive("vm", '<meta_attributes id="m"><nvpair id="p" name="remote-node" value="g"/></meta_attributes>')
     order = '<rsc_order id="o" first="a" then="vm"/><rsc_location id="l" rsc="a" node="g" score="INFINITY"/>'
     started = history("vm", ("start", 0, 0)) + history("g", ("start", 0, 0)).replace(DUMMY, REMOTE)
-    root = cib(host + primitive("a"), order, nodes=1, status={1: started})
+    root = live_cib(host + primitive("a"), order, nodes=1, status={1: started})
     root.find("status").append(etree.fromstring(remote_state("g", history("a", ("start", 0, 0)))))
     ws = schedule(root, NOW).working_set
     assert ws is not None
@@ -110,18 +111,18 @@ BUNDLE = ('<bundle id="b"><podman image="i" replicas="2" promoted-max="1"/><netw
 
 
 def test_own_nodes_of_a_bundle_are_not_for_the_bundle() -> None:
-    ws = unpack(cib(BUNDLE, nodes=2), NOW)
+    ws = unpack(live_cib(BUNDLE, nodes=2), NOW)
     names = {ws.nodes[index].name for index in ws.resource_by_id["b"].allowed}
     assert names == {"n1", "n2"}
 
 
 def test_probe_of_a_container_comes_before_what_runs_inside() -> None:
-    assert {"b-podman-0_monitor_0", "b-podman-1_monitor_0"} <= waits_for(cib(BUNDLE, nodes=2), "x:0_start_0")
+    assert {"b-podman-0_monitor_0", "b-podman-1_monitor_0"} <= waits_for(live_cib(BUNDLE, nodes=2), "x:0_start_0")
 
 
 def test_exclusive_discovery_of_a_bundle_reaches_its_containers() -> None:
     where = '<rsc_location id="l" rsc="b" node="n1" score="0" resource-discovery="exclusive"/>'
-    ws = schedule(cib(BUNDLE, where, nodes=2), NOW).working_set
+    ws = schedule(live_cib(BUNDLE, where, nodes=2), NOW).working_set
     assert ws is not None
     assert {place.assigned.name for place in ws.resource_by_id["b"].children
             if place.agent_type == "podman" and place.assigned} == {"n1"}
@@ -135,7 +136,7 @@ def test_nodes_of_an_unmanaged_bundle_are_told_of_maintenance() -> None:
     entries = (history("b-podman-0", ("start", 0, 0)).replace(DUMMY, podman)
                + history("b-0", ("start", 0, 0)).replace(DUMMY, REMOTE))
     for told, expected in (("0", True), ("1", False)):
-        root = cib(bundle, nodes=2, status={1: entries})
+        root = live_cib(bundle, nodes=2, status={1: entries})
         status = root.find("status")
         assert status is not None
         state = etree.fromstring(remote_state("b-0"))
@@ -146,7 +147,7 @@ def test_nodes_of_an_unmanaged_bundle_are_told_of_maintenance() -> None:
 
 def test_location_of_the_unpromoted_role_holds_for_every_role() -> None:
     where = '<rsc_location id="l" rsc="a" role="Unpromoted" node="n2" score="10"/>'
-    ws = schedule(cib(primitive("a"), where), NOW).working_set
+    ws = schedule(live_cib(primitive("a"), where), NOW).working_set
     assert ws is not None
     assert ws.resource_by_id["a"].assigned is ws.node_by_name["n2"]
 
@@ -157,7 +158,7 @@ def promotable(loss: str, ticket: str) -> etree._Element:
     constraint = f'<rsc_ticket id="t" rsc="c" rsc-role="Promoted" ticket="T" loss-policy="{loss}"/>'
     ran = {1: history("s", ("start", 0, 0), ("promote", 0, 0)), 2: history("s", ("start", 0, 0))}
     ran = {node: entries.replace("Dummy", "Stateful") for node, entries in ran.items()}
-    root = cib(clone, constraint, options=FENCING, nodes=2, status=ran)
+    root = live_cib(clone, constraint, options=FENCING, nodes=2, status=ran)
     root.find("status").insert(0, etree.fromstring(f'<tickets><ticket_state id="T" {ticket}/></tickets>'))
     return root
 
@@ -182,7 +183,7 @@ def test_ticket_in_standby(loss: str, stopped: int) -> None:
 
 def test_what_stops_is_banned_from_every_node() -> None:
     inner = '<meta_attributes id="m"><nvpair id="p" name="target-role" value="Stopped"/></meta_attributes>'
-    ws = schedule(cib(primitive("a", inner), options={"symmetric-cluster": "false"}), NOW).working_set
+    ws = schedule(live_cib(primitive("a", inner), options={"symmetric-cluster": "false"}), NOW).working_set
     assert ws is not None
     assert set(ws.resource_by_id["a"].allowed.values()) == {-1_000_000}
     assert len(ws.resource_by_id["a"].allowed) == 3
@@ -192,7 +193,7 @@ def test_changed_fencing_device_unfences_anew() -> None:
     device = ('<primitive id="d" class="stonith" type="new"><meta_attributes id="m"><nvpair id="p" name="provides" '
               'value="unfencing"/></meta_attributes></primitive>')
     ran = history("d", ("start", 0, 0)).replace(DUMMY, 'class="stonith" type="old"')
-    root = cib(device, options=FENCING, nodes=1, status={1: ran})
+    root = live_cib(device, options=FENCING, nodes=1, status={1: ran})
     node = root.find("configuration/nodes/node")
     block = etree.SubElement(node, "instance_attributes", id="u")
     etree.SubElement(block, "nvpair", id="v", name="#node-unfenced", value="1")
@@ -208,7 +209,7 @@ def test_what_moves_to_a_remote_node_is_active_there_whichever_history_is_read_f
     entries = history("r", (came_by, 0, 0)).replace(DUMMY, REMOTE)
     moves = '<meta_attributes id="a-m"><nvpair id="a-t" name="allow-migrate" value="true"/></meta_attributes>'
     configured = f'<primitive id="r" {REMOTE}/>' + primitive("a", moves) + FENCER
-    root = cib(configured, options=FENCING, nodes=2, status={1: history("a", ("migrate_to", 0, 0)), 2: entries})
+    root = live_cib(configured, options=FENCING, nodes=2, status={1: history("a", ("migrate_to", 0, 0)), 2: entries})
     status = root.find("status")
     assert status is not None
     status.append(etree.fromstring(remote_state("r", probe)))

@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from tests.unit.scheduler.test_schedule import DUMMY, cib, history, primitive
+from tests.build import history, live_cib, primitive
+from tests.unit.scheduler.test_schedule import DUMMY
 from tests.unit.scheduler.test_under_way import Plan, begun
 
 POWER = '<primitive id="power" class="stonith" type="fence_x"/>'
@@ -29,7 +30,7 @@ def cluster(resources: str, status: dict[int, str], constraints: str = "", **opt
     """n3 is lost."""
     chosen = OPTIONS | {name.replace("_", "-"): value for name, value in options.items()}
     known = {node: POWERED[node] + status.get(node, "") for node in POWERED}
-    return cib(POWER + resources, constraints, options=chosen, status=known, states=LOST)
+    return live_cib(POWER + resources, constraints, options=chosen, status=known, states=LOST)
 
 
 def waits(plan: Plan, key: str, node: str = "n1") -> bool:

@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
+from tests.build import history, live_cib, primitive
 from tests.unit.scheduler.test_colocated_clones import clone, ordered, promotion
-from tests.unit.scheduler.test_schedule import actions, cib, history, primitive
+from tests.unit.scheduler.test_schedule import actions
 
 LEFT = 'in_ccm="false" crmd="offline" join="down" expected="down" holding="boot-1"'
 MAINTENANCE = '<instance_attributes id="m"><nvpair id="m-m" name="maintenance" value="true"/></instance_attributes>'
@@ -19,7 +20,7 @@ def test_what_is_ordered_behind_it_on_another_node_runs_on(maintained: bool, pro
     began = history("db", ("start", 0, 0), ("promote", 0, 0)) if promoted else history("first", ("start", 0, 0))
     order = ordered("first", "shop", f'first-action="{"promote" if promoted else "start"}" then-action="start"')
     absent = history("db" if promoted else "first", ("monitor", 0, 7))
-    root = cib(
+    root = live_cib(
         first + primitive("shop"), order, nodes=2, options={"dc-version": "quorate-0.1.0"}, states={1: LEFT},
         status={1: began + history("shop", ("monitor", 0, 7)), 2: absent + history("shop", ("start", 0, 0))},
     )  # fmt: skip

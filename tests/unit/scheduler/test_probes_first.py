@@ -8,8 +8,9 @@ from lxml import etree
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.actions import probe_orders
 from quorate.core.scheduler.working_set import Action, Node, Resource
+from tests.build import NOW, history, live_cib, primitive
 from tests.unit.scheduler.test_colocated_clones import clone, colocated, ordered, promotion
-from tests.unit.scheduler.test_schedule import DUMMY, NOW, cib, history, primitive
+from tests.unit.scheduler.test_schedule import DUMMY
 from tests.unit.scheduler.test_under_way import Plan, begun
 
 
@@ -18,7 +19,7 @@ def waits_for(version: str, notify: str, known: str, here: str = "", **partition
     databases = clone("ms", primitive("db"), promotable="true", notify=notify)
     order = ordered("ms", "app", 'first-action="promote" then-action="start"')
     status = {1: history("app", ("start", 0, 0)) + here, 2: history("app", ("monitor", 0, 7)) + known}
-    root = cib(databases + primitive("app"), order + colocated("app", "ms", "INFINITY", 'with-rsc-role="Promoted"'),
+    root = live_cib(databases + primitive("app"), order + colocated("app", "ms", "INFINITY", 'with-rsc-role="Promoted"'),
                options={"dc-version": version, "no-quorum-policy": "freeze"}, nodes=2, status=status)
     root.attrib.update({name.replace("_", "-"): value for name, value in partition.items()})
     graph = schedule(promotion(root, {1: {"master-db": "10"}, 2: {"master-db": "5"}}), NOW).graph
@@ -49,7 +50,7 @@ def test_files_of_pacemaker_are_planned_as_it_does() -> None:
 def test_nobody_is_promoted_while_a_node_in_maintenance_may_have_the_promoted_one(version: str, looked_for: set[str]) -> None:
     """Nothing is started there, so the promotion waits for no start."""
     databases = clone("ms", primitive("db"), promotable="true")
-    root = cib(databases, options={"dc-version": version}, nodes=2, status={2: history("db", ("start", 0, 0))})
+    root = live_cib(databases, options={"dc-version": version}, nodes=2, status={2: history("db", ("start", 0, 0))})
     scores = {1: {"master-db": "10", "maintenance": "true"}, 2: {"master-db": "5"}}
     graph = schedule(promotion(root, scores), NOW).graph
     by_id = {action.id: (action, synapse) for synapse in graph.synapses for action in synapse.actions}
@@ -70,7 +71,7 @@ def test_what_is_looked_for_stops_nobody_whom_it_would_not_have_moved(is_under_w
     status = {1: history("app", ("start", 0, 0)), 2: history("app", ("monitor", 0, 7)) + history("db", ("monitor", 0, 7))}
     if not is_under_way:
         status[1] += history("db").replace(">", ' sought="true">', 1)
-    root = cib(database + primitive("app"), constraints, options={"dc-version": "quorate-0.1.0"}, nodes=2, status=status)
+    root = live_cib(database + primitive("app"), constraints, options={"dc-version": "quorate-0.1.0"}, nodes=2, status=status)
     plan = Plan(begun(root, ("db", "monitor", "n1")) if is_under_way else root)
     assert plan.waits(plan.get("app_stop_0"), plan.get("db_monitor_0", "n1"))
 
@@ -85,7 +86,7 @@ def test_what_is_looked_for_over_a_new_connection_does_not_hold_up_the_end_of_th
     moves = '<rsc_location id="f" rsc="far" node="n1" score="-INFINITY"/>' if why == "moves" else ""
     connected = history("far", ("start", 0, 0), *([("monitor", 10_000, 1)] if why == "failed" else [])).replace(DUMMY, remote)
     elsewhere = history("db", ("monitor", 0, 7)) + history("app", ("monitor", 0, 7))
-    root = cib(
+    root = live_cib(
         primitive("db") + primitive("app") + f'<primitive id="far" {remote}>{monitored}</primitive>',
         needs + '<rsc_location id="l" rsc="db" node="n2" score="100"/>' + moves,
         options={"dc-version": "quorate-0.1.0"},
@@ -116,7 +117,7 @@ def test_what_needs_the_service_by_another_one_waits_for_the_probe_too(is_under_
     status = {node: text + (running if node == home else absent) for node, text in status.items()}
     if not is_under_way:
         status[1] += history("db").replace(">", ' sought="true">', 1)
-    root = cib(resources, constraints, options={"dc-version": "quorate-0.1.0"}, nodes=2, status=status)
+    root = live_cib(resources, constraints, options={"dc-version": "quorate-0.1.0"}, nodes=2, status=status)
     plan = Plan(begun(root, ("db", "monitor", "n1")) if is_under_way else root)
     probe = plan.get("db_monitor_0", "n1")
     assert all(plan.waits(plan.get(f"{name}_stop_0", f"n{home}"), probe) for name in ("web", "app"))
@@ -129,7 +130,7 @@ def test_nothing_is_demoted_for_a_service_that_a_new_manager_has_yet_to_find(our
     sought = history("ip").replace(">", ' sought="true">', 1) + history("db").replace(">", ' sought="true">', 1)
     options = {"dc-version": "quorate-0.1.0"} if ours == "by its version" else {}
     databases = clone("ms", primitive("db"), promotable="true")
-    root = cib(databases + primitive("ip"), ordered("ip", "ms"), options=options, nodes=2, status={1: known, 2: sought})
+    root = live_cib(databases + primitive("ip"), ordered("ip", "ms"), options=options, nodes=2, status={1: known, 2: sought})
     for state in root.iterfind("status/node_state") if ours == "by its nodes" else ():
         state.set("crm-debug-origin", "quorate")
     plan = Plan(promotion(root, {1: {"master-db": "10"}, 2: {"master-db": "5"}}))
@@ -150,5 +151,5 @@ def test_each_probe_of_a_long_group_looks_at_each_member_once(monkeypatch: pytes
     names = [f"r{number}" for number in range(12)]
     group = f'<group id="g">{"".join(map(primitive, names))}</group>'
     status = {1: "".join(history(name).replace(">", ' sought="true">', 1) for name in names)}
-    schedule(cib(group, options={"dc-version": "quorate-0.1.0"}, nodes=2, status=status), NOW)
+    schedule(live_cib(group, options={"dc-version": "quorate-0.1.0"}, nodes=2, status=status), NOW)
     assert 0 < len(looked_at) <= 2 * len(names) ** 2

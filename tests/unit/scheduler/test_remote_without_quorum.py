@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from tests.unit.scheduler.test_schedule import DUMMY, actions, cib, history, primitive
+from tests.build import history, live_cib, primitive
+from tests.unit.scheduler.test_schedule import DUMMY, actions
 
 REMOTE = 'class="ocf" provider="pacemaker" type="remote"'
 DEVICE = '<primitive id="f" class="stonith" type="fence_x"/>'
@@ -17,7 +18,7 @@ DEVICE = '<primitive id="f" class="stonith" type="fence_x"/>'
 def test_it_fences_none_of_them(quorum: str, policy: str, fences: bool) -> None:
     connected = history("far", ("start", 0, 0)).replace(DUMMY, REMOTE)
     options = {"fencing-enabled": "true", "no-quorum-policy": policy}
-    root = cib(primitive("a") + f'<primitive id="far" {REMOTE}/>' + DEVICE, options=options, nodes=1, status={1: connected})
+    root = live_cib(primitive("a") + f'<primitive id="far" {REMOTE}/>' + DEVICE, options=options, nodes=1, status={1: connected})
     root.set("have-quorum", quorum)
     stuck = f'<lrm id="far"><lrm_resources>{history("a", ("stop", 0, 1))}</lrm_resources></lrm>'
     root.find("status").append(etree.fromstring(f'<node_state id="far" uname="far" remote_node="true" in_ccm="true">{stuck}</node_state>'))

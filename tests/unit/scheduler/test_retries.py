@@ -7,7 +7,8 @@ from lxml import etree
 
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.placement.fail_limits import RETRY_MS
-from tests.unit.scheduler.test_schedule import NOW, actions, cib
+from tests.build import NOW, live_cib
+from tests.unit.scheduler.test_schedule import actions
 
 LOCK = 'class="ocf" provider="quorate" type="lock"'
 SHELF = 'class="ocf" provider="heartbeat" type="makeRAID"'
@@ -24,7 +25,7 @@ def refused(agent: str, age: int, *, meta: str = "", options: dict[str, str] | N
         f'<lrm_resource id="a" {agent}>{entry.format("a_last_failure_0", "start", 5, 1, 5)}'
         f'{entry.format("a_last_0", "stop", stop_rc, 2, stop_rc)}</lrm_resource>'
     )  # fmt: skip
-    root = cib(f'<primitive id="a" {agent}>{pair}</primitive>', nodes=1, status={1: history}, options=options or OURS)
+    root = live_cib(f'<primitive id="a" {agent}>{pair}</primitive>', nodes=1, status={1: history}, options=options or OURS)
     state = root.find("status/node_state")
     block = etree.SubElement(etree.SubElement(state, "transient_attributes", id="1"), "instance_attributes", id="s")
     failed = ["start_0", *(["stop_0"] if stop_rc else [])]

@@ -6,29 +6,22 @@ from lxml import etree
 
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.pipeline import Schedule
+from tests import build
+from tests.build import monitored
 
 NOW = 1_700_000_000
 STATE = 'in_ccm="true" crmd="online" join="member" expected="member"'
 
 
 def decide(resources: str, constraints: str, nodes: int = 2) -> Schedule:
-    numbers = range(1, nodes + 1)
-    return schedule(etree.fromstring(
-        '<cib have-quorum="1" dc-uuid="1"><configuration><crm_config><cluster_property_set id="o"><nvpair id="f" '
-        'name="fencing-enabled" value="false"/></cluster_property_set></crm_config><nodes>'
-        + "".join(f'<node id="{n}" uname="n{n}"/>' for n in numbers)
-        + f"</nodes><resources>{resources}</resources><constraints>{constraints}</constraints></configuration><status>"
-        + "".join(f'<node_state id="{n}" uname="n{n}" {STATE}/>' for n in numbers) + "</status></cib>"), NOW)
-
-
-def primitive(name: str, inside: str = "") -> str:
-    return (f'<primitive id="{name}" class="ocf" provider="pacemaker" type="Dummy">{inside}<operations>'
-            f'<op id="{name}-m" name="monitor" interval="10s"/></operations></primitive>')
+    states = "".join(build.node_state(n) for n in range(1, nodes + 1))
+    text = build.cib_xml(resources, constraints, options={"fencing-enabled": "false"}, nodes=nodes, status=states, header=build.QUORATE)
+    return schedule(etree.fromstring(text), NOW)
 
 
 def clone(name: str) -> str:
     return (f'<clone id="{name}"><meta_attributes id="{name}-t"><nvpair id="{name}-i" name="interleave" value="true"/>'
-            f'</meta_attributes>{primitive(f"{name}p")}</clone>')
+            f'</meta_attributes>{monitored(f"{name}p")}</clone>')
 
 
 def done(result: Schedule) -> set[tuple[str, str | None]]:
@@ -45,7 +38,7 @@ def test_clones_that_must_not_meet_do_not() -> None:
 def test_what_waits_for_a_start_that_a_colocation_blocks_waits() -> None:
     stopped = '<meta_attributes id="t"><nvpair id="ts" name="target-role" value="Stopped"/></meta_attributes>'
     result = done(decide(
-        primitive("a", stopped) + primitive("b") + primitive("c") + primitive("d"),
+        monitored("a", stopped) + monitored("b") + monitored("c") + monitored("d"),
         '<rsc_order id="o1" first="a" then="b"/><rsc_colocation id="c1" rsc="c" with-rsc="b" score="INFINITY"/>'
         '<rsc_order id="o2" first="c" then="d"/>'))
     assert not [key for key, _ in result if key.startswith(("a_", "b_", "c_", "d_"))]

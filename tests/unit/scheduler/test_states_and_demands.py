@@ -11,8 +11,9 @@ from quorate.core.scheduler.facts.operations import operation_settings
 from quorate.core.scheduler.graph.remote import router_node
 from quorate.core.scheduler.working_set import Action, OnFail, Requires, Role, WorkingSet
 from quorate.model.sentences import Said, say
+from tests.build import NOW, history, live_cib, primitive
 from tests.unit.scheduler.test_guests import FENCER, FENCING, remote_state, with_remote
-from tests.unit.scheduler.test_schedule import NOW, actions, cib, history, primitive
+from tests.unit.scheduler.test_schedule import actions
 
 UP = 'in_ccm="true" crmd="online" join="member" expected="member"'
 LOST = 'in_ccm="false" crmd="offline" join="down" expected="member"'
@@ -35,7 +36,7 @@ def fenced(root: etree._Element) -> dict[str, Said]:
 
 def test_a_node_whose_fencing_was_asked_for_is_fenced_while_it_joins_too() -> None:
     def asked(state: str) -> dict[str, Said]:
-        return fenced(transient(cib(FENCER, options=FENCING, nodes=2, states={2: state}), 2, "terminate", "true"))
+        return fenced(transient(live_cib(FENCER, options=FENCING, nodes=2, states={2: state}), 2, "terminate", "true"))
 
     assert asked(UP) == asked(UP.replace('expected="member"', 'expected="down"')) == {"n2": say("reasons.peer-requested")}
     assert asked(LOST) == {}  # that is done
@@ -44,7 +45,7 @@ def test_a_node_whose_fencing_was_asked_for_is_fenced_while_it_joins_too() -> No
 @pytest.mark.parametrize(("expected", "since", "is_fenced"), [("down", 700, True), ("down", 500, False), ("member", 500, True)])
 def test_a_node_that_is_late_in_joining_is_fenced(expected: str, since: int, is_fenced: bool) -> None:
     state = f'in_ccm="{NOW - since}" crmd="0" join="down" expected="{expected}"'
-    root = cib(FENCER, options={**FENCING, "node-pending-timeout": "10min"}, nodes=2, states={2: state})
+    root = live_cib(FENCER, options={**FENCING, "node-pending-timeout": "10min"}, nodes=2, states={2: state})
     assert bool(fenced(root)) is is_fenced
 
 
@@ -52,7 +53,7 @@ def test_only_a_lost_node_has_the_head_start_of_what_it_runs() -> None:
     important = primitive("a", '<meta_attributes id="m"><nvpair id="p" name="priority" value="5"/></meta_attributes>')
 
     def delay(state: str) -> str | None:
-        root = cib(important + FENCER, options={**FENCING, "priority-fencing-delay": "15s"}, nodes=2,
+        root = live_cib(important + FENCER, options={**FENCING, "priority-fencing-delay": "15s"}, nodes=2,
                    status={2: history("a", ("start", 0, 0))}, states={2: state})
         ws = schedule(root, NOW).working_set
         assert ws is not None
@@ -97,14 +98,14 @@ def test_attributes_of_a_remote_node_count_once_it_is_connected() -> None:
 
 
 def test_entries_that_tell_nothing_of_the_state_leave_it() -> None:
-    root = cib(primitive("a"), nodes=1, status={1: history("a", ("stop", 0, 0), ("reload-agent", 0, 0), ("start", 0, 0))})
+    root = live_cib(primitive("a"), nodes=1, status={1: history("a", ("stop", 0, 0), ("reload-agent", 0, 0), ("start", 0, 0))})
     start = root.find(".//lrm_rsc_op[@operation='start']")
     start.set("op-status", "1")  # cancelled
     assert unpack(root, NOW).resource_by_id["a"].role is Role.STOPPED
 
 
 def test_a_start_that_failed_is_no_longer_under_way() -> None:
-    root = cib(primitive("a"), nodes=1, status={1: history("a", ("start", 0, 1), ("start", 0, 193))})
+    root = live_cib(primitive("a"), nodes=1, status={1: history("a", ("start", 0, 1), ("start", 0, 193))})
     failed, pending = root.findall(".//lrm_rsc_op")
     failed.set("id", "a_last_failure_0")
     pending.set("op-status", "-1")
@@ -115,7 +116,7 @@ def test_a_start_that_failed_is_no_longer_under_way() -> None:
 
 def migrating(task: str, node: int, others: dict[int, str]) -> WorkingSet:
     inner = '<meta_attributes id="a-m"><nvpair id="a-t" name="allow-migrate" value="true"/></meta_attributes>'
-    root = cib(primitive("a", inner), nodes=2, status={node: history("a", (task, 0, 1)), **others})
+    root = live_cib(primitive("a", inner), nodes=2, status={node: history("a", (task, 0, 1)), **others})
     entry = root.find(f".//lrm_rsc_op[@operation='{task}']")
     entry.set("migrate_source", "n1")
     entry.set("migrate_target", "n2")
@@ -135,7 +136,7 @@ def test_a_copy_on_a_lost_node_is_one_too_many_only_for_what_waits_for_fencing()
         pairs = {"multiple-active": "block", "requires": requires}
         inner = "".join(f'<nvpair id="a-{name}" name="{name}" value="{value}"/>' for name, value in pairs.items())
         ran = history("a", ("start", 0, 0))
-        root = cib(primitive("a", f'<meta_attributes id="m">{inner}</meta_attributes>') + FENCER, options=FENCING, nodes=3,
+        root = live_cib(primitive("a", f'<meta_attributes id="m">{inner}</meta_attributes>') + FENCER, options=FENCING, nodes=3,
                    status={1: ran, 2: ran}, states={2: LOST})
         return unpack(root, NOW).resource_by_id["a"].blocked
 
@@ -149,7 +150,7 @@ def test_a_copy_on_a_lost_node_is_one_too_many_only_for_what_waits_for_fencing()
 def demand(task: str, on_fail: str, *, interval: int = 0, role: str = "", more: str = "") -> OnFail:
     role_text = f' role="{role}"' if role else ""
     op = f'<op id="a-o" name="{task}" interval="{interval}s" on-fail="{on_fail}"{role_text}/>' if on_fail else ""
-    ws = unpack(cib(primitive("a", f"<operations>{op}{more}</operations>")), NOW)
+    ws = unpack(live_cib(primitive("a", f"<operations>{op}{more}</operations>")), NOW)
     return operation_settings(ws, ws.resource_by_id["a"], None, task, interval * 1000).on_fail
 
 
@@ -171,7 +172,7 @@ def test_a_demote_follows_the_last_monitor_of_the_promoted_role() -> None:
 def test_a_probe_has_the_time_of_the_shortest_monitor_unless_it_has_its_own() -> None:
     def timeout(own: str) -> int:
         inner = f'<operations><op id="p" name="monitor" interval="0"{own}/><op id="m" name="monitor" interval="9s" timeout="7s"/>'
-        ws = unpack(cib(primitive("a", inner + "</operations>")), NOW)
+        ws = unpack(live_cib(primitive("a", inner + "</operations>")), NOW)
         return operation_settings(ws, ws.resource_by_id["a"], None, "monitor", 0).timeout_ms
 
     assert timeout("") == 7_000
@@ -180,7 +181,7 @@ def test_a_probe_has_the_time_of_the_shortest_monitor_unless_it_has_its_own() ->
 
 def test_unfencing_anywhere_is_what_everything_waits_for() -> None:
     def requires(resources: str) -> Requires:
-        return unpack(cib(resources, options=FENCING), NOW).resource_by_id["a"].requires
+        return unpack(live_cib(resources, options=FENCING), NOW).resource_by_id["a"].requires
 
     device = FENCER.replace("/>", '><meta_attributes id="m"><nvpair id="p" name="provides" value="unfencing"/></meta_attributes>'
                             "</primitive>")
@@ -194,21 +195,21 @@ def test_unfencing_anywhere_is_what_everything_waits_for() -> None:
 def test_the_score_of_a_set_goes_before_that_of_its_location() -> None:
     where = ('<rsc_location id="l" node="n1" score="5"><resource_set id="s" score="70"><resource_ref id="a"/></resource_set>'
              "</rsc_location>")
-    ws = schedule(cib(primitive("a"), where), NOW).working_set
+    ws = schedule(live_cib(primitive("a"), where), NOW).working_set
     assert ws is not None
     assert ws.resource_by_id["a"].allowed[ws.node_by_name["n1"].index] == 70
 
 
 def test_an_unknown_loss_policy_is_no_licence_to_run_without_the_ticket() -> None:
     without = '<rsc_ticket id="t" rsc="a" ticket="T" loss-policy="nonsense"/>'
-    root = cib(primitive("a"), without, status={1: history("a", ("start", 0, 0))})
+    root = live_cib(primitive("a"), without, status={1: history("a", ("start", 0, 0))})
     assert ("a_stop_0", "n1") in actions(root)
 
 
 def test_what_is_no_ocf_agent_is_not_promoted() -> None:
     clone = ('<clone id="c"><meta_attributes id="m"><nvpair id="p" name="promotable" value="true"/></meta_attributes>'
              '<primitive id="a" class="systemd" type="x"/></clone>')
-    ws = unpack(cib(clone), NOW)
+    ws = unpack(live_cib(clone), NOW)
     assert "c" not in ws.resource_by_id
     assert [message.code for message in ws.messages] == ["clone-promotable"]
 
@@ -217,7 +218,7 @@ def test_a_guests_state_is_no_state_of_a_remote_node() -> None:
     """A guest has no fencing of its own: resource-discovery-enabled counts there though fencing is disabled."""
     host = primitive("vm", '<meta_attributes id="m"><nvpair id="p" name="remote-node" value="g"/></meta_attributes>')
     started = history("vm", ("start", 0, 0)) + history("g", ("start", 0, 0)).replace('type="Dummy"', 'type="remote"')
-    root = cib(host + primitive("a"), nodes=1, status={1: started})
+    root = live_cib(host + primitive("a"), nodes=1, status={1: started})
     state = etree.fromstring(remote_state("g"))
     state.append(etree.fromstring('<transient_attributes id="g"><instance_attributes id="x"><nvpair id="y" '
                                   'name="resource-discovery-enabled" value="false"/></instance_attributes></transient_attributes>'))
@@ -229,7 +230,7 @@ def test_a_set_without_a_sequence_keeps_nobody_apart() -> None:
     def starts(sequential: str) -> int:
         apart = (f'<rsc_colocation id="c" score="-INFINITY"><resource_set id="s" sequential="{sequential}"><resource_ref id="a"/>'
                  '<resource_ref id="b"/></resource_set></rsc_colocation>')
-        return len([key for key, _ in actions(cib(primitive("a") + primitive("b"), apart, nodes=1)) if key.endswith("start_0")])
+        return len([key for key, _ in actions(live_cib(primitive("a") + primitive("b"), apart, nodes=1)) if key.endswith("start_0")])
 
     assert starts("false") == 2
     assert starts("true") == 1
@@ -240,7 +241,7 @@ def test_a_set_without_a_sequence_keeps_nobody_apart() -> None:
 
 def failed_start(digest: str) -> etree._Element:
     """A start that failed so often that the node is out of the question, with other parameters than those of now."""
-    root = cib(primitive("a"), nodes=1, status={1: history("a", ("start", 0, 1))})
+    root = live_cib(primitive("a"), nodes=1, status={1: history("a", ("start", 0, 1))})
     entry = root.find(".//lrm_rsc_op")
     entry.set("id", "a_last_failure_0")
     entry.set("op-digest", digest)
@@ -254,6 +255,6 @@ def test_a_fail_count_that_is_about_to_be_cleared_drives_nothing_away() -> None:
 
 def test_history_of_what_was_removed_while_it_failed_is_kept_until_it_is_stopped() -> None:
     ran = {1: history("gone", ("start", 0, 0), ("monitor", 10_000, 1))}
-    done = actions(cib(primitive("a"), nodes=1, status=ran))
+    done = actions(live_cib(primitive("a"), nodes=1, status=ran))
     assert ("gone_stop_0", "n1") in done
     assert ("gone_delete_0", "n1") not in done

@@ -10,7 +10,7 @@ from quorate.model.cib import Cib
 from quorate.model.cib.status import record_pending
 from quorate.model.entries import ActionRequest
 from quorate.model.graph import Action, Graph
-from tests.unit.scheduler.test_schedule import NOW, cib, history, primitive
+from tests.build import NOW, history, live_cib, primitive
 
 ABSENT = {n: history("a", ("monitor", 0, 7)) for n in (1, 2, 3)}
 PROMOTABLE = (
@@ -71,7 +71,7 @@ def both(name: str, *operations: tuple[str, int, int]) -> dict[int, str]:
 
 def promoting(task: str = "promote", best: int = 1) -> Plan:
     status = {n: text + history("after", ("monitor", 0, 7)) for n, text in both("s", ("start", 0, 0)).items()}
-    root = cib(PROMOTABLE + primitive("after"), BEHIND + BEST.format(best), status=status)
+    root = live_cib(PROMOTABLE + primitive("after"), BEHIND + BEST.format(best), status=status)
     return Plan(begun(root, ("s", task, "n1")))
 
 
@@ -97,7 +97,7 @@ def test_instances_that_are_chosen_in_the_middle_of_a_promotion_are_promoted_aft
     """Galera's agent promotes the others from within the promotion of the first, and they find nobody until that has ended."""
     clone = PROMOTABLE.replace('name="clone-max" value="2"', 'name="promoted-max" value="3"')
     chosen = "".join(f'<rsc_location id="l{n}" rsc="ms" role="Promoted" node="n{n}" score="100"/>' for n in (1, 2, 3))
-    root = cib(clone, chosen, status={n: history("s", ("start", 0, 0)) for n in (1, 2, 3)})
+    root = live_cib(clone, chosen, status={n: history("s", ("start", 0, 0)) for n in (1, 2, 3)})
     for under_way in (("n3",), ("n1", "n3")):
         plan = Plan(begun(root, *(("s", "promote", node) for node in under_way)))
         promotions = {one.node: one for one in plan.actions if one.operation == "promote" and one.node}
@@ -128,7 +128,7 @@ def test_a_stop_under_way_comes_before_any_start(node: str) -> None:
     """Also where no monitor tells that it is still there."""
     where = f'<rsc_location id="l" rsc="a" node="{node}" score="50"/>'
     status = {**ABSENT, 1: history("a", ("start", 0, 0))}
-    plan = Plan(begun(cib(primitive("a"), where, status=status), ("a", "stop", "n1")))
+    plan = Plan(begun(live_cib(primitive("a"), where, status=status), ("a", "stop", "n1")))
     stop, start = plan.get("a_stop_0", "n1"), plan.get("a_start_0", node)
     assert stop.under_way and plan.waits(start, stop)
 
@@ -136,7 +136,7 @@ def test_a_stop_under_way_comes_before_any_start(node: str) -> None:
 def test_a_stop_under_way_that_is_wanted() -> None:
     stopped = '<meta_attributes id="m"><nvpair id="t" name="target-role" value="Stopped"/></meta_attributes>'
     status = {**ABSENT, 1: history("a", ("start", 0, 0))}
-    plan = Plan(begun(cib(primitive("a", stopped), status=status), ("a", "stop", "n1")))
+    plan = Plan(begun(live_cib(primitive("a", stopped), status=status), ("a", "stop", "n1")))
     assert [(one.key, bool(one.under_way)) for one in plan.actions] == [("a_stop_0", True)]
 
 
@@ -149,7 +149,7 @@ def test_followers_wait_for_a_start_under_way(clone: bool) -> None:
     started = history("a", ("start", 0, 0)) if clone else history("a", ("monitor", 0, 7))
     status = {1: history("a", ("monitor", 0, 7)), 2: started, 3: started}
     status = {n: text + history("b", ("monitor", 0, 7)) for n, text in status.items()}
-    plan = Plan(begun(cib(first + primitive("b"), order, status=status), ("a", "start", "n1")))
+    plan = Plan(begun(live_cib(first + primitive("b"), order, status=status), ("a", "start", "n1")))
     start = next(one for one in plan.actions if one.under_way)
     assert start.operation == "start" and start.node == "n1"
     assert plan.waits(plan.get("b_start_0"), start)
@@ -163,7 +163,7 @@ def test_what_a_start_under_way_stands_on_is_not_taken_away_before_it() -> None:
     status = {n: history("low", ("monitor", 0, 7)) + history("up", ("monitor", 0, 7)) for n in (2, 3)}
     status[1] = failed + history("up", ("monitor", 0, 7))
     group = f'<group id="g">{primitive("low", monitor)}{primitive("up")}</group>'
-    plan = Plan(begun(cib(group, status=status), ("up", "start", "n1")))
+    plan = Plan(begun(live_cib(group, status=status), ("up", "start", "n1")))
     low, up = plan.get("low_stop_0", "n1"), plan.get("up_stop_0", "n1")
     assert plan.waits(low, up) and plan.adopted() == set()
 
@@ -171,20 +171,20 @@ def test_what_a_start_under_way_stands_on_is_not_taken_away_before_it() -> None:
 def test_a_start_that_recovers_from_a_failure_is_not_done_twice() -> None:
     monitor = '<operations><op id="o" name="monitor" interval="10s"/></operations>'
     status = {**ABSENT, 1: history("a", ("start", 0, 0), ("monitor", 10_000, 1))}
-    plan = Plan(begun(cib(primitive("a", monitor), status=status), ("a", "start", "n1")))
+    plan = Plan(begun(live_cib(primitive("a", monitor), status=status), ("a", "start", "n1")))
     assert plan.adopted() == {("a_start_0", "n1")}
     assert not any(one.operation == "stop" for one in plan.actions)
 
 
 def test_a_reload_under_way_does_not_hide_what_runs() -> None:
     status = {**ABSENT, 1: history("a", ("start", 0, 0))}
-    plan = Plan(begun(cib(primitive("a"), status=status), ("a", "reload-agent", "n1")))
+    plan = Plan(begun(live_cib(primitive("a"), status=status), ("a", "reload-agent", "n1")))
     assert plan.actions == []
 
 
 def test_probes_under_way_are_awaited() -> None:
     status = {1: history("a", ("monitor", 0, 7)), 2: history("a", ("monitor", 0, 7))}
-    plan = Plan(begun(cib(primitive("a"), status=status), ("a", "monitor", "n3")))
+    plan = Plan(begun(live_cib(primitive("a"), status=status), ("a", "monitor", "n3")))
     probe = plan.get("a_monitor_0", "n3")
     assert probe.under_way and plan.waits(plan.get("a_start_0"), probe)
 
@@ -192,7 +192,7 @@ def test_probes_under_way_are_awaited() -> None:
 def test_who_is_being_stopped_has_been_demoted_before() -> None:
     """The entry of the stop has taken the place of the demotion's, and the monitor of the former role is still there."""
     status = both("s", ("start", 0, 0)) | {1: history("s", ("monitor", 10_000, 8))}
-    plan = Plan(begun(cib(PROMOTABLE, BEST.format(2), status=status), ("s", "stop", "n1")))
+    plan = Plan(begun(live_cib(PROMOTABLE, BEST.format(2), status=status), ("s", "stop", "n1")))
     assert not any(one.operation == "demote" for one in plan.actions)
     stop = next(one for one in plan.actions if one.operation == "stop" and one.resource)
     assert stop.under_way and stop.node == "n1"
@@ -204,7 +204,7 @@ UNMANAGED = '<meta_attributes id="um"><nvpair id="um1" name="is-managed" value="
 def test_what_is_unmanaged_in_the_midst_of_its_promotion_is_awaited_all_the_same() -> None:
     status = {n: text + history("after", ("monitor", 0, 7)) for n, text in both("s", ("start", 0, 0)).items()}
     promotable = PROMOTABLE.replace('<nvpair id="m3"', '<nvpair id="um" name="is-managed" value="false"/><nvpair id="m3"')
-    root = cib(promotable + primitive("after"), BEHIND + BEST.format(1), status=status)
+    root = live_cib(promotable + primitive("after"), BEHIND + BEST.format(1), status=status)
     plan = Plan(begun(root, ("s", "promote", "n1")))
     promote = next(one for one in plan.actions if one.under_way)
     assert (promote.operation, promote.node) == ("promote", "n1")
@@ -214,7 +214,7 @@ def test_what_is_unmanaged_in_the_midst_of_its_promotion_is_awaited_all_the_same
 def test_what_is_unmanaged_in_the_midst_of_its_start_is_awaited_all_the_same() -> None:
     order = '<rsc_order id="o" first="a" then="b"/>'
     status = {n: history("a", ("monitor", 0, 7)) + history("b", ("monitor", 0, 7)) for n in (1, 2, 3)}
-    plan = Plan(begun(cib(primitive("a", UNMANAGED) + primitive("b"), order, status=status), ("a", "start", "n1")))
+    plan = Plan(begun(live_cib(primitive("a", UNMANAGED) + primitive("b"), order, status=status), ("a", "start", "n1")))
     assert plan.adopted() == {("a_start_0", "n1")}
     assert plan.waits(plan.get("b_start_0"), plan.get("a_start_0"))
 
@@ -225,6 +225,6 @@ def test_what_migrates_away_from_a_node_that_is_lost_is_stopped_where_it_was_goi
     status = {1: history("a", ("monitor", 0, 7), ("start", 0, 0)), 2: ABSENT[2], 3: ABSENT[3]}
     elsewhere = '<rsc_location id="l" rsc="a" node="n3" score="100"/>'
     fencing = '<primitive id="power" class="stonith" type="fence_dummy"/>'
-    root = cib(primitive("a") + fencing, elsewhere, options={"fencing-enabled": "true"}, status=status, states=lost)
+    root = live_cib(primitive("a") + fencing, elsewhere, options={"fencing-enabled": "true"}, status=status, states=lost)
     plan = Plan(begun(root, ("a", "migrate_to", "n1"), migrate_source="n1", migrate_target="n2"))
     assert plan.waits(plan.get("a_start_0", "n3"), plan.get("a_stop_0", "n2"))

@@ -8,20 +8,15 @@ import pytest
 from lxml import etree
 
 from quorate.core.scheduler import schedule
-from tests.unit.scheduler.test_schedule import NOW, cib, history, primitive
+from tests.build import NOW, history, live_cib, meta, op, operations, primitive
 
 WINDOW = 40  # seconds in which all of these turn
 
 
-def meta(**values: str) -> str:
-    pairs = "".join(f'<nvpair id="a-{name}" name="{name.replace("_", "-")}" value="{value}"/>' for name, value in values.items())
-    return f'<meta_attributes id="a-m">{pairs}</meta_attributes>'
-
-
 def failed(*failures: tuple[str, int, int], kept: bool = True, **values: str) -> etree._Element:
     """`a` has failed on n1: (operation, interval, seconds ago)."""
-    inner = meta(failure_timeout="15s", **values) + '<operations><op id="a-mon" name="monitor" interval="10s"/></operations>'
-    root = cib(primitive("a", inner), nodes=2, status={1: history("a", ("start", 0, 0), ("monitor", 10_000, 7)), 2: ""})
+    inner = meta("a", failure_timeout="15s", **values) + operations(op("a"))
+    root = live_cib(primitive("a", inner), nodes=2, status={1: history("a", ("start", 0, 0), ("monitor", 10_000, 7)), 2: ""})
     state = root.find("status/node_state")
     held = etree.SubElement(etree.SubElement(state, "transient_attributes", id="1"), "instance_attributes", id="s")
     for operation, interval, ago in failures:
@@ -34,7 +29,7 @@ def failed(*failures: tuple[str, int, int], kept: bool = True, **values: str) ->
 
 
 def placed(rule: str) -> etree._Element:
-    root = cib(primitive("a"), nodes=1, status={1: history("a", ("start", 0, 0))})
+    root = live_cib(primitive("a"), nodes=1, status={1: history("a", ("start", 0, 0))})
     constraints = root.find("configuration/constraints")
     location = etree.fromstring(f'<rsc_location id="l" rsc="a"><rule id="r" score="-INFINITY">{rule}</rule></rsc_location>')
     constraints.append(location)

@@ -10,11 +10,11 @@ import pytest
 from quorate.host.web.names import names_of
 from quorate.model.settings import Settings, SettingsError
 from quorate.tools.setup import console
-from tests.unit.first_settings import first_settings
+from tests import build
 
 
 def parsed(table: str) -> Settings:
-    return Settings.parse(first_settings(f"[console]\n{table}\n"), "quorate.toml")
+    return build.settings(f"[console]\n{table}\n")
 
 
 def test_what_it_says() -> None:
@@ -51,7 +51,7 @@ def test_check_looks_whether_the_machine_fits(tmp_path: Path) -> None:
         taken.listen(1)
         port = taken.getsockname()[1]
         lines = f'listen = "127.0.0.1:{port}"\nmetrics_listen = "192.0.2.77:9664"\ncertificate = "/no/c"\ncertificate_key = "/no/k"\n'
-        chosen = Settings.parse(first_settings(f'run_dir = "{tmp_path}"\n[console]\n{lines}'), "quorate.toml")
+        chosen = build.settings(f'run_dir = "{tmp_path}"\n[console]\n{lines}')
         found = [str(each) for each in console.examine(chosen)]
     assert [each.startswith("warning: quorate.toml: console.") for each in found] == [True] * 4
     assert f"port {port} is in use" in found[0] and "192.0.2.77 is not an address of this machine" in found[1]

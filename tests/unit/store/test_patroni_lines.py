@@ -33,15 +33,15 @@ nodes = ["n1", "n2"]
 """
 
 
-def settings(more: str) -> Settings:
+def with_store(more: str) -> Settings:
     return Settings.parse(TOML + more, "quorate.toml")
 
 
 def test_the_lines_name_the_address_of_the_store() -> None:
-    assert "etcd3:\n  host: 127.0.0.1:2379\n" in patroni.lines(settings('listen = "127.0.0.1:2379"'))
-    assert "host: [::1]:2379" in patroni.lines(settings('listen = "[::1]:2379"'))
+    assert "etcd3:\n  host: 127.0.0.1:2379\n" in patroni.lines(with_store('listen = "127.0.0.1:2379"'))
+    assert "host: [::1]:2379" in patroni.lines(with_store('listen = "[::1]:2379"'))
     with pytest.raises(CommandFailed, match="listen = "):
-        patroni.lines(settings(""))
+        patroni.lines(with_store(""))
 
 
 @pytest.mark.parametrize(
@@ -56,7 +56,7 @@ def test_the_lines_name_the_address_of_the_store() -> None:
 )  # fmt: skip
 def test_a_wrong_place_or_user_is_refused(line: str, words: str) -> None:
     with pytest.raises(SettingsError, match=words):
-        settings(line)
+        with_store(line)
 
 
 def test_it_is_said_who_else_has_the_port(tmp_path: Path) -> None:

@@ -10,25 +10,22 @@ from lxml import etree
 from quorate.core.scheduler import schedule
 from quorate.tools.cli import execute
 from quorate.tools.invocation import captured
+from tests import build
+from tests.build import primitive
 
 STATE = 'in_ccm="true" crmd="online" join="member" expected="member"'
 
 
-def cib(resources: str, constraints: str = "", options: str = "", schema: str = "pacemaker-3.9") -> str:
-    states = "".join(f'<node_state id="{n}" uname="n{n}" {STATE}/>' for n in (1, 2))
-    return (
-        f'<cib validate-with="{schema}" epoch="1" num_updates="0" admin_epoch="0" have-quorum="1" dc-uuid="1"><configuration>'
-        f'<crm_config><cluster_property_set id="o"><nvpair id="f" name="stonith-enabled" value="false"/>{options}'
-        f'</cluster_property_set></crm_config><nodes><node id="1" uname="n1"/><node id="2" uname="n2"/></nodes><resources>'
-        f"{resources}</resources><constraints>{constraints}</constraints></configuration><status>{states}</status></cib>")
+def two_nodes(resources: str, constraints: str = "", options: str = "", schema: str = "pacemaker-3.9") -> str:
+    """Both are online, and fencing is off."""
+    header = build.VALIDATED | build.QUORATE | {"validate-with": schema}
+    options = build.nvpairs("f", {"stonith-enabled": "false"}) + options
+    return build.cib_xml(resources, constraints, options=options, status=build.node_state(1) + build.node_state(2), header=header)
 
 
-def primitive(name: str, inside: str = "") -> str:
-    return f'<primitive id="{name}" class="ocf" provider="pacemaker" type="Dummy">{inside}</primitive>'
-
-
-def meta(name: str, value: str) -> str:
-    return primitive("a", f'<meta_attributes id="m"><nvpair id="v" name="{name}" value="{value}"/></meta_attributes>')
+def a_with(name: str, value: str) -> str:
+    """The resource `a` with one meta attribute."""
+    return primitive("a", build.attribute_set("meta_attributes", "m", {name: value}))
 
 
 def option(name: str, value: str) -> str:
@@ -51,53 +48,58 @@ A, AB, ABC = primitive("a"), primitive("a") + primitive("b"), primitive("a") + p
 SOMEDAY = '<date_expression id="e" operation="gt" start="someday"/>'
 MISTAKES = {
     "not well-formed": ("<cib><configuration>", "error: line 1: not well-formed XML"),
-    "element": (cib(A + '<nonsense id="x"/>'), "error: <nonsense id='x'>, line 1: may not stand in <resources> (remove it"),
-    "schema": (cib(A, schema="pacemaker-99.9"), 'error: <cib>, line 1: validate-with is \'pacemaker-99.9\''),
-    "location of nothing": (cib(A, '<rsc_location id="l" rsc="z" node="n1" score="5"/>'), "<rsc_location id='l'>, line 1: rsc='z'"),
-    "colocation with nothing": (cib(A, together("c", "a", "z")), "<rsc_colocation id='c'>, line 1: with-rsc='z' refers to nothing"),
-    "order after nothing": (cib(A, order(1, "z", "a")), "<rsc_order id='d1'>, line 1: first='z' refers to nothing"),
-    "ticket of nothing": (cib(A, '<rsc_ticket id="t" rsc="z" ticket="T"/>'), "<rsc_ticket id='t'>, line 1: rsc='z' refers to nothing"),
-    "orders in a loop": (cib(ABC, order(1, "a", "b") + order(2, "b", "c") + order(3, "c", "a")),
+    "element": (two_nodes(A + '<nonsense id="x"/>'), "error: <nonsense id='x'>, line 1: may not stand in <resources> (remove it"),
+    "schema": (two_nodes(A, schema="pacemaker-99.9"), 'error: <cib>, line 1: validate-with is \'pacemaker-99.9\''),
+    "location of nothing": (two_nodes(A, '<rsc_location id="l" rsc="z" node="n1" score="5"/>'), "<rsc_location id='l'>, line 1: rsc='z'"),
+    "colocation with nothing": (two_nodes(A, together("c", "a", "z")), "<rsc_colocation id='c'>, line 1: with-rsc='z' refers to nothing"),
+    "order after nothing": (two_nodes(A, order(1, "z", "a")), "<rsc_order id='d1'>, line 1: first='z' refers to nothing"),
+    "ticket of nothing": (two_nodes(A, '<rsc_ticket id="t" rsc="z" ticket="T"/>'),
+        "<rsc_ticket id='t'>, line 1: rsc='z' refers to nothing"),
+    "orders in a loop": (two_nodes(ABC, order(1, "a", "b") + order(2, "b", "c") + order(3, "c", "a")),
                          "warning: order constraints form a loop (d1, d2, d3) between a, b, c"),
-    "colocations in a loop": (cib(AB, together("c1", "a", "b") + together("c2", "b", "a")),
+    "colocations in a loop": (two_nodes(AB, together("c1", "a", "b") + together("c2", "b", "a")),
                               "warning: colocation constraints form a loop (c1, c2) between a, b"),
-    "contradiction": (cib(AB, together("c1", "a", "b") + together("c2", "b", "a", "-INFINITY")),
+    "contradiction": (two_nodes(AB, together("c1", "a", "b") + together("c2", "b", "a", "-INFINITY")),
                       "error: colocation constraints 'c1' and 'c2' contradict each other"),
-    "unknown policy": (cib(A, options=option("no-quorum-policy", "perhaps")),
+    "unknown policy": (two_nodes(A, options=option("no-quorum-policy", "perhaps")),
                        "error: cluster option no-quorum-policy='perhaps': must be one of stop"),
-    "no boolean": (cib(A, options=option("symmetric-cluster", "maybe")),
+    "no boolean": (two_nodes(A, options=option("symmetric-cluster", "maybe")),
                    "error: cluster option symmetric-cluster='maybe': must be true or false; using true"),
-    "no time": (cib(A, options=option("cluster-delay", "soon")), "error: cluster option cluster-delay='soon': must be a time such as 30"),
-    "target-role": (cib(meta("target-role", "Sometimes")), "error: 'Sometimes' is not a value of target-role (resource a)"),
-    "requires": (cib(meta("requires", "magic")), "error: 'magic' is not a value of requires (resource a)"),
-    "multiple-active": (cib(meta("multiple-active", "dance")), "warning: resource a: multiple-active='dance': must be one of block"),
-    "date": (cib(A, rule("-INFINITY", SOMEDAY)), "error: location constraint 'l', rule 'r': date_expression 'e': 'someday' is not a date"),
-    "hours": (cib(A, rule("-INFINITY", '<date_expression id="e" operation="date_spec"><date_spec id="s" hours="9-late"/>'
+    "no time": (two_nodes(A, options=option("cluster-delay", "soon")),
+        "error: cluster option cluster-delay='soon': must be a time such as 30"),
+    "target-role": (two_nodes(a_with("target-role", "Sometimes")), "error: 'Sometimes' is not a value of target-role (resource a)"),
+    "requires": (two_nodes(a_with("requires", "magic")), "error: 'magic' is not a value of requires (resource a)"),
+    "multiple-active": (two_nodes(a_with("multiple-active", "dance")),
+        "warning: resource a: multiple-active='dance': must be one of block"),
+    "date": (two_nodes(A, rule("-INFINITY", SOMEDAY)),
+        "error: location constraint 'l', rule 'r': date_expression 'e': 'someday' is not a date"),
+    "hours": (two_nodes(A, rule("-INFINITY", '<date_expression id="e" operation="date_spec"><date_spec id="s" hours="9-late"/>'
                           '</date_expression>')),
               "error: location constraint 'l', rule 'r': date_expression 'e': '9-late' is not a range"),
-    "pattern": (cib(A, '<rsc_location id="l" rsc-pattern="a(" node="n1" score="5"/>'),
+    "pattern": (two_nodes(A, '<rsc_location id="l" rsc-pattern="a(" node="n1" score="5"/>'),
                 "error: location constraint 'l': 'a(' is not a pattern"),
-    "a number of hours": (cib(A, rule("-INFINITY", '<date_expression id="e" operation="in_range" start="2020-01-01">'
+    "a number of hours": (two_nodes(A, rule("-INFINITY", '<date_expression id="e" operation="in_range" start="2020-01-01">'
                                   '<duration id="d" hours="x"/></date_expression>')),
                           "date_expression 'e': 'x' is not a number of hours"),
-    "interval": (cib(primitive("a", '<operations><op id="o1" name="monitor" interval="often"/></operations>')),
+    "interval": (two_nodes(primitive("a", '<operations><op id="o1" name="monitor" interval="often"/></operations>')),
                  "error: operation monitor of a: interval 'often' is not a duration (such as 30s); it counts as 0"),
-    "timeout": (cib(primitive("a", '<operations><op id="o1" name="start" interval="0" timeout="long"/></operations>')),
+    "timeout": (two_nodes(primitive("a", '<operations><op id="o1" name="start" interval="0" timeout="long"/></operations>')),
                 "error: operation start of a: timeout 'long' is not a duration"),
-    "failure-timeout": (cib(meta("failure-timeout", "later")), "error: failure-timeout of a: 'later' is not a duration"),
-    "stickiness": (cib(meta("resource-stickiness", "glue")), "warning: 'glue' is not a value of resource-stickiness (resource a)"),
-    "number of instances": (cib(f'<clone id="c"><meta_attributes id="m"><nvpair id="n" name="clone-max" value="all"/>'
+    "failure-timeout": (two_nodes(a_with("failure-timeout", "later")), "error: failure-timeout of a: 'later' is not a duration"),
+    "stickiness": (two_nodes(a_with("resource-stickiness", "glue")), "warning: 'glue' is not a value of resource-stickiness (resource a)"),
+    "number of instances": (two_nodes(f'<clone id="c"><meta_attributes id="m"><nvpair id="n" name="clone-max" value="all"/>'
                                 f'</meta_attributes>{A}</clone>'),
                             "error: 'all' is not a number: clone-max of c counts as 0"),
-    "utilization": (cib(primitive("a", '<utilization id="u"><nvpair id="un" name="memory" value="lots"/></utilization>')),
+    "utilization": (two_nodes(primitive("a", '<utilization id="u"><nvpair id="un" name="memory" value="lots"/></utilization>')),
                     "error: utilization memory of a: 'lots' is not a whole number"),
-    "a number to compare with": (cib(A, rule("-INFINITY", '<expression id="e" attribute="x" operation="gt" value="abc" type="integer"/>')),
+    "a number to compare with": (
+        two_nodes(A, rule("-INFINITY", '<expression id="e" attribute="x" operation="gt" value="abc" type="integer"/>')),
                                  "error: expression 'e': 'abc' is no integer"),
-    "a colocation with itself": (cib(A, together("c", "a", "a")),
+    "a colocation with itself": (two_nodes(A, together("c", "a", "a")),
                                  "warning: colocation constraint 'c' is between a and itself and means nothing; remove it"),
-    "an order after itself": (cib(A, order(1, "a", "a")),
+    "an order after itself": (two_nodes(A, order(1, "a", "a")),
                               "warning: order constraint 'd1' is between a and itself and means nothing; remove it"),
-    "operation twice": (cib(primitive("a", '<operations><op id="o1" name="monitor" interval="10s"/>'
+    "operation twice": (two_nodes(primitive("a", '<operations><op id="o1" name="monitor" interval="10s"/>'
                                       '<op id="o2" name="monitor" interval="10s"/></operations>')),
                         "error: operation monitor with interval 10000 ms of a is configured twice"),
 }
@@ -117,15 +119,15 @@ def test_a_mistake_is_told_with_its_place(name: str) -> None:
 
 
 def test_what_is_right_or_may_become_so_is_valid() -> None:
-    assert verify(cib(A), "-V") == (0, "")
-    code, lines = verify(cib(A, '<rsc_location id="l" rsc="a" node="n9" score="5"/>'), "-V")
+    assert verify(two_nodes(A), "-V") == (0, "")
+    code, lines = verify(two_nodes(A, '<rsc_location id="l" rsc="a" node="n9" score="5"/>'), "-V")
     assert code == 0 and "notice: location constraint 'l' names node 'n9'" in lines
-    assert verify(cib(AB, order(1, "a", "b") + together("c", "b", "a")), "-V") == (0, "")
+    assert verify(two_nodes(AB, order(1, "a", "b") + together("c", "b", "a")), "-V") == (0, "")
 
 
 def test_nothing_is_simulated_on_what_does_not_validate(tmp_path: Path) -> None:
     file = tmp_path / "cib.xml"
-    file.write_text(cib(A + '<nonsense id="x"/>'))
+    file.write_text(two_nodes(A + '<nonsense id="x"/>'))
     call, out, err = captured("crm_simulate", "-x", str(file), "-R")
     assert execute(call) == 78 and out.getvalue() == ""
     assert "does not validate:\n  <nonsense id='x'>, line 1" in err.getvalue()
@@ -146,20 +148,20 @@ def starts(text: str) -> dict[str, str | None]:
 
 def test_a_rule_with_a_bad_date_means_nothing() -> None:
     """As in Pacemaker: nobody's service stops for a date that was written as at home."""
-    assert starts(cib(A, rule("-INFINITY", SOMEDAY))) == {"a": "n1"}
-    assert starts(cib(A, rule("INFINITY", SOMEDAY))) == {"a": "n1"}
+    assert starts(two_nodes(A, rule("-INFINITY", SOMEDAY))) == {"a": "n1"}
+    assert starts(two_nodes(A, rule("INFINITY", SOMEDAY))) == {"a": "n1"}
 
 
 def test_a_number_of_instances_that_is_none_starts_none() -> None:
     """As with Pacemaker."""
     number = '<clone id="c"><meta_attributes id="m"><nvpair id="n" name="clone-max" value="all"/></meta_attributes>'
-    assert starts(cib(f"{number}{A}</clone>")) == {}
+    assert starts(two_nodes(f"{number}{A}</clone>")) == {}
 
 
 def test_a_loop_of_orders_starts_nothing() -> None:
-    assert starts(cib(AB, order(1, "a", "b") + order(2, "b", "a"))) == {}
+    assert starts(two_nodes(AB, order(1, "a", "b") + order(2, "b", "a"))) == {}
 
 
 def test_what_must_and_must_not_be_together_is_not_together() -> None:
     contradiction = together("c1", "a", "b") + together("c2", "b", "a", "-INFINITY")
-    assert len(starts(cib(AB, contradiction))) == 1
+    assert len(starts(two_nodes(AB, contradiction))) == 1

@@ -14,34 +14,23 @@ from quorate.model.messages import protocol
 from quorate.tools import picture
 from quorate.tools.explain import causes, command, text, trials
 from quorate.tools.failure import CommandFailed
+from tests import build
+from tests.build import NOW, meta, primitive
 
-NOW = 1_700_000_000
 STATE = 'in_ccm="true" crmd="online" join="member" expected="member"'
 
 
-def cib(
+def scenario(
     resources: str, constraints: str = "", *, nodes: int = 2, options: str = "", status: dict[int, str] | None = None,
     quorum: int = 1, configured: dict[int, str] | None = None, offline: tuple[int, ...] = (),
 ) -> etree._Element:
+    """A cluster that is up, without fencing. `status` and `configured`: by node, what its `node_state` and its `node` contain."""
     numbers = range(1, nodes + 1)
-    states = "".join(
-        f'<node_state id="{n}" uname="n{n}" '
-        + (STATE if n not in offline else 'in_ccm="false" crmd="offline" join="down" expected="down"')
-        + f'>{(status or {}).get(n, "")}</node_state>' for n in numbers)
+    states = "".join(build.node_state(n, (status or {}).get(n, ""), build.OFFLINE if n in offline else build.ONLINE) for n in numbers)
     members = "".join(f'<node id="{n}" uname="n{n}">{(configured or {}).get(n, "")}</node>' for n in numbers)
-    return etree.fromstring(
-        f'<cib have-quorum="{quorum}" dc-uuid="1"><configuration><crm_config><cluster_property_set id="o">'
-        f'<nvpair id="f" name="fencing-enabled" value="false"/>{options}</cluster_property_set></crm_config><nodes>{members}'
-        f"</nodes><resources>{resources}</resources><constraints>{constraints}</constraints></configuration>"
-        f"<status>{states}</status></cib>")
-
-
-def primitive(name: str, inside: str = "") -> str:
-    return f'<primitive id="{name}" class="ocf" provider="pacemaker" type="Dummy">{inside}</primitive>'
-
-
-def meta(name: str, value: str) -> str:
-    return f'<meta_attributes id="m-{name}"><nvpair id="mv-{name}" name="{name}" value="{value}"/></meta_attributes>'
+    options = build.nvpairs("f", {"fencing-enabled": "false"}) + options
+    header = build.QUORATE | {"have-quorum": quorum}
+    return etree.fromstring(build.cib_xml(resources, constraints, options=options, nodes=members, status=states, header=header))
 
 
 def attributes(node: int, **pairs: str) -> str:
@@ -51,13 +40,8 @@ def attributes(node: int, **pairs: str) -> str:
 
 
 def history(name: str, node: int, operation: str = "start", rc: int = 0, target: int = 0, reason: str = "") -> str:
-    key = f"1:1:{target}:u"
-    return (
-        f'<lrm id="{node}"><lrm_resources><lrm_resource id="{name}" class="ocf" provider="pacemaker" type="Dummy">'
-        f'<lrm_rsc_op id="{name}_last_0" operation_key="{name}_{operation}_0" operation="{operation}" transition-key="{key}" '
-        f'transition-magic="0:{rc};{key}" call-id="5" rc-code="{rc}" op-status="0" interval="0" last-rc-change="{NOW - 60}" '
-        f'exit-reason="{reason}"/>'
-        "</lrm_resource></lrm_resources></lrm>")
+    record = build.lrm_rsc_op(name, operation, rc, target=target, id=f"{name}_last_0", exit_reason=reason)
+    return build.lrm(node, build.lrm_resource(name, record))
 
 
 def asked(root: etree._Element, name: str, node: str | None = None) -> tuple[causes.Explanation, list[trials.Trial]]:
@@ -74,7 +58,7 @@ def view_of(view: causes.Explanation, node: str) -> causes.NodeView:
 
 
 def test_a_ban_is_named_and_its_end_was_tried() -> None:
-    root = cib(primitive("a") + primitive("b"),
+    root = scenario(primitive("a") + primitive("b"),
                '<rsc_location id="never" rsc="a" node="n1" score="-INFINITY"/><rsc_location id="like" rsc="a" node="n1" score="5"/>')
     view, moves = asked(root, "a")
     assert view.node == "n2"
@@ -84,7 +68,7 @@ def test_a_ban_is_named_and_its_end_was_tried() -> None:
 
 
 def test_a_colocation_counts_by_what_it_changed() -> None:
-    root = cib(primitive("a") + primitive("b"),
+    root = scenario(primitive("a") + primitive("b"),
                '<rsc_location id="here" rsc="b" node="n2" score="INFINITY"/>'
                '<rsc_colocation id="with" rsc="a" with-rsc="b" score="INFINITY"/>')
     view, moves = asked(root, "a")
@@ -94,7 +78,7 @@ def test_a_colocation_counts_by_what_it_changed() -> None:
 
 
 def test_failures_and_their_clean_up() -> None:
-    root = cib(primitive("a", meta("migration-threshold", "1")), '<rsc_location id="like" rsc="a" node="n1" score="5"/>',
+    root = scenario(primitive("a", meta("a", migration_threshold="1")), '<rsc_location id="like" rsc="a" node="n1" score="5"/>',
                status={1: attributes(1, fail_count_a__monitor_10000="3", last_failure_a__monitor_10000=str(NOW - 9))})
     view, moves = asked(root, "a")
     found = next(one for one in view_of(view, "n1").because if one.kind == "fail-count")
@@ -105,18 +89,18 @@ def test_failures_and_their_clean_up() -> None:
 
 def test_a_failure_is_told_also_where_nothing_follows_from_it() -> None:
     failed = history("a", 1, "stop", rc=1, reason="umount: /data: target is busy")
-    view, _ = asked(cib(primitive("a"), status={1: failed}), "a")
+    view, _ = asked(scenario(primitive("a"), status={1: failed}), "a")
     said = [text.sentence(one) for one in (*view.blocked, *view.failures)]
     assert said == ["a is blocked by the failed a_stop_0 on n1: rc=1 umount: /data: target is busy"]
     failed = history("a", 1, "monitor", rc=1, reason="no answer").replace('interval="0"', 'interval="10000"')
-    view, _ = asked(cib(primitive("a"), status={1: failed}), "a")
+    view, _ = asked(scenario(primitive("a"), status={1: failed}), "a")
     assert [text.sentence(one) for one in view.failures] == ["a_monitor_0 failed on n1: rc=1 no answer"]
 
 
 def test_a_reached_limit_says_what_the_last_failure_was() -> None:
     failed = history("a", 1, rc=1, reason="no such address") + attributes(
         1, fail_count_a__start_0="INFINITY", last_failure_a__start_0=str(NOW - 60))
-    view, _ = asked(cib(primitive("a"), status={1: failed}), "a")
+    view, _ = asked(scenario(primitive("a"), status={1: failed}), "a")
     said = [text.sentence(one) for one in view_of(view, "n1").because]
     assert said == ["fail-count-a has reached the limit: INFINITY of migration-threshold INFINITY",
                     "a_start_0 failed on n1: rc=1 no such address"]
@@ -124,7 +108,7 @@ def test_a_reached_limit_says_what_the_last_failure_was() -> None:
 
 def test_stickiness_and_standby() -> None:
     standby = '<instance_attributes id="i"><nvpair id="s" name="standby" value="on"/></instance_attributes>'
-    root = cib(primitive("a", meta("resource-stickiness", "50")), '<rsc_location id="like" rsc="a" node="n2" score="20"/>',
+    root = scenario(primitive("a", meta("a", resource_stickiness="50")), '<rsc_location id="like" rsc="a" node="n2" score="20"/>',
                status={1: history("a", 1)}, nodes=3, configured={3: standby})
     view, moves = asked(root, "a")
     assert view.running_on == ["n1"] and view.node == "n1"
@@ -137,26 +121,27 @@ def test_stickiness_and_standby() -> None:
 
 
 @pytest.mark.parametrize(("root", "kind", "subject"), [
-    (cib(primitive("a", meta("target-role", "Stopped"))), "target-role", "target-role"),
-    (cib(primitive("a"), options='<nvpair id="x" name="stop-all-resources" value="true"/>'), "option", "stop-all-resources"),
-    (cib(primitive("a"), '<rsc_ticket id="t" rsc="a" ticket="T" loss-policy="stop"/>'), "ticket", "t"),
-    (cib(primitive("a"), quorum=0), "quorum", "no-quorum-policy"),
-    (cib(primitive("a"), offline=(1, 2)), "no-node", None),
-    (cib(primitive("b", meta("target-role", "Stopped")) + primitive("a"), '<rsc_order id="o" first="b" then="a"/>'), "ordering", "o"),
+    (scenario(primitive("a", meta("a", target_role="Stopped"))), "target-role", "target-role"),
+    (scenario(primitive("a"), options='<nvpair id="x" name="stop-all-resources" value="true"/>'), "option", "stop-all-resources"),
+    (scenario(primitive("a"), '<rsc_ticket id="t" rsc="a" ticket="T" loss-policy="stop"/>'), "ticket", "t"),
+    (scenario(primitive("a"), quorum=0), "quorum", "no-quorum-policy"),
+    (scenario(primitive("a"), offline=(1, 2)), "no-node", None),
+    (scenario(primitive("b", meta("b", target_role="Stopped")) + primitive("a"), '<rsc_order id="o" first="b" then="a"/>'),
+     "ordering", "o"),
 ])
 def test_why_it_does_not_run(root: etree._Element, kind: str, subject: str | None) -> None:
     view, _ = asked(root, "a")
     assert (kind, subject) in [(one.kind, one.subject) for one in view.not_running]
 
 
-STOPPED = meta("target-role", "Stopped")
+STOPPED = meta("a", target_role="Stopped")
 
 
 @pytest.mark.parametrize("constraint", [
     '<rsc_order id="o" first="b" then="a"/>', '<rsc_colocation id="o" rsc="a" with-rsc="b" score="INFINITY"/>',
 ])
 def test_what_waits_for_a_stopped_resource_comes_with_its_start_and_with_nothing_else(constraint: str) -> None:
-    view, moves = asked(cib(primitive("b", STOPPED) + primitive("a"), constraint), "a")
+    view, moves = asked(scenario(primitive("b", STOPPED) + primitive("a"), constraint), "a")
     assert view.node is None or view.not_running
     assert {(move.kind, move.subject) for move in moves} == {("meta", "target-role=Started of b"), ("constraint-removed", "o")}
     assert moves[0].remedy == "crm_resource -r b --meta -p target-role -v Started" and all(move.places for move in moves)
@@ -166,49 +151,49 @@ def test_what_waits_for_a_stopped_resource_comes_with_its_start_and_with_nothing
 def test_no_command_is_told_of_which_a_shell_would_run_a_part(name: str) -> None:
     """The configuration may be a stranger's, and its ids any text."""
     order = f'<rsc_order id="o" first="{name}" then="a"/>'
-    _, moves = asked(cib(primitive(name, STOPPED) + primitive("a"), order), "a")
+    _, moves = asked(scenario(primitive(name, STOPPED) + primitive("a"), order), "a")
     assert [(move.kind, move.remedy) for move in moves if move.kind == "meta"] == [("meta", None)]
 
 
 def test_a_start_that_cannot_come_is_not_announced() -> None:
-    root = cib(primitive("b", STOPPED) + primitive("a"), '<rsc_order id="o" first="b" then="a"/>')
+    root = scenario(primitive("b", STOPPED) + primitive("a"), '<rsc_order id="o" first="b" then="a"/>')
     assert command.answer(root, NOW, "a", None, False).startswith("a: is and stays Stopped")
 
 
 def test_the_connection_to_a_remote_node_comes_before_a_start_there() -> None:
     far = '<primitive id="far" class="ocf" provider="pacemaker" type="remote"/>'
-    root = cib(far + primitive("a"), '<rsc_location id="there" rsc="a" node="far" score="INFINITY"/>')
+    root = scenario(far + primitive("a"), '<rsc_location id="there" rsc="a" node="far" score="INFINITY"/>')
     view, _ = asked(root, "a")
     assert view.node == "far" and [(each.kind, each.resource) for each in view.awaited] == [("connection", "far")]
     assert "  first the cluster connects to far; where that fails, the start does not come\n" in told(root, "a")
 
 
 def test_what_runs_and_loses_quorum_does_not_stay() -> None:
-    root = cib(primitive("a"), quorum=0, status={1: history("a", 1)})
+    root = scenario(primitive("a"), quorum=0, status={1: history("a", 1)})
     said = command.answer(root, NOW, "a", None, False)
     assert said.startswith("a: is Started on n1, will be Stopped\n  does not go on: ") and "bring back enough nodes" in said
 
 
 def test_a_member_of_a_group_waits_for_the_one_before_it() -> None:
-    _, moves = asked(cib(f'<group id="g">{primitive("a", STOPPED)}{primitive("b")}</group>'), "b")
+    _, moves = asked(scenario(f'<group id="g">{primitive("a", STOPPED)}{primitive("b")}</group>'), "b")
     assert ("meta", "target-role=Started of a") in [(move.kind, move.subject) for move in moves]
 
 
 def test_an_error_that_counts_for_all_nodes_is_named_where_it_was() -> None:
     failed = history("a", 2, rc=6, reason="no such card") + attributes(2, fail_count_a__start_0="INFINITY")
-    view, _ = asked(cib(primitive("a"), status={2: failed}), "a")
+    view, _ = asked(scenario(primitive("a"), status={2: failed}), "a")
     told = "a_start_0 failed on n2: rc=6 no such card"
     assert [text.sentence(one) for one in view_of(view, "n1").because] == [f"{told} (this counts for all nodes)"]
     assert [text.sentence(one) for one in view_of(view, "n2").because].count(told) == 1
 
 
 def test_a_limit_of_a_clone_and_a_group() -> None:
-    clone = f'<clone id="c">{meta("clone-max", "1")}{primitive("a")}</clone>'
-    view, moves = asked(cib(clone, '<rsc_location id="like" rsc="c" node="n1" score="5"/>'), "c")
+    clone = f'<clone id="c">{meta("c", clone_max="1")}{primitive("a")}</clone>'
+    view, moves = asked(scenario(clone, '<rsc_location id="like" rsc="c" node="n1" score="5"/>'), "c")
     assert view.node == "n1"
     assert any(move.kind == "preference" and move.places == ("n2",) for move in moves)
     group = f'<group id="g">{primitive("a")}{primitive("b")}</group>'
-    view, _ = asked(cib(group, '<rsc_location id="never" rsc="g" node="n1" score="-INFINITY"/>'), "b")
+    view, _ = asked(scenario(group, '<rsc_location id="never" rsc="g" node="n1" score="-INFINITY"/>'), "b")
     assert view.node == "n2"
     assert causes.Because(kind="colocation", subject="#group-members", resource="a", node="n1", score=-1_000_000,
                           detail="implied") in view_of(view, "n1").because
@@ -218,7 +203,7 @@ def test_a_limit_of_a_clone_and_a_group() -> None:
 
 PING = ('<rsc_location id="connected" rsc="a"><rule id="r" score="-INFINITY" boolean-op="or"><expression id="e1" attribute="pingd" '
         'operation="not_defined"/><expression id="e2" attribute="pingd" operation="lte" value="0" type="number"/></rule></rsc_location>')
-DATABASE = f'<clone id="c">{meta("promotable", "true")}{primitive("db")}</clone>'
+DATABASE = f'<clone id="c">{meta("c", promotable="true")}{primitive("db")}</clone>'
 
 
 def told(root: etree._Element, name: str, waiting: tuple[protocol.Waiting, ...] = ()) -> str:
@@ -226,15 +211,15 @@ def told(root: etree._Element, name: str, waiting: tuple[protocol.Waiting, ...] 
 
 
 def test_the_attribute_is_named_that_a_rule_looks_at() -> None:
-    said = told(cib(primitive("a"), PING, status={1: attributes(1, pingd="0"), 2: attributes(2, pingd="1000")}), "a")
+    said = told(scenario(primitive("a"), PING, status={1: attributes(1, pingd="0"), 2: attributes(2, pingd="1000")}), "a")
     assert "pingd is 0 on n1: location constraint connected (-INFINITY)" in said
     assert "if that were different: pingd is 0 on n1 -> n1" in said and "delete" not in said
-    assert "pingd is not set on n2: location" in told(cib(primitive("a"), PING, status={1: attributes(1, pingd="0")}), "a")
+    assert "pingd is not set on n2: location" in told(scenario(primitive("a"), PING, status={1: attributes(1, pingd="0")}), "a")
 
 
 def test_the_health_of_a_node_is_named() -> None:
     option = '<nvpair id="h" name="node-health-strategy" value="migrate-on-red"/>'
-    said = told(cib(primitive("a"), options=option, status={1: attributes(1, __health_disk="red")}), "a")
+    said = told(scenario(primitive("a"), options=option, status={1: attributes(1, __health_disk="red")}), "a")
     assert "the health of n1: #health-disk is red (node-health-strategy=migrate-on-red) (-INFINITY)" in said
     assert "if that were different: #health-disk is red on n1 -> n1" in said
 
@@ -243,22 +228,22 @@ def test_the_capacity_that_is_short_is_named() -> None:
     needs = '<utilization id="u"><nvpair id="um" name="memory" value="4096"/></utilization>'
     has = {n: f'<utilization id="n{n}"><nvpair id="nm{n}" name="memory" value="{n}024"/></utilization>' for n in (1, 2)}
     option = '<nvpair id="p" name="placement-strategy" value="utilization"/>'
-    said = told(cib(primitive("a", needs), options=option, configured=has), "a")
+    said = told(scenario(primitive("a", needs), options=option, configured=has), "a")
     assert "no room left (utilization): memory: 4096 needed, 1024 left" in said and "memory: 4096 needed, 2024 left" in said
 
 
 def test_a_promotion_score_that_nobody_has_is_named_for_the_clone_and_for_who_depends_on_it() -> None:
-    root = cib(DATABASE + primitive("a"), '<rsc_colocation id="with" rsc="a" with-rsc="c" with-rsc-role="Promoted" score="INFINITY"/>')
+    root = scenario(DATABASE + primitive("a"), '<rsc_colocation id="with" rsc="a" with-rsc="c" with-rsc-role="Promoted" score="INFINITY"/>')
     lack = "no node has a promotion score for c (attribute master-db)"
     assert f"is not promoted: {lack}" in told(root, "c")
     assert f"does not run: {lack}" in told(root, "a")
     scored = attributes(1, **{"master-db": "10"})
-    assert "promotion score" not in told(cib(DATABASE, status={1: scored + history("db", 1)}), "c")
+    assert "promotion score" not in told(scenario(DATABASE, status={1: scored + history("db", 1)}), "c")
 
 
 def test_instances_are_counted_that_an_order_waits_for() -> None:
-    clone = f'<clone id="c">{meta("clone-min", "3")}{primitive("b")}</clone>'
-    said = told(cib(clone + primitive("a"), '<rsc_order id="o" first="c" then="a"/>'), "a")
+    clone = f'<clone id="c">{meta("c", clone_min="3")}{primitive("b")}</clone>'
+    said = told(scenario(clone + primitive("a"), '<rsc_order id="o" first="c" then="a"/>'), "a")
     assert "order constraint o needs 3 instances of c first (clone-min): 2 can run, 1 missing" in said
     assert said.startswith("a: is and stays Stopped")
 
@@ -269,7 +254,7 @@ def test_instances_are_counted_that_an_order_waits_for() -> None:
     'operation="ne" value="n2"/></rule></rsc_location>',
 ])
 def test_nobody_is_advised_to_delete_a_safeguard(constraint: str) -> None:
-    said = told(cib(primitive("a"), constraint), "a")
+    said = told(scenario(primitive("a"), constraint), "a")
     assert "delete" not in said and "clear" not in said
     if "ticket" in constraint:
         assert "if this site had the ticket T -> " in said and "crm_ticket --ticket T --grant --force" in said
@@ -279,14 +264,14 @@ def test_nobody_is_advised_to_delete_a_safeguard(constraint: str) -> None:
 
 def test_no_start_is_promised_of_what_cannot_be_started() -> None:
     inside = '<bundle id="b"><rkt image="x"/><network ip-range-start="10.0.0.9"/>' + primitive("far") + "</bundle>"
-    said = told(cib(inside), "far")
+    said = told(scenario(inside), "far")
     assert said.startswith("far:0: is and stays Stopped\n  does not run: resources inside bundles")
 
 
 def test_a_service_inside_a_bundle_needs_its_container_and_no_other_node_is_named() -> None:
     box = '<bundle id="b"><podman image="x"/><network control-port="3124"/>' + primitive("inner") + "</bundle>"
     bans = "".join(f'<rsc_location id="not-{node}" rsc="b" node="{node}" score="-INFINITY"/>' for node in ("n1", "n2"))
-    root = cib(box + primitive("a"), bans, options='<nvpair id="v" name="dc-version" value="quorate-0.1.0"/>')
+    root = scenario(box + primitive("a"), bans, options='<nvpair id="v" name="dc-version" value="quorate-0.1.0"/>')
     said = told(root, "inner")
     assert "b-podman-0" in said.splitlines()[1] and "not-n1" in said and "symmetric" not in said, said
     assert "b-0" not in told(root, "a")
@@ -294,24 +279,24 @@ def test_a_service_inside_a_bundle_needs_its_container_and_no_other_node_is_name
 
 def test_no_start_is_promised_while_the_cluster_waits() -> None:
     waits = protocol.Waiting(code="nodes", text="WAITING FOR n2. Start it", stops_all=True)
-    said = told(cib(primitive("a")), "a", (waits,))
+    said = told(scenario(primitive("a")), "a", (waits,))
     assert said.startswith("a: is and stays Stopped\n  does not run: the cluster waits") and said.endswith("! WAITING FOR n2. Start it")
     lost = protocol.Waiting(code="fencing", text="n9 was lost and is not fenced")
-    assert "will be Started" in told(cib(primitive("a")), "a", (lost,))  # it never ran there
+    assert "will be Started" in told(scenario(primitive("a")), "a", (lost,))  # it never ran there
 
 
 def test_unmanaged_is_what_blocks() -> None:
-    view, moves = asked(cib(primitive("a", meta("is-managed", "false")), status={1: history("a", 1)}), "a")
+    view, moves = asked(scenario(primitive("a", meta("a", is_managed="false")), status={1: history("a", 1)}), "a")
     assert [(one.kind, one.subject, one.resource) for one in view.blocked] == [("unmanaged", "is-managed", "a")]
 
 
 def test_the_normal_path_keeps_no_ledger() -> None:
-    done = schedule(cib(primitive("a")), NOW)
+    done = schedule(scenario(primitive("a")), NOW)
     assert done.working_set is not None and done.working_set.ledger is None
 
 
 def test_answers_as_text_and_values() -> None:
-    root = cib(primitive("a"), '<rsc_location id="never" rsc="a" node="n1" score="-INFINITY"/>')
+    root = scenario(primitive("a"), '<rsc_location id="never" rsc="a" node="n1" score="-INFINITY"/>')
     text = command.answer(root, NOW, "a", None, False)
     assert "n1: not possible, score -INFINITY" in text and "location constraint never (-INFINITY)" in text
     values = json.loads(command.answer(root, NOW, "a", "n1", True))
@@ -325,7 +310,7 @@ def test_answers_as_text_and_values() -> None:
 
 def test_the_commands(tmp_path) -> None:  # type: ignore[no-untyped-def]
     file = tmp_path / "cib.xml"
-    file.write_bytes(etree.tostring(cib(primitive("a") + primitive("b"), '<rsc_order id="o" first="a" then="b"/>')))
+    file.write_bytes(etree.tostring(scenario(primitive("a") + primitive("b"), '<rsc_order id="o" first="a" then="b"/>')))
     told = CliRunner().invoke(command.explain, ["b", "-x", str(file)])
     assert told.exit_code == 0 and told.output.startswith("b: is Stopped, will be Started on n2")
     assert CliRunner().invoke(command.explain, ["b", "-x", str(tmp_path / "none")]).exit_code == 66
@@ -337,7 +322,7 @@ def test_the_commands(tmp_path) -> None:  # type: ignore[no-untyped-def]
 
 
 def test_an_arrow_that_another_path_implies_is_left_out() -> None:
-    graph = schedule(cib(primitive("a") + primitive("b"), '<rsc_order id="o" first="a" then="b"/>'), NOW).graph
+    graph = schedule(scenario(primitive("a") + primitive("b"), '<rsc_order id="o" first="a" then="b"/>'), NOW).graph
     arrows = picture.waits(graph)
     keys = {action.id: action.key for synapse in graph.synapses for action in synapse.actions}
     start = next(number for number, key in keys.items() if key == "b_start_0")

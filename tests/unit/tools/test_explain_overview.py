@@ -13,10 +13,11 @@ from quorate.core.scheduler import schedule
 from quorate.core.scheduler.outcome import primitives
 from quorate.tools.explain import causes, command
 from quorate.tools.explain.overview import overview
+from tests.build import meta, primitive
 from tests.unit.doctor.states import NOW, cluster, up
 from tests.unit.doctor.test_verdict import MATRIX, ONE
 
-from .test_explain import cib, meta, primitive
+from .test_explain import scenario
 from .test_explain_way_out import failed, histories
 
 
@@ -72,7 +73,7 @@ def test_whatever_does_not_run_has_a_cause(name: str) -> None:
 
 
 def test_of_a_file(tmp_path: Path) -> None:
-    root = cib(primitive("a") + primitive("b") + primitive("c") + primitive("d", meta("target-role", "Stopped")),
+    root = scenario(primitive("a") + primitive("b") + primitive("c") + primitive("d", meta("d", target_role="Stopped")),
                status={1: histories(1, a=("start", 0, 0), b=("stop", 1, 0)), 2: failed(2, "a", "c")})
     file = tmp_path / "cib.xml"
     file.write_bytes(etree.tostring(root))

@@ -6,8 +6,10 @@ import pytest
 from lxml import etree
 
 from quorate.tools.explain import command
+from tests import build
+from tests.build import NOW, meta, primitive
 
-from .test_explain import NOW, asked, attributes, cib, meta, primitive, told
+from .test_explain import asked, attributes, scenario, told
 
 MANY = "INFINITY"
 
@@ -18,12 +20,12 @@ def histories(node: int, **ended: tuple[str, int, int]) -> str:
     for number, (name, (operation, rc, interval_ms)) in enumerate(ended.items(), 1):
         entries = [(f"{name}_last_failure_0" if rc else f"{name}_last_0", operation, rc, interval_ms, 2 * number)]
         entries += [(f"{name}_last_0", "stop", 0, 0, 2 * number + 1)] if rc and operation != "stop" else []
-        found += f'<lrm_resource id="{name}" class="ocf" provider="pacemaker" type="Dummy">' + "".join(
-            f'<lrm_rsc_op id="{identifier}" operation_key="{name}_{what}_{every}" operation="{what}" transition-key="{call}:1:0:u" '
-            f'transition-magic="0:{code};{call}:1:0:u" call-id="{call}" rc-code="{code}" op-status="0" interval="{every}" '
-            f'last-rc-change="{NOW - 60}" exit-reason="{"it says why" if code else ""}"/>'
-            for identifier, what, code, every, call in entries) + "</lrm_resource>"
-    return f'<lrm id="{node}"><lrm_resources>{found}</lrm_resources></lrm>'
+        records = (
+            build.lrm_rsc_op(name, what, code, interval_ms=every, call=call, action=call, id=id, exit_reason="it says why" if code else "")
+            for id, what, code, every, call in entries
+        )
+        found += build.lrm_resource(name, "".join(records))
+    return build.lrm(node, found)
 
 
 def failed(node: int, *names: str, rc: int = 1) -> str:
@@ -37,38 +39,38 @@ def remedies(root: object, name: str, node: str | None = None) -> list[tuple[str
 
 
 def test_an_instance_that_has_failed_too_often_has_a_reason_and_a_cleanup() -> None:
-    clone = f'<clone id="c">{primitive("d", meta("migration-threshold", "1"))}</clone>'
+    clone = f'<clone id="c">{primitive("d", meta("d", migration_threshold="1"))}</clone>'
     there = histories(1, d=("monitor", 7, 10_000)) + attributes(1, fail_count_d__monitor_10000="1")
-    root = cib(clone, status={1: there, 2: histories(2, d=("start", 0, 0))})
+    root = scenario(clone, status={1: there, 2: histories(2, d=("start", 0, 0))})
     said = told(root, "c")
     assert said.count("d_monitor_10000 failed on n1: rc=7 it says why") == 2 and "1 of migration-threshold 1" in said
     assert remedies(root, "c")[0] == ("crm_resource --cleanup -r c -N n1", ("n1", "n2"))
 
 
 def test_a_wrong_parameter_closes_a_node_to_all_instances_by_name() -> None:
-    clone = f'<clone id="c">{meta("promotable", "true")}{primitive("d")}</clone>'
-    root = cib(clone, status={1: failed(1, "d", rc=2), 2: histories(2, d=("start", 0, 0))})
+    clone = f'<clone id="c">{meta("c", promotable="true")}{primitive("d")}</clone>'
+    root = scenario(clone, status={1: failed(1, "d", rc=2), 2: histories(2, d=("start", 0, 0))})
     said = told(root, "c")
     assert "d_start_0 failed on n1: rc=2 it says why" in said and "crm_resource --cleanup -r c -N n1" in said
 
 
 def test_what_on_fail_keeps_stopped_says_so() -> None:
     monitor = '<operations><op id="o" name="monitor" interval="10s" on-fail="stop"/></operations>'
-    root = cib(primitive("s", monitor), status={1: histories(1, s=("monitor", 7, 10_000))})
+    root = scenario(primitive("s", monitor), status={1: histories(1, s=("monitor", 7, 10_000))})
     assert "does not run: on-fail=stop keeps s stopped after its failure\n" in told(root, "s")
     assert remedies(root, "s") == [("crm_resource --cleanup -r s -N n1", ("n1",))]
 
 
 def test_a_blocked_resource_is_freed_where_it_is() -> None:
-    root = cib(primitive("b"), status={1: histories(1, b=("stop", 1, 0))})
+    root = scenario(primitive("b"), status={1: histories(1, b=("stop", 1, 0))})
     _, moves = asked(root, "b")
     assert [(move.remedy, move.places, move.frees) for move in moves] == [("crm_resource --cleanup -r b -N n1", ("n1",), True)]
-    root = cib(primitive("u", meta("is-managed", "false")), status={1: histories(1, u=("start", 0, 0))})
+    root = scenario(primitive("u", meta("u", is_managed="false")), status={1: histories(1, u=("start", 0, 0))})
     assert [(move.subject, move.frees) for move in asked(root, "u")[1]][0] == ("is-managed=true of u", True)
 
 
 def test_a_node_that_a_failure_has_closed_is_opened_by_a_cleanup() -> None:
-    root = cib(primitive("mail"), status={1: histories(1, mail=("start", 0, 0)), 2: failed(2, "mail")})
+    root = scenario(primitive("mail"), status={1: histories(1, mail=("start", 0, 0)), 2: failed(2, "mail")})
     for node in (None, "n2"):
         move = asked(root, "mail", node)[1][0]
         assert (move.remedy, move.places, move.opens) == ("crm_resource --cleanup -r mail -N n2", ("n1",), ("n2",))
@@ -80,7 +82,7 @@ NOWHERE = ('<rsc_location id="only-n1" rsc="db"><rule id="r" score="-INFINITY"><
 
 
 def test_a_member_of_a_group_names_the_ban_on_its_group() -> None:
-    root = cib(f'<group id="db">{primitive("fs")}{primitive("pgsql")}</group>', NOWHERE)
+    root = scenario(f'<group id="db">{primitive("fs")}{primitive("pgsql")}</group>', NOWHERE)
     assert "it needs fs, and that does not run: constraints keep fs from every node that is available: only-n1" in told(root, "pgsql")
     lifted = "somebody has set this ban: ask why before you lift it: crm configure delete only-n1"
     assert remedies(root, "pgsql") == remedies(root, "db") == [(lifted, ("n1",))]
@@ -88,21 +90,21 @@ def test_a_member_of_a_group_names_the_ban_on_its_group() -> None:
 
 def test_the_last_member_of_a_group_names_the_one_that_is_down() -> None:
     group = f'<group id="g">{primitive("d1")}{primitive("d2")}{primitive("d3")}</group>'
-    root = cib(group, status={1: failed(1, "d2"), 2: failed(2, "d2")})
+    root = scenario(group, status={1: failed(1, "d2"), 2: failed(2, "d2")})
     said = told(root, "d3")
     assert "it needs d2, and that does not run: d2 has failed on every node that is available: d2_start_0 failed on n1: rc=1" in said
     assert "crm_resource --cleanup -r d2 -N n1" in said
 
 
 def test_what_needs_a_failed_resource_gets_its_cleanup_and_keeps_its_constraint() -> None:
-    root = cib(primitive("store") + primitive("web"), '<rsc_colocation id="with" rsc="web" with-rsc="store" score="INFINITY"/>',
+    root = scenario(primitive("store") + primitive("web"), '<rsc_colocation id="with" rsc="web" with-rsc="store" score="INFINITY"/>',
                status={1: failed(1, "store"), 2: failed(2, "store")})
     assert "it needs store, and that does not run: store has failed on every node that is available" in told(root, "web")
     assert remedies(root, "web") == [(f"crm_resource --cleanup -r store -N n{n}", (f"n{n}",)) for n in (1, 2)]
 
 
 def test_nobody_is_blamed_for_an_option_that_nobody_has_set() -> None:
-    root = cib(primitive("a"))
+    root = scenario(primitive("a"))
     option = root.find(".//nvpair[@name='fencing-enabled']")
     assert option is not None
     option.set("value", "true")
@@ -112,12 +114,12 @@ def test_nobody_is_blamed_for_an_option_that_nobody_has_set() -> None:
 
 
 def test_one_failure_that_counts_for_all_nodes_is_told_as_one() -> None:
-    said = told(cib(primitive("a"), status={2: failed(2, "a", rc=6)}), "a")
+    said = told(scenario(primitive("a"), status={2: failed(2, "a", rc=6)}), "a")
     assert "does not run: a_start_0 failed on n2: rc=6 it says why (this counts for all nodes)\n" in said
 
 
 def test_two_causes_have_two_remedies() -> None:
-    root = cib(primitive("a", meta("target-role", "Stopped")), status={1: failed(1, "a"), 2: failed(2, "a")})
+    root = scenario(primitive("a", meta("a", target_role="Stopped")), status={1: failed(1, "a"), 2: failed(2, "a")})
     said = told(root, "a")
     assert "these together would, to n2:\n  * if target-role=Started of a were set\n" in said
     assert said.endswith("crm_resource --cleanup -r a -N n2")
@@ -128,13 +130,13 @@ def test_two_causes_have_two_remedies() -> None:
     (1, "if the cause of the failures of a on n1 were mended, and then they were cleaned up"),
 ])
 def test_a_failure_that_comes_again_names_its_cause_first(rc: int, first: str) -> None:
-    root = cib(primitive("a"), status={1: failed(1, "a", rc=rc), 2: failed(2, "a", rc=rc)})
+    root = scenario(primitive("a"), status={1: failed(1, "a", rc=rc), 2: failed(2, "a", rc=rc)})
     assert f"What would change where a is:\n  * {first} -> n1\n" in told(root, "a")
 
 
 def test_what_the_cluster_tries_again_by_itself_says_when() -> None:
-    timeout = meta("failure-timeout", "300s")
-    root = cib(primitive("a", timeout), status={1: failed(1, "a"), 2: failed(2, "a")})
+    timeout = meta("a", failure_timeout="300s")
+    root = scenario(primitive("a", timeout), status={1: failed(1, "a"), 2: failed(2, "a")})
     for node, at in (("1", NOW - 60), ("2", NOW - 50)):
         attributes_of = root.find(f".//transient_attributes[@id='{node}']/instance_attributes")
         assert attributes_of is not None
@@ -143,12 +145,12 @@ def test_what_the_cluster_tries_again_by_itself_says_when() -> None:
 
 
 def test_the_command_that_lifts_a_ban_is_named() -> None:
-    said = told(cib(primitive("a"), '<rsc_location id="cli-ban-a-on-n1" rsc="a" node="n1" score="-INFINITY"/>'), "a")
+    said = told(scenario(primitive("a"), '<rsc_location id="cli-ban-a-on-n1" rsc="a" node="n1" score="-INFINITY"/>'), "a")
     assert "somebody has set this ban: ask why before you lift it: crm_resource --clear -r a\n" in said
 
 
 def test_of_a_lost_node_nobody_says_that_something_runs_there() -> None:
-    root = cib(primitive("a") + '<primitive id="power" class="stonith" type="fence_x"/>', status={2: histories(2, a=("stop", 1, 0))})
+    root = scenario(primitive("a") + '<primitive id="power" class="stonith" type="fence_x"/>', status={2: histories(2, a=("stop", 1, 0))})
     option, state = root.find(".//nvpair[@name='fencing-enabled']"), root.find(".//node_state[@uname='n2']")
     assert option is not None and state is not None
     option.set("value", "true")
@@ -163,7 +165,7 @@ def test_of_a_lost_node_nobody_says_that_something_runs_there() -> None:
 def test_a_connection_that_waits_before_it_is_tried_again_says_so() -> None:
     interval = '<instance_attributes id="i"><nvpair id="r" name="reconnect_interval" value="60s"/></instance_attributes>'
     far = f'<primitive id="far" class="ocf" provider="pacemaker" type="remote">{interval}</primitive>'
-    root = cib(far, status={1: histories(1, far=("monitor", 1, 10_000))})
+    root = scenario(far, status={1: histories(1, far=("monitor", 1, 10_000))})
     for entry in root.iter("lrm_rsc_op"):
         entry.set("last-rc-change", str(NOW - 5))
     said = told(root, "far")
@@ -173,5 +175,5 @@ def test_a_connection_that_waits_before_it_is_tried_again_says_so() -> None:
 
 def test_a_node_that_only_the_rest_of_its_group_keeps_it_from_is_not_called_impossible() -> None:
     assert "n2: not possible by itself, score -INFINITY\n    - goes together with a" in told(
-        cib(f'<group id="g">{primitive("a")}{primitive("b")}</group>'), "b"
+        scenario(f'<group id="g">{primitive("a")}{primitive("b")}</group>'), "b"
     )

@@ -29,7 +29,7 @@ from quorate.tools.history.command import history
 from quorate.tools.history.difference import difference
 from quorate.tools.history.text import head
 from quorate.tools.report import material
-from tests.unit.first_settings import first_settings
+from tests import build
 
 NOON = 1_795_262_400  # 2026-11-21 12:00:00 UTC
 
@@ -77,10 +77,8 @@ def changed(xml: str, section: str = "resources") -> entries.Change:
                           allow_create=True, at=NOON)  # fmt: skip
 
 
-def dummy(name: str, **parameters: str) -> str:
-    pairs = "".join(f'<nvpair id="{name}-{key}" name="{key}" value="{value}"/>' for key, value in parameters.items())
-    held = f'<instance_attributes id="{name}-parameters">{pairs}</instance_attributes>' if pairs else ""
-    return f'<resources><primitive id="{name}" class="ocf" provider="quorate" type="Dummy">{held}</primitive></resources>'
+def dummy(name: str, **values: str) -> str:
+    return f"<resources>{build.primitive(name, build.parameters(name, **values) if values else '', 'ocf:quorate:Dummy')}</resources>"
 
 
 @pytest.fixture
@@ -88,7 +86,7 @@ def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Node:
     monkeypatch.setenv("TZ", "UTC")
     time.tzset()
     config = tmp_path / "quorate.toml"
-    config.write_text(first_settings(f'state_dir = "{tmp_path}/state"\n'))
+    config.write_text(build.settings_toml(f'state_dir = "{tmp_path}/state"\n'))
     monkeypatch.setenv("QUORATE_CONFIG", str(config))
     monkeypatch.setenv("QUORATE_RUN", str(tmp_path / "run"))
     return Node(tmp_path / "state")

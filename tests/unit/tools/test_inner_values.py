@@ -10,30 +10,30 @@ from lxml import etree
 from quorate.core.scheduler import unpack
 from quorate.tools import cli
 from quorate.tools.invocation import captured
+from tests.build import primitive
 
 NAMES = {"web": "vip srv shared tpl bare", "c1": "p1", "c2": "p2", "cg": "m1 m2", "b": "bp"}
+DUMMY = "ocf:heartbeat:Dummy"
 
 
-def primitive(id: str, *, own: str | None = "target-role=Started", rest: str = "") -> str:
-    pair = ""
-    if own is not None:
-        name, _, value = own.partition("=")
-        pair = f'<meta_attributes id="{id}-m"><nvpair id="{id}-m-v" name="{name}" value="{value}"/></meta_attributes>'
-    return f'<primitive id="{id}" class="ocf" provider="heartbeat" type="Dummy">{pair}{rest}</primitive>'
+def started(id: str) -> str:
+    """A primitive with a target role of its own."""
+    role = f'<meta_attributes id="{id}-m"><nvpair id="{id}-m-v" name="target-role" value="Started"/></meta_attributes>'
+    return primitive(id, role, DUMMY)
 
 
 RESOURCES = f"""
 <template id="t" class="ocf" provider="heartbeat" type="Dummy">
   <meta_attributes id="t-m"><nvpair id="t-m-v" name="target-role" value="Started"/></meta_attributes>
 </template>
-<group id="web">{primitive("vip")}{primitive("srv")}
-  {primitive("shared", own=None, rest='<meta_attributes id-ref="srv-m"/>')}<primitive id="tpl" template="t"/>
-  {primitive("bare", own=None)}</group>
-<clone id="c1">{primitive("p1")}</clone>
+<group id="web">{started("vip")}{started("srv")}
+  {primitive("shared", '<meta_attributes id-ref="srv-m"/>', agent=DUMMY)}<primitive id="tpl" template="t"/>
+  {primitive("bare", agent=DUMMY)}</group>
+<clone id="c1">{started("p1")}</clone>
 <clone id="c2"><meta_attributes id="c2-m"><nvpair id="c2-m-v" name="target-role" value="Started"/></meta_attributes>
-  {primitive("p2", own=None)}</clone>
-<clone id="cg"><group id="g3">{primitive("m1")}{primitive("m2", own=None)}</group></clone>
-<bundle id="b"><docker image="i" replicas="2"/><network ip-range-start="10.0.0.5" control-port="999"/>{primitive("bp")}</bundle>
+  {primitive("p2", agent=DUMMY)}</clone>
+<clone id="cg"><group id="g3">{started("m1")}{primitive("m2", agent=DUMMY)}</group></clone>
+<bundle id="b"><docker image="i" replicas="2"/><network ip-range-start="10.0.0.5" control-port="999"/>{started("bp")}</bundle>
 """
 
 

@@ -18,6 +18,7 @@ from quorate.tools.invocation import captured
 from quorate.tools.monitor import html, output_schema, text, words, xml
 from quorate.tools.monitor.options import Shown, choose
 from quorate.tools.monitor.status import build, name_key
+from tests.build import QUORATE, VALIDATED, cib_xml, nvpairs, primitive
 
 from .fake_manager import FakeManager
 
@@ -43,14 +44,12 @@ def lrm(node: str, *resources: tuple[str, str]) -> str:
     return f'<lrm id="{node}"><lrm_resources>{entries}</lrm_resources></lrm>'
 
 
-def cib(resources: str, *, states: str = "", constraints: str = "", options: str = "", nodes: str = "") -> bytes:
+def two_nodes(resources: str, *, states: str = "", constraints: str = "", options: str = "", nodes: str = "") -> bytes:
+    """They are node1 and node2, unless `nodes` names others. Fencing is off."""
     nodes = nodes or '<node id="1" uname="node1"/><node id="2" uname="node2"/>'
-    pairs = f'<cluster_property_set id="o"><nvpair id="o-f" name="stonith-enabled" value="false"/>{options}</cluster_property_set>'
-    return (
-        f'<cib crm_feature_set="3.20.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0" have-quorum="1" '
-        f'dc-uuid="1"><configuration><crm_config>{pairs}</crm_config><nodes>{nodes}</nodes><resources>{resources}</resources>'
-        f"<constraints>{constraints}</constraints></configuration><status>{states}</status></cib>"
-    ).encode()
+    options = nvpairs("f", {"stonith-enabled": "false"}) + options
+    header = {"crm_feature_set": "3.20.1"} | VALIDATED | QUORATE
+    return cib_xml(resources, constraints, options=options, nodes=nodes, status=states, header=header).encode()
 
 
 def state(number: int, content: str = "", *, online: bool = True) -> str:
@@ -62,10 +61,6 @@ def state(number: int, content: str = "", *, online: bool = True) -> str:
     return f'<node_state id="{number}" uname="node{number}" {up}>{content}</node_state>'
 
 
-def primitive(name: str, inner: str = "") -> str:
-    return f'<primitive id="{name}" class="ocf" provider="pacemaker" type="Dummy">{inner}</primitive>'
-
-
 def show(data: bytes, **shown: object) -> str:
     chosen = Shown(**shown)  # type: ignore[arg-type]
     return text.render(build(parse_fragment(data), NOW, shown=chosen))
@@ -73,7 +68,7 @@ def show(data: bytes, **shown: object) -> str:
 
 def test_a_failure_is_listed_with_its_reason() -> None:
     failed = history("r1") + history("r1", "monitor", rc=1, interval=10_000, call=6, extra='exit-reason="it broke"')
-    out = show(cib(primitive("r1"), states=state(1, lrm("1", ("r1", failed))) + state(2)))
+    out = show(two_nodes(primitive("r1"), states=state(1, lrm("1", ("r1", failed))) + state(2)))
     assert "  * r1\t(ocf:pacemaker:Dummy):\t FAILED node1\n" in out
     assert "Failed Resource Actions:\n  * r1 10s-interval monitor on node1 returned 'error' (it broke) at " in out
     assert out.endswith(" after 33ms\n")
@@ -81,14 +76,14 @@ def test_a_failure_is_listed_with_its_reason() -> None:
 
 def test_details_name_the_operation() -> None:
     failed = history("r1") + history("r1", "monitor", rc=1, interval=10_000, call=6)
-    out = show(cib(primitive("r1"), states=state(1, lrm("1", ("r1", failed))) + state(2)), detail=True)
+    out = show(two_nodes(primitive("r1"), states=state(1, lrm("1", ("r1", failed))) + state(2)), detail=True)
     assert "  * r1_monitor_10000 on node1 'error' (1): call=6, status='complete', last-rc-change='" in out
     assert "  * Node node1 (1): online, feature set <3.15.1\n" in out
 
 
 def test_a_group_says_how_many_members_are_inactive() -> None:
     group = f'<group id="g">{primitive("a")}{primitive("b")}{primitive("c")}</group>'
-    data = cib(group, states=state(1, lrm("1", ("a", history("a")))) + state(2))
+    data = two_nodes(group, states=state(1, lrm("1", ("a", history("a")))) + state(2))
     assert "  * Resource Group: g (2 members inactive):\n    * a\t(ocf:pacemaker:Dummy):\t Started node1\n" in show(
         data
     )
@@ -99,7 +94,7 @@ def test_a_bundle_names_each_remark_by_itself_and_leaves_disabled_to_its_replica
     pairs = "".join(f'<nvpair id="{n}" name="{n}" value="{v}"/>' for n, v in (("is-managed", "false"), ("target-role", "Stopped")))
     bundle = (f'<bundle id="b"><meta_attributes id="m">{pairs}</meta_attributes>'
               '<podman image="i" replicas="2" replicas-per-host="2"/></bundle>')
-    assert "Container bundle set: b [i] (unique) (unmanaged):" in show(cib(bundle, states=state(1)), inactive=True)
+    assert "Container bundle set: b [i] (unique) (unmanaged):" in show(two_nodes(bundle, states=state(1)), inactive=True)
 
 
 @pytest.mark.parametrize(("schemas", "told"), [(None, "true"), ((8, 24), None), ((24, 28), "true")])
@@ -112,7 +107,7 @@ def test_maintenance_stands_in_the_document_where_the_installed_schema_knows_it(
         for version in schemas:
             (place / f"resources-2.{version}.rng").touch()
     monkeypatch.setattr(output_schema, "PLACE", str(place))
-    (tmp_path / "cib.xml").write_bytes(cib(primitive("a") + f'<group id="g">{primitive("b")}</group>',
+    (tmp_path / "cib.xml").write_bytes(two_nodes(primitive("a") + f'<group id="g">{primitive("b")}</group>',
                                            options='<nvpair id="o-m" name="maintenance-mode" value="true"/>'))  # fmt: skip
     call, out, _ = captured("crm_mon", "-1r", "--output-as=xml", environ={"CIB_file": str(tmp_path / "cib.xml")})
     assert cli.execute(call) == 0
@@ -131,7 +126,7 @@ def test_what_later_schemas_demand_is_there_and_earlier_ones_are_spared(
         (tmp_path / f"crm_mon-2.{newest}.rng").touch()
         (tmp_path / "resources-2.4.rng").touch()
         monkeypatch.setattr(output_schema, "PLACE", str(tmp_path))
-    (tmp_path / "cib.xml").write_bytes(cib(primitive("a"), states=state(1, lrm("1", ("a", history("a"))))))
+    (tmp_path / "cib.xml").write_bytes(two_nodes(primitive("a"), states=state(1, lrm("1", ("a", history("a"))))))
     call, out, _ = captured("crm_mon", "-1ro", "--output-as=xml", environ={"CIB_file": str(tmp_path / "cib.xml")})
     assert cli.execute(call) == 0
     root = etree.fromstring(out.getvalue().encode())
@@ -148,7 +143,7 @@ def test_where_a_clone_does_not_run_has_reasons() -> None:
     states = state(1, lrm("1", ("r", history("r")))) + state(
         2, lrm("2", ("r", history("r", "monitor", rc=5, target=7)))
     )
-    out = show(cib(clone, states=states), inactive=True)
+    out = show(two_nodes(clone, states=states), inactive=True)
     assert "  * Clone Set: c [r]:\n    * Started: [ node1 ]\n    * Stopped (Not installed): [ node2 ]\n" in out
     assert "Failed Resource Actions" not in out
 
@@ -157,12 +152,12 @@ def test_an_asymmetric_cluster_lists_the_nodes_where_a_clone_was_looked_for() ->
     clone = f'<clone id="c">{primitive("r")}</clone>'
     absent = lrm("1", ("r", history("r", "monitor", rc=7, target=7)))
     asymmetric = '<nvpair id="o-s" name="symmetric-cluster" value="false"/>'
-    out = show(cib(clone, states=state(1, absent) + state(2, online=False), options=asymmetric), inactive=True)
+    out = show(two_nodes(clone, states=state(1, absent) + state(2, online=False), options=asymmetric), inactive=True)
     assert "  * Clone Set: c [r]:\n    * Stopped: [ node1 ]\n" in out
 
 
 def test_by_node_and_brief() -> None:
-    data = cib(
+    data = two_nodes(
         primitive("a") + primitive("b"), states=state(1, lrm("1", ("a", history("a")), ("b", history("b")))) + state(2)
     )
     out = show(data, by_node=True)
@@ -174,7 +169,7 @@ def test_by_node_and_brief() -> None:
 
 def test_bans_are_listed() -> None:
     ban = '<rsc_location id="ban" rsc="a" node="node2" score="-INFINITY"/><rsc_location id="like" rsc="a" node="node1" score="5"/>'
-    out = show(cib(primitive("a"), states=state(1) + state(2), constraints=ban), sections={"bans"})
+    out = show(two_nodes(primitive("a"), states=state(1) + state(2), constraints=ban), sections={"bans"})
     assert "Negative Location Constraints:\n  * ban\tprevents a from running on node2\n" in out
 
 
@@ -182,13 +177,13 @@ def test_nodes_in_every_state() -> None:
     standby = '<instance_attributes id="i"><nvpair id="i-s" name="standby" value="on"/></instance_attributes>'
     nodes = f'<node id="1" uname="node1">{standby}</node>'
     nodes += '<node id="2" uname="node2"/><node id="3" uname="node3"/>'
-    out = show(cib(primitive("a"), nodes=nodes, states=state(1) + state(2) + state(3, online=False)))
+    out = show(two_nodes(primitive("a"), nodes=nodes, states=state(1) + state(2) + state(3, online=False)))
     assert "  * Node node1: standby\n  * Online: [ node2 ]\n  * OFFLINE: [ node3 ]\n" in out
 
 
 def test_maintenance_is_announced() -> None:
     options = '<nvpair id="o-m" name="maintenance-mode" value="true"/>'
-    out = show(cib(primitive("a"), options=options, states=state(1) + state(2)))
+    out = show(two_nodes(primitive("a"), options=options, states=state(1) + state(2)))
     assert (
         "*** Resource management is DISABLED ***\n  The cluster will not attempt to start, stop or recover services\n"
         in out
@@ -196,7 +191,7 @@ def test_maintenance_is_announced() -> None:
 
 
 def test_filters_by_node_and_resource() -> None:
-    data = cib(
+    data = two_nodes(
         primitive("a") + primitive("b"),
         states=state(1, lrm("1", ("a", history("a")))) + state(2, lrm("2", ("b", history("b")))),
     )
@@ -206,7 +201,7 @@ def test_filters_by_node_and_resource() -> None:
 
 
 def test_html_is_escaped() -> None:
-    page = html.render(build(parse_fragment(cib(primitive("a"), states=state(1))), NOW), title="<x>")
+    page = html.render(build(parse_fragment(two_nodes(primitive("a"), states=state(1))), NOW), title="<x>")
     assert "<title>&lt;x&gt;</title>" in page and page.count("<ul>") == page.count("</ul>")
 
 
@@ -229,17 +224,18 @@ BUNDLE = """<bundle id="web"><docker image="img" replicas="2"/><network ip-range
 def test_a_part_of_a_bundle_is_shown_by_itself() -> None:
     head = "Full List of Resources:\n  * Container bundle set: web [img]:\n"
     address = "      * web-ip-10.0.0.6\t(ocf:heartbeat:IPaddr2):\t Stopped\n"
-    assert show(cib(BUNDLE), inactive=True, only_resource="web-ip-10.0.0.6").endswith(f"{head}    * Replica[1]\n{address}")
-    assert show(cib(BUNDLE), inactive=True, only_resource="httpd").count("* httpd\t(ocf:heartbeat:apache):\t Stopped") == 2
-    assert show(cib(BUNDLE), inactive=True, only_resource="web").count("    * web-") == 2
+    assert show(two_nodes(BUNDLE), inactive=True, only_resource="web-ip-10.0.0.6").endswith(f"{head}    * Replica[1]\n{address}")
+    assert show(two_nodes(BUNDLE), inactive=True, only_resource="httpd").count("* httpd\t(ocf:heartbeat:apache):\t Stopped") == 2
+    assert show(two_nodes(BUNDLE), inactive=True, only_resource="web").count("    * web-") == 2
     root = etree.Element("crm_mon")
-    xml.fill(root, build(parse_fragment(cib(BUNDLE)), NOW, shown=Shown(inactive=True, only_resource="web-docker-1")))
+    xml.fill(root, build(parse_fragment(two_nodes(BUNDLE)), NOW, shown=Shown(inactive=True, only_resource="web-docker-1")))
     assert [[part.get("id") for part in each] for each in root.iter("replica")] == [["web-docker-1"]]
 
 
 def test_a_tag_stands_for_its_nodes_by_name_and_by_id() -> None:
     tags = "<tags><tag id='odd'><obj_ref id='1'/></tag></tags></configuration>"
-    data = cib(primitive("r1"), states=state(1, lrm("1", ("r1", history("r1")))) + state(2)).replace(b"</configuration>", tags.encode())
+    data = two_nodes(primitive("r1"), states=state(1, lrm("1", ("r1", history("r1")))) + state(2))
+    data = data.replace(b"</configuration>", tags.encode())
     out = show(data, only_node="odd")
     assert "  * Online: [ node1 ]\n" in out and "Started node1\n" in out
     assert "Node List" not in show(data, only_node="nobody")
@@ -252,14 +248,14 @@ def test_members_of_several_versions_are_told() -> None:
         attributes = f'<instance_attributes id="s{number}">{pair}</instance_attributes>'
         return state(number, f'<transient_attributes id="{number}">{attributes}</transient_attributes>')
 
-    assert "- MIXED-VERSION partition with quorum\n" in show(cib("", states=version(1, "3.16.1") + version(2, "3.19.0")))
-    assert "- partition with quorum\n" in show(cib("", states=version(1, "3.16.1") + version(2, "3.16.1")))
+    assert "- MIXED-VERSION partition with quorum\n" in show(two_nodes("", states=version(1, "3.16.1") + version(2, "3.19.0")))
+    assert "- partition with quorum\n" in show(two_nodes("", states=version(1, "3.16.1") + version(2, "3.16.1")))
 
 
 def test_a_description_is_shown_by_node_or_when_asked_for() -> None:
     group = primitive("r1").replace("<primitive ", '<primitive description="the shop" ')
     group = f'<group id="g" description="all of it">{group}</group>'
-    data = cib(group, states=state(1, lrm("1", ("r1", history("r1")))) + state(2))
+    data = two_nodes(group, states=state(1, lrm("1", ("r1", history("r1")))) + state(2))
     assert "the shop" not in show(data)
     assert "* r1\t(ocf:pacemaker:Dummy):\t Started (the shop)\n" in show(data, by_node=True)
     out = show(data, description=True)
@@ -374,13 +370,13 @@ def test_a_ticket_that_is_lost_shows_on_its_resources(tmp_path: Path) -> None:
     dummy = '<primitive id="r1" class="ocf" provider="pacemaker" type="Dummy"/>'
     ticket = '<rsc_ticket id="t" rsc="r1" ticket="T" loss-policy="freeze"/>'
     states = state(1, lrm("1", ("r1", history("r1")))) + state(2)
-    shown = offline(tmp_path / "cib.xml", cib(dummy, states=states, constraints=ticket), "--output-as=xml")
+    shown = offline(tmp_path / "cib.xml", two_nodes(dummy, states=states, constraints=ticket), "--output-as=xml")
     assert 'blocked="true" managed="false"' in shown and '<resources_configured number="1" disabled="0" blocked="0"/>' in shown
 
 
 def test_a_group_in_a_clone_is_shown_whole_when_it_is_asked_for(tmp_path: Path) -> None:
     members = "".join(f'<primitive id="{id}" class="ocf" provider="pacemaker" type="Dummy"/>' for id in ("m1", "m2"))
-    document = cib(f'<clone id="c"><group id="g">{members}</group></clone>', states=state(1) + state(2))
+    document = two_nodes(f'<clone id="c"><group id="g">{members}</group></clone>', states=state(1) + state(2))
     for name in ("g", "m1", "c"):
         shown = offline(tmp_path / "cib.xml", document, "--output-as=xml", f"--resource={name}")
         assert shown.count('<resource id="m2"') == 2, name
@@ -388,7 +384,7 @@ def test_a_group_in_a_clone_is_shown_whole_when_it_is_asked_for(tmp_path: Path) 
 
 def test_times_and_results_only_where_they_are_wanted(tmp_path: Path) -> None:
     dummy = '<primitive id="r1" class="ocf" provider="pacemaker" type="Dummy"/>'
-    document = cib(dummy, states=state(1, lrm("1", ("r1", history("r1")))) + state(2))
+    document = two_nodes(dummy, states=state(1, lrm("1", ("r1", history("r1")))) + state(2))
     assert "* (5) start\n" in offline(tmp_path / "cib.xml", document, "-1", "-o")
     assert "rc=0 (ok)" in offline(tmp_path / "cib.xml", document, "-1", "-o", "-t")
     assert "Last updated" not in offline(tmp_path / "cib.xml", document, "-1", "-Q")
@@ -399,7 +395,7 @@ def test_failures_of_a_node_that_is_away_are_not_listed(tmp_path: Path) -> None:
     dummy = '<primitive id="r1" class="ocf" provider="pacemaker" type="Dummy"/>'
     failed = lrm("1", ("r1", history("r1", "monitor", rc=1, interval=10_000)))
     for online in (True, False):
-        document = cib(dummy, states=state(1, failed, online=online) + state(2))
+        document = two_nodes(dummy, states=state(1, failed, online=online) + state(2))
         assert ("Failed Resource Actions" in offline(tmp_path / "cib.xml", document, "-1")) is online
 
 
@@ -414,7 +410,7 @@ def test_a_page_for_a_web_server_is_made_once(tmp_path: Path, monkeypatch: pytes
 
 def test_a_file_is_shown_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(crm_mon, "_again", lambda *_: pytest.fail("it would never end"))
-    (tmp_path / "cib.xml").write_bytes(cib(primitive("a")))
+    (tmp_path / "cib.xml").write_bytes(two_nodes(primitive("a")))
     call, out, _ = captured("crm_mon", environ={"CIB_file": str(tmp_path / "cib.xml")})
     call.interactive = True
     assert cli.execute(call) == 0 and "Node List" in out.getvalue()

@@ -7,12 +7,9 @@ from lxml import etree
 
 from quorate.core.scheduler import unpack
 from quorate.tools.commands import nearby, resources
+from tests.build import primitive
 
 NOW = 1_700_000_000
-
-
-def primitive(name: str, agent: str = "Dummy", more: str = "") -> str:
-    return f'<primitive id="{name}" class="ocf" provider="pacemaker" type="{agent}">{more}</primitive>'
 
 
 def state(number: int, running: dict[str, str]) -> str:
@@ -34,10 +31,10 @@ CIB = (
     + primitive("single")
     + f'<group id="group">{primitive("first")}{primitive("second")}</group>'
     + f'<clone id="clone">{primitive("member")}</clone>'
-    + primitive("far", "remote")
-    + primitive("borrows", more='<meta_attributes id-ref="shared"/>')
+    + primitive("far", agent="ocf:pacemaker:remote")
+    + primitive("borrows", '<meta_attributes id-ref="shared"/>')
     + primitive(
-        "lends", more='<meta_attributes id="shared"><nvpair id="s" name="priority" value="7"/></meta_attributes>'
+        "lends", '<meta_attributes id="shared"><nvpair id="s" name="priority" value="7"/></meta_attributes>'
     )
     + "</resources><constraints/></configuration><status>"
     + state(1, {"single": "Dummy", "first": "Dummy", "member": "Dummy", "far": "remote"})

@@ -12,7 +12,7 @@ from quorate.tools.cli.crm_verify import findings
 from quorate.tools.invocation import captured
 
 from .fake_manager import FakeManager
-from .test_bad_input import A, cib, meta, option, verify
+from .test_bad_input import A, a_with, option, two_nodes, verify
 
 
 def attribute(path: Path, name: str, value: str) -> tuple[int, str]:
@@ -23,7 +23,7 @@ def attribute(path: Path, name: str, value: str) -> tuple[int, str]:
 @pytest.fixture
 def path(tmp_path: Path) -> Path:
     found = tmp_path / "cib.xml"
-    found.write_text(cib(A))
+    found.write_text(two_nodes(A))
     return found
 
 
@@ -56,14 +56,14 @@ def test_names_without_a_reader_are_set_with_a_warning(path: Path) -> None:
     ],
 )
 def test_crm_verify_names_a_misspelt_meta_attribute(name: str, value: str, told: str) -> None:
-    assert f"warning: resource a: {name}=" in verify(cib(meta(name, value)), "-V")[1]
-    assert told in verify(cib(meta(name, value)), "-V")[1]
+    assert f"warning: resource a: {name}=" in verify(two_nodes(a_with(name, value)), "-V")[1]
+    assert told in verify(two_nodes(a_with(name, value)), "-V")[1]
 
 
 def test_crm_mon_says_it_on_top(tmp_path: Path) -> None:
-    resources = meta("is-managed", "ture")
+    resources = a_with("is-managed", "ture")
     with FakeManager(str(tmp_path)) as manager:
-        manager.cib = Cib.parse(cib(resources, options=option("no-quorum-policy", "frezee")).encode())
+        manager.cib = Cib.parse(two_nodes(resources, options=option("no-quorum-policy", "frezee")).encode())
         call, out, _ = captured("crm_mon", "-1", environ={"QUORATE_RUN": str(tmp_path), "TZ": "UTC"})
         assert execute(call) == 0
     shown = [line for line in out.getvalue().splitlines() if "NOT A VALID VALUE" in line]  # what is down stands above it

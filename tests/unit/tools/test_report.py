@@ -23,7 +23,8 @@ from quorate.tools.cli import crm_report
 from quorate.tools.invocation import captured
 from quorate.tools.report import archive, material
 from quorate.tools.report.masks import MaskError, Masks
-from tests.unit.scheduler.test_schedule import actions, cib, history, primitive
+from tests.build import history, live_cib, primitive
+from tests.unit.scheduler.test_schedule import actions
 
 CIB = b"""<cib><configuration><resources><primitive id="f"><instance_attributes id="i">
 <nvpair id="a" name="passwd" value="hush"/><nvpair id="b" name="ip" value="10.0.0.1"/>
@@ -117,7 +118,7 @@ def test_a_masked_input_leads_to_the_same_decision(passwd: str) -> None:
     pairs = "".join(f'<nvpair id="p-{name}" name="{name}" value="{value}"/>' for name, value in (given | {"passwd": passwd}).items())
     resource = primitive("a", f'<instance_attributes id="i">{pairs}</instance_attributes>')
     status = {1: history("a", ("start", 0, 0)).replace("operation=", f"{digests} operation="), 2: history("a", ("monitor", 0, 7))}
-    document = etree.tostring(cib(resource, nodes=2, status=status))
+    document = etree.tostring(live_cib(resource, nodes=2, status=status))
     masked = Masks().xml(document)
     assert b"hush" not in masked and b"transition-key=\"1:1:0:u" in masked
     assert (actions(etree.fromstring(document)) == set()) == (passwd == "hush")

@@ -8,51 +8,39 @@ from lxml import etree
 from quorate.tools.cli import execute
 from quorate.tools.commands.retired import retired
 from quorate.tools.invocation import captured
+from tests import build
+from tests.build import meta, op, operations, primitive
 
-PRIMITIVE = '<primitive id="a" class="ocf" provider="pacemaker" type="Dummy">{}</primitive>'
 
-
-def cib(
-    *, options: str = "", node: str = "", inside: str = "", constraints: str = "", schema: str = "pacemaker-3.9"
-) -> str:
-    return (
-        f'<cib validate-with="{schema}" epoch="1" num_updates="0" admin_epoch="0"><configuration><crm_config>'
-        f'<cluster_property_set id="o"><nvpair id="f" name="stonith-enabled" value="false"/>{options}</cluster_property_set>'
-        f'</crm_config><nodes><node id="1" uname="n1"{node}/></nodes><resources>{PRIMITIVE.format(inside)}'
-        f"{PRIMITIVE.format('').replace(chr(34) + 'a' + chr(34), chr(34) + 'b' + chr(34))}</resources>"
-        f"<constraints>{constraints}</constraints></configuration></cib>"
-    )
+def one_node(*, options: str = "", node: str = "", inside: str = "", constraints: str = "", schema: str = "pacemaker-3.9") -> str:
+    """With the resources `a` and `b`. `node`: more attributes of the node. `inside`: what `a` contains."""
+    return build.cib_xml(
+        primitive("a", inside) + primitive("b"), constraints, options=build.nvpairs("f", {"stonith-enabled": "false"}) + options,
+        nodes=f'<node id="1" uname="n1"{node}/>', header=build.VALIDATED | {"validate-with": schema},
+    )  # fmt: skip
 
 
 def option(name: str, value: str) -> str:
     return f'<nvpair id="x" name="{name}" value="{value}"/>'
 
 
-def meta(name: str, value: str) -> str:
-    return f'<meta_attributes id="m"><nvpair id="n" name="{name}" value="{value}"/></meta_attributes>'
-
-
-def operation(attributes: str) -> str:
-    return f'<operations><op id="o1" name="monitor" interval="10s" {attributes}/></operations>'
-
-
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        (cib(options=option("is-managed-default", "false")), "use is-managed in rsc_defaults"),
-        (cib(options=option("default-resource-stickiness", "5")), "use resource-stickiness in rsc_defaults"),
-        (cib(options=option("no-quorum-policy", "suicide")), "fencing is off"),
-        (cib(options=option("pe-input-series-max", "many")), "must be a whole number"),
-        (cib(node=' type="normal"'), "is called member"),
-        (cib(inside=operation('requires="nothing"')), "meta attribute of the resource"),
-        (cib(inside=operation('start-delay="5" interval-origin="2020-01-01"')), "exclude each other"),
-        (cib(inside=meta("isolation", "true")), "use a bundle"),
-        (cib(inside=meta("target-role", "Promoted")), "promotable clone only"),
-        (cib(options=option("remove-after-stop", "true")), "old and dangerous"),
-        (cib(options=option("stonith-action", "poweroff")), "old word for off"),
-        (cib(inside=meta("restart-type", "restart")), "restart-type=restart is old"),
-        (cib(constraints='<rsc_order id="d" first="a" then="b" score="0"/>'), "say kind=Optional"),
-        (cib(constraints='<rsc_order id="d" first="a" then="b" score="INFINITY"/>'), "say kind=Mandatory"),
+        (one_node(options=option("is-managed-default", "false")), "use is-managed in rsc_defaults"),
+        (one_node(options=option("default-resource-stickiness", "5")), "use resource-stickiness in rsc_defaults"),
+        (one_node(options=option("no-quorum-policy", "suicide")), "fencing is off"),
+        (one_node(options=option("pe-input-series-max", "many")), "must be a whole number"),
+        (one_node(node=' type="normal"'), "is called member"),
+        (one_node(inside=operations(op("a", requires="nothing"))), "meta attribute of the resource"),
+        (one_node(inside=operations(op("a", start_delay="5", interval_origin="2020-01-01"))), "exclude each other"),
+        (one_node(inside=meta("a", isolation="true")), "use a bundle"),
+        (one_node(inside=meta("a", target_role="Promoted")), "promotable clone only"),
+        (one_node(options=option("remove-after-stop", "true")), "old and dangerous"),
+        (one_node(options=option("stonith-action", "poweroff")), "old word for off"),
+        (one_node(inside=meta("a", restart_type="restart")), "restart-type=restart is old"),
+        (one_node(constraints='<rsc_order id="d" first="a" then="b" score="0"/>'), "say kind=Optional"),
+        (one_node(constraints='<rsc_order id="d" first="a" then="b" score="INFINITY"/>'), "say kind=Mandatory"),
     ],
 )
 def test_it_is_told_with_the_peers_code(text: str, said: str) -> None:
@@ -63,12 +51,12 @@ def test_it_is_told_with_the_peers_code(text: str, said: str) -> None:
 @pytest.mark.parametrize(
     "text",
     [
-        cib(),
-        cib(options=option("is-managed-default", "false"), schema="pacemaker-1.2"),
-        cib(node=' type="normal"', schema="pacemaker-2.10"),
-        cib(options=option("stonith-action", "off")),
-        cib(inside=meta("target-role", "Started")),
-        cib(constraints='<rsc_order id="d" first="a" then="b" score="0" kind="Optional"/>'),
+        one_node(),
+        one_node(options=option("is-managed-default", "false"), schema="pacemaker-1.2"),
+        one_node(node=' type="normal"', schema="pacemaker-2.10"),
+        one_node(options=option("stonith-action", "off")),
+        one_node(inside=meta("a", target_role="Started")),
+        one_node(constraints='<rsc_order id="d" first="a" then="b" score="0" kind="Optional"/>'),
     ],
 )
 def test_what_is_right_or_was_so_then_is_not(text: str) -> None:
@@ -76,7 +64,7 @@ def test_what_is_right_or_was_so_then_is_not(text: str) -> None:
 
 
 def test_a_promotable_clone_may_be_told_to_promote() -> None:
-    told = meta("target-role", "Promoted").replace('"m"', '"m2"').replace('"n"', '"n2"')
-    clone = f'<clone id="c">{meta("promotable", "true")}{PRIMITIVE.format(told)}</clone>'
-    text = cib().replace(PRIMITIVE.format(""), clone, 1)
+    told = meta("a", target_role="Promoted")
+    clone = f'<clone id="c">{meta("c", promotable="true")}{primitive("a", told)}</clone>'
+    text = one_node().replace(primitive("a"), clone, 1)
     assert "Promoted" in text and list(retired(etree.fromstring(text))) == []

@@ -26,7 +26,7 @@ from quorate.tools.history.book import Entry
 from quorate.tools.invocation import Terminal, captured
 
 from .fake_manager import FakeManager
-from .test_monitor import cib, history, lrm, state
+from .test_monitor import history, lrm, state, two_nodes
 
 FORGED = "  * db\t(ocf:heartbeat:Dummy):\t Started n9"
 HOSTILE = f"x\n{FORGED}\n\x9b31m\u202egnirts\u2028\x85primitive db Dummy"  # lines; a colour; a text that runs backwards
@@ -88,7 +88,7 @@ def file(tmp_path: Path) -> Path:
         f'<transient_attributes id="1"><instance_attributes id="t"><nvpair id="t-1" name="seen" value="{XML}"/>'
         f'<nvpair id="t-2" name="{XML}" value="{XML}"/></instance_attributes></transient_attributes>'
     )
-    text = cib(RESOURCES, nodes=NODES, options=OPTIONS, constraints=LOCATION, states=STATES.replace("<lrm ", f"{transient}<lrm ", 1))
+    text = two_nodes(RESOURCES, nodes=NODES, options=OPTIONS, constraints=LOCATION, states=STATES.replace("<lrm ", f"{transient}<lrm ", 1))
     path = tmp_path / "cib.xml"
     who = f'<cib update-origin="{XML}" update-user="{XML}" update-client="{XML}" cib-last-written="{XML}" '.encode()
     path.write_bytes(text.replace(b"<cib ", who, 1))

@@ -17,10 +17,10 @@ from quorate.tools import usage
 from quorate.tools.backends.offline import OfflineBackend
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import Invocation
-from tests.unit.doctor.states import APP, POWER, State, cluster, primitive, up
+from tests.unit.doctor.states import APP, POWER, State, cluster, resource, up
 
 GIB = 1024
-STATE = cluster(up("power", "app"), up("db"), size=2, resources=APP + primitive("db") + POWER)
+STATE = cluster(up("power", "app"), up("db"), size=2, resources=APP + resource("db") + POWER)
 TOLD = (
     NodeUsage(node="n1", total_mib=64 * GIB, others_mib=4 * GIB, cpus=8,
               services=(ServiceUsage(name="app", memory_mib=20 * GIB, peak_mib=30 * GIB, cpu_percent=150),)),
