@@ -16,7 +16,7 @@ from typing import Protocol
 
 import pytest
 
-from quorate.core.messaging.from_settings import configuration_of
+from quorate.core.membership.configuration import configuration_of
 from quorate.host import clock
 from quorate.model.engine import group
 from quorate.model.ids import SECOND, NodeId

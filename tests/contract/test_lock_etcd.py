@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.locks.table import Lock
+from quorate.core.locks import Lock
 from quorate.third_party.lock_service.config import Etcd
 from quorate.third_party.lock_service.etcd_store import EtcdStore
 from quorate.third_party.lock_service.store import Batch, Contents, StoreError

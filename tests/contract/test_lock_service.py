@@ -113,7 +113,7 @@ PATIENCE_NS = 60 * SECOND
 
 FORGETFUL = """
 import sys
-from quorate.core.locks.table import LockTable
+from quorate.core.locks import LockTable
 whole = LockTable.__init__
 def forgetful(self, **fields):
     whole(self, **{**fields, "locks": (), "settle_ms": 0})

@@ -6,9 +6,8 @@ import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.core.detector.judgement import State, judge, worst
+from quorate.core.detector.judgement import AddressSeen, NodeSeen, Observation, Role, State, Truth, judge, worst
 from quorate.core.detector.keepalived import compare
-from quorate.core.detector.observations import AddressSeen, NodeSeen, Observation, Role, Truth
 from quorate.model.files import keepalived as keepalived_conf
 
 MACS = [f"52:54:00:00:00:0{n}" for n in range(5)]

@@ -8,8 +8,7 @@ import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.core.witness.choice import NodeState, Side
-from quorate.core.witness.machine import Witness
+from quorate.core.witness import NodeState, Side, Witness
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.third_party.witness.api import Ask, PowerAsk, State
 

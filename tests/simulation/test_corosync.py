@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from quorate.core.corosync import machine, packets
+from quorate.core.corosync import machine, messages
 from quorate.core.corosync.machine import CorosyncGroup
-from quorate.core.corosync.outgoing import Outgoing
+from quorate.core.corosync.messages import Outgoing
 from quorate.model.ids import NO_VIEW, ViewId
 from quorate.simulation.corosync import CorosyncCluster, SimulatedCorosync
 from quorate.simulation.group_run import GroupRun, run_group
@@ -51,7 +51,7 @@ def _no_freeze(self: CorosyncGroup, change: str) -> None:
     self._frozen = was
 
 
-def _always_together(other: packets.Standing, mine: packets.Standing) -> bool:
+def _always_together(other: messages.Standing, mine: messages.Standing) -> bool:
     return mine.previous != NO_VIEW and other.previous != NO_VIEW
 
 

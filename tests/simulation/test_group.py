@@ -7,8 +7,7 @@ from collections.abc import Sized
 
 import pytest
 
-from quorate.core.messaging.effects import SendPacket
-from quorate.core.messaging.events import PacketReceived
+from quorate.core.messaging.interface import PacketReceived, SendPacket
 from quorate.model.engine import group, wire
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
 from quorate.model.words.reports import sentence

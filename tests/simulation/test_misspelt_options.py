@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from quorate.core.arbitration.conditions import Presence
+from quorate.core.quorum.conditions import Presence
 from quorate.model.ids import SECOND
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.configuration import one_service

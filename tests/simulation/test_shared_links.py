@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.messaging.configuration import LinkConfiguration
+from quorate.core.membership.configuration import LinkConfiguration
 from quorate.model.engine import wire
 from quorate.model.ids import NodeId
 from quorate.simulation.group import GroupCluster

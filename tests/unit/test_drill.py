@@ -19,7 +19,8 @@ from quorate.analysis.drill.check import pieces
 from quorate.analysis.drill.objections import against_power_cut, objections
 from quorate.analysis.drill.services import Service
 from quorate.analysis.drill.trial import Plan, Trial
-from quorate.core.readiness import comparison, lacks, questions
+from quorate.core import readiness
+from quorate.core.readiness import lacks, questions
 from quorate.host.readiness import machine, paths
 from quorate.host.readiness.paths import Reach, Reached
 from quorate.model.cib import Cib
@@ -390,8 +391,8 @@ def test_what_starts_outside_the_cluster_is_told_of_each_node() -> None:
 def test_each_code_of_the_table_finds_its_fields() -> None:
     known = table("english", "drill")
     given = {"name", "value", "other", "reference", "by"}
-    codes = [code for rule in comparison._EQUAL.values() for code in (rule.missing, rule.differs) if code]
-    codes += [code for code, _ in comparison._OWN.values()]
+    codes = [code for rule in readiness._EQUAL.values() for code in (rule.missing, rule.differs) if code]
+    codes += [code for code, _ in readiness._OWN.values()]
     assert all(fields_of(known[code.removeprefix("drill.")]) <= given for code in codes)
 
 

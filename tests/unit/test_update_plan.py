@@ -12,7 +12,7 @@ from quorate.analysis.update import text
 from quorate.analysis.update.command import update
 from quorate.analysis.update.plan import planned
 from quorate.analysis.update.predicted import predicted
-from quorate.core.update.objections import against_leaving
+from quorate.core.doctor.departure import against_leaving
 from quorate.model.cib import Cib
 from quorate.model.messages.protocol import NodeFacts, StatusReply
 from quorate.model.settings import Settings

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Union
 import msgspec
 
 from quorate.model import alerts, entries
+from quorate.model.agents.words import for_log
 from quorate.model.arbiters import Question
 from quorate.model.engine import group
 from quorate.model.messages import protocol, remote
@@ -310,3 +311,13 @@ class Effects(list[Effect]):
         effects = list(self)
         self.clear()
         return effects
+
+
+# ---- agent reports ---------------------------------------------------------------------------------------------------
+# The lines that agents write to standard error, as reports for the node's log.
+
+
+def said(errors: str, *, failed: bool, **about: str) -> list[Report]:
+    """One report for each line. `about`: which agent, in the fields of a sentence of "agent-says"."""
+    severity = "warning" if failed else "info"
+    return [Report(severity=severity, code="agent-says", fields={**about, "text": line}) for line in for_log(errors)]

@@ -75,7 +75,7 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     `identity` of the cluster that they belong to, `file`: what its own file says, where that is something else
     (`model.settings.agreed`, JSON). `electorates`: who votes by them, votes by node with the majority of each; more than one
     while a change is not over. Where every member tells it, it counts instead of `votes`, `voters` and `majority`. `counts`:
-    (node, what it counts by) of this member and, while nothing is agreed, of others that it has met (`core/quorum/files`).
+    (node, what it counts by) of this member and, while nothing is agreed, of others that it has met (`core/quorum/agreement`).
 
     `rules`: up to which of the log's later rules it knows them (`RULES`; 0: a release that knows none of them). `admits`: boot ids
     of itself and of all that it knows as members or as lost, if its configuration has remote nodes; nothing if it has none.

@@ -11,13 +11,13 @@ from collections.abc import Callable
 import msgspec
 
 from quorate.core import effects as fx
-from quorate.core.arbitration.conditions import Presence
 from quorate.core.arbitration.lost_node_waits import ENDS_MAX
 from quorate.core.manager import Manager, ManagerConfiguration
-from quorate.core.messaging import events as engine_ev
-from quorate.core.messaging.configuration import EngineConfiguration, LinkConfiguration, LinkKind, NodeConfiguration
+from quorate.core.membership.configuration import EngineConfiguration, LinkConfiguration, LinkKind, NodeConfiguration
+from quorate.core.messaging import interface as engine_ev
 from quorate.core.messaging.engine import HeartbeatEngine
 from quorate.core.messaging.replay import ReplayWindow
+from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.refuted import liars
 from quorate.model.arbiters import ArbiterAnswer, Question
 from quorate.model.cib import Cib, Operation, apply

@@ -15,8 +15,8 @@ from quorate.core import effects as fx
 from quorate.core.corosync import interface
 from quorate.core.corosync.machine import CorosyncGroup
 from quorate.core.manager import Manager, ManagerConfiguration
-from quorate.core.messaging import events as engine_ev
-from quorate.core.messaging.configuration import EngineConfiguration
+from quorate.core.membership.configuration import EngineConfiguration
+from quorate.core.messaging import interface as engine_ev
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, NodeId
 

@@ -12,32 +12,30 @@ from collections.abc import Callable
 
 import msgspec
 
-from quorate.core.messaging.configuration import (
+from quorate.core.membership.configuration import (
     LARGE_BYTES,
     EngineConfiguration,
     LinkConfiguration,
     LinkKind,
     NodeConfiguration,
 )
-from quorate.core.messaging.effects import (
+from quorate.core.messaging.engine import HeartbeatEngine
+from quorate.core.messaging.interface import (
     CancelTimer,
     Effect,
     EngineReport,
-    SendPacket,
-    SetTimer,
-    StoreCounter,
-    ToManager,
-)
-from quorate.core.messaging.engine import HeartbeatEngine
-from quorate.core.messaging.events import (
     Event,
     LinkTrouble,
     ManagerGone,
     ManagerRequest,
     PacketReceived,
+    SendPacket,
+    SetTimer,
     Started,
     StopRequested,
+    StoreCounter,
     TimerFired,
+    ToManager,
 )
 from quorate.core.messaging.replay import Gatekeeper
 from quorate.model.engine import group, wire

@@ -12,8 +12,7 @@ from functools import partial
 
 import msgspec
 
-from quorate.core.messaging.configuration import EngineConfiguration
-from quorate.core.messaging.from_settings import configuration_of
+from quorate.core.membership.configuration import EngineConfiguration, configuration_of
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
 from quorate.model.settings import Link, Node, Quorum, UdpLink

@@ -12,7 +12,7 @@ from collections.abc import Callable
 
 import msgspec
 
-from quorate.core.messaging.events import CarrierTurned
+from quorate.core.messaging.interface import CarrierTurned
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND
 

@@ -16,9 +16,9 @@ from quorate.core import events as ev
 from quorate.core import scheduler
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.manager.settings.meeting import Meeting
-from quorate.core.messaging import effects as engine_fx
-from quorate.core.messaging import events as engine_ev
-from quorate.core.messaging.configuration import EngineConfiguration
+from quorate.core.membership.configuration import EngineConfiguration
+from quorate.core.messaging import interface as engine_ev
+from quorate.core.messaging import interface as engine_fx
 from quorate.core.messaging.engine import HeartbeatEngine
 from quorate.model.arbiters import ArbiterAnswer
 from quorate.model.engine import group

@@ -13,14 +13,14 @@ from unittest import mock
 import msgspec
 
 from quorate.core import events as ev
-from quorate.core.arbitration import conditions
-from quorate.core.arbitration.conditions import Presence
+from quorate.core.quorum import conditions
 from quorate.core.quorum import rights as quorum
+from quorate.core.quorum.conditions import Presence
 from quorate.core.replication import apply as apply_module
-from quorate.core.replication import disk
 from quorate.core.replication import establish as establish_module
+from quorate.core.replication import establish as plan_module
 from quorate.core.replication import machine as log
-from quorate.core.replication import plan as plan_module
+from quorate.core.replication import saving
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.engine import group
@@ -150,7 +150,7 @@ def no_wait_for_all() -> list[Any]:
 
 @mutant("acknowledged before it is on the disk (persist after send)", kinds="upheaval")
 def persist_after_send() -> list[Any]:
-    return [mock.patch.object(disk.DiskWrites, "durable", lambda self, index: index)]
+    return [mock.patch.object(saving.DiskWrites, "durable", lambda self, index: index)]
 
 
 @mutant("committed when delivered, without acknowledgements", kinds="partition")

@@ -8,11 +8,11 @@ from unittest import mock
 import msgspec
 
 from quorate.core.arbitration import lost_node_waits
-from quorate.core.arbitration.conditions import Presence
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.fencing.virtual import SelfFence
 from quorate.core.manager import judging, situation
 from quorate.core.quorum import rights as quorum
+from quorate.core.quorum.conditions import Presence
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Verdict
 
 from .mutants import mutant

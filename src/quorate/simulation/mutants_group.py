@@ -13,13 +13,12 @@ from typing import Any
 import msgspec
 
 from quorate.core.membership import conclusion, neighbourhood
-from quorate.core.membership.links import FailureDetector
-from quorate.core.membership.rounds import ViewChanges
-from quorate.core.membership.steadiness import Steadiness
+from quorate.core.membership.links import FailureDetector, Steadiness
 from quorate.core.messaging.changeover import Changeover
 from quorate.core.messaging.conversation import Conversation
 from quorate.core.messaging.order import OrderLog, Sequencer
 from quorate.core.messaging.replay import Gatekeeper
+from quorate.core.messaging.rounds import ViewChanges
 from quorate.core.messaging.submissions import SubmissionQueue
 from quorate.model.engine import wire
 from quorate.simulation.group_changes import run_changes

@@ -7,8 +7,8 @@ from contextlib import contextmanager
 from typing import Any
 
 from quorate.core import events as ev
+from quorate.core import slowness
 from quorate.core.executor import Executor, slow
-from quorate.core.slowness import alive
 from quorate.model.agents.waits import Look
 from quorate.model.ids import SECOND
 
@@ -26,8 +26,8 @@ def _looks_of_any_run(self: Executor, event: ev.AgentSlow, now: int) -> None:
 _judged = slow.judged
 # name: where, which name there, what stands in its place
 BUGS: Mapping[str, tuple[Any, str, Any]] = {
-    "stopped-disk-is-slow": (alive, "_STOPPED_STORAGE", frozenset()),
-    "silent-service-is-slow": (slow, "is_alive", lambda look, found: found.code in alive._SLOW),
+    "stopped-disk-is-slow": (slowness, "_STOPPED_STORAGE", frozenset()),
+    "silent-service-is-slow": (slow, "is_alive", lambda look, found: found.code in slowness._SLOW),
     "first-look-counts": (slow, "judged", _first_look_counts),
     "looks-of-any-run": (Executor, "_looked_at", _looks_of_any_run),
     "told-for-ever": (slow, "TOLD_NS", 1_000_000 * SECOND),

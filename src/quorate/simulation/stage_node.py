@@ -14,8 +14,8 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core import scheduler
 from quorate.core.manager import ManagerConfiguration
-from quorate.core.messaging import events as engine_ev
-from quorate.core.messaging.from_settings import configuration_of
+from quorate.core.membership.configuration import configuration_of
+from quorate.core.messaging import interface as engine_ev
 from quorate.model.cib import status
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, NodeId

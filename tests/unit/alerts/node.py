@@ -9,8 +9,8 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.alerts import Alerts
-from quorate.core.arbitration.conditions import Presence
 from quorate.core.parts import ClusterMoment
+from quorate.core.quorum.conditions import Presence
 from quorate.core.quorum.rights import NO_RIGHTS
 from quorate.core.replication.state import FenceState, ReplicatedState
 from quorate.model import alerts as model

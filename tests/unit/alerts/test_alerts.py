@@ -6,7 +6,7 @@ import pytest
 
 from quorate.core import events as ev
 from quorate.core.alerts.queue import LANE_MAX, RUNNING_MAX
-from quorate.core.arbitration.conditions import Presence
+from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.state import FenceState
 from quorate.model import alerts as model
 from quorate.model import entries

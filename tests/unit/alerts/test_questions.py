@@ -6,7 +6,7 @@ import pytest
 
 from quorate.core import events as ev
 from quorate.core.alerts.queue import LANE_MAX
-from quorate.core.arbitration.conditions import Presence
+from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
 
 from .node import WALL, Node, pairs, restarted

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.arbitration import lost_node_waits as waits
-from quorate.core.arbitration.conditions import Presence
+from quorate.core.quorum.conditions import Presence
 from quorate.model.ids import SECOND
 
 BEGIN = 1_000 * SECOND

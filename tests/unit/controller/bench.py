@@ -13,10 +13,10 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.conditions import Presence, is_present
 from quorate.core.controller import Controller
 from quorate.core.fencing import Fencer
 from quorate.core.parts import ClusterMoment
+from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.apply import Rules, apply_entry, write_node_state
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.core.arbitration.conditions import Presence
+from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
 from quorate.model.ids import SECOND
 

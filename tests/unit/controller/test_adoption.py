@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from quorate.core import events as ev
-from quorate.core.arbitration.conditions import Presence
+from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.apply import settle
 from quorate.model.graph import Action
 

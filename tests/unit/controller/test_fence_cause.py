@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from quorate.core.arbitration.conditions import Presence
 from quorate.core.controller.requests import fence_cause
+from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.scheduler import schedule
 from quorate.model.cib import Cib

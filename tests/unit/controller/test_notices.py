@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.core.arbitration.conditions import Presence
+from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.apply import settle
 from quorate.core.replication.notices import Notice
 from quorate.core.replication.state import ReplicatedState

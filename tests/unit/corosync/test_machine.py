@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.core import engine
-from quorate.core.corosync import packets
+from quorate.core.corosync import messages as packets
 from quorate.core.corosync.interface import (
     Drained,
     Effect,
@@ -24,7 +24,7 @@ from quorate.core.corosync.interface import (
     TotemChanged,
 )
 from quorate.core.corosync.machine import CorosyncGroup
-from quorate.core.corosync.outgoing import MESSAGE_BYTES, Outgoing
+from quorate.core.corosync.messages import MESSAGE_BYTES, Outgoing
 from quorate.model.engine import group
 from quorate.model.ids import SECOND, NodeId, ViewId
 from tests.rig import Rig

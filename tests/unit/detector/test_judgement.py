@@ -6,8 +6,19 @@ import itertools
 
 import pytest
 
-from quorate.core.detector.judgement import Confirmation, Judgement, State, judge, worst
-from quorate.core.detector.observations import AddressSeen, Failure, NodeSeen, Observation, Role, Truth
+from quorate.core.detector.judgement import (
+    AddressSeen,
+    Confirmation,
+    Failure,
+    Judgement,
+    NodeSeen,
+    Observation,
+    Role,
+    State,
+    Truth,
+    judge,
+    worst,
+)
 
 VIP = "192.0.2.100"
 YES, NO, UNKNOWN = Truth.YES, Truth.NO, Truth.UNKNOWN

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from quorate.core import events as ev
-from quorate.core.arbitration.conditions import Presence
+from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.state import FenceState
 from quorate.model import entries
 from quorate.model.arbiters import Arbiter, Verdict

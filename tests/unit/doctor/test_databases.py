@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.doctor.databases import findings, left_behind
-from quorate.core.doctor.resources import all_primitives
+from quorate.core.doctor.bonds import data_left_behind, left_behind
+from quorate.core.doctor.services import all_primitives
 
 from .clusters import facts, pair_cib
 from .test_bonds import colocation, heartbeat, order
@@ -33,4 +33,4 @@ PROMOTABLE = '<meta_attributes id="c-m"><nvpair id="c-p" name="promotable" value
 def test_a_database_needs_its_data_where_it_runs(resources: str, constraints: str, found: bool) -> None:
     configuration = pair_cib(resources, constraints=constraints)
     assert left_behind(configuration, all_primitives(configuration)) == (("db",) if found else ())
-    assert [each.code for each in findings(facts(configuration=configuration))] == ["data-stays"] * found
+    assert [each.code for each in data_left_behind(facts(configuration=configuration))] == ["data-stays"] * found

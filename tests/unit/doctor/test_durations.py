@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.doctor import examine
-from quorate.core.doctor.durations import misfits
+from quorate.core.doctor.timing import misfits
 from quorate.model.cib import Cib
 from quorate.model.state.durations import Took, key, merged, parse, render, with_cut_off, with_run
 

@@ -15,15 +15,12 @@ from quorate.core.doctor import (
     Running,
     Severity,
     bonds,
-    databases,
-    drills,
-    durations,
     examine,
-    health,
-    nfs,
+    live,
     outages,
     problem_of_room,
     storage,
+    timing,
 )
 from quorate.model.cib import Cib
 from quorate.model.messages import courier
@@ -230,9 +227,9 @@ def test_it_bites(code: str, severity: Severity, given: Facts) -> None:
 
 
 def test_every_finding_has_a_case() -> None:
-    elsewhere = {*storage.CODES, *outages.CODES, *bonds.CODES, *drills.CODES, databases.CODE, nfs.CODE}  # they have own files
+    elsewhere = {*storage.CODES, *outages.CODES, *bonds.CODES, *outages.DRILL_CODES, bonds.DATA_STAYS}  # they have own files
     elsewhere |= {"port-closed", "unconfined", "denied"}
-    elsewhere |= {"no-service-groups", *durations.CODES, health.CODE}
+    elsewhere |= {"no-service-groups", *timing.CODES, live.UNHEALTHY, storage.NFS_CLIENTS}
     assert {code for code, _, _ in BITES} == set(CODES) - elsewhere
 
 

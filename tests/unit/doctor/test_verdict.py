@@ -9,11 +9,10 @@ from msgspec.structs import replace
 
 from quorate.console.reading.look import look
 from quorate.console.reading.status import status
-from quorate.core.arbitration.conditions import Presence
-from quorate.core.arbitration.standing import Standing
 from quorate.core.doctor import Point, as_line, in_full, verdict
 from quorate.core.doctor.point import remark
-from quorate.core.quorum.rights import Electorate, Known, rights
+from quorate.core.quorum.conditions import Presence
+from quorate.core.quorum.rights import Electorate, Known, Standing, rights
 from quorate.core.scheduler import schedule
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol

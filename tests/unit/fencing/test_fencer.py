@@ -7,7 +7,7 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.conditions import Presence
+from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
 from quorate.model.messages import protocol
 from tests.unit.controller.bench import RIGHTS, Bench, agent_metadata, cib_with, device

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.arbitration.conditions import Presence
+from quorate.core.quorum.conditions import Presence
 
 from .test_fencer import requests, want
 from .test_virtual import WATCHDOG, bench_with

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.arbitration.conditions import Presence
+from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
 from tests.unit.controller.bench import Bench
 from tests.unit.replication.bus import Bus

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from quorate.core.arbitration.conditions import Presence
 from quorate.core.manager.clients.devices import untrusted_devices
 from quorate.core.manager.clients.status_page import fence_records
+from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.refuted import RAN_ON, liars, refute
 from quorate.model.engine.group import View
 from quorate.model.ids import ViewId

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.arbitration.conditions import Presence
 from quorate.core.fencing.plan import levels_for
+from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
 from quorate.model.fencing.devices import parse_agent
 from tests.unit.controller.bench import Bench, agent_metadata, cib_with, device, fencing, operation, synapse

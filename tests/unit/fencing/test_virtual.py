@@ -6,8 +6,8 @@ import msgspec
 import pytest
 
 from quorate.core import effects as fx
-from quorate.core.arbitration.conditions import Presence
 from quorate.core.fencing.virtual import UNARMED, HadQuorum, SelfFence
+from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.ids import SECOND

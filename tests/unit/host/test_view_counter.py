@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.messaging.effects import StoreCounter
+from quorate.core.messaging.interface import StoreCounter
 from quorate.host.engine.heartbeat import EngineProcess
 from quorate.host.log import Log
 from tests.waiting import PATIENCE_SECONDS

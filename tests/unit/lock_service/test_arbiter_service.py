@@ -11,8 +11,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from quorate.core.locks.plain import Wish
-from quorate.core.locks.table import Lock, Outcome, Request
+from quorate.core.locks import Lock, Outcome, Request, Wish
 from quorate.model.arbiters import Operation
 from quorate.third_party.lock_service.config import Client, Configuration
 from quorate.third_party.lock_service.service import LockService, Metrics, Unavailable

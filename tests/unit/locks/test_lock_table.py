@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.locks.table import Lock, LockTable, Outcome, Request
+from quorate.core.locks import Lock, LockTable, Outcome, Request
 from quorate.model.arbiters import Operation
 
 MS = 1_000_000

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.locks.plain import LEASE_MS_DEFAULT, Wish, handle
-from quorate.core.locks.table import Lock, LockTable
+from quorate.core.locks import LEASE_MS_DEFAULT, Lock, LockTable, Wish, handle
 
 MS = 1_000_000
 

@@ -9,10 +9,10 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.conditions import Presence
-from quorate.core.attributes.machine import Attributes
+from quorate.core.attributes import Attributes
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.manager.machine import until_the_end
+from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.engine import group

@@ -6,8 +6,8 @@ from collections.abc import Callable
 
 import msgspec
 
-from quorate.core.arbitration.conditions import Presence
 from quorate.core.manager import Manager
+from quorate.core.quorum.conditions import Presence
 from quorate.core.quorum.rights import Electorate, Known, rights
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol

@@ -9,10 +9,10 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.conditions import Presence
 from quorate.core.fencing.virtual import UNARMED
 from quorate.core.manager import Manager
 from quorate.core.manager.judging import KEEP_TIMER
+from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Operation, Question, Verdict
 from quorate.model.engine import group

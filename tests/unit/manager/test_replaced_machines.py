@@ -5,9 +5,9 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from quorate.core.arbitration.conditions import Presence
 from quorate.core.manager.clients.doubts import MOMENT_NS
 from quorate.core.manager.signs import ATTRIBUTE, Sign, written
+from quorate.core.quorum.conditions import Presence
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.messages.settings import SettingsChange, SettingsReply

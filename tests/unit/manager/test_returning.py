@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from quorate.core.arbitration.conditions import Presence
 from quorate.core.arbitration.lost_node_waits import ENDS_MAX, SIGN_NS, STEADY_NS
 from quorate.core.manager.returning import Returning
+from quorate.core.quorum.conditions import Presence
 from quorate.model.ids import SECOND
 
 HERE, LOST = {"n2": Presence.ONLINE}, {"n2": Presence.LOST}

@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 
 from quorate.core import events as ev
-from quorate.core.arbitration.conditions import Presence
 from quorate.core.manager.clients.doubts import HELD_MAX, MOMENT_NS
 from quorate.core.manager.signs import ATTRIBUTE, KINDS, Sign, kind_of, read, written
 from quorate.core.manager.standstill import TIMER, TOLD_NS
+from quorate.core.quorum.conditions import Presence
 from quorate.model.arbiters import Verdict
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol

@@ -8,11 +8,11 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.conditions import Presence
 from quorate.core.manager import Manager
 from quorate.core.manager.returning import REFUSED
 from quorate.core.manager.standstill import TIMER, TOLD_NS
 from quorate.core.membership.links import FailureDetector
+from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.state import FenceState
 from quorate.model import entries
 from quorate.model.arbiters import ArbiterAnswer, Verdict

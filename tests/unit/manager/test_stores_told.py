@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from quorate.core.arbitration.conditions import Presence
 from quorate.core.manager import stores_told
+from quorate.core.quorum.conditions import Presence
 from quorate.model.cib import Cib
 from quorate.model.cib.private import set_private
 from quorate.model.store import won

@@ -6,8 +6,8 @@ from typing import Any
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.conditions import Presence
 from quorate.core.fencing.virtual import HadQuorum
+from quorate.core.quorum.conditions import Presence
 from quorate.model.engine import group
 from quorate.model.graph import Graph
 from quorate.model.ids import SECOND

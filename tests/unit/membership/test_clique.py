@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.core.membership.clique import Hearing, wanted_members
+from quorate.core.membership.neighbourhood import Hearing, wanted_members
 from quorate.model.engine.wire import NO_KEY, ViewKey
 from tests.examples import at_least
 

@@ -5,11 +5,10 @@ from __future__ import annotations
 import msgspec
 import pytest
 
+from quorate.core.membership.configuration import EngineConfiguration, NotForThisNode, changed, configuration_of
 from quorate.core.messaging.changeover import Changeover, both
-from quorate.core.messaging.configuration import EngineConfiguration
 from quorate.core.messaging.engine import HeartbeatEngine
-from quorate.core.messaging.events import LinkTrouble, ManagerRequest, Started
-from quorate.core.messaging.from_settings import NotForThisNode, changed, configuration_of
+from quorate.core.messaging.interface import LinkTrouble, ManagerRequest, Started
 from quorate.model.engine import group
 from quorate.model.ids import SECOND, NodeId
 from quorate.model.settings import SerialLink

@@ -6,9 +6,10 @@ import msgspec
 import pytest
 
 from quorate.core.membership.links import LinkTurn
-from quorate.core.messaging.effects import Effect, EngineReport, SendPacket, StoreCounter, ToManager
 from quorate.core.messaging.engine import HeartbeatEngine
-from quorate.core.messaging.events import (
+from quorate.core.messaging.interface import (
+    Effect,
+    EngineReport,
     Event,
     LinkFault,
     LinkTrouble,
@@ -16,9 +17,12 @@ from quorate.core.messaging.events import (
     ManagerGone,
     ManagerRequest,
     PacketReceived,
+    SendPacket,
     Started,
     StopRequested,
+    StoreCounter,
     TimerFired,
+    ToManager,
 )
 from quorate.model.engine import group, wire
 from quorate.model.ids import MILLISECOND, SECOND, NodeId, ViewId

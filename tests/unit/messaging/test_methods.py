@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.core.messaging.configuration import LinkKind
+from quorate.core.membership.configuration import LinkKind
 from quorate.model.engine import group, wire
 from quorate.simulation.group import EngineNode, engine_configuration
 from quorate.simulation.network import Network

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.core.membership.links import FailureDetector
-from quorate.core.messaging.effects import CancelTimer, Priority, SendPacket, SetTimer
+from quorate.core.messaging.interface import CancelTimer, Priority, SendPacket, SetTimer
 from quorate.core.messaging.outbox import BURST_BYTES, PACED_PACKETS_MAX, Outbox
 from quorate.model.engine import wire
 from quorate.model.ids import MILLISECOND, SECOND, NodeId

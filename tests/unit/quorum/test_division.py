@@ -6,8 +6,7 @@ from typing import Any
 
 import pytest
 
-from quorate.core.quorum.division import one_may_take_over, sides_may_overlap
-from quorate.core.quorum.rights import POLICIES, Electorate
+from quorate.core.quorum.rights import POLICIES, Electorate, one_may_take_over, sides_may_overlap
 
 
 def electorate(size: int, **more: Any) -> Electorate:

@@ -6,8 +6,8 @@ import itertools
 
 import pytest
 
-from quorate.core.arbitration.conditions import Presence
-from quorate.core.quorum.last_man import SET, Voters, change, current, next_voters, parse, text_in
+from quorate.core.quorum.conditions import Presence
+from quorate.core.quorum.last_man import SET, Voters, change_of_voters, current, next_voters, parse, text_in
 from quorate.core.quorum.rights import Electorate, Known, is_quorate
 from quorate.core.replication.apply import operation_of
 from quorate.core.replication.guard import CLIENT, guarded
@@ -22,7 +22,7 @@ WINDOW = 10 * SECOND
 def cib_with(voters: Voters | None) -> Cib:
     cib = Cib.empty(feature_set="3.16.1", cluster_name="c")
     if voters is not None:
-        assert guarded(cib, operation_of(change(voters, node="n1", incarnation=1, at=0, client=CLIENT))).rc == 0
+        assert guarded(cib, operation_of(change_of_voters(voters, node="n1", incarnation=1, at=0, client=CLIENT))).rc == 0
     return cib
 
 

@@ -7,9 +7,8 @@ import itertools
 import msgspec
 import pytest
 
-from quorate.core.arbitration.conditions import Method, Presence, blocks_takeover, is_present, settled_by
-from quorate.core.arbitration.standing import Standing
-from quorate.core.quorum.rights import POLICIES, Electorate, Known, rights
+from quorate.core.quorum.conditions import Method, Presence, blocks_takeover, is_present, settled_by
+from quorate.core.quorum.rights import POLICIES, Electorate, Known, Standing, rights
 
 PRESENT = (Presence.ONLINE, Presence.GRACED)
 

@@ -11,10 +11,10 @@ import msgspec
 import pytest
 
 from quorate.core import events as ev
-from quorate.core.arbitration.conditions import Presence
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.manager.memory import Memory
 from quorate.core.manager.patience import Patience
+from quorate.core.quorum.conditions import Presence
 from quorate.core.recording import checkpoint
 from quorate.core.recording.reading import CheckpointError, Reader
 from quorate.core.recording.restoring import restore

@@ -6,12 +6,12 @@ from typing import Any
 
 import pytest
 
-from quorate.core.arbitration.conditions import Presence
+from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.apply import Rules, apply_entry, drop_requests, settle, write_node_state
 from quorate.core.replication.state import ReplicatedState, _NodeRow
 from quorate.core.replication.stored import replayed
 from quorate.core.scheduler import schedule
-from quorate.core.scheduler.unmanaged import left_alone
+from quorate.core.scheduler.outcome import left_alone
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.holdings import forget_what_is_probed, held, holders

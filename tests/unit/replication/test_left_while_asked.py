@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.arbitration.conditions import Presence
+from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.apply import apply_entry, settle
 from quorate.model import entries
 from quorate.model.cib import status

@@ -8,8 +8,8 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.conditions import Presence
-from quorate.core.replication.acknowledgements import ACK_TIMER
+from quorate.core.quorum.conditions import Presence
+from quorate.core.replication.commits import ACK_TIMER
 from quorate.core.replication.machine import HELLO_TIMER
 from quorate.core.replication.refuted import liars
 from quorate.core.replication.replica import Phase

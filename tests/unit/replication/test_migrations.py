@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from quorate.core.arbitration.conditions import Presence
+from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.apply import Rules, apply_entry, settle, write_node_state
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.scheduler import schedule, unpack

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.arbitration.conditions import Presence
 from quorate.core.controller.requests import action_request
+from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.apply import Rules, apply_entry, drop_requests, settle, write_node_state
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.replication.unseen import go_on, rest, set_followed

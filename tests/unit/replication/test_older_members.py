@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from quorate.core import effects as fx
-from quorate.core.arbitration.conditions import Presence
+from quorate.core.quorum.conditions import Presence
 from quorate.core.replication import machine
 from quorate.core.replication.machine import Replication
 from quorate.model import entries

@@ -6,9 +6,9 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.conditions import Presence
 from quorate.core.executor import Executor
 from quorate.core.parts import Moment
+from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.apply import Rules, apply_entry
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from quorate.core.arbitration.conditions import Presence
+from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.apply import Rules, apply_entry, settle
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries

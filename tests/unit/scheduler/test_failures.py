@@ -6,7 +6,7 @@ from lxml import etree
 
 from quorate.core.scheduler import schedule, unpack
 from quorate.core.scheduler.working_set import Role
-from quorate.core.scheduler.working_set.flags import RUNNABLE
+from quorate.core.scheduler.working_set.terms import RUNNABLE
 from tests.build import NOW, history, live_cib, primitive
 from tests.unit.scheduler.test_schedule import DUMMY, actions
 

@@ -6,7 +6,7 @@ import pytest
 from lxml import etree
 
 from quorate.core.scheduler import schedule
-from quorate.core.scheduler.placement.fail_limits import RETRY_MS
+from quorate.core.scheduler.placement.criteria import RETRY_MS
 from tests.build import NOW, live_cib
 from tests.unit.scheduler.test_schedule import actions
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from quorate.core.quorum.files import counted_by
+from quorate.core.quorum.agreement import counted_by
 from quorate.model import entries
 from quorate.model.settings import OPTIONS, Settings, effect
 from quorate.model.settings.agreed import Agreed, differences

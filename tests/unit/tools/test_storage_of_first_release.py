@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.doctor import nfs
+from quorate.core.doctor import storage
 from quorate.model.cib import Cib
 from quorate.model.storage_sets import storage_of
 from quorate.tools.failure import Exit
@@ -130,7 +130,7 @@ def test_files_that_clients_keep_in_use_are_stopped_only_when_that_can_end(runni
     refused = call("delete", "md21", "--yes")
     assert refused.return_value == Exit.UNSAFE and "the controller would be fenced" in refused.stderr
     assert running.manager.cib.serialize() == before
-    (found,) = nfs.findings(facts(configuration=running.manager.cib))
+    (found,) = storage.nfs_exports(facts(configuration=running.manager.cib))
     primitive, member = (line.removeprefix("crm configure ") for line in found.lines)
     type_in(primitive)
     _, group, _, name, _, beside = member.split()

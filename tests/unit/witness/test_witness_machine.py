@@ -6,8 +6,7 @@ import itertools
 
 import pytest
 
-from quorate.core.witness.choice import NodeState, Side, better
-from quorate.core.witness.machine import JUST_NS, Cut, Witness
+from quorate.core.witness import JUST_NS, Cut, NodeState, Side, Witness, better
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.words import in_words
 

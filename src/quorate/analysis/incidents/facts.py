@@ -17,7 +17,7 @@ from quorate.core.manager import Manager
 from quorate.core.recording import moments
 from quorate.core.recording.reading import CheckpointError
 from quorate.core.recording.restoring import restore
-from quorate.core.replication.envelopes import Envelopes
+from quorate.core.replication.outbox import Envelopes
 from quorate.core.replication.refuted import RAN_ON, ends_at_once
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.replication.stored import carry_out

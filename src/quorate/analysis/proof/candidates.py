@@ -14,7 +14,7 @@ import msgspec
 from quorate.core.arbitration import disk_timing
 from quorate.core.doctor.bonds import bonds_to_devices
 from quorate.core.doctor.fencing import device_commands, switches_one
-from quorate.core.doctor.resources import top_of
+from quorate.core.doctor.services import top_of
 from quorate.model.arbiters import Arbiter
 from quorate.model.cib import Cib, option_name, options_at
 from quorate.model.cib.document import Element

@@ -7,9 +7,9 @@ from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec
 
-from quorate.core.arbitration.lapse import operations_of
-from quorate.core.doctor.durations import default_timeout_ms, timeout_of
 from quorate.core.doctor.fencing import switches_one
+from quorate.core.doctor.timing import default_timeout_ms, timeout_of
+from quorate.core.quorum.conditions import operations_of
 from quorate.model.cib import Cib, bundles
 from quorate.model.cib.document import Element
 from quorate.model.cib.nvpairs import ordered_sets, pair_value

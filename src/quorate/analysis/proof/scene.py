@@ -14,8 +14,8 @@ from lxml import etree
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration import disk_timing
-from quorate.core.arbitration.lapse import longest_stop_ms
 from quorate.core.doctor.bonds import bonds_to_devices
+from quorate.core.quorum.conditions import longest_stop_ms
 from quorate.model.arbiters import Nature, Verdict
 from quorate.model.cib import Cib
 from quorate.model.fencing.devices import Device, read_devices

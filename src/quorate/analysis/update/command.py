@@ -346,7 +346,7 @@ def abandon(cluster: Cluster) -> int:
 @_with_cluster
 def look(cluster: Cluster, what: str, node: str) -> int:
     """For the updater, which has no scheduler: can the cluster do without NODE, or could NODE start the services?"""
-    from quorate.core.update.objections import against_leaving
+    from quorate.core.doctor.departure import against_leaving
     from quorate.tools.setup.check import faulty_arbiters
 
     from .plan import lacks

@@ -11,10 +11,9 @@ from msgspec.structs import replace
 from quorate.analysis.drill.check import check
 from quorate.analysis.drill.objections import able
 from quorate.analysis.drill.services import Service, services
-from quorate.core.doctor.departure import quorum_without
+from quorate.core.doctor.departure import against_leaving, quorum_without
 from quorate.core.scheduler import unpack
 from quorate.core.scheduler.outcome import primitives
-from quorate.core.update.objections import against_leaving
 from quorate.model.cib import Cib
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.settings import Settings

@@ -22,8 +22,8 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.conditions import Presence, is_present
 from quorate.core.parts import ClusterMoment, Part
+from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import alerts as model
 from quorate.model import entries
@@ -33,9 +33,8 @@ from quorate.model.engine import group
 from quorate.model.messages import protocol
 from quorate.model.zones import UTC, LocalTime
 
-from .news import CANCELLED, REPORTS, Row, fencing_values, is_now, is_told, resource_values, standing
-from .planned import TIMER as PLANNED_TIMER
-from .planned import Planned
+from .news import CANCELLED, REPORTS, Planned, Row, fencing_values, is_now, is_told, resource_values, standing
+from .news import TIMER as PLANNED_TIMER
 from .questions import TIMER as ASK_TIMER
 from .questions import Questions
 from .queue import Queue

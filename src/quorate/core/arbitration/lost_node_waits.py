@@ -35,10 +35,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
+from quorate.core.quorum.conditions import Presence
 from quorate.model.arbiters import Arbiter
 from quorate.model.ids import MILLISECOND, SECOND
-
-from .conditions import Presence
 
 NEVER = 1 << 62  # the end of a wait that no time ends
 
@@ -162,7 +161,7 @@ DETECTION_TOKENS = 4  # the other side has installed its view by then, or its en
 
 
 def lapse_wait_ms(*, token_ms: int, moment_ms: int, stop_ms: int, stall_ms: int, watchdog_ms: int, drift_ppm: int) -> int:
-    """The time after which an absent node that obeys holds nothing any more. `arbitration/lapse` says where that is sound.
+    """The time after which an absent node that obeys holds nothing any more. `quorum/conditions` says where that is sound.
 
     The node has to notice the loss, to ask its arbiter (`moment_ms`), and to stop what it runs (`stop_ms`), after which it ends itself.
     If its manager hangs, the watchdog is not fed after `stall_ms`, and strikes after `watchdog_ms` (0: there is none). All this goes by the

@@ -33,7 +33,7 @@ from collections.abc import Callable
 import msgspec
 
 from quorate.core import effects as fx
-from quorate.core.quorum.rights import Electorate
+from quorate.core.quorum.rights import Electorate, Standing
 from quorate.model import entries
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Nature, Operation, Question, Verdict
 from quorate.model.ids import MILLISECOND, SECOND
@@ -41,7 +41,6 @@ from quorate.model.ids import MILLISECOND, SECOND
 from . import lost_node_waits as waits
 from .lines import POSITIVE, Heard, Line, Open, lines_of
 from .lost_node_waits import NEVER
-from .standing import Standing
 
 TIMER = "arbitration-next"
 LOOK_EVERY = 5  # intervals between two looks at an arbiter whose word is not needed now

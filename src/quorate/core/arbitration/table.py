@@ -12,12 +12,10 @@ from collections.abc import Iterator, Sequence
 import msgspec
 
 from quorate.core.events import Rights
-from quorate.core.quorum.rights import Electorate, Known, rights
+from quorate.core.quorum.conditions import Presence
+from quorate.core.quorum.rights import Electorate, Known, Standing, rights
 from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.sentences import Sentence, say
-
-from .conditions import Presence
-from .standing import Standing
 
 WORDS = {
     Nature.VOTE: ("granted", "refused", "silent"),

@@ -12,9 +12,9 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.conditions import Method, settled_by
 from quorate.core.fencing import Fencer
 from quorate.core.fencing.plan import may_end_itself
+from quorate.core.quorum.conditions import Method, settled_by
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib.holdings import host_of

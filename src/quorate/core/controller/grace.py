@@ -8,7 +8,7 @@ from __future__ import annotations
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration import lost_node_waits as waits
-from quorate.core.arbitration.conditions import Presence
+from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 

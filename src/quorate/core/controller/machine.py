@@ -23,10 +23,10 @@ from typing import assert_never
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.conditions import Presence, settled_by
 from quorate.core.fencing import Fencer
 from quorate.core.fencing.wall import WallTime
 from quorate.core.parts import ClusterMoment, Part
+from quorate.core.quorum.conditions import Presence, settled_by
 from quorate.core.replication.remotes import meets, parts
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries

@@ -6,7 +6,7 @@ CRM_meta_* values; the log keeps the two apart.
 
 from __future__ import annotations
 
-from quorate.core.arbitration.conditions import Presence
+from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import status

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from quorate.core.arbitration import lost_node_waits as waits
-from quorate.core.arbitration.conditions import Presence
+from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import Cib
 from quorate.model.cib.holdings import mark_awaited

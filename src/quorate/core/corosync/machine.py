@@ -30,7 +30,7 @@ from typing import assert_never
 
 import msgspec
 
-from quorate.core.corosync import packets
+from quorate.core.corosync import messages
 from quorate.core.corosync.interface import (
     CancelTimer,
     Drained,
@@ -56,7 +56,7 @@ from quorate.core.corosync.interface import (
     ToManager,
     TotemChanged,
 )
-from quorate.core.corosync.outgoing import Outgoing
+from quorate.core.corosync.messages import Outgoing
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, NO_VIEW, NodeId, ViewId
 
@@ -109,7 +109,7 @@ class CorosyncGroup:
         self._members: tuple[int, ...] = ()  # engines in the group
         self._excluded: tuple[int, ...] = ()  # of them, those that do not answer
         self._mark = 0
-        self._standings: dict[int, packets.Standing] = {}
+        self._standings: dict[int, messages.Standing] = {}
         self._latest = NO_VIEW
         self._frozen = True
         self._frozen_since = 0
@@ -318,8 +318,8 @@ class CorosyncGroup:
             return
         self._dirty = False
         self._send_control(
-            packets.Standing(
-                format=packets.FORMAT,
+            messages.Standing(
+                format=messages.FORMAT,
                 ring_sequence=ring.sequence,
                 ring_node=ring.node,
                 mark=self._mark,
@@ -343,7 +343,7 @@ class CorosyncGroup:
     def _nudge(self, without: tuple[int, ...] = ()) -> None:
         if self._ring is not None:
             self._nudges += 1
-            self._send_control(packets.Nudge(self._ring.sequence, self._ring.node, self._nudges, without))
+            self._send_control(messages.Nudge(self._ring.sequence, self._ring.node, self._nudges, without))
 
     def _on_timer(self, name: str, now: int) -> None:
         if name == "send":
@@ -359,7 +359,7 @@ class CorosyncGroup:
             self._nudge(silent)
             self._effects.append(SetTimer(name="again", at=now + _AGAIN_NS))
 
-    def _on_nudge(self, node: int, nudge: packets.Nudge) -> None:
+    def _on_nudge(self, node: int, nudge: messages.Nudge) -> None:
         if self._ring != Ring(nudge.ring_sequence, nudge.ring_node) or not self._members:
             return
         self._excluded = tuple(sorted({*nudge.without} & {*self._members} - {node}))
@@ -373,10 +373,10 @@ class CorosyncGroup:
     def _agreeing(self) -> tuple[int, ...]:
         return tuple(member for member in self._members if member not in self._excluded)
 
-    def _on_standing(self, node: int, standing: packets.Standing) -> None:
+    def _on_standing(self, node: int, standing: messages.Standing) -> None:
         if self._ring is None or Ring(standing.ring_sequence, standing.ring_node) != self._ring:
             return
-        if standing.format != packets.FORMAT:
+        if standing.format != messages.FORMAT:
             self._report("version", peer=str(node), format=str(standing.format))
             return
         self._standings[node] = standing
@@ -417,7 +417,7 @@ class CorosyncGroup:
         if mine.incarnation and mine.incarnation == self._incarnation:
             self._begin_view(self._current)
 
-    def _next_id(self, ring: Ring, agreed: list[packets.Standing]) -> ViewId:
+    def _next_id(self, ring: Ring, agreed: list[messages.Standing]) -> ViewId:
         """The numbers of a ring's views go on from the last that anybody knows."""
         known = [
             each.latest.minor
@@ -447,7 +447,7 @@ class CorosyncGroup:
 
     def _on_received(self, node: int, data: bytes) -> None:
         try:
-            packet = packets.decode(data)
+            packet = messages.decode(data)
         except msgspec.DecodeError:
             self._report("garbage", peer=str(node))
             return
@@ -455,16 +455,16 @@ class CorosyncGroup:
             self._excluded = tuple(other for other in self._excluded if other != node)
             self._freeze(f"heard {node} {zlib.crc32(data)}")
         match packet:
-            case packets.Data(view=view, serial=serial, pieces=pieces):
+            case messages.Data(view=view, serial=serial, pieces=pieces):
                 self._on_data(node, view, serial, pieces)
-            case packets.Standing():
+            case messages.Standing():
                 self._on_standing(node, packet)
-            case packets.Nudge():
+            case messages.Nudge():
                 self._on_nudge(node, packet)
             case _:
                 assert_never(packet)
 
-    def _on_data(self, node: int, view: ViewId, serial: int, pieces: tuple[packets.Piece, ...]) -> None:
+    def _on_data(self, node: int, view: ViewId, serial: int, pieces: tuple[messages.Piece, ...]) -> None:
         if self.view is None:
             return  # nobody here to tell
         if self._frozen or view != self.view.id or node not in self.view.members:
@@ -490,7 +490,7 @@ class CorosyncGroup:
         if node == self._node:
             self._tell_room()
 
-    def _assembled(self, node: int, piece: packets.Piece) -> bytes | None:
+    def _assembled(self, node: int, piece: messages.Piece) -> bytes | None:
         """The whole message if this was its last piece."""
         assembly = self._assemblies.get(node)
         if assembly is None or assembly.number != piece.number:
@@ -511,9 +511,9 @@ class CorosyncGroup:
 
     # ---- sending ------------------------------------------------------------------------------------------------
 
-    def _send_control(self, packet: packets.Packet) -> None:
+    def _send_control(self, packet: messages.Packet) -> None:
         if len(self._control) < _CONTROL_MAX:
-            self._control.append(packets.encode(packet))
+            self._control.append(messages.encode(packet))
 
     def _send_next(self, now: int) -> None:
         """One multicast at a time; the answer asks for the next."""
@@ -526,8 +526,8 @@ class CorosyncGroup:
             self._calling_control = True
         elif not self._frozen and self.view is not None and self._outgoing.may_send:
             self._sent_serial += 1
-            data = packets.Data(self.view.id, self._sent_serial, self._outgoing.next_pieces())
-            self._calling = packets.encode(data)
+            data = messages.Data(self.view.id, self._sent_serial, self._outgoing.next_pieces())
+            self._calling = messages.encode(data)
             self._calling_control = False
         if self._calling is not None:
             self._effects.append(Multicast(data=self._calling))
@@ -564,7 +564,7 @@ class CorosyncGroup:
         self._effects.append(EngineReport(code=code, fields=tuple(sorted(fields.items()))))
 
 
-def _came_along(other: packets.Standing, mine: packets.Standing) -> bool:
+def _came_along(other: messages.Standing, mine: messages.Standing) -> bool:
     """Whether the other node was in the same view before, with the same messages."""
     return (
         mine.previous != NO_VIEW

@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
+from .bonds import left_behind
 from .condition import UNDER_WAY, State, serves, state_of, with_failures
-from .databases import left_behind
-from .departure import Cost, cost_of_leaving, services_lost_by_rest
+from .departure import Cost, cost_of_leaving, objection_to_reload, services_lost_by_rest
 from .examination import CODES, Diagnosis, examine, meaning
 from .facts import Card, Facts, Machine, Peer, Problem, Running
 from .findings import Finding, Severity
 from .fit import Crowded, crowded, sizes_of
-from .moment import objection_to_reload
+from .live import problem_of_room
 from .point import Point, Rank, as_line, in_full
-from .room import problem_of_room
 from .seen import NodeState, being_fenced, state_beside, state_of_node
 from .services import unwatched
 from .standing import verdict

@@ -13,17 +13,18 @@ from functools import reduce
 import msgspec
 from lxml import etree
 
-from quorate.core.arbitration.conditions import Presence
-from quorate.core.arbitration.standing import Standing
 from quorate.core.quorum import last_man
-from quorate.core.quorum.rights import Known, rights
+from quorate.core.quorum.conditions import Presence
+from quorate.core.quorum.rights import Known, Standing, rights
 from quorate.core.scheduler import WorkingSet, schedule, unpack
 from quorate.core.scheduler.facts.resource_options import target_role
 from quorate.core.scheduler.outcome import primitives, will_run
 from quorate.core.scheduler.working_set import Resource, Role
 from quorate.model.arbiters import NATURES, Nature, Verdict
 from quorate.model.cib import Cib, options_at
+from quorate.model.cib.remotes import remote_names
 from quorate.model.messages import protocol
+from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import agreed_in
@@ -199,3 +200,66 @@ def give(root: etree._Element, node: str, name: str, value: str) -> None:
 
 def _shown(names: tuple[str, ...]) -> tuple[Said, ...]:
     return names if len(names) <= NAMED_MAX else (*names[:NAMED_MAX], say("doctor.more", count=len(names) - NAMED_MAX))
+
+
+# ---- moment ----------------------------------------------------------------------------------------------------------
+# Whether a node may be without its engine for a moment, as while it is reloaded: nothing else is under way, and the others do without it.
+# Not decided here: whether a transition runs (the DC says that), and which node goes first (they ask for it in the log).
+
+
+def objection_to_reload(cib: Cib, status: protocol.StatusReply, settings: Settings | None, now: int) -> Said:
+    """Why not now, in a sentence; "" when it may."""
+    shut_out = {node.name for node in status.nodes if not node.knows_remotes and not node.synced} if remote_names(cib) else ()
+    here = [node for node in status.nodes if node.name not in shut_out]
+    coming = [node.name for node in here if node.in_view and not (node.manager and node.synced)]
+    if coming:
+        return say("doctor.just-coming", nodes=tuple(coming))
+    if status.waiting:
+        return status.waiting[0].said or status.waiting[0].text
+    members = [node for node in here if node.manager]
+    left = [node.name for node in members if node.name != status.node]
+    arbiters = 0 if settings is None else sum(arbiter.weight for arbiter in settings.arbiters)
+    hoped = msgspec.structs.replace(status, votes=sum(node.votes for node in members) + arbiters)  # those who are left ask them at once
+    if status.quorate and left and not keeps_quorum(cib, hoped, settings, left, now):
+        return say("doctor.reload-costs-quorum", node=status.node)
+    return ""
+
+
+# ---- objections ------------------------------------------------------------------------------------------------------
+# Why the cluster cannot do without a node. The scheduler is asked, so this is for commands, never for the manager.
+
+
+def against_leaving(
+    cib: Cib, status: StatusReply, settings: Settings | None, node: str, now: int, may_stop: Collection[str], silent: Collection[str] = ()
+) -> Said:
+    """What speaks against a node's leaving; "" when nothing does. `may_stop` are primitives that need no second place. `silent` are
+    arbiters that do not answer."""
+    ws = unpack(cib.root, now)
+    parts = {top.id: [part for part in primitives(top) if not part.is_fencing_device] for top in ws.resources}
+    here = [part for each in parts.values() for part in each if any(place.name == node for place in part.running_on)]
+    if fixed := tuple(dict.fromkeys(part.history_id for part in here if not part.managed)):
+        return say("update.unmanaged", services=fixed, node=node)
+    has_quorum = True
+    if any(each.name == node for each in status.nodes):
+        cost = cost_of_leaving(cib, status, settings, (node,), now, silent)
+        lost, has_quorum = cost.services, not cost.quorum
+    else:
+        lost = services_lost_by_rest(cib, (node,), now)
+    spared = {*may_stop, *(top for top, each in parts.items() if all(part.history_id in may_stop for part in each))}
+    if lost := tuple(name for name in lost if name not in spared):
+        return say("update.only-place" if has_quorum else "update.no-quorum", services=lost, node=node, first=lost[0])
+    promoted = {part.top_with_bundle.id for part in here if part.role is Role.PROMOTED} - spared
+    if unpromoted := _unpromoted(cib, node, now, promoted):
+        return say("update.no-successor", services=unpromoted, node=node, first=unpromoted[0])
+    return ""
+
+
+def _unpromoted(cib: Cib, node: str, now: int, clones: Collection[str]) -> tuple[str, ...]:
+    """Those of `clones` that no other node could promote, as while a replica catches up."""
+    if not clones:
+        return ()
+    after = deepcopy(cib.root)
+    give(after, node, "standby", "on")
+    ws = schedule(after, now).working_set
+    tops = [top for top in ws.resources if top.id in clones] if ws is not None else []
+    return tuple(top.id for top in tops if not any(part.next_role is Role.PROMOTED for part in primitives(top)))

@@ -9,36 +9,16 @@ import msgspec
 
 from quorate.model.sentences import Sentence, say
 
-from . import (
-    bonds,
-    databases,
-    drills,
-    durations,
-    fencing,
-    health,
-    live,
-    nfs,
-    outages,
-    paths,
-    placing,
-    quorum,
-    room,
-    services,
-    storage,
-    store,
-    timing,
-    zones,
-)
-from .facts import Facts
+from . import bonds, fencing, live, outages, placing, quorum, services, storage, timing
+from .facts import Facts, stance_of
 from .findings import Finding, Severity
-from .stance import stance_of
 
 CODES = (
     *outages.CODES,
-    *drills.CODES,
+    *outages.DRILL_CODES,
     "cannot-run",
     "machine",
-    room.CODE,
+    live.DISK_FULL,
     "no-service-groups",
     "port-closed",
     "unconfined",
@@ -67,7 +47,7 @@ CODES = (
     "one-node",
     "one-path",
     "store-nodes",
-    *store.CODES,
+    *quorum.STORE_CODES,
     "addresses-crossed",
     "shared-path",
     "arbiter-shares-path",
@@ -81,11 +61,11 @@ CODES = (
     "disk-times",
     "odd-value",
     "no-monitor",
-    *durations.CODES,
+    *timing.CODES,
     "address-twice",
     "needs-dlm",
     *bonds.CODES,
-    databases.CODE,
+    bonds.DATA_STAYS,
     "lock-guards-nothing",
     "lock-lease-short",
     "move-left",
@@ -93,7 +73,7 @@ CODES = (
     "no-stickiness",
     "waiting",
     "node-absent",
-    health.CODE,
+    live.UNHEALTHY,
     "changes-lost",
     "path-down",
     "settings-differ",
@@ -101,7 +81,7 @@ CODES = (
     "clocks-differ",
     "zones-differ",
     *storage.CODES,
-    nfs.CODE,
+    storage.NFS_CLIENTS,
     "accepted-unknown",
 )
 OF_THE_LOG = ("wire-", "cause-")  # codes of troubles on the network, as in the log
@@ -130,23 +110,23 @@ def examine(facts: Facts) -> Diagnosis:
         *outages.findings(facts, points),
         *outages.copies(facts, points),
         *live.nodes(facts, points),
-        *health.findings(facts),
+        *live.unhealthy_nodes(facts),
         *live.machine(facts, points),
         *fencing.findings(facts, stance),
         *quorum.findings(facts, stance),
-        *paths.findings(facts),
-        *store.findings(facts, stance),
+        *quorum.shared_paths(facts),
+        *quorum.store_findings(facts, stance),
         *timing.findings(facts, stance),
         *services.findings(facts),
-        *durations.findings(facts),
+        *timing.timeouts(facts),
         *bonds.findings(facts),
-        *databases.findings(facts),
+        *bonds.data_left_behind(facts),
         *placing.findings(facts),
-        *drills.findings(facts),
+        *outages.drill_findings(facts),
         *storage.findings(facts),
-        *nfs.findings(facts),
+        *storage.nfs_exports(facts),
         *live.findings(facts),
-        *zones.findings(facts),
+        *live.time_zones(facts),
     ]
     reasons = facts.settings.accepted
     accepted = [finding for finding in found if finding.code in reasons and finding.severity < Severity.BROKEN]

@@ -20,9 +20,8 @@ from quorate.model.settings import Settings
 from quorate.model.state.fencings import MANUAL, Tried, merged
 from quorate.model.values import is_true
 
-from .facts import Facts
+from .facts import Facts, Stance
 from .findings import CONFIGURATION, Finding, Severity, as_told, in_configuration
-from .stance import Stance
 
 TEST_DAYS_MAX = 180
 _NO_DEVICES = (MANUAL, WATCHDOG, LAPSE)

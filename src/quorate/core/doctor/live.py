@@ -6,11 +6,12 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
+from quorate.model.cib import Cib
 from quorate.model.cib.bundles import nodes_in
 from quorate.model.cib.remotes import remote_names
 from quorate.model.cib.status import get_attribute
 from quorate.model.messages import protocol
-from quorate.model.sentences import Said, halves, say
+from quorate.model.sentences import Said, halves, say, with_remedy
 from quorate.model.state.history import LOST
 from quorate.model.words import LANGUAGES, has_words, in_words, problem_and_remedy
 
@@ -274,3 +275,79 @@ def _differences(facts: Facts, running: Running) -> Iterator[Finding]:
                 where=say("doctor.place-on-node", node=name, place="quorate.toml"),
                 remedy=say("doctor.compare-settings"),
             )
+
+
+# ---- health ----------------------------------------------------------------------------------------------------------
+# Finding about nodes that are not healthy: what a health agent or the node itself has noticed, and whether anything follows from it.
+
+
+UNHEALTHY = "node-unhealthy"
+HEALTH = "#health"
+STRATEGY = "crm configure property node-health-strategy=migrate-on-red"
+
+
+def unhealthy_nodes(facts: Facts) -> Iterator[Finding]:
+    if facts.cib is None or facts.running is None or facts.is_planned:
+        return
+    strategy = facts.options.node_health_strategy
+    for node in facts.running.status.nodes:
+        if (names := red(facts.cib, node.name)) and node.in_view:
+            yield Finding(
+                code=UNHEALTHY,
+                severity=Severity.WARNING,
+                what=say("doctor.node-unhealthy" if strategy == "none" else "doctor.node-unhealthy-left", node=node.name, names=names),
+                where=node.name,
+                remedy=say("doctor.mend-or-leave" if strategy == "none" else "doctor.mend-node"),
+                lines=(STRATEGY,) if strategy == "none" else (),
+            )
+
+
+def red(cib: Cib, node: str) -> tuple[str, ...]:
+    """The names of a node's health attributes that are red."""
+    holders = (*cib.root.iterfind("configuration/nodes/node"), *cib.status.iterchildren("node_state"))
+    pairs = (pair for holder in holders if holder.get("uname") == node for pair in holder.iter("nvpair"))
+    found = (pair.get("name", "") for pair in pairs if (pair.get("value") or "").lower() == "red")
+    return tuple(dict.fromkeys(name for name in found if name.startswith(HEALTH)))
+
+
+# ---- zones -----------------------------------------------------------------------------------------------------------
+# Findings about time zones: rules with dates mean the clock on the wall of the node that decides.
+
+
+def time_zones(facts: Facts) -> Iterator[Finding]:
+    running = facts.running
+    if running is None:
+        return
+    told = {running.status.node: (facts.machine.zone, facts.machine.offsets)}
+    told |= {name: (peer.zone, peer.offsets) for name, peer in running.peers.items()}
+    known = {name: each for name, each in told.items() if each[1]}
+    if len({offsets for _, offsets in known.values()}) < 2:
+        return
+    zones = ", ".join(f"{name} {zone}" for name, (zone, _) in sorted(known.items()))
+    dated = facts.cib is not None and next(facts.cib.root.iter("date_expression"), None) is not None
+    yield Finding(
+        code="zones-differ",
+        severity=Severity.WARNING if dated else Severity.ADVICE,
+        what=say("doctor.zones-differ", zones=zones),
+        where=say("doctor.all-nodes"),
+        remedy=say("doctor.one-zone"),
+        lines=("timedatectl set-timezone ZONE",),
+    )
+
+
+# ---- room ------------------------------------------------------------------------------------------------------------
+# Room on the disk that holds a node's state: told before it is full, while services and changes still go on.
+
+
+LOW_BYTES = 200_000_000
+FULL_PERCENT = 95
+DISK_FULL = "disk-full"
+
+
+def problem_of_room(directory: str, free: int, total: int) -> Problem | None:
+    """The problem that a disk is nearly full, or None if it has enough room. `free` is how many bytes root may still write there."""
+    percent = 100 - 100 * free // total if total else 0
+    if free >= LOW_BYTES and percent < FULL_PERCENT:
+        return None
+    what = say("doctor.disk-full", directory=directory, percent=percent, megabytes=free // 1_000_000)
+    return Problem(fatal=False, place=directory, said=with_remedy(what, say("doctor.free-room")), code=DISK_FULL)

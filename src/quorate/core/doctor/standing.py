@@ -23,8 +23,7 @@ from .fit import crowded
 from .next_loss import Bound, barred_by_failures, bound
 from .point import Level, Point, Rank, remark
 from .seen import Seen, primitives_of
-from .twice import found_twice, perhaps_twice
-from .why import AT_REST, more_time, not_tried, since, why_down
+from .why import AT_REST, found_twice, more_time, not_tried, perhaps_twice, since, why_down
 
 _IF_OVER = say("cluster.if-over")  # before a command that takes back what somebody has set
 _ONES_WORD = ("stonith_admin --confirm", "quorate takeover")  # commands that only help where they say what is true

@@ -15,7 +15,7 @@ from quorate.model.cib.document import Element
 from quorate.model.cib.nvpairs import ordered_sets, pair_value, written_parameters
 from quorate.model.sentences import say
 from quorate.model.storage_looks import worry_of
-from quorate.model.storage_sets import ETHMONITOR, Port, Storage, Volume, storage_of
+from quorate.model.storage_sets import ETHMONITOR, MOUNT, NFS_EXPORT, NFS_KEEPER, Port, Storage, Volume, storage_of
 from quorate.model.time import parse_interval_ms
 from quorate.model.values import is_true, score
 
@@ -216,3 +216,39 @@ def _port(cib: Cib, port: Port) -> Iterator[Finding]:
                 for name, value in (("repeat_count", 2), ("repeat_interval", 1))
             ),
         )
+
+
+# ---- nfs -------------------------------------------------------------------------------------------------------------
+# Finding about files that a storage set serves by NFS: nothing lets go what the server keeps for its clients, so the set cannot leave.
+
+
+NFS_CLIENTS = "storage-nfs-clients"
+_EXPORT, _MOUNT, _CLIENTS = NFS_EXPORT, MOUNT, NFS_KEEPER
+
+
+def nfs_exports(facts: Facts) -> Iterator[Finding]:
+    if facts.cib is None or not storage_of(facts.cib.root).sets:
+        return
+    nodes = "-".join(sorted(each.name for each in facts.settings.nodes))
+    for group in facts.cib.root.iterfind("configuration/resources//group"):
+        exports, mounts = _of_type(group, _EXPORT), _of_type(group, _MOUNT)
+        if not exports or not mounts or _of_type(group, _CLIENTS):
+            continue
+        id, name = group.get("id", ""), f"clients-{group.get('id', '')}"
+        places = " ".join(place for each in mounts if (place := written_parameters(each).get("directory", "")))
+        yield Finding(
+            code=NFS_CLIENTS,
+            severity=Severity.WARNING,
+            what=say("storage.files-stay", group=id),
+            where=in_configuration(id),
+            remedy=say("storage.add-clients"),
+            lines=(
+                f'crm configure primitive {name} ocf:quorate:NfsClients params directories="{places}" server={nodes[:64]} '
+                "op monitor interval=5s timeout=60s op start timeout=120s op stop timeout=120s",
+                f"crm configure modgroup {id} add {name} before {exports[0].get('id', '')}",
+            ),
+        )
+
+
+def _of_type(group: Element, kind: str) -> list[Element]:
+    return [each for each in group.iterchildren("primitive") if each.get("type") == kind]

@@ -8,17 +8,22 @@ import msgspec
 
 from quorate.core.arbitration import disk_timing
 from quorate.core.fencing.virtual import DISK_AGENT
+from quorate.core.quorum.conditions import STOP_MS_DEFAULT, operations_of
 from quorate.model.arbiters import Nature
-from quorate.model.cib import option_name
+from quorate.model.cib import Cib, option_name
+from quorate.model.cib.document import Element
+from quorate.model.cib.nvpairs import ordered_sets, pair_value
 from quorate.model.fencing.devices import Device
 from quorate.model.options import ClusterOptions
-from quorate.model.sentences import say
+from quorate.model.sentences import Sentence, say
 from quorate.model.settings import Settings
+from quorate.model.state.durations import Durations, Took, key
+from quorate.model.time import parse_interval_ms
 from quorate.model.values import whole
 
-from .facts import Facts
-from .findings import Finding, Severity, as_told
-from .stance import Stance
+from .facts import Facts, Stance
+from .findings import CONFIGURATION, Finding, Severity, as_told
+from .services import all_primitives, kind_of
 
 LEASE_MS_MAX = 30_000  # what a takeover may wait for a lease without a word about it
 
@@ -135,3 +140,166 @@ def _fencing_ms(options: ClusterOptions, device: Device) -> int:
 def _number(device: Device, name: str) -> int:
     text = device.parameters.get(name, "")
     return whole(text) if text.isdecimal() else 0
+
+
+# ---- durations -------------------------------------------------------------------------------------------------------
+# Findings about time-outs that do not fit what the agents of this cluster really need.
+# Decided here, for each action with a time-out: - Too short: the longest run that ended well took more than half of it, and a busy disk
+# doubles such a time easily. Or none has ever ended   in time. - Absurdly long: a hundred times the longest run, and so long that people
+# would notice the outage: when the agent hangs, the cluster waits   for all of it. A start and a promotion may have to repair a database,
+# so they may take two hours. A monitor that was cut off although others took a moment has hung: its time-out is not too short.
+
+
+SHORT, LONG = "timeout-short", "timeout-long"
+CODES = (SHORT, LONG)
+ONCE = ("start", "stop", "promote", "demote", "migrate_to", "migrate_from")
+MARGIN = 2  # times the longest run, at least
+ADVISED = 3  # times the longest run
+ABSURD = 100
+RUNS_MIN = 5  # before "long" is said: one run shows little
+_LONG_MS = {"monitor": 10 * 60_000, "stop": 30 * 60_000, "demote": 30 * 60_000}
+_LONG_MS_OTHERS = 2 * 3600_000
+_STEPS_S = (10, 20, 30, 40, 60, 90, 120, 180, 240, 300, 450, 600, 900, 1200, 1800, 2700, 3600)
+ROOM_S = 60  # of a shortened one, at least
+NAMED_MAX = 6
+
+
+class Misfit(msgspec.Struct, frozen=True, kw_only=True):
+    """A time-out that does not fit what its operation really needs. `interval` is as written, or "" where the action is done once.
+    `advised_s` is what would fit. `holder` is the element in which the time-out stands, which is the resource or its template."""
+
+    resource: str
+    holder: str
+    operation: str
+    interval: str
+    may_ms: int
+    took: Took
+    is_short: bool
+    advised_s: int
+
+    @property
+    def place(self) -> str:
+        """The operation's name as the shell's `set` takes it."""
+        return ".".join(filter(None, (self.holder, self.operation, self.interval)))
+
+    @property
+    def line(self) -> str:
+        return f"crm configure set {self.place}.timeout {self.advised_s}s"
+
+
+def misfits(cib: Cib, found: Durations) -> list[Misfit]:
+    """The time-outs that do not fit, in the order of the configuration. Resources of one template share its time-outs: the one that needs
+    most counts."""
+    measured = list(_measured(cib, found))
+    sharing: dict[str, list[Misfit]] = {}
+    for each in measured:
+        sharing.setdefault(each.place, []).append(each)
+    return [
+        msgspec.structs.replace(each, advised_s=max(other.advised_s for other in sharing[each.place]))
+        for each in measured
+        if each.is_short or (each.advised_s and not any(other.is_short or not other.advised_s for other in sharing[each.place]))
+    ]
+
+
+def _measured(cib: Cib, found: Durations) -> Iterator[Misfit]:
+    """All actions that were measured; `advised_s` 0: the time-out fits."""
+    for primitive in all_primitives(cib) if found else ():
+        if kind_of(cib, primitive)[0] == "stonith":
+            continue  # fence devices have options of their own
+        for holder, operation, interval, may_ms in _actions(cib, primitive):
+            resource = primitive.get("id", "")
+            took = found.get(key(resource, operation, (parse_interval_ms(interval, 0) or 0) if interval else 0))
+            if took is not None:
+                advised_s = _advised(operation, may_ms, took)
+                yield Misfit(
+                    resource=resource, holder=holder, operation=operation, interval=interval, may_ms=may_ms, took=took,
+                    is_short=advised_s * 1000 > may_ms, advised_s=advised_s,
+                )  # fmt: skip
+
+
+def timeouts(facts: Facts) -> Iterator[Finding]:
+    if facts.cib is None:
+        return
+    found = list(misfits(facts.cib, facts.took))
+    if short := [each for each in found if each.is_short]:
+        yield _finding(short, SHORT, Severity.WARNING)
+    if long := [each for each in found if not each.is_short]:
+        yield _finding(long, LONG, Severity.ADVICE)
+
+
+def _finding(found: list[Misfit], code: str, severity: Severity) -> Finding:
+    return Finding(
+        code=code, severity=severity, what=_said(found), where=CONFIGURATION, remedy=say("doctor.fit-timeout"),
+        lines=tuple(dict.fromkeys(each.line for each in found))[:NAMED_MAX],
+    )  # fmt: skip
+
+
+def _said(found: list[Misfit]) -> Sentence:
+    """All of them, and of the worst the times."""
+    names = tuple(f"{each.operation} of {each.resource}" for each in found)
+    worst = max(found, key=lambda each: each.took.longest_ms / each.may_ms if each.is_short else each.may_ms)
+    operation, resource, may_ms, took_ms = worst.operation, worst.resource, worst.may_ms, worst.took.longest_ms
+    if not worst.is_short:
+        return say("doctor.timeout-long", names=names, operation=operation, resource=resource, may_ms=may_ms, took_ms=took_ms)
+    if not took_ms:
+        return say("doctor.timeout-never", names=names, operation=operation, resource=resource, may_ms=may_ms)
+    return say("doctor.timeout-short", names=names, operation=operation, resource=resource, may_ms=may_ms, took_ms=took_ms)
+
+
+# ---- the rules -------------------------------------------------------------------------------------------------------------
+
+
+def _advised(operation: str, may_ms: int, took: Took) -> int:
+    """Seconds; 0: the time-out fits."""
+    if took.longest_ms * MARGIN > may_ms:
+        return _step(took.longest_ms * ADVISED)
+    if not took.runs and took.cut_off and took.cut_off_ms >= may_ms:
+        return _step(may_ms * ADVISED)
+    floor = _LONG_MS.get(operation, _LONG_MS_OTHERS)
+    if took.runs >= RUNS_MIN and not took.cut_off and may_ms > floor and may_ms > took.longest_ms * ABSURD:
+        return max(ROOM_S, _step(min(floor, took.longest_ms * ABSURD)))
+    return 0
+
+
+def _step(ms: int) -> int:
+    """The time in seconds, rounded up to a value such as people write for time-outs."""
+    return next((seconds for seconds in _STEPS_S if seconds * 1000 >= ms), -(-ms // 3600_000) * 3600)
+
+
+# ---- what is configured ----------------------------------------------------------------------------------------------------
+
+
+def _actions(cib: Cib, primitive: Element) -> Iterator[tuple[str, str, str, int]]:
+    """The element that holds it, operation, interval as written, and its time-out."""
+    usual = default_timeout_ms(cib)
+    given = [each for each in operations_of(cib, primitive) if each.get("name")]
+    for name in ONCE:
+        own = next((each for each in given if each.get("name") == name), None)
+        yield _holder(own, primitive), name, "", timeout_of(own, usual)
+    seen: set[int] = set()  # the primitive's own comes first and replaces that of its template
+    for each in given:
+        interval = each.get("interval") or ""
+        every_ms = (parse_interval_ms(interval, 0) or 0) if each.get("name") == "monitor" else 0
+        if every_ms > 0 and every_ms not in seen:
+            seen.add(every_ms)
+            yield _holder(each, primitive), "monitor", interval, timeout_of(each, usual)
+
+
+def _holder(operation: Element | None, primitive: Element) -> str:
+    """The id of the primitive or template in which it stands. One that stands nowhere is made in the primitive."""
+    place = primitive if operation is None else next(operation.iterancestors("primitive", "template"), primitive)
+    return place.get("id", "")
+
+
+def default_timeout_ms(cib: Cib) -> int:
+    """The time-out of actions that have none of their own."""
+    defaults = cib.section("op_defaults")
+    sets = ordered_sets(defaults, "meta_attributes") if defaults is not None else []
+    return parse_interval_ms(pair_value(sets, "timeout"), STOP_MS_DEFAULT) or STOP_MS_DEFAULT
+
+
+def timeout_of(operation: Element | None, usual: int) -> int:
+    if operation is None:
+        return usual
+    own = operation.get("timeout") or pair_value(ordered_sets(operation, "meta_attributes"), "timeout")
+    return parse_interval_ms(own, usual) or usual

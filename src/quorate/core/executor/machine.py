@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections import OrderedDict, deque
 from collections.abc import Callable, Collection, Mapping, Sequence
 
-from quorate.core import agent_reports
+from quorate.core import effects
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.parts import Moment, Part
@@ -497,7 +497,7 @@ class Executor(Part):
             monitor.said = said
         failed = has_failed(ended[0], ended[1], job.request.key)
         about = {"resource": job.request.resource, "operation": job.request.operation}
-        self._effects += agent_reports.said(event.errors, failed=failed, **about)
+        self._effects += effects.said(event.errors, failed=failed, **about)
 
     def _device_checked(self, name: Name, request: ActionRequest, ended: results.Outcome) -> results.Outcome:
         rc, status, reason = ended

@@ -16,10 +16,9 @@ from collections.abc import Mapping
 
 import msgspec
 
-from quorate.core import agent_reports
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.conditions import Presence, is_present
+from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.refuted import doubted_for, ends_at_once
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
@@ -268,7 +267,7 @@ class Execution:
             return []
         fine = event.rc == 0 and not event.timed_out
         about = {"device": job.device, "step": job.action, "target": job.request.target}
-        self._effects += agent_reports.said(event.errors, failed=not fine, **about)
+        self._effects += fx.said(event.errors, failed=not fine, **about)
         job.agent_key = job.device = ""
         device, job.check = job.check, None
         if device is not None:

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.conditions import blocks_takeover
+from quorate.core.quorum.conditions import blocks_takeover
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib

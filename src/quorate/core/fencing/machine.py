@@ -23,8 +23,8 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration import lost_node_waits as waits
-from quorate.core.arbitration.conditions import Presence
 from quorate.core.parts import ClusterMoment, Part
+from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.apply import LAPSE
 from quorate.core.replication.outbox import NO_ROOM
 from quorate.core.replication.refuted import doubted_for, liars, why_of

@@ -16,7 +16,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 
 from quorate.core import events as ev
-from quorate.core.arbitration.conditions import is_present
+from quorate.core.quorum.conditions import is_present
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import Cib
 from quorate.model.fencing.devices import Device, node_attributes

@@ -13,7 +13,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.conditions import Presence, settled_by
+from quorate.core.quorum.conditions import Presence, settled_by
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import status

@@ -17,7 +17,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.conditions import Presence, is_present
+from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.apply import LAPSE
 from quorate.model.cib import Cib, status
 from quorate.model.fencing.devices import Device, read_devices

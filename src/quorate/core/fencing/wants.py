@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.core.arbitration.conditions import Presence, is_present
+from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.refuted import is_refuted
 from quorate.core.replication.state import FenceState, ReplicatedState
 from quorate.model import entries

@@ -9,12 +9,12 @@ from collections.abc import Sequence
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.attributes.machine import Attributes
+from quorate.core.attributes import Attributes
 from quorate.core.executor import Executor
 from quorate.core.parts import ClusterMoment, Part
 from quorate.core.replication.outbox import FULL
 from quorate.core.replication.output import Output
-from quorate.core.scheduler.unmanaged import left_alone
+from quorate.core.scheduler.outcome import left_alone
 from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND

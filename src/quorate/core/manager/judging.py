@@ -13,16 +13,21 @@ from collections.abc import Mapping, Sequence
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration import lost_node_waits as waits
-from quorate.core.arbitration.conditions import Presence, blocks_takeover
-from quorate.core.arbitration.lapse import all_stops_ms, is_bound, is_sound, longest_stop_ms
 from quorate.core.arbitration.machine import Arbitration, Facts, LostNode
-from quorate.core.arbitration.standing import Standing
 from quorate.core.executor import Executor
 from quorate.core.fencing.race import weight
 from quorate.core.fencing.serving import Serving
 from quorate.core.fencing.virtual import may_be_armed
 from quorate.core.parts import ClusterMoment, Part
-from quorate.core.quorum.rights import present_votes
+from quorate.core.quorum.conditions import (
+    Presence,
+    all_stops_ms,
+    blocks_takeover,
+    is_bound,
+    is_sound,
+    longest_stop_ms,
+)
+from quorate.core.quorum.rights import Standing, present_votes
 from quorate.core.replication.output import Output
 from quorate.model import entries
 from quorate.model.cib import option_name

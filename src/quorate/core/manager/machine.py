@@ -12,12 +12,12 @@ from __future__ import annotations
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.alerts import Alerts
-from quorate.core.arbitration.lapse import stop_ms
-from quorate.core.attributes.machine import Attributes
+from quorate.core.attributes import Attributes
 from quorate.core.controller import Controller
 from quorate.core.executor import Executor
 from quorate.core.fencing import Fencer
 from quorate.core.parts import ClusterMoment, Part
+from quorate.core.quorum.conditions import stop_ms
 from quorate.core.quorum.rights import Electorate
 from quorate.core.remotes import Absent, Hosts
 from quorate.core.remotes.rights import counts

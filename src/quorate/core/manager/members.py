@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from lxml import etree
 
-from quorate.core.arbitration.conditions import is_present, settled_by
+from quorate.core.quorum.conditions import is_present, settled_by
 from quorate.core.replication.output import Output
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib.remotes import remote_names

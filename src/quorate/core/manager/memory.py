@@ -8,11 +8,11 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.conditions import Presence, is_present
 from quorate.core.executor import Executor
 from quorate.core.fencing.virtual import HadQuorum, SelfFence
 from quorate.core.parts import ClusterMoment, Part
-from quorate.core.quorum.files import Counts
+from quorate.core.quorum.agreement import Counts
+from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.apply import write_node_state
 from quorate.core.replication.output import Output
 from quorate.core.replication.state import ReplicatedState

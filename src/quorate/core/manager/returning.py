@@ -16,7 +16,7 @@ from collections.abc import Mapping
 import msgspec
 
 from quorate.core.arbitration import lost_node_waits as waits
-from quorate.core.arbitration.conditions import Presence, is_present, settled_by
+from quorate.core.quorum.conditions import Presence, is_present, settled_by
 
 REFUSED = "refused"  # code of the driver's Diagnosis: a peer's kernel refuses heartbeats
 

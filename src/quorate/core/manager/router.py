@@ -11,7 +11,7 @@ from typing import get_args
 
 from quorate.core import events as ev
 from quorate.core.alerts import Alerts
-from quorate.core.attributes.machine import Attributes
+from quorate.core.attributes import Attributes
 from quorate.core.controller import Controller
 from quorate.core.executor import Executor
 from quorate.core.fencing import Fencer

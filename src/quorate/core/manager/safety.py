@@ -11,8 +11,8 @@ from __future__ import annotations
 
 from lxml import etree
 
-from quorate.core.arbitration.lapse import is_bound, is_sound
-from quorate.core.quorum.division import one_may_take_over, sides_may_overlap
+from quorate.core.quorum.conditions import is_bound, is_sound
+from quorate.core.quorum.rights import one_may_take_over, sides_may_overlap
 from quorate.core.replication.guard import CLIENT, refusal, refusal_element
 from quorate.core.replication.output import Output
 from quorate.core.scheduler import refused_resources

@@ -13,8 +13,8 @@ from collections.abc import Collection, Iterable, Iterator
 
 import msgspec
 
-from quorate.core.arbitration.conditions import Presence, is_present, settled_by
 from quorate.core.arbitration.machine import Arbitration
+from quorate.core.quorum.conditions import Presence, is_present, settled_by
 from quorate.model.arbiters import Verdict
 from quorate.model.cib.private import known_attribute
 from quorate.model.sentences import Sentence, say

@@ -8,8 +8,8 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.conditions import Presence, is_present
 from quorate.core.parts import ClusterMoment, Part
+from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.quorum.rights import Known, rights
 from quorate.core.replication.output import Output
 from quorate.model.cib import reading_at

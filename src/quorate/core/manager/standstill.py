@@ -14,13 +14,13 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.conditions import Presence, settled_by
 from quorate.core.arbitration.lost_node_waits import NEVER
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.controller import failing
 from quorate.core.fencing import Fencer
 from quorate.core.parts import ClusterMoment, Part
-from quorate.core.quorum.files import told_apart
+from quorate.core.quorum.agreement import told_apart
+from quorate.core.quorum.conditions import Presence, settled_by
 from quorate.core.quorum.rights import Electorate
 from quorate.core.replication.apply import LAPSE
 from quorate.core.replication.output import Output

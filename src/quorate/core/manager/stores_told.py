@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 
-from quorate.core.arbitration.conditions import Presence, settled_by
+from quorate.core.quorum.conditions import Presence, settled_by
 from quorate.model.cib import Cib
 from quorate.model.cib.private import known_attribute
 from quorate.model.sentences import Sentence, say

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 
-from quorate.core.arbitration.conditions import Presence
 from quorate.core.fencing import Fencer
+from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.agents.words import shortened
 from quorate.model.cib.failures import failed_resource, failure_on

@@ -7,7 +7,7 @@ Decided here: when the DC of a side with quorum puts the next step of the electo
 from __future__ import annotations
 
 from quorate.core import effects as fx
-from quorate.core.quorum.last_man import change, next_voters
+from quorate.core.quorum.last_man import change_of_voters, next_voters
 from quorate.core.replication.guard import CLIENT
 from quorate.core.replication.output import Output
 from quorate.model.ids import MILLISECOND
@@ -50,5 +50,5 @@ class Voters:
             told: list[Output] = [fx.Report(severity="notice", code="electorate-changes", fields=fields)]
         else:
             told = []
-        entry = change(step, node=cluster.node, incarnation=situation.incarnation, at=cluster.wall, client=CLIENT)
+        entry = change_of_voters(step, node=cluster.node, incarnation=situation.incarnation, at=cluster.wall, client=CLIENT)
         return [*told, fx.Log(entry=entry), fx.SetTimer(name=VOTERS_TIMER, at=now + VOTERS_RETRY_NS)]

@@ -20,7 +20,7 @@ from collections.abc import Collection, Iterable
 
 import msgspec
 
-from quorate.core.messaging.configuration import EngineConfiguration, LinkConfiguration, NodeConfiguration
+from quorate.core.membership.configuration import EngineConfiguration, LinkConfiguration, NodeConfiguration
 from quorate.model.ids import SECOND, NodeId
 
 LATE_NS = 10 * SECOND  # then it is told who holds a change up

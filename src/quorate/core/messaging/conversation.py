@@ -2,7 +2,7 @@
 
 Decided here: what is sent, numbered, delivered and reported to the manager in a view; how a view is ended (`freeze`,
 `standing`) and the next begun (`prepare`, `complete`). Not decided here: who is in a view and when it changes
-(core/membership/rounds.py).
+(core/messaging/rounds.py).
 
 The view's coordinator numbers blocks (order.Sequencer) and multicasts them; a member delivers in number order as soon
 as there is no gap. A member's blocks go to the coordinator in a stream of their own per view and are resent until
@@ -18,9 +18,9 @@ from itertools import islice
 import msgspec
 
 from quorate.core.membership.conclusion import Marks, came_with_most, packed_marks
+from quorate.core.membership.configuration import EngineConfiguration
 from quorate.core.membership.links import FailureDetector
-from quorate.core.messaging.configuration import EngineConfiguration
-from quorate.core.messaging.effects import Priority
+from quorate.core.messaging.interface import Priority
 from quorate.core.messaging.order import OrderLog, Sequencer
 from quorate.core.messaging.outbox import Outbox
 from quorate.core.messaging.submissions import ITEM_OVERHEAD_BYTES, SubmissionQueue

@@ -16,15 +16,14 @@ from typing import assert_never
 
 import msgspec
 
+from quorate.core.membership.configuration import EngineConfiguration, LinkConfiguration, changed
 from quorate.core.membership.links import FailureDetector, LinkTurn, Peer, PeerLink
 from quorate.core.membership.neighbourhood import Neighbourhood
-from quorate.core.membership.rounds import TOGETHER_NS, ViewChanges
 from quorate.core.messaging.changeover import Changeover
-from quorate.core.messaging.configuration import EngineConfiguration, LinkConfiguration
 from quorate.core.messaging.conversation import Conversation
-from quorate.core.messaging.effects import Effect, Priority
-from quorate.core.messaging.events import (
+from quorate.core.messaging.interface import (
     CarrierTurned,
+    Effect,
     Event,
     LinkFault,
     LinkTrouble,
@@ -32,12 +31,13 @@ from quorate.core.messaging.events import (
     ManagerGone,
     ManagerRequest,
     PacketReceived,
+    Priority,
     Started,
     StopRequested,
     TimerFired,
 )
-from quorate.core.messaging.from_settings import changed
 from quorate.core.messaging.outbox import Outbox
+from quorate.core.messaging.rounds import TOGETHER_NS, ViewChanges
 from quorate.model.engine import group, wire
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
 from quorate.model.settings.agreed import Agreed, AgreedError

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from collections import deque
 
+from quorate.core.membership.configuration import EngineConfiguration, LinkConfiguration
 from quorate.core.membership.links import FailureDetector
-from quorate.core.messaging.configuration import EngineConfiguration, LinkConfiguration
-from quorate.core.messaging.effects import (
+from quorate.core.messaging.interface import (
     CancelTimer,
     Effect,
     EngineReport,

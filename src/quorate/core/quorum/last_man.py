@@ -94,7 +94,7 @@ def electorate_xml(text: str) -> bytes:
     return f'<cluster_property_set id="{SET}">{pair}</cluster_property_set>'.encode()
 
 
-def change(voters: Voters, *, node: str, incarnation: int, at: int, client: str) -> entries.Change:
+def change_of_voters(voters: Voters, *, node: str, incarnation: int, at: int, client: str) -> entries.Change:
     return entries.Change(
         request=f"{SET}:{voters.number}:{node}:{incarnation}",
         origin=node,

@@ -30,9 +30,35 @@ from collections.abc import Mapping
 
 import msgspec
 
-from quorate.core.arbitration.conditions import Presence, blocks_takeover
-from quorate.core.arbitration.standing import NOBODY_ASKED, Standing
 from quorate.core.events import Rights
+from quorate.core.quorum.conditions import Presence, blocks_takeover
+
+# ---- standing --------------------------------------------------------------------------------------------------------
+# What arbiters have said to this side, as far as rights follow from it. A pure value: printed, compared, enumerated.
+
+
+class Standing(msgspec.Struct, frozen=True, kw_only=True):
+    """What the arbiters have said to this side of the cluster. `granted`: votes of the arbiters whose grant this side holds. `awaited`:
+    votes of those that have not said a word in this view. `objections`: vetoing arbiters that object, or are silent, as "name:cause".
+    `unheard`: vetoing arbiters that have not said a word in this view, while the moment of thought lasts. `grace`: that moment, which
+    begins when a side that had quorum loses a member; only in it does the right to keep outlive the votes. `leaving`: of `granted`, the
+    votes of arbiters that only the former settings have, while a change of the settings is not over; `coming`: of those that only the next
+    ones have."""
+
+    granted: int = 0
+    leaving: int = 0
+    coming: int = 0
+    awaited: int = 0
+    objections: tuple[str, ...] = ()
+    unheard: tuple[str, ...] = ()
+    grace: bool = False
+
+
+NOBODY_ASKED = Standing()
+
+
+# ---- rights ----------------------------------------------------------------------------------------------------------
+
 
 POLICIES = ("stop", "freeze", "ignore", "demote", "suicide", "fence")
 NO_RIGHTS = Rights(
@@ -226,3 +252,49 @@ def rights(electorate: Electorate, known: Known) -> Rights:
         why=tuple(missing),
         deliberating=deliberating,
     )
+
+
+# ---- division --------------------------------------------------------------------------------------------------------
+# Whether two sides of a cut cluster may serve at the same time, were it not for fencing.
+# One rule for every number of nodes, policy and arbiter: it asks for the rights themselves. For each node that is cut off from the
+# others, and for the others that are cut off from it: may one side take over while the other may go on with what it runs? An arbiter that
+# grants does so to the side that takes over. Larger sides cannot do more than "all but one", so these divisions stand for all.
+
+
+LEAVES_SERVICES = "demote"  # without quorum this policy stops only what is promoted
+
+
+def sides_may_overlap(electorate: Electorate, policy: str) -> bool:
+    """One side may take over, and the other goes on."""
+    return any(
+        _may_take_over(electorate, policy, taking) and _goes_on(electorate, policy, left)
+        for taking, left in _divisions(electorate)
+    )
+
+
+def one_may_take_over(electorate: Electorate, policy: str) -> bool:
+    """Whether after some cut there is a side that takes over what the other had."""
+    return any(_may_take_over(electorate, policy, taking) for taking, _ in _divisions(electorate))
+
+
+def _divisions(electorate: Electorate) -> list[tuple[tuple[str, ...], tuple[str, ...]]]:
+    names = tuple(electorate.votes)
+    found = []
+    for name in names if len(names) > 1 else ():
+        others = tuple(other for other in names if other != name)
+        found += [(others, (name,)), ((name,), others)]
+    return found
+
+
+def _may_take_over(electorate: Electorate, policy: str, side: tuple[str, ...]) -> bool:
+    granted = Standing(granted=electorate.arbiter_votes) if electorate.arbiter_votes else NOBODY_ASKED
+    return rights(electorate, _known(electorate, policy, side, granted)).fence
+
+
+def _goes_on(electorate: Electorate, policy: str, side: tuple[str, ...]) -> bool:
+    return policy == LEAVES_SERVICES or rights(electorate, _known(electorate, policy, side, NOBODY_ASKED)).keep
+
+
+def _known(electorate: Electorate, policy: str, side: tuple[str, ...], standing: Standing) -> Known:
+    presences = {name: Presence.ONLINE if name in side else Presence.LOST for name in electorate.votes}
+    return Known(presences=presences, seen_all=True, synced=True, writable=True, policy=policy, standing=standing)

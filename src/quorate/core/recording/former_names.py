@@ -5,8 +5,20 @@ the name in the release, then the present name. Keep the lines sorted.
 """
 
 CLASSES: dict[str, str] = {
-    "quorate.core.replication.courier.Courier": "quorate.core.replication.envelopes.Envelopes",
-    "quorate.core.replication.courier.Received": "quorate.core.replication.envelopes.Received",
+    "quorate.core.alerts.planned.Planned": "quorate.core.alerts.news.Planned",
+    "quorate.core.arbitration.conditions.Method": "quorate.core.quorum.conditions.Method",
+    "quorate.core.arbitration.conditions.Presence": "quorate.core.quorum.conditions.Presence",
+    "quorate.core.arbitration.standing.Standing": "quorate.core.quorum.rights.Standing",
+    "quorate.core.attributes.machine.Attributes": "quorate.core.attributes.Attributes",
+    "quorate.core.replication.acknowledgements.Acknowledgements": "quorate.core.replication.commits.Acknowledgements",
+    "quorate.core.replication.courier.Courier": "quorate.core.replication.outbox.Envelopes",
+    "quorate.core.replication.courier.Received": "quorate.core.replication.outbox.Received",
+    "quorate.core.replication.disk.DiskWrites": "quorate.core.replication.saving.DiskWrites",
+    "quorate.core.replication.losses.Life": "quorate.core.replication.notices.Life",
+    "quorate.core.replication.plan.Plan": "quorate.core.replication.establish.Plan",
+    "quorate.core.replication.status_kept.AtStake": "quorate.core.replication.guard.AtStake",
+    "quorate.core.slowness.cause.Cause": "quorate.core.slowness.Cause",
+    "quorate.core.slowness.judging._Judge": "quorate.core.slowness._Judge",
     "quorate.model.cib.acl_view.Access": "quorate.model.cib.acl.Access",
     "quorate.model.cib.acl_view._Aside": "quorate.model.cib.acl._Aside",
     "quorate.model.cib.acl_view._Plan": "quorate.model.cib.acl._Plan",

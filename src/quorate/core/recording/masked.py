@@ -21,7 +21,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import Manager
 from quorate.core.manager.memory import Memory
-from quorate.core.replication.envelopes import Envelopes
+from quorate.core.replication.outbox import Envelopes
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.engine import group

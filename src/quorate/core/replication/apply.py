@@ -12,7 +12,7 @@ from typing import assert_never
 
 import msgspec
 
-from quorate.core.arbitration.conditions import Presence, is_present, settled_by
+from quorate.core.quorum.conditions import Presence, is_present, settled_by
 from quorate.model import entries
 from quorate.model.cib import CibVersion, Operation, status
 from quorate.model.cib.clearing import clear_history
@@ -36,12 +36,10 @@ from quorate.model.values import expand_score
 from quorate.model.words import in_words
 
 from . import unseen
-from .guard import guarded
-from .losses import lose_node, note_life
-from .notices import forget_node, note_begin, note_end
+from .guard import at_stake, bring_back, guarded, kept_nodes, takes_from_status
+from .notices import forget_node, lose_node, note_begin, note_end, note_life
 from .remotes import meet, meets, part, parts
 from .state import FenceState, ReplicatedState, coded_by, result_by
-from .status_kept import at_stake, bring_back, kept_nodes, takes_from_status
 
 OK, NO_SUCH, BAD_CONFIGURATION, QUORUM, UNSAFE, FAULT = 0, 105, 78, 106, 107, 70
 ORIGIN = "quorate"

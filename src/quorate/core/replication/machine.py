@@ -22,8 +22,8 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.conditions import Presence, is_present
-from quorate.core.quorum.files import counted_by, gathered
+from quorate.core.quorum.agreement import counted_by, gathered
+from quorate.core.quorum.conditions import Presence, is_present
 from quorate.model import entries
 from quorate.model.cib import CibError, status
 from quorate.model.cib.remotes import least_rules, remote_names
@@ -33,15 +33,14 @@ from quorate.model.ids import SECOND
 from quorate.model.settings.agreed import agreed_in
 
 from . import apply as rules
-from .acknowledgements import ACK_DELAY_NS, ACK_RETRY_NS, ACK_TIMER
-from .disk import DISK_TIMER
+from .commits import ACK_DELAY_NS, ACK_RETRY_NS, ACK_TIMER
 from .entry_log import EntryLog
-from .establish import establish, goes_down
+from .establish import Plan, establish, goes_down, make_plan, outdated, strangers
 from .lost_changes import keep_fork, version_of
 from .outbox import FLOW_TIMER
 from .output import Output
-from .plan import Plan, make_plan, outdated, strangers
 from .replica import Phase
+from .saving import DISK_TIMER
 from .state import ReplicatedState
 from .unseen import agree_on_marks
 

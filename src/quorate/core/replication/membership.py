@@ -7,8 +7,8 @@ be off may act by the former settings, so it must be settled first. All of this 
 
 from __future__ import annotations
 
-from quorate.core.arbitration.conditions import Presence, is_present, writes_no_more
 from quorate.core.quorum.agreement import is_arrival, proposed
+from quorate.core.quorum.conditions import Presence, is_present, writes_no_more
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.sentences import Said, say
@@ -16,7 +16,7 @@ from quorate.model.settings.agreed import SET, Agreed, AgreedError, agreed_in
 
 from .apply import UNSAFE, Applied, Rules, apply_entry, write_node_state
 from .guard import CLIENT
-from .losses import lose_node
+from .notices import lose_node
 from .state import ReplicatedState
 
 

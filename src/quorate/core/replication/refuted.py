@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.core.arbitration.conditions import Presence
+from quorate.core.quorum.conditions import Presence
 from quorate.model.cib import Cib
 from quorate.model.entries import FenceResult
 from quorate.model.fencing.agents import GUARDS

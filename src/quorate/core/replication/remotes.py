@@ -7,14 +7,14 @@ A host that was cut off from the others may have started and stopped services th
 
 from __future__ import annotations
 
-from quorate.core.arbitration.conditions import Presence, settled_by
+from quorate.core.quorum.conditions import Presence, settled_by
 from quorate.model.cib import status
 from quorate.model.cib.clearing import clear_history
 from quorate.model.cib.holdings import host_of, may_run
 from quorate.model.cib.remotes import connected_in, is_connection, mark_away, mark_connected, remote_names
 from quorate.model.entries import ActionResult, HistoryCleared
 
-from .losses import lose_node
+from .notices import lose_node
 from .state import ReplicatedState
 from .unseen import set_followed
 

@@ -12,20 +12,18 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.conditions import writes_no_more
-from quorate.core.quorum.agreement import electorate_in
-from quorate.core.quorum.files import Counts, differing
+from quorate.core.quorum.agreement import Counts, differing, electorate_in
+from quorate.core.quorum.conditions import writes_no_more
 from quorate.core.quorum.rights import Electorate
 from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.entries import Hello, Message, Position, Synced
 from quorate.model.settings.agreed import Agreed, agreed_in
 
-from .acknowledgements import Acknowledgements
-from .commits import Commits
+from .commits import Acknowledgements, Commits
+from .establish import Plan, pick_dc
 from .outbox import Outbox
 from .output import Output
-from .plan import Plan, pick_dc
 from .saving import Saving
 from .state import ReplicatedState
 

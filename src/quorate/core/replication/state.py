@@ -13,7 +13,7 @@ from typing import TypeVar
 
 import msgspec
 
-from quorate.core.arbitration.conditions import Presence, settled_by
+from quorate.core.quorum.conditions import Presence, settled_by
 from quorate.model import entries
 from quorate.model.agents.words import shortened
 from quorate.model.cib import Cib
@@ -22,8 +22,7 @@ from quorate.model.sentences import Said
 from quorate.model.state.history import Reaches
 from quorate.model.words import in_words
 
-from .losses import Life
-from .notices import Instance, Notice
+from .notices import Instance, Life, Notice
 
 LOCAL_ATTRIBUTES = ("have-quorum", "dc-uuid")  # written by each node for its readers, not replicated
 FATE_CHARACTERS_MAX = 2_000  # of its message, which may quote what was refused

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from quorate.core.arbitration.conditions import is_present
+from quorate.core.quorum.conditions import is_present
 from quorate.model.cib import Cib, status
 from quorate.model.cib.document import Element, parse_fragment
 from quorate.model.cib.holdings import (

@@ -25,8 +25,8 @@ __all__ = ["WorkingSet", "refused_resources", "schedule", "schedule_bytes", "unp
 
 def unpack(cib: etree._Element, now: int) -> WorkingSet:
     """Configuration and status of a CIB (an element `cib`, not modified) as a working set. `now` is wall seconds."""
+    from .facts.bundles import rest
     from .facts.configuration import unpack_configuration
-    from .facts.resting import rest
     from .facts.status import unpack_status
 
     ws = WorkingSet(now=now, cib=cib)

@@ -21,7 +21,7 @@ from .constraints.new_actions import demote_action, new_action, stop_action
 from .constraints.orders import unpack_order
 from .constraints.structure import internal_constraints
 from .constraints.tickets import unpack_ticket
-from .facts import values
+from .facts import configuration
 from .facts.fencing import fence_action
 from .graph import build_graph
 from .placement import utilization
@@ -30,20 +30,21 @@ from .placement.colocations import SELECT_THIS_WITH, add_colocated_scores
 from .placement.criteria import (
     apply_bans,
     apply_exclusive_discovery,
+    apply_fail_limits,
     apply_locations,
     apply_shutdown_locks,
     apply_stickiness,
+    clear_fail_count,
+    give_up_waiting,
     keep_off_remotes,
 )
-from .placement.fail_limits import apply_fail_limits, clear_fail_count
-from .placement.unseen import give_up_waiting
 from .variants import KINDS
 from .working_set import Message, Node, Resource, Room, WorkingSet
 from .working_set.actions import order
-from .working_set.flags import FIRST_IMPLIES_THEN
 from .working_set.methods import METHODS
 from .working_set.parts import current_node
 from .working_set.reasons import Reason
+from .working_set.terms import FIRST_IMPLIES_THEN
 
 METHODS[:] = KINDS  # from here on every layer can ask the kind of a resource
 
@@ -119,7 +120,7 @@ def unpack_constraints(ws: WorkingSet) -> None:
             unpack_ticket(ws, element)
     unpack_trials(ws)
     loops.check_loops(ws)
-    values.check_values(ws)
+    configuration.check_values(ws)
 
 
 def apply_node_criteria(ws: WorkingSet) -> None:

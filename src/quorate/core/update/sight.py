@@ -6,7 +6,7 @@ from collections.abc import Collection
 
 import msgspec
 
-from quorate.core.arbitration.conditions import is_present
+from quorate.core.quorum.conditions import is_present
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import Cib, options_at
 from quorate.model.cib.holdings import held

@@ -15,8 +15,7 @@ import click
 import msgspec
 
 from quorate import atomic_file
-from quorate.core.detector.judgement import Confirmation, Judgement, State, judge, worst
-from quorate.core.detector.observations import Observation
+from quorate.core.detector.judgement import Confirmation, Judgement, Observation, State, judge, worst
 from quorate.host import clock
 from quorate.host.detector import report
 from quorate.host.detector.probes import Prober

@@ -16,8 +16,7 @@ import h11
 import msgspec
 
 from quorate.core.detector import keepalived as mismatches
-from quorate.core.detector.judgement import Judgement
-from quorate.core.detector.observations import AddressSeen, Failure, NodeSeen, Observation, Role, Truth
+from quorate.core.detector.judgement import AddressSeen, Failure, Judgement, NodeSeen, Observation, Role, Truth
 from quorate.host.arbiters import tls
 from quorate.host.detector.programs import Programs
 from quorate.host.probes import ProbeError, echo, interface, neighbour

@@ -25,9 +25,10 @@ import msgspec
 
 from quorate import atomic_file, frames
 from quorate.core.groups.machine import GroupLayer
-from quorate.core.messaging import configuration, effects, events, replay
+from quorate.core.membership import configuration
+from quorate.core.membership.configuration import configuration_of
+from quorate.core.messaging import interface, replay
 from quorate.core.messaging.engine import HeartbeatEngine
-from quorate.core.messaging.from_settings import configuration_of
 from quorate.host import clock, confinement, keys, places
 from quorate.host.log import Log
 from quorate.host.stamp import StampReader
@@ -99,7 +100,7 @@ class EngineProcess:
         self._keys_check_at = 0
         self._keys_told: group.KeyState | None = None
         self._timers = Timers()
-        self._gathered: list[events.Event] = []
+        self._gathered: list[interface.Event] = []
         self._assembler = parts.Assembler()
         self._troubled: dict[tuple[str, NodeId | None, int], int] = {}
         self._turn_began = 0
@@ -126,7 +127,7 @@ class EngineProcess:
         now = clock.now()
         self._turn_ended = now
         self._links.start(now)
-        self._handle(events.Started(incarnation=self._incarnation, counter_floor=self._counter_floor()))
+        self._handle(interface.Started(incarnation=self._incarnation, counter_floor=self._counter_floor()))
         self._advance(now)
 
     def turn(self) -> None:
@@ -160,7 +161,7 @@ class EngineProcess:
 
     def stop(self, cause: str) -> None:
         """Says good-bye; nothing may follow."""
-        self._handle(events.StopRequested(cause=cause))
+        self._handle(interface.StopRequested(cause=cause))
         self._advance(clock.now())
         self._settle(clock.now())
 
@@ -275,12 +276,12 @@ class EngineProcess:
         ):
             is_probe = isinstance(packet, wire.Challenge | wire.ChallengeAnswer)
             self._rotation.heard(sender, header.incarnation, header.key_epoch, is_probe)
-        control = effects.Priority.CONTROL
+        control = interface.Priority.CONTROL
         for answer in outcome.answers:
-            self._send([effects.SendPacket(link.name, (sender,), answer, control, header.version)], now, header.key_epoch)
+            self._send([interface.SendPacket(link.name, (sender,), answer, control, header.version)], now, header.key_epoch)
         if outcome.deliver:
             self._handle(
-                events.PacketReceived(
+                interface.PacketReceived(
                     link=self._link_names.get(link.number, link.name),
                     peer=sender,
                     incarnation=header.incarnation,
@@ -299,9 +300,9 @@ class EngineProcess:
         if len(self._troubled) >= _TROUBLES_MAX:
             self._troubled.clear()
         self._troubled[kind] = second
-        self._handle(events.LinkTrouble(code=code, peer=peer, link=link.name, fields=tuple(sorted(fields.items()))))
+        self._handle(interface.LinkTrouble(code=code, peer=peer, link=link.name, fields=tuple(sorted(fields.items()))))
 
-    def _send(self, run: list[effects.SendPacket], now: int, epoch: int = 0) -> None:
+    def _send(self, run: list[interface.SendPacket], now: int, epoch: int = 0) -> None:
         """Packets that go together: by the link's adapter; while it changes by the former too."""
         first = run[0]
         configured = self._configured.get(first.link)
@@ -323,13 +324,13 @@ class EngineProcess:
             elif cause is not None:
                 causes.append(cause)
         if causes and len(causes) == len(adapters):
-            self._handle(events.LinkFault(link=first.link, cause=causes[0]))
+            self._handle(interface.LinkFault(link=first.link, cause=causes[0]))
 
     def _link_failed(self, link: Link, cause: str, now: int) -> None:
         """The device is gone: tell it once."""
         if self._links.failed(link, now):
             self._log.write("warning", "link-fault", {"link": link.name, "cause": cause})
-            self._handle(events.LinkFault(link=link.name, cause=cause))
+            self._handle(interface.LinkFault(link=link.name, cause=cause))
 
     # ---- settings -----------------------------------------------------------------------------------------------
 
@@ -382,13 +383,13 @@ class EngineProcess:
         elif isinstance(request, group.Reconfigure):
             self._advance(clock.now())  # one after the other
             self._asked = request.agreed
-        self._handle(events.ManagerRequest(request=request))
+        self._handle(interface.ManagerRequest(request=request))
 
     def manager_gone(self, cause: str) -> None:
-        self._handle(events.ManagerGone(cause=cause))
+        self._handle(interface.ManagerGone(cause=cause))
 
     def manager_back(self) -> None:
-        self._handle(events.ManagerBack())
+        self._handle(interface.ManagerBack())
 
     def control(self, request: engine_control.ControlRequest) -> engine_control.ControlAnswer:
         problem = self.reload_keys() if isinstance(request, engine_control.KeysReload) else ""
@@ -459,7 +460,7 @@ class EngineProcess:
             probe = wire.Challenge(int.from_bytes(self._random(8), "big") >> (64 - _RUN_BITS))
             for name, link in self._configured.items():
                 peers = tuple(peer for peer, _ in link.peers)
-                sending = effects.SendPacket(name, peers, probe, effects.Priority.CONTROL, wire.VERSION_OLDEST)
+                sending = interface.SendPacket(name, peers, probe, interface.Priority.CONTROL, wire.VERSION_OLDEST)
                 self._send([sending], now, self._rotation.newest)
 
     # ---- turning ------------------------------------------------------------------------------------------------
@@ -482,16 +483,16 @@ class EngineProcess:
 
     def _fire(self, now: int) -> None:
         while (name := self._timers.pop_due(now)) is not None:
-            self._handle(events.TimerFired(name=name))
+            self._handle(interface.TimerFired(name=name))
         if now >= self._local.check_at:
             self._local.check(now)
         if self._links.next_at is not None:
             self._reopen(now)
         self._assembler.forget(now)
         for link, cause in self._links.carriers.faults(now):
-            self._handle(events.LinkFault(link=link, cause=cause))
+            self._handle(interface.LinkFault(link=link, cause=cause))
         for link, has_carrier in self._links.carriers.turns():
-            self._handle(events.CarrierTurned(link=link, has_carrier=has_carrier))
+            self._handle(interface.CarrierTurned(link=link, has_carrier=has_carrier))
         if self._rotation.is_under_way and now >= self._keys_check_at:
             self._check_keys(now)
         self._advance(now)
@@ -505,7 +506,7 @@ class EngineProcess:
                     self._link_failed(link, cause, now)
         self._local.settle(now)
 
-    def _handle(self, event: events.Event) -> None:
+    def _handle(self, event: interface.Event) -> None:
         """Gather an event; `_advance` gives what has gathered to the engine at one moment."""
         self._gathered.append(event)
 
@@ -519,27 +520,27 @@ class EngineProcess:
             wanted = self._engine.handle_all(gathered, now)
             if self._engine.configuration is not self._config:
                 self._change_over(now)
-            for effect in effects.in_runs(wanted):
+            for effect in interface.in_runs(wanted):
                 self._carry_out(effect, now)
 
-    def _carry_out(self, effect: list[effects.SendPacket] | effects.Local, now: int) -> None:
+    def _carry_out(self, effect: list[interface.SendPacket] | interface.Local, now: int) -> None:
         if isinstance(effect, list):
             self._send(effect, now)
-        elif isinstance(effect, effects.ToManager):
+        elif isinstance(effect, interface.ToManager):
             if isinstance(effect.event, group.Reconfigured):
                 self._answered(effect.event, now)
             else:
                 self._local.tell(effect.event, now)
-        elif isinstance(effect, effects.SetTimer):
+        elif isinstance(effect, interface.SetTimer):
             self._timers.set(effect.name, effect.at)
-        elif isinstance(effect, effects.CancelTimer):
+        elif isinstance(effect, interface.CancelTimer):
             self._timers.cancel(effect.name)
-        elif isinstance(effect, effects.StoreCounter):
+        elif isinstance(effect, interface.StoreCounter):
             self._store_counter(effect)
         else:
             self._report(effect)
 
-    def _report(self, effect: effects.EngineReport) -> None:
+    def _report(self, effect: interface.EngineReport) -> None:
         """Write a report into the engine's log; what a connected manager tells as well is left to it."""
         fields = dict(effect.fields)
         if fields.get("peer", "").isdecimal():
@@ -560,7 +561,7 @@ class EngineProcess:
             self._log.write("warning", "counter-damaged", {"file": str(self._counter_file), "error": str(error)})
             return clock.wall()
 
-    def _store_counter(self, effect: effects.StoreCounter) -> None:
+    def _store_counter(self, effect: interface.StoreCounter) -> None:
         """Store the view counter, in a thread: a disk may take longer than the token, and all engines store at the same moment when one of
         them starts."""
         if effect.value > self._counter_asked:

@@ -4,7 +4,7 @@ A large change takes a second of the processor, and on a machine with much other
 the processor time of this process, and interrupts it for each `_EVERY_S` of it. If the main thread has worked in that time, it says
 so. It may do so until one turn of the loop has taken `most_ns` of processor time: then it counts as hanging.
 
-Not for a node on whose end others count by time alone (`core/arbitration/lapse`): there a busy manager is as bad as a dead one.
+Not for a node on whose end others count by time alone (`core/quorum/conditions`): there a busy manager is as bad as a dead one.
 """
 
 from __future__ import annotations

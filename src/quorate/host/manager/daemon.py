@@ -28,9 +28,9 @@ import msgspec
 
 from quorate import __version__
 from quorate.core import effects, events
-from quorate.core.arbitration.lapse import is_bound
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.manager.settings.meeting import Meeting
+from quorate.core.quorum.conditions import is_bound
 from quorate.host import clock, facts_file, places, realtime
 from quorate.host.alerts.service import AlertService
 from quorate.host.arbiters.arbiter_client import ArbiterClient, surroundings

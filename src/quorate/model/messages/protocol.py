@@ -311,7 +311,7 @@ class LinkState(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
-    """What the manager knows of one node. `presence`: by the log, the name of a `core.arbitration.conditions.Presence` in lower case.
+    """What the manager knows of one node. `presence`: by the log, the name of a `core.quorum.conditions.Presence` in lower case.
     `lost_at`: wall seconds at which this node missed it; 0: it is not lost. `knows_remotes`: False for a member whose release does not know
     remote nodes. `knows_handovers`: False for one that does not know when an engine or manager is replaced by `quorate reload`.
     `knows_drills`: whether it can be asked what it could start."""

@@ -6,7 +6,7 @@ from collections import deque
 from typing import TYPE_CHECKING, Any
 
 from quorate.core import effects as fx
-from quorate.core.arbitration.conditions import Presence
+from quorate.core.quorum.conditions import Presence
 from quorate.model.ids import SECOND
 from quorate.simulation.containers import ContainerNode
 from quorate.simulation.ground import Violation

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 
 from quorate.core import effects as fx
+from quorate.core.doctor.departure import against_leaving
 from quorate.core.replication.stored import replayed
-from quorate.core.update.objections import against_leaving
 from quorate.core.update.updater import Job, Result, Task
 from quorate.model.cib import Cib
 from quorate.model.cib.update_marks import updates_in

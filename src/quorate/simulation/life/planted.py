@@ -8,7 +8,6 @@ from unittest import mock
 
 import msgspec
 
-from quorate.core.arbitration.conditions import Presence
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.effects import CancelTimer, StopNode
 from quorate.core.manager import cluster, configuration, no_view
@@ -17,6 +16,7 @@ from quorate.core.manager.returning import Returning
 from quorate.core.manager.settings import clients, searching, steps
 from quorate.core.manager.settings.clients import Clients
 from quorate.core.quorum import agreement
+from quorate.core.quorum.conditions import Presence
 from quorate.core.quorum.last_man import current
 from quorate.core.replication import establish, membership, replica
 from quorate.core.replication.replica import Replica

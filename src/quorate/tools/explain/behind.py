@@ -10,8 +10,8 @@ from collections.abc import Iterator
 from lxml import etree
 
 from quorate.core.scheduler.constraints.references import find_resource
-from quorate.core.scheduler.facts.attributes import resolve
 from quorate.core.scheduler.facts.failcounts import strip_instance
+from quorate.core.scheduler.facts.options import resolve
 from quorate.core.scheduler.outcome import primitives, will_run
 from quorate.core.scheduler.placement.promotable import agents_score
 from quorate.core.scheduler.placement.utilization import colocated_resources

@@ -7,11 +7,11 @@ from collections.abc import Iterator
 from quorate.core.scheduler.constraints.colocations import this_with
 from quorate.core.scheduler.constraints.defence import OPTION, REFUSED
 from quorate.core.scheduler.facts.activity import what_frees, who_left_with
-from quorate.core.scheduler.facts.resting import leads_into_resting
+from quorate.core.scheduler.facts.bundles import leads_into_resting
 from quorate.core.scheduler.working_set import Kind, Resource, Role, TicketConstraint, WorkingSet
 from quorate.core.scheduler.working_set.actions import find_actions, op_key
-from quorate.core.scheduler.working_set.flags import OPTIONAL, RUNNABLE
 from quorate.core.scheduler.working_set.reasons import Cause
+from quorate.core.scheduler.working_set.terms import OPTIONAL, RUNNABLE
 from quorate.model.values import INFINITY, is_true
 from quorate.model.words import in_words
 

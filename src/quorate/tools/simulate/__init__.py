@@ -14,7 +14,7 @@ from quorate.core.scheduler import schedule, unpack
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.core.scheduler.working_set import Action as SchedulerAction
 from quorate.core.scheduler.working_set import WorkingSet
-from quorate.core.scheduler.working_set.flags import ADDED
+from quorate.core.scheduler.working_set.terms import ADDED
 from quorate.model.cib import Cib, validate
 from quorate.model.graph import to_element, to_pieces
 from quorate.model.reports import Severity

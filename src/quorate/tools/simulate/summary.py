@@ -9,8 +9,8 @@ import msgspec
 
 from quorate.core.scheduler.working_set import Action, Kind, Node, Resource, Role, WorkingSet
 from quorate.core.scheduler.working_set.actions import find_actions, op_key
-from quorate.core.scheduler.working_set.flags import OPTIONAL, RUNNABLE
 from quorate.core.scheduler.working_set.parts import active_node
+from quorate.core.scheduler.working_set.terms import OPTIONAL, RUNNABLE
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
 

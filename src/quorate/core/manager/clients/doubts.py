@@ -12,7 +12,7 @@ from collections.abc import Iterator
 import msgspec
 
 from quorate.core import events as ev
-from quorate.core.arbitration.conditions import settled_by
+from quorate.core.quorum.conditions import settled_by
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.messages.settings import SettingsChange

@@ -6,10 +6,9 @@ from collections.abc import Mapping
 
 import msgspec
 
-from quorate.core.arbitration.conditions import Presence
 from quorate.core.arbitration.machine import Arbitration
-from quorate.core.arbitration.standing import Standing
-from quorate.core.quorum.rights import Electorate, Known, is_quorate
+from quorate.core.quorum.conditions import Presence
+from quorate.core.quorum.rights import Electorate, Known, Standing, is_quorate
 from quorate.model.arbiters import Verdict
 from quorate.model.sentences import Sentence, say
 

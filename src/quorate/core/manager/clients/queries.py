@@ -11,7 +11,7 @@ from typing import Any
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.access import changes
-from quorate.core.attributes.machine import Attributes
+from quorate.core.attributes import Attributes
 from quorate.core.replication.apply import next_value
 from quorate.core.replication.output import Output
 from quorate.model.cib import CibError, query, searches, status

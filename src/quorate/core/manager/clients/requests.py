@@ -16,7 +16,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.alerts import Alerts
 from quorate.core.arbitration.machine import Arbitration
-from quorate.core.attributes.machine import Attributes
+from quorate.core.attributes import Attributes
 from quorate.core.controller import Controller
 from quorate.core.fencing import Fencer
 from quorate.core.parts import ClusterMoment, Part

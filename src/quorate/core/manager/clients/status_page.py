@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.core.arbitration.conditions import Presence
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.controller import Controller
 from quorate.core.executor import Executor
 from quorate.core.fencing.virtual import may_be_armed
+from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.guard import own_sets_aside
 from quorate.core.replication.refuted import is_refuted, why_of
 from quorate.core.replication.state import ReplicatedState

@@ -14,7 +14,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.access import changes
-from quorate.core.attributes.machine import Attributes
+from quorate.core.attributes import Attributes
 from quorate.core.replication.apply import next_value
 from quorate.core.replication.guard import CLIENT
 from quorate.core.replication.output import Output

@@ -10,9 +10,9 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.conditions import Presence, is_present, writes_no_more
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.quorum import agreement
+from quorate.core.quorum.conditions import Presence, is_present, writes_no_more
 from quorate.core.replication import membership
 from quorate.core.replication.guard import CLIENT
 from quorate.core.replication.output import Output

@@ -11,9 +11,9 @@ import hashlib
 import msgspec
 
 from quorate.core import effects as fx
-from quorate.core.arbitration.conditions import settled_by
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.quorum import agreement
+from quorate.core.quorum.conditions import settled_by
 from quorate.core.replication import membership
 from quorate.core.replication.guard import CLIENT
 from quorate.core.replication.machine import Replication

@@ -22,8 +22,8 @@ from __future__ import annotations
 import msgspec
 
 from quorate.core import effects as fx
-from quorate.core.arbitration.lapse import all_stops_ms
 from quorate.core.arbitration.lost_node_waits import CHANGE_AWAY_NS, CHANGE_LEAD_NS, engine_change_until
+from quorate.core.quorum.conditions import all_stops_ms
 from quorate.model import entries
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import Said, say

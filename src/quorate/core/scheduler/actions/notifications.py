@@ -9,7 +9,7 @@ from quorate.model.values import INFINITY
 from ..constraints.new_actions import new_action
 from ..working_set import Action, Node, Resource, Role, WorkingSet
 from ..working_set.actions import find_action, notify_key, order
-from ..working_set.flags import FIRST_IMPLIES_THEN, OPTIONAL, ORDERED, PSEUDO, RUNNABLE
+from ..working_set.terms import FIRST_IMPLIES_THEN, OPTIONAL, ORDERED, PSEUDO, RUNNABLE
 from . import under_way
 
 

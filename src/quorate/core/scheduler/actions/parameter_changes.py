@@ -2,21 +2,39 @@
 
 from __future__ import annotations
 
-from ..constraints.new_actions import new_action
-from ..constraints.orders import add_ordering
+from ..constraints.new_actions import delete_action, new_action
+from ..constraints.orders import add_ordering, order_tasks
 from ..facts.activity import is_sought
 from ..facts.digests import Change, compare, needs_host_name
 from ..facts.failcounts import Count, fail_count
 from ..facts.history_entries import active_span, in_order
 from ..facts.operations import find_config
 from ..placement.colocations import node_available
-from ..placement.fail_limits import clear_fail_count
+from ..placement.criteria import clear_fail_count
 from ..working_set import Kind, Node, Operation, Resource, WorkingSet
 from ..working_set.actions import op_key
-from ..working_set.flags import ORDERED, RESCHEDULE, THEN_CANCELS_FIRST
-from .cleanup import schedule_cleanup
+from ..working_set.terms import FIRST_IMPLIES_THEN, ORDERED, RESCHEDULE, THEN_CANCELS_FIRST
 from .fencing import trigger_unfencing
 from .recurring import make_cancel
+
+# ---- cleanup ---------------------------------------------------------------------------------------------------------
+# Forgetting: history entries of removed resources.
+
+
+def schedule_cleanup(ws: WorkingSet, rsc: Resource, node: Node, optional: bool) -> bool:
+    """Remove the resource's history from the node."""
+    if rsc.failed:
+        return False
+    if node is None or node.unclean or not node.online:
+        return False
+    delete_action(ws, rsc, node, optional)
+    flags = FIRST_IMPLIES_THEN if optional else ORDERED
+    order_tasks(ws, rsc, "stop", rsc, "delete", flags)
+    order_tasks(ws, rsc, "delete", rsc, "start", flags)
+    return True
+
+
+# ---- parameter changes -----------------------------------------------------------------------------------------------
 
 
 def check_history(ws: WorkingSet) -> None:

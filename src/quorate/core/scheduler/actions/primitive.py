@@ -2,15 +2,82 @@
 
 from __future__ import annotations
 
-from ..constraints.new_actions import demote_action, promote_action, start_action, stop_action
+from ..constraints.new_actions import demote_action, new_action, promote_action, start_action, stop_action
+from ..constraints.orders import order_tasks
 from ..facts.activity import runs_on, set_next_role, who_left_with
 from ..facts.fencing import fence_action
 from ..working_set import Action, MultipleActive, Node, Requires, Resource, Role, WorkingSet
 from ..working_set.actions import find_actions, op_key, order
-from ..working_set.flags import ALWAYS_IN_GRAPH, FIRST_IMPLIES_THEN, OPTIONAL, PSEUDO, RUNNABLE, THEN_IMPLIES_FIRST
 from ..working_set.parts import active_node
-from . import fencing, migration, recurring, under_way
-from .cleanup import schedule_cleanup
+from ..working_set.terms import (
+    ALWAYS_IN_GRAPH,
+    FIRST_IMPLIES_THEN,
+    IF_FIRST_UNMIGRATABLE,
+    MIGRATABLE,
+    MIGRATION_ABORT,
+    OPTIONAL,
+    ORDERED,
+    PSEUDO,
+    RUNNABLE,
+    THEN_IMPLIES_FIRST,
+    UNMIGRATABLE_THEN_BLOCKS,
+)
+from . import fencing, recurring, under_way
+from .parameter_changes import schedule_cleanup
+
+# ---- migration -------------------------------------------------------------------------------------------------------
+# Live migration: stop and start give way to migrate_to and migrate_from.
+
+
+def can_migrate(ws: WorkingSet, rsc: Resource, current: Node) -> bool:
+    if not rsc.migratable or not rsc.managed or rsc.failed or rsc.start_pending:
+        return False
+    return not current.unclean and rsc.assigned is not None and not rsc.assigned.unclean
+
+
+def abort_dangling(ws: WorkingSet, rsc: Resource, node: Node) -> None:
+    """A migration that completed leaves its source to be stopped; that stop starts nothing."""
+    stop = stop_action(ws, rsc, node, False)
+    stop.flags |= MIGRATION_ABORT
+    if ws.remove_after_stop:
+        schedule_cleanup(ws, rsc, node, False)
+
+
+def _describe(action: Action, source: Node, target: Node) -> None:
+    action.meta["migrate_source"] = source.name
+    action.meta["migrate_target"] = target.name
+
+
+def create_migration(ws: WorkingSet, rsc: Resource, current: Node) -> None:
+    target = rsc.assigned
+    assert target is not None
+    start = start_action(ws, rsc, target, True)
+    stop = stop_action(ws, rsc, current, True)
+    migrate_to: Action | None = None
+    if rsc.partial_target is None:
+        migrate_to = new_action(ws, rsc, op_key(rsc.id, "migrate_to"), "migrate_to", current, True)
+    migrate_from = new_action(ws, rsc, op_key(rsc.id, "migrate_from"), "migrate_from", target, True)
+    start.flags |= MIGRATABLE | PSEUDO
+    stop.flags |= MIGRATABLE
+    migrate_from.flags |= MIGRATABLE
+    gated = ORDERED | UNMIGRATABLE_THEN_BLOCKS
+    if migrate_to is not None:
+        migrate_to.flags |= MIGRATABLE
+        order_tasks(ws, rsc, "monitor", rsc, "migrate_to", ORDERED)
+        order_tasks(ws, rsc, "migrate_to", rsc, "migrate_from", gated)
+    else:
+        order_tasks(ws, rsc, "monitor", rsc, "migrate_from", ORDERED)
+    order_tasks(ws, rsc, "migrate_from", rsc, "stop", gated)
+    order_tasks(ws, rsc, "migrate_from", rsc, "start", gated | IF_FIRST_UNMIGRATABLE)
+    if migrate_to is not None:
+        _describe(migrate_to, current, target)
+        if not rsc.is_remote_connection:
+            migrate_to.meta["record-pending"] = "true"
+    _describe(migrate_from, current, target)
+
+
+# ---- primitive -------------------------------------------------------------------------------------------------------
+
 
 U, S, A, N, P = Role.UNKNOWN, Role.STOPPED, Role.STARTED, Role.UNPROMOTED, Role.PROMOTED
 # the next role on the way: NEXT[current][target]
@@ -45,13 +112,13 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
         set_next_role(rsc, Role.STOPPED if rsc.assigned is None else Role.STARTED, "default")
     current, active, clean = active_node(rsc)
     for node in rsc.dangling:
-        migration.abort_dangling(ws, rsc, node)
+        abort_dangling(ws, rsc, node)
     moving = migrates = need_stop = need_promote = False
     if current is not None and rsc.assigned is not None and current is not rsc.assigned and (
         rsc.next_role >= Role.STARTED
     ):
         moving = True
-        migrates = migration.can_migrate(ws, rsc, current)
+        migrates = can_migrate(ws, rsc, current)
         need_stop = True
     multiply = False
     if (
@@ -100,7 +167,7 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
     recurring.create_recurring(ws, rsc)
     if migrates:
         assert current is not None
-        migration.create_migration(ws, rsc, current)
+        create_migration(ws, rsc, current)
 
 
 def _restart(ws: WorkingSet, rsc: Resource, current: Node | None, need_stop: bool, need_promote: bool) -> None:

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ..facts.connections import is_ours
+from ..facts.nodes import is_ours
 from ..placement.instances import find_compatible_instance
 from ..working_set import Action, Kind, Resource, Role, WorkingSet
 from ..working_set.actions import find_actions, op_key, order
-from ..working_set.flags import (
+from ..working_set.parts import is_interleaved
+from ..working_set.terms import (
     FIRST_IMPLIES_THEN,
     IF_FIRST_UNMIGRATABLE,
     IF_ON_SAME_NODE,
@@ -18,7 +19,6 @@ from ..working_set.flags import (
     ORDERED,
     PSEUDO,
 )
-from ..working_set.parts import is_interleaved
 
 _UNDOES = {"start": "stop", "promote": "demote"}
 

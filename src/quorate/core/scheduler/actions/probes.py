@@ -8,13 +8,13 @@ from quorate.model.values import is_true
 from ..constraints.new_actions import new_action
 from ..constraints.orders import add_ordering, order_tasks
 from ..facts.activity import is_sought
-from ..facts.connections import is_looked_for, is_ours
 from ..facts.fencing import fence_node
+from ..facts.nodes import is_looked_for, is_ours
 from ..working_set import Discovery, Kind, Node, Resource, Role, WorkingSet
 from ..working_set.actions import cluster_action, find_action, op_key
-from ..working_set.flags import IF_ON_SAME_NODE, NESTED_REMOTE_PROBE, OPTIONAL, ORDERED, UNRUNNABLE_FIRST_BLOCKS
 from ..working_set.methods import METHODS
 from ..working_set.parts import assigned_nodes, guest_connection_in
+from ..working_set.terms import IF_ON_SAME_NODE, NESTED_REMOTE_PROBE, OPTIONAL, ORDERED, UNRUNNABLE_FIRST_BLOCKS
 from . import fencing
 from .remote import Connection, connection_state
 

@@ -8,7 +8,7 @@ from ..constraints.new_actions import new_action, start_action
 from ..constraints.orders import add_ordering
 from ..working_set import Action, Node, Resource, Role, WorkingSet
 from ..working_set.actions import change_task, op_key, order
-from ..working_set.flags import FIRST_IMPLIES_THEN, OPTIONAL, ORDERED, RESCHEDULE, RUNNABLE, UNRUNNABLE_FIRST_BLOCKS
+from ..working_set.terms import FIRST_IMPLIES_THEN, OPTIONAL, ORDERED, RESCHEDULE, RUNNABLE, UNRUNNABLE_FIRST_BLOCKS
 
 _NOT_RECURRING = ("start", "stop", "promote", "demote", "delete", "reload", "reload-agent", "notify", "migrate_to",
                   "migrate_from", "cancel", "notified")

@@ -5,8 +5,8 @@ from __future__ import annotations
 from ..constraints.new_actions import new_action
 from ..working_set import Action, Ordering, Resource, Role, WorkingSet
 from ..working_set.actions import find_actions, is_own_key, op_key, order, split_own_key
-from ..working_set.flags import FIRST_IMPLIES_THEN, MIGRATION_ABORT, RUNNABLE
 from ..working_set.parts import current_role
+from ..working_set.terms import FIRST_IMPLIES_THEN, MIGRATION_ABORT, RUNNABLE
 from .probe_orders import order_probes
 from .updating import Updater, block_colocation_dependents
 

@@ -7,11 +7,12 @@ import enum
 from quorate.model.sentences import say
 
 from ..constraints.orders import add_ordering
-from ..facts.connections import is_ours
 from ..facts.fencing import fence_node
+from ..facts.nodes import is_ours
 from ..working_set import Action, Node, Resource, Role, WorkingSet
 from ..working_set.actions import find_action, op_key
-from ..working_set.flags import (
+from ..working_set.parts import current_node
+from ..working_set.terms import (
     FIRST_IMPLIES_THEN,
     MIGRATABLE,
     ORDERED,
@@ -19,7 +20,6 @@ from ..working_set.flags import (
     THEN_IMPLIES_FIRST,
     UNRUNNABLE_FIRST_BLOCKS,
 )
-from ..working_set.parts import current_node
 
 _LIKE_STOP = ("stop", "migrate_to", "migrate_from")
 

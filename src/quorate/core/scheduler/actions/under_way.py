@@ -10,7 +10,7 @@ from ..constraints.new_actions import demote_action
 from ..facts.under_way import UNDOES, Begun, Place, all_begun
 from ..working_set import Action, Kind, Node, Resource, Role, WorkingSet
 from ..working_set.actions import find_actions, op_key, order
-from ..working_set.flags import OPTIONAL, ORDERED, PSEUDO, RUNNABLE
+from ..working_set.terms import OPTIONAL, ORDERED, PSEUDO, RUNNABLE
 
 if TYPE_CHECKING:
     from quorate.model.graph import Graph

@@ -13,7 +13,7 @@ from ..facts.failcounts import parse_score_integer
 from ..facts.unseen import Unseen, all_unseen
 from ..working_set import Node, WorkingSet
 from ..working_set.actions import find_actions, op_key
-from ..working_set.flags import OPTIONAL
+from ..working_set.terms import OPTIONAL
 
 AGAIN_S = 30  # after its last answer; where nobody misses it, at least three times as long as it took for that
 ASKED_AGAIN = "asked-again"  # meta attribute of such a probe, when it was planned: whatever is planned meanwhile does not wait for it

@@ -13,7 +13,9 @@ from quorate.model.values import INFINITY
 from ..constraints.colocations import with_this
 from ..working_set import Action, Kind, Node, Relation, Resource, Role, WorkingSet
 from ..working_set.actions import find_action, op_key, order, split_key
-from ..working_set.flags import (
+from ..working_set.methods import METHODS
+from ..working_set.parts import assigned_nodes, current_role, instances_of
+from ..working_set.terms import (
     ALWAYS_IN_GRAPH,
     ASYMMETRIC,
     FIRST_IMPLIES_SAME_NODE_THEN,
@@ -37,10 +39,7 @@ from ..working_set.flags import (
     UNMIGRATABLE_THEN_BLOCKS,
     UNRUNNABLE_FIRST_BLOCKS,
 )
-from ..working_set.methods import METHODS
-from ..working_set.parts import assigned_nodes, current_role, instances_of
-from .collectives import action_flags
-from .interleave import can_interleave, update_interleaved
+from .collectives import action_flags, can_interleave, update_interleaved
 
 FIRST_CHANGED, THEN_CHANGED = 1, 2
 _MANY = 40  # relations to one action from which on it is not looked at whole for every change

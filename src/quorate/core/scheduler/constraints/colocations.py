@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING
 from quorate.model.sentences import say
 from quorate.model.values import INFINITY, is_true, parse_score
 
-from ..facts.attributes import resolve
+from ..facts.options import resolve
 from ..facts.resource_options import parse_role
 from ..working_set import Colocation, Kind, Resource, Role, WorkingSet
-from ..working_set.flags import IF_REQUIRED_ON_SAME_NODE
 from ..working_set.parts import replica_with_container
+from ..working_set.terms import IF_REQUIRED_ON_SAME_NODE
 from .orders import order_tasks
 from .references import expand_reference, find_resource, set_resources
 

@@ -12,8 +12,8 @@ from quorate.model.values import INFINITY
 
 from ..working_set import Kind, Resource, WorkingSet
 from ..working_set.actions import split_key
-from ..working_set.flags import FIRST_IMPLIES_THEN, UNRUNNABLE_FIRST_BLOCKS
 from ..working_set.parts import is_colocated, is_ordered
+from ..working_set.terms import FIRST_IMPLIES_THEN, UNRUNNABLE_FIRST_BLOCKS
 
 OPTION = "two-nodes-without-defence"
 REFUSED, ACCEPTED = "refused", "accepted"

@@ -12,7 +12,7 @@ from quorate.model.sentences import say
 from quorate.model.values import INFINITY
 
 from ..working_set import WorkingSet
-from ..working_set.flags import FIRST_IMPLIES_THEN, UNRUNNABLE_FIRST_BLOCKS
+from ..working_set.terms import FIRST_IMPLIES_THEN, UNRUNNABLE_FIRST_BLOCKS
 
 _FORWARD = ("_start_0", "_promote_0")
 Edge = tuple[str, str, str]  # from, to, constraint

@@ -8,8 +8,8 @@ from ..facts.fencing import can_fence, fence_node
 from ..facts.operations import operation_settings
 from ..working_set import Action, Node, OperationSettings, QuorumPolicy, Requires, Resource, Role, WorkingSet
 from ..working_set.actions import made_already, op_key
-from ..working_set.flags import ON_DC, OPTIONAL, PSEUDO, RUNNABLE
 from ..working_set.parts import is_active_now
+from ..working_set.terms import ON_DC, OPTIONAL, PSEUDO, RUNNABLE
 
 
 def new_action(ws: WorkingSet, rsc: Resource, key: str, task: str, node: Node | None, optional: bool) -> Action:

@@ -9,10 +9,10 @@ import msgspec
 from quorate.model.sentences import say
 from quorate.model.values import is_true, parse_score
 
-from ..facts.attributes import resolve
+from ..facts.options import resolve
 from ..working_set import Action, Kind, Ordering, Resource, WorkingSet
 from ..working_set.actions import cluster_action, op_key, split_key
-from ..working_set.flags import (
+from ..working_set.terms import (
     ASYMMETRIC,
     FIRST_IMPLIES_THEN,
     MIN_RUNNABLE,

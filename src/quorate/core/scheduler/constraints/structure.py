@@ -7,7 +7,9 @@ from quorate.model.values import INFINITY
 from ..facts.fencing import fence_action
 from ..working_set import Action, Node, Requires, Resource, Role, WorkingSet
 from ..working_set.actions import cluster_action, op_key
-from ..working_set.flags import (
+from ..working_set.methods import METHODS
+from ..working_set.parts import guest_connection_in, is_colocated, is_ordered
+from ..working_set.terms import (
     FIRST_IMPLIES_SAME_NODE_THEN,
     FIRST_IMPLIES_THEN,
     FIRST_IMPLIES_THEN_GRAPHED,
@@ -25,8 +27,6 @@ from ..working_set.flags import (
     THEN_IMPLIES_FIRST_GRAPHED,
     UNRUNNABLE_FIRST_BLOCKS,
 )
-from ..working_set.methods import METHODS
-from ..working_set.parts import guest_connection_in, is_colocated, is_ordered
 from .colocations import add_colocation
 from .orders import add_ordering, order_starts, order_stops, order_tasks
 

@@ -7,8 +7,8 @@ from quorate.model.values import INFINITY, add_scores
 
 from ..working_set import Kind, MultipleActive, Node, OnFail, Requires, Resource, Role, WorkingSet
 from ..working_set.reasons import Cause, Reason
-from .connections import is_looked_for
 from .fencing import fence_node
+from .nodes import is_looked_for
 
 
 def set_next_role(rsc: Resource, role: Role, why: str) -> None:

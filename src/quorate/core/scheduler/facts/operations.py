@@ -20,7 +20,7 @@ from ..working_set import (
     Role,
     WorkingSet,
 )
-from .attributes import AttributeSets, sets_of
+from .options import AttributeSets, sets_of
 from .resource_options import parameters, parse_role
 
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ from quorate.model.time import parse_interval_ms
 from quorate.model.values import INFINITY, is_true, parse_score
 
 from ..working_set import Kind, MultipleActive, Node, QuorumPolicy, Requires, Resource, Role, WorkingSet
-from .attributes import AttributeSets, sets_of
+from .options import AttributeSets, sets_of
 
 META_RENAMED = {
     "master-max": "promoted-max",

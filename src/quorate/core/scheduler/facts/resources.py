@@ -12,8 +12,8 @@ from quorate.model.sentences import say
 from quorate.model.values import is_true, parse_score
 
 from ..working_set import CloneInfo, Kind, Resource, Role, WorkingSet
-from .attributes import resolve, sets_of
 from .operations import read_operation
+from .options import resolve, sets_of
 from .resource_options import decode, parse_role, read_meta
 
 KIND_OF_TAG = {

@@ -16,10 +16,9 @@ from quorate.model.values import boolean, is_true, parse_integer
 from ..working_set import Node, Role, WorkingSet
 from . import history
 from .activity import require_stop_of, set_next_role
-from .connections import is_looked_for, is_ours
 from .failcounts import parse_score_integer
 from .fencing import fence_node
-from .nodes import read_node_attributes
+from .nodes import is_looked_for, is_ours, read_node_attributes
 from .options import seconds
 
 if TYPE_CHECKING:

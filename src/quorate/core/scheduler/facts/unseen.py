@@ -2,7 +2,7 @@
 
 Where another node serves with it, this is no second instance: it is kept off the node and ended there (`actions/unseen`), and whatever runs
 has nothing to do with that. Otherwise it may be the only one, and its history is read like any other. If it cannot be ended, and the agent
-goes on failing, the node is fenced as soon as another one could serve with it (`placement/unseen`).
+goes on failing, the node is fenced as soon as another one could serve with it (`placement/criteria`).
 """
 
 from __future__ import annotations

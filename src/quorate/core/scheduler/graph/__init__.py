@@ -16,7 +16,8 @@ from ..facts.failcounts import strip_instance
 from ..facts.resource_options import parameters
 from ..working_set import Action, Kind, Node, Relation, Resource, WorkingSet
 from ..working_set.actions import notify_key, op_key
-from ..working_set.flags import (
+from ..working_set.parts import current_node
+from ..working_set.terms import (
     ADDED,
     ALWAYS_IN_GRAPH,
     GUEST_ALLOWED,
@@ -32,7 +33,6 @@ from ..working_set.flags import (
     UNLESS_FIRST_MIGRATES,
     UNMIGRATABLE_THEN_BLOCKS,
 )
-from ..working_set.parts import current_node
 from . import remote
 
 _CLUSTER_TASKS = frozenset(("stonith", "do_shutdown", "lrm_delete", "clear_failcount", "maintenance_nodes", "probe_complete"))

@@ -12,8 +12,8 @@ from quorate.model.values import INFINITY
 
 from ..constraints.colocations import with_this
 from ..working_set import Action, Kind, Resource, WorkingSet
-from ..working_set.flags import OPTIONAL, RUNNABLE
 from ..working_set.parts import is_active_now
+from ..working_set.terms import OPTIONAL, RUNNABLE
 
 Bans = tuple[tuple[str, str], ...]  # clone, node
 

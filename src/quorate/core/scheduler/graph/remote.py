@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from ..working_set import Action, Node, Resource, WorkingSet
 from ..working_set.actions import cluster_action
-from ..working_set.flags import PSEUDO, RUNNABLE
 from ..working_set.parts import current_node
+from ..working_set.terms import PSEUDO, RUNNABLE
 
 _BEFORE_MOVE = ("stop", "demote", "migrate_to", "migrate_from", "cancel")
 

@@ -8,8 +8,8 @@ from quorate.model.values import INFINITY, score_text
 
 from ..facts.activity import set_next_role
 from ..working_set import Colocation, Node, Resource, Role, WorkingSet
-from ..working_set.flags import OPTIONAL, RUNNABLE
 from ..working_set.methods import METHODS
+from ..working_set.terms import OPTIONAL, RUNNABLE
 from .colocations import node_available
 from .utilization import compare_capacity, consume_capacity, release_capacity
 

@@ -12,7 +12,7 @@ from ..working_set import BundleReplica, Colocation, Kind, Node, Resource, Role,
 from ..working_set.parts import containers_of, is_blocked, is_colocated, is_interleaved, replicas_of, sole_node
 from . import assignment
 from .colocations import add_dependent_scores, colocation_attribute
-from .fail_limits import threshold_reached
+from .criteria import threshold_reached
 from .instances import assign_instances, compare_instances, find_compatible_instance, keep_matching, place_all
 from .promotable import attract, elect, prefer_promising_nodes, weigh
 

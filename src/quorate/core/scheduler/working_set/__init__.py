@@ -19,9 +19,21 @@ from quorate.model.sentences import Said
 from quorate.model.values import INFINITY
 from quorate.model.words import in_words
 
-from .flags import OPTIONAL, PSEUDO, RUNNABLE
 from .reasons import Ledger, Reason
-from .terms import ROLE_TEXT, Discovery, Kind, MultipleActive, NodeKind, OnFail, QuorumPolicy, Requires, Role
+from .terms import (
+    OPTIONAL,
+    PSEUDO,
+    ROLE_TEXT,
+    RUNNABLE,
+    Discovery,
+    Kind,
+    MultipleActive,
+    NodeKind,
+    OnFail,
+    QuorumPolicy,
+    Requires,
+    Role,
+)
 
 if TYPE_CHECKING:
     from lxml import etree

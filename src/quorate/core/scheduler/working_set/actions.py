@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from . import Action, Node, Relation, Resource, WorkingSet
-from .flags import OPTIONAL, PSEUDO
+from .terms import OPTIONAL, PSEUDO
 
 
 def op_key(rsc_id: str, task: str, interval_ms: int = 0) -> str:

@@ -22,9 +22,9 @@ from __future__ import annotations
 import msgspec
 
 from quorate.core.membership.conclusion import conclude
+from quorate.core.membership.configuration import EngineConfiguration
 from quorate.core.membership.links import FailureDetector
 from quorate.core.membership.neighbourhood import Neighbourhood
-from quorate.core.messaging.configuration import EngineConfiguration
 from quorate.core.messaging.conversation import Conversation
 from quorate.core.messaging.outbox import Outbox
 from quorate.model.engine import wire

@@ -1,20 +1,6 @@
-"""Who has which lock: one request, one instant, one answer and the lock's new state. Pure.
+"""The lock service's decisions: `table` for leases with tokens, `plain` for the interface of small scripts. Pure.
 
-Decided here: when a lease is granted, extended, refused, released or taken over; which token a grant bears; what an older
-configuration may not do any more; what holds after a restart. Not decided here: who may ask (`outside.access`), how
-it gets to the disk before the answer leaves (`outside.service`).
-
-Rules:
-* A lease is out until its time has run from the instant of the decision; meanwhile only its owner may extend it. It is
-  never made shorter, whatever is asked for.
-* Who acquires gets a new token, higher than any before it, for any lock; an owner that acquires again, too: its release of the
-  former lease may still be on the way, and must not end this one.
-* (lineage, epoch) of a lock only grows; who comes with less is refused (`STALE`), before all else. None given is the least.
-* After a restart no stored instant means anything: every lease on the disk is taken for just granted, and nothing new is
-  granted until the longest of them has run out. Owners may renew meanwhile, and acquire again.
-* In doubt, which is while the disk may hold an old state, the recorded owner may have lost its lock since: it gets more time only
-  if it shows the token of the lease that it still has.
-* Time does not go back: an earlier instant than one seen counts as that one.
+The service itself (sockets, disk, clients' tokens) is `quorate.third_party.lock_service`.
 """
 
 from __future__ import annotations
@@ -25,6 +11,21 @@ from collections.abc import Iterable
 import msgspec
 
 from quorate.model.arbiters import Operation
+
+# ---- table -----------------------------------------------------------------------------------------------------------
+# Who has which lock: one request, one instant, one answer and the lock's new state. Pure.
+# Decided here: when a lease is granted, extended, refused, released or taken over; which token a grant bears; what an older configuration
+# may not do any more; what holds after a restart. Not decided here: who may ask (`outside.access`), how it gets to the disk before the
+# answer leaves (`outside.service`).
+# Rules: * A lease is out until its time has run from the instant of the decision; meanwhile only its owner may extend it. It is   never
+# made shorter, whatever is asked for. * Who acquires gets a new token, higher than any before it, for any lock; an owner that acquires
+# again, too: its release of the   former lease may still be on the way, and must not end this one. * (lineage, epoch) of a lock only
+# grows; who comes with less is refused (`STALE`), before all else. None given is the least. * After a restart no stored instant means
+# anything: every lease on the disk is taken for just granted, and nothing new is   granted until the longest of them has run out. Owners
+# may renew meanwhile, and acquire again. * In doubt, which is while the disk may hold an old state, the recorded owner may have lost its
+# lock since: it gets more time only   if it shows the token of the lease that it still has. * Time does not go back: an earlier instant
+# than one seen counts as that one.
+
 
 NS_PER_MS = 1_000_000
 LOCKS_MAX_DEFAULT = 1_000
@@ -243,3 +244,60 @@ class LockTable:
 
     def __len__(self) -> int:
         return len(self._locks)
+
+
+# ---- plain -----------------------------------------------------------------------------------------------------------
+# The plain interface's decisions: `/lock`, `/unlock`, `/updatelock` with the fixed answers that small scripts expect. Pure.
+# It has locks of its own (another table), whose owner is a client's address or configured name and whose lease has one length for all.
+# Differences to `table`: there is no token to show, so its owner may also update a lease that has run out, as long as nobody else has
+# taken it, and gets nothing while what is recorded is in doubt; and the taker of a lease that ran out is told so. It never arbitrates for
+# a cluster: there is no epoch by which an old side could be refused.
+
+
+LEASE_MS_DEFAULT = 8_000
+
+
+class Wish(enum.Enum):
+    LOCK = "lock"
+    UNLOCK = "unlock"
+    UPDATE = "updatelock"
+
+
+class Word(msgspec.Struct, frozen=True, kw_only=True):
+    """What the script gets: HTTP status and text."""
+
+    status: int
+    text: str
+
+
+OK = Word(status=200, text="ok")
+UPDATED = Word(status=200, text="ok,update")
+GRABBED = Word(status=200, text="ok,grab lock")
+UNLOCKED = Word(status=200, text="ok,unlock")
+HELD_BY_OTHER = Word(status=403, text="lock is hold by other")
+NOT_HELD = Word(status=403, text="lock is not held")
+NO_ROOM = Word(status=503, text="no room for another lock")
+
+
+def decide_plain(lock: Lock, wish: Wish, client: str, lease_ms: int, at: Moment) -> tuple[Word, Lock]:
+    """The word and the lock's new state (the same object when nothing changed)."""
+    is_recorded = lock.lease_ms > 0  # not released
+    is_mine = is_recorded and lock.owner == client
+    ask = Request(lock=lock.name, operation=Operation.ACQUIRE, owner=client, ttl_ms=lease_ms)
+    if wish is Wish.UNLOCK:
+        if is_mine:
+            return UNLOCKED, msgspec.structs.replace(lock, lease_ms=0, expires_at=0)
+        return (HELD_BY_OTHER, lock) if is_recorded else (UNLOCKED, lock)
+    if is_mine and not at.is_in_doubt:
+        return UPDATED, granted(lock, ask, at, anew=False)
+    if wish is Wish.UPDATE:
+        return (HELD_BY_OTHER if is_recorded else NOT_HELD), lock
+    if lock.is_out(at.now) or at.now < at.settled_at:
+        return HELD_BY_OTHER, lock
+    return (GRABBED if is_recorded else OK), granted(lock, ask, at, anew=True)
+
+
+def handle(table: LockTable, name: str, wish: Wish, client: str, lease_ms: int, now: int) -> Word:
+    """One request on a table."""
+    word, lock = decide_plain(table.lock(name), wish, client, lease_ms, table.moment(now))
+    return word if table.put(lock) else NO_ROOM

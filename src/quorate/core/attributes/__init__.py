@@ -1,1 +1,0 @@
-"""Transient node attributes: dampening before they enter the log."""

@@ -1,0 +1,378 @@
+"""What a slow operation waits for, in one sentence, by the facts that its node has collected. Where no rule fits, there is no sentence."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+import msgspec
+
+from quorate.model.agents.waits import Look, Named, Process, Socket
+from quorate.model.cib import Cib
+from quorate.model.cib.nvpairs import ordered_sets, pair_value
+from quorate.model.sentences import Field, Said, Sentence, say
+
+# ---- cause -----------------------------------------------------------------------------------------------------------
+# A cause: the sentence, with what is needed to compare it with others and to judge a service by it.
+
+
+def who(name: str, pid: int) -> Sentence:
+    return say("slowness.process", name=name, pid=pid)
+
+
+class Cause(msgspec.Struct, frozen=True):
+    """The reason why a process waits. `code` is that of what is at the end of the chain. `subject` is the same for all that wait for the
+    same thing."""
+
+    code: str
+    subject: tuple[str, ...]
+    said: Sentence
+
+    @classmethod
+    def of(cls, code: str, process: Process, subject: str = "", /, **fields: Field) -> Cause:
+        """Make the cause with this code for a process. `subject` is what is waited for, or "" if it is about the process alone."""
+        said = say(f"slowness.{code}", process=who(process.name, process.pid), **fields)
+        return cls(code, (code, subject or str(process.pid)), said)
+
+    def behind(self, other: Cause | None) -> Cause:
+        """The other one waits, and this is why."""
+        return self if other is None else Cause(self.code, self.subject, say("slowness.behind", what=other.said, why=self.said))
+
+    def and_full(self, places: tuple[str, ...]) -> Cause:
+        """Two facts. Whether one is the cause of the other is not known."""
+        return Cause("full", ("full", *places), say("slowness.and-full", what=self.said, places=", ".join(places)))
+
+
+# ---- slowness --------------------------------------------------------------------------------------------------------
+
+
+# ---- storage ---------------------------------------------------------------------------------------------------------
+# Who waits for a disk, a file system or memory: by the file of its system call, and the functions of the kernel in which it stands.
+# Names of functions change with the kernel. So they only choose between sentences, or forbid one; none is made without a file, a device
+# or a mount that the kernel names, but for memory.
+
+
+_OWN_LIMIT = ("mem_cgroup_oom_synchronize", "mem_cgroup_handle_over_high", "__mem_cgroup_handle_over_high", "try_to_free_mem_cgroup_pages")
+_NO_MEMORY = ("throttle_direct_reclaim", "try_to_free_pages", "__alloc_pages_direct_compact", "oom_killer_disable")
+_SWAPPED = ("do_swap_page", "swap_readpage", "swap_read_folio")
+_READ_WHILE_RUNNING = ("filemap_fault", "__do_fault")
+# a lock in the kernel: not the disk itself
+_HELD_BY_OTHERS = ("rwsem_", "__mutex_lock", "mutex_lock", "percpu_rwsem_wait", "__percpu_down_read")
+_NO_WRITES = ("percpu_rwsem_wait", "__percpu_down_read")  # of a file system, while it is frozen
+_NETWORK = ("nfs", "nfs4", "cifs", "smb3", "ceph", "glusterfs", "lustre", "ocfs2", "gfs2", "9p")
+_FOR_FILES = ("fuse_", "request_wait_answer")
+_FILLING = ("wait_for_partner", "fifo_open")
+
+
+def _storage_cause(process: Process, look: Look) -> Cause | None:
+    """What a process in state D waits for, or None if no rule fits."""
+    if _stands_in(process, *_OWN_LIMIT):
+        return Cause.of("no-memory-in-group", process, "memory")
+    if _stands_in(process, *_SWAPPED):
+        return Cause.of("swapped", process, "memory")
+    if _stands_in(process, *_NO_MEMORY):
+        return Cause.of("no-memory", process, "memory")
+    if process.call in ("mount", "umount2"):
+        return _mounting(process)
+    if process.call == "sync":
+        return Cause.of("sync", process, "sync")
+    if process.place is None:
+        return Cause.of("page", process) if not process.call and _stands_in(process, *_READ_WHILE_RUNNING) else None
+    return _of_file_system(process) or _of_device(process, look)
+
+
+def asleep(process: Process) -> Cause | None:
+    """What file or file system a process in state S waits for, or None. Some file systems let it sleep in that state."""
+    if process.call in ("mount", "umount2"):
+        return _mounting(process)
+    if not process.file.startswith("/"):
+        return None
+    if _stands_in(process, *_FILLING):
+        return Cause.of("fifo", process, process.file, file=process.file)
+    if found := _of_file_system(process):
+        return found
+    is_terminal = process.file.startswith(("/dev/tty", "/dev/pts/", "/dev/console"))
+    return Cause.of("input", process, process.file, file=process.file) if is_terminal and process.call == "read" else None
+
+
+def _mounting(process: Process) -> Cause | None:
+    code = "mounts" if process.call == "mount" else "unmounts"
+    return Cause.of(code, process, process.file, file=process.file) if process.file else None
+
+
+def _of_file_system(process: Process) -> Cause | None:
+    place = process.place
+    if place is None:
+        return None
+    if place.type.startswith("fuse") and place.type != "fuseblk" or place.type in _NETWORK:
+        is_there = place.type in _NETWORK or _stands_in(process, *_FOR_FILES)
+        code = "server-of-files" if place.type in _NETWORK else "file-system"
+        return Cause.of(code, process, place.point, point=place.point, source=place.source, type=place.type) if is_there else None
+    if _stands_in(process, *_NO_WRITES) and (place.device or place.source.startswith("/dev/")):
+        return Cause.of("file-system-frozen", process, place.point, point=place.point)
+    return None
+
+
+def _of_device(process: Process, look: Look) -> Cause | None:
+    assert process.place is not None
+    device = look.devices.get(process.place.device)
+    if device is None or _stands_in(process, "fuse_", "nfs", "rpc_"):  # the path led elsewhere
+        return None
+    about = {"device": device.name, "file": process.file}
+    if device.is_suspended:
+        return Cause.of("disk-suspended", process, device.name, **about)
+    if not device.completed:
+        return Cause.of("disk-silent", process, device.name, time=f"{look.window_ms / 1000:.1f}s", **about)
+    return None if _stands_in(process, *_HELD_BY_OTHERS) else Cause.of("disk", process, device.name, **about)
+
+
+def _stands_in(process: Process, *names: str) -> bool:
+    return any(function.startswith(names) for function in process.functions)
+
+
+# ---- slowness --------------------------------------------------------------------------------------------------------
+
+
+# ---- network ---------------------------------------------------------------------------------------------------------
+# Who waits for another program: on another machine, or on this one.
+# That a peer is dead is never said: it is silent, or does not answer. Where a process waits for several peers, nothing is said.
+
+
+_SENDS = ("write", "writev", "sendto", "sendmsg", "sendfile")
+_NAMES = (":53", ":853")
+
+
+def alone(process: Process) -> Cause | None:
+    """What has no process of this machine at its other end."""
+    sockets = conversations(process)
+    return None if any(each.ends for each in sockets) else _network_cause(process, ())
+
+
+def _network_cause(process: Process, servers: Sequence[Process]) -> Cause | None:
+    """The peer that a process waits for, as a cause, or None. `servers` are the processes of this machine at the other end."""
+    sockets = conversations(process)
+    if any(each.state == "listening" for each in process.sockets):
+        return None  # it waits for its clients
+    asked = [each for each in sockets if each.kind in ("udp", "tcp") and each.peer.endswith(_NAMES)]
+    if asked and len(asked) == len(sockets):
+        peers = _peers(asked)
+        return Cause.of("name-server", process, peers, peer=peers)
+    calling = [each for each in sockets if each.state == "connecting" and each.peer]
+    if calling:
+        peers = _peers(calling)
+        return Cause.of("no-connection", process, peers, peer=peers) if len(calling) == len(sockets) else None
+    if len({(each.kind, each.peer) for each in sockets}) != 1:
+        return None
+    return _of_open(process, sockets[0], servers)
+
+
+def _of_open(process: Process, socket: Socket, servers: Sequence[Process]) -> Cause | None:
+    if socket.state == "closing":
+        return None
+    if socket.kind in ("icmp", "raw"):
+        return Cause.of("echo", process, socket.peer)
+    if servers or socket.peer:
+        peer: Said = who(servers[0].name, servers[0].pid) if len(servers) == 1 else socket.peer
+        if not peer:
+            return None
+        if socket.kind == "tcp" and socket.unsent and socket.repeats:
+            return Cause.of("not-confirmed", process, socket.peer, peer=peer)
+        code = "takes-nothing" if process.call in _SENDS else "no-answer"
+        return Cause.of(code, process, socket.peer, peer=peer)
+    return None
+
+
+def conversations(process: Process) -> list[Socket]:
+    """The sockets by which a process talks to others, without those that a program has with itself."""
+    others = [each for each in process.sockets if each.kind != "other" and each.state != "listening" and each.ends != (process.pid,)]
+    return [each for each in others if each.kind != "unix" or each.peer or each.ends]
+
+
+def _peers(sockets: Sequence[Socket]) -> str:
+    return ", ".join(dict.fromkeys(each.peer for each in sockets))
+
+
+# ---- slowness --------------------------------------------------------------------------------------------------------
+
+
+# ---- alive -----------------------------------------------------------------------------------------------------------
+# Whether a service is only slow: its clients have answers, and what its monitor waited for is no fault of the service.
+# A disk that has stopped is one, though the service may go on answering from its memory: another node can serve, this one cannot.
+
+
+ANSWERED_MS = 5_000  # not longer ago
+OPTION, TELL = "on-slow", "tell"
+_SLOW = frozenset(
+    {"no-processor", "busy", "no-memory", "no-memory-in-group", "swapped", "disk", "page", "sync", "lock", "database-lock", "name-server"}
+)
+_STOPPED_STORAGE = frozenset({"disk-silent", "disk-suspended", "file-system-frozen", "file-system", "server-of-files"})
+
+
+def is_alive(look: Look, found: Cause) -> bool:
+    if found.code not in _SLOW or not 0 <= look.answered_ms <= ANSWERED_MS:
+        return False
+    waiting = [_storage_cause(each, look) for each in look.processes if each.states.strip("-") and set(each.states) <= {"D", "-"}]
+    return not any(each is not None and each.code in _STOPPED_STORAGE for each in waiting)
+
+
+def only_tells(cib: Cib, resource: str) -> bool:
+    """Whether a resource has `on-slow=tell`: by its own configuration, its template, what it is in, or the defaults of all."""
+    primitive = found if (found := cib.configured(resource)) is not None else cib.configured(resource.rpartition(":")[0])
+    if primitive is None:
+        return False
+    around = [each for each in primitive.iterancestors() if each.tag in ("group", "clone", "master", "bundle")]
+    for holder in (primitive, cib.find_id(primitive.get("template", "")), *around, cib.section("rsc_defaults")):
+        value = pair_value(ordered_sets(holder, "meta_attributes"), OPTION) if holder is not None else None
+        if value is not None:
+            return value == TELL
+    return False
+
+
+# ---- slowness --------------------------------------------------------------------------------------------------------
+
+
+# ---- judging ---------------------------------------------------------------------------------------------------------
+# Follows an operation's processes from the first to the one whose wait explains the others, and finds what that one waits for.
+# A shell waits for its child, a reader for who writes into its pipe, a client for its server: these are followed. The last one is judged
+# by `storage`, `network` and the rules here. Decided here: only what lasted for the whole look counts, and where the processes wait for
+# different things, nothing is said. Source: `man 5 proc`, and trials of each cause.
+
+
+BUSY = 70  # percent of the time on a processor
+_FOLLOWED_MAX = 50  # one after the other; each process is judged once, however many wait for it
+_WAITS = ("wait4", "waitid", "rt_sigsuspend", "rt_sigtimedwait", "pause")
+_BIRTHS = ("vfork", "clone", "clone3")  # a parent waits in there until its child has begun its program
+
+
+def cause(look: Look) -> Cause | None:
+    return _Judge(look).operation()
+
+
+class _Judge:
+    def __init__(self, look: Look) -> None:
+        self._look = look
+        self._known = {each.pid: each for each in look.processes}
+        self._judged: dict[int, Cause | None] = {}
+
+    def operation(self) -> Cause | None:
+        first = self._known.get(self._look.first)
+        if first is None:
+            return None
+        found = self._follow(first, 0) or self._work()
+        if found is None or found.code in ("sleeps", "repeats"):  # then it waits for the service, which may wait for something itself
+            of_service = self._service()
+            if found is None or of_service is not None and of_service.subject != found.subject:
+                return found if of_service is None else of_service.behind(found)
+            if self._look.full:
+                return found.and_full(self._look.full)
+        return found
+
+    def _service(self) -> Cause | None:
+        own = [found for each in self._look.processes if each.part == "service" and (found := self._alone(each)) is not None]
+        return _only([each for each in own if each.code != "sleeps"])
+
+    # ---- one process after the other -------------------------------------------------------------------------------------
+
+    def _follow(self, process: Process, depth: int) -> Cause | None:
+        if process.pid not in self._judged and depth <= _FOLLOWED_MAX:
+            self._judged[process.pid] = None  # for those that wait for each other in a circle
+            self._judged[process.pid] = self._alone(process) or self._behind(process, depth + 1)
+        return self._judged.get(process.pid)
+
+    def _behind(self, process: Process, depth: int) -> Cause | None:
+        """What it waits for is another process."""
+        if process.sockets:
+            return self._served(process, depth)
+        awaited = list(self._awaited(process))
+        causes = [cause for each in awaited if (cause := self._follow(each, depth)) is not None]
+        if any(each.code == "sleeps" for each in causes) and any(self._is_riddle(each, depth) for each in awaited):
+            return None  # the one that sleeps may only watch over the time of the other
+        return _only(causes) if causes or len(awaited) != 1 else _idle(process, awaited[0])
+
+    def _is_riddle(self, process: Process, depth: int) -> bool:
+        """Nobody knows what it waits for, and it is no server that the agent has started."""
+        is_server = process.part == "service" or any(each.state == "listening" for each in process.sockets)
+        return not is_server and self._follow(process, depth) is None
+
+    def _alone(self, process: Process) -> Cause | None:
+        """What can be said of it without the others."""
+        states = set(process.states)
+        if "-" in states:
+            return None
+        if states == {"T"}:
+            return Cause.of("stopped", process, "signal")
+        if states == {"t"} and process.tracer is not None:
+            return Cause.of("traced", process, tracer=_named(process.tracer))
+        if process.is_frozen and states <= {"S", "D"}:
+            return Cause.of("frozen", process, "group")
+        if process.call in _BIRTHS:
+            return None
+        if process.states.count("D") >= len(process.states) - 1:
+            return _storage_cause(process, self._look)
+        if not process.states.endswith("S") or process.states.count("S") < len(process.states) - 1:  # a client wakes up now and then
+            return None
+        if process.has_waiting_title:
+            return Cause.of("database-lock", process)
+        if process.is_lock:
+            holders = tuple(_named(each) for each in process.holders)
+            return Cause.of("lock" if holders else "lock-of-unknown", process, process.file, file=process.file, holders=holders)
+        if process.sleeps_s >= self._look.window_ms / 1000:
+            return Cause.of("sleeps", process, time=f"{process.sleeps_s:g}s")
+        return asleep(process) or alone(process)
+
+    def _awaited(self, process: Process) -> Iterator[Process]:
+        if process.ends:
+            yield from (self._known[each] for each in process.ends if each in self._known)
+        elif process.call in (*_WAITS, *_BIRTHS):
+            yield from (each for each in self._look.processes if each.parent == process.pid and "-" not in each.states)
+
+    def _served(self, process: Process, depth: int) -> Cause | None:
+        """The cause if a process waits to be served by another process of this machine, or by another machine."""
+        servers = [self._known[end] for socket in conversations(process) for end in socket.ends if end in self._known]
+        behind = _only([found for each in servers if (found := self._follow(each, depth)) is not None])
+        answer = _network_cause(process, servers)
+        return answer if behind is None or answer is None else behind.behind(answer)
+
+    # ---- all of them together --------------------------------------------------------------------------------------------
+
+    def _work(self) -> Cause | None:
+        """The cause for an agent that starts one program after the other: none of them lasts for the whole look."""
+        first = self._known[self._look.first]
+        moments = len(first.states)  # of one that was found at the end of a socket first, not all moments are known
+        own = [each for each in self._look.processes if each.part == "operation" and len(each.states) == moments]
+        window = max(1, self._look.window_ms)
+        ran, waited = sum(each.ran_ms for each in own), sum(each.waited_ms for each in own)
+        if all(any(each.states[number] == "R" for each in own) for number in range(moments)):
+            percent = min(100, round(100 * ran / window))
+            return Cause.of("busy" if percent >= BUSY or percent >= waited * 100 / window else "no-processor", first, "", percent=percent)
+        disks = [each for each in own if "D" in each.states and each.place is not None]
+        if sum(any(each.states[number] == "D" for each in disks) for number in range(moments)) >= moments - 1:
+            return _only([found for each in disks if (found := _storage_cause(each, self._look)) is not None])
+        pauses = [each for each in own if 0 < each.sleeps_s < window / 1000 or each.sleeps_s and "-" in each.states]
+        if 2 * sum(any(each.states[number] == "S" for each in pauses) for number in range(moments)) >= moments:
+            who_tries = pauses[0] if "-" not in pauses[0].states else self._known.get(pauses[0].parent, first)
+            return Cause.of("repeats", who_tries, time=f"{min(each.sleeps_s for each in pauses):g}s")
+        return None
+
+
+def _only(found: list[Cause]) -> Cause | None:
+    """The first, if all say the same."""
+    return found[0] if len({each.subject for each in found}) == 1 else None
+
+
+def _idle(process: Process, awaited: Process) -> Cause | None:
+    """The cause for a process that waits for another, which itself waits for work."""
+    if awaited.states.strip("S"):
+        return None
+    if process.call not in _WAITS and process.ends:
+        return Cause.of("output", process, str(awaited.pid), of=who(awaited.name, awaited.pid))
+    return Cause.of("serves", awaited) if any(each.state == "listening" for each in awaited.sockets) else None
+
+
+def _named(process: Named) -> Said:
+    return who(process.name, process.pid) if process.name else say("slowness.nameless", pid=process.pid)
+
+
+# ---- slowness --------------------------------------------------------------------------------------------------------
+
+
+__all__ = ["Cause", "cause", "is_alive", "only_tells"]
