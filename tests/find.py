@@ -50,7 +50,7 @@ def nearest(path: str) -> list[str]:
 
 
 def importers(files: set[str]) -> set[str]:
-    """What tests share is no step of its own: a test that drives the controller through its bench is as near as the bench."""
+    """What tests share is no step of its own: a test that drives the controller through its rig is as near as the rig."""
     found: set[str] = set()
     while files:
         fresh = {user for file in files for user in users().get(file, ())} - found

@@ -16,7 +16,7 @@ from quorate.host.alerts.runner import timestamp
 from quorate.model import alerts
 from quorate.model.alerts import answers
 from tests.examples import at_least
-from tests.unit.alerts.node import Node, restarted
+from tests.unit.alerts.rig import AlertsRig, restarted
 
 TWO = '<alert id="a" path="/x"><recipient id="r1" value="1"/></alert><alert id="b" path="/x"><recipient id="r2" value="2"/></alert>'
 STEPS = st.lists(
@@ -37,7 +37,7 @@ STEPS = st.lists(
 @given(STEPS)
 def test_every_event_is_told_to_everybody_in_order_over_any_restarts(steps: list[tuple[str, object]]) -> None:
     """A kill loses what runs and what is in memory; a cut (`cut`) loses also the last records, which a boot may."""
-    node = Node(TWO)
+    node = AlertsRig(TWO)
     done: list[tuple[str, int]] = []
     for number, (step, what) in enumerate(steps):
         if step == "result":
@@ -47,7 +47,7 @@ def test_every_event_is_told_to_everybody_in_order_over_any_restarts(steps: list
         elif step == "view":
             node.view(*what)  # type: ignore[misc]
         elif step == "wait":
-            node.wait(int(str(what)))
+            node.wait(seconds=int(str(what)))
         elif step == "end" and node.running:
             call = node.end(int(str(what)))
             if what != 75:
@@ -62,7 +62,7 @@ def test_every_event_is_told_to_everybody_in_order_over_any_restarts(steps: list
             call = node.end(0)
             done.append((call.recipient.id, call.event.sequence))
         else:
-            node.wait(61)
+            node.wait(seconds=61)
     total = max((sequence for _, sequence in done), default=0)
     for recipient in ("r1", "r2"):
         told = [sequence for each, sequence in done if each == recipient]
@@ -73,7 +73,7 @@ def test_every_event_is_told_to_everybody_in_order_over_any_restarts(steps: list
 
 @given(st.lists(st.tuples(st.sampled_from(["a", "b", "c"]), st.sampled_from(["x", "y", ""])), max_size=30))
 def test_what_was_told_of_each_subject_is_known_after_a_restart(tells: list[tuple[str, str]]) -> None:
-    node = Node(TWO)
+    node = AlertsRig(TWO)
     for subject, state in tells:
         node.alerts._tell(subject, state)
         node.take(node.alerts._end())

@@ -5,9 +5,9 @@ from __future__ import annotations
 from tests import find
 
 
-def test_tests_that_use_a_file_through_their_bench_are_its_tests() -> None:
+def test_tests_that_use_a_file_through_their_rig_are_its_tests() -> None:
     found = find.tests_of("src/quorate/core/controller/machine.py")
-    assert "tests/unit/controller/test_controller.py" in found  # through bench.py
+    assert "tests/unit/controller/test_controller.py" in found  # through rig.py
     assert "tests/unit/manager/test_options.py" in found  # imports it
 
 

@@ -11,11 +11,11 @@ from quorate.model.fencing.advice import fencing_findings
 from quorate.model.fencing.devices import read_devices
 from quorate.model.messages import protocol
 from quorate.model.node_names import ByNodeName, as_known
+from tests.build import device, primitive
 from tests.build import live_cib as scheduled
-from tests.build import primitive
-from tests.unit.controller.bench import cib_with, device
-from tests.unit.fencing.test_fencer import bench_with, lost, results, want
-from tests.unit.manager.test_requests import Alone
+from tests.unit.controller.rig import cib_with
+from tests.unit.fencing.test_fencer import lost, results, rig_with, want
+from tests.unit.manager.rig import ManagerRig
 from tests.unit.scheduler.test_schedule import actions
 
 
@@ -29,23 +29,23 @@ def test_each_name_is_found_in_whatever_letters() -> None:
 
 
 def test_a_device_fences_the_node_that_it_lists_in_capitals() -> None:
-    bench = bench_with(device("f", pcmk_host_list="N1 N2 N3", pcmk_delay_base="N3:3s"))
-    assert fencing_findings(bench.state.cib, 0) == []
-    lost(bench)
-    want(bench)
-    assert bench.agents() == []
-    bench.wait(3_100)
-    assert [agent.parameters["port"] for agent in bench.agents()] == ["N3"]
-    bench.agent_exits(rc=0)
-    assert results(bench)[0].confirmed
+    rig = rig_with(device("f", pcmk_host_list="N1 N2 N3", pcmk_delay_base="N3:3s"))
+    assert fencing_findings(rig.state.cib, 0) == []
+    lost(rig)
+    want(rig)
+    assert rig.agents() == []
+    rig.wait(3_100)
+    assert [agent.parameters["port"] for agent in rig.agents()] == ["N3"]
+    rig.agent_exits(rc=0)
+    assert results(rig)[0].confirmed
 
 
 def test_a_hypervisor_has_its_own_letters() -> None:
-    bench = bench_with(device("f"))
-    lost(bench)
-    want(bench)
-    bench.agent_exits(rc=0, output="N2,\nN3,\n")
-    assert [agent.action for agent in bench.agents()] == ["list", "reboot"]
+    rig = rig_with(device("f"))
+    lost(rig)
+    want(rig)
+    rig.agent_exits(rc=0, output="N2,\nN3,\n")
+    assert [agent.action for agent in rig.agents()] == ["list", "reboot"]
     assert "node1" in parse_hosts("Node1,\nNode2,\n")
 
 
@@ -58,7 +58,7 @@ def test_bans_mean_the_node() -> None:
 
 
 def test_who_asks_in_capitals_means_the_node() -> None:
-    node = Alone("n1", "n2")
+    node = ManagerRig("n1", "n2")
     node.form(2)
     assert node.ask(protocol.AttributeSet(serial=1, request="a", name="rack", value="7", node="N1")).rc == 0
     assert status.get_attribute(node.manager.state.cib, "n1", "rack") == "7"

@@ -20,12 +20,12 @@ from quorate.model import entries
 from quorate.model.graph import Action, Synapse
 from quorate.model.ids import MILLISECOND
 from quorate.model.messages import protocol
-from tests.unit.controller.bench import (
+from tests.build import device
+from tests.unit.controller.rig import (
     RIGHTS,
-    Bench,
+    ControllerRig,
     change,
     cib_with,
-    device,
     event,
     fencing,
     operation,
@@ -43,30 +43,30 @@ ACTION = re.compile(
 
 
 class Script:
-    """Runs the events of one script on a bench."""
+    """Runs the events of one script on a rig."""
 
     def __init__(self) -> None:
         self.resources = ""
         self.topology = ""
         self.options: dict[str, str] = {}
         self.node = "n1"
-        self.bench: Bench | None = None
+        self.rig: ControllerRig | None = None
 
     def run(self, line: str) -> list[str]:
         name, *words = shlex.split(line)
-        if self.bench is None and name in ("device", "option", "level", "node"):
+        if self.rig is None and name in ("device", "option", "level", "node"):
             self._prepare(name, words)
             return []
-        if self.bench is None:
+        if self.rig is None:
             cib = cib_with(self.options, self.resources, self.topology)
-            self.bench = Bench(cib, node=self.node)
-            self.bench.dc = "n1"
-        bench = self.bench
-        effects, logged = len(bench.effects), len(bench.logged)
-        bench.trace = []
-        getattr(self, f"do_{name}")(bench, words)
+            self.rig = ControllerRig(cib, node=self.node)
+            self.rig.dc = "n1"
+        rig = self.rig
+        effects, logged = len(rig.effects), len(rig.logged)
+        rig.trace = []
+        getattr(self, f"do_{name}")(rig, words)
         del effects, logged
-        return [text for item in bench.trace if (text := render(item, bench))]
+        return [text for item in rig.trace if (text := render(item, rig))]
 
     def _prepare(self, name: str, words: list[str]) -> None:
         pairs = dict(word.split("=", 1) for word in words if "=" in word)
@@ -83,41 +83,41 @@ class Script:
 
     # ---- events -----------------------------------------------------------------------------------------------------
 
-    def do_presence(self, bench: Bench, words: list[str]) -> None:
-        bench.presence(**dict(word.split("=") for word in words))
-        bench.situation()
+    def do_presence(self, rig: ControllerRig, words: list[str]) -> None:
+        rig.presence(**dict(word.split("=") for word in words))
+        rig.situation()
 
-    def do_dc(self, bench: Bench, words: list[str]) -> None:
-        bench.dc = words[0]
-        bench.situation()
+    def do_dc(self, rig: ControllerRig, words: list[str]) -> None:
+        rig.dc = words[0]
+        rig.situation()
 
-    def do_rights(self, bench: Bench, words: list[str]) -> None:
+    def do_rights(self, rig: ControllerRig, words: list[str]) -> None:
         flags = {right: right in words for right in ("keep", "fence", "write", "take_over", "quorate")}
         policy = next((word.removeprefix("policy=") for word in words if word.startswith("policy=")), "stop")
-        bench.rights = msgspec.structs.replace(RIGHTS, policy=policy, **flags)
-        bench.situation()
+        rig.rights = msgspec.structs.replace(RIGHTS, policy=policy, **flags)
+        rig.situation()
 
-    def do_unsynced(self, bench: Bench, words: list[str]) -> None:
-        bench.synced = False
-        bench.situation()
+    def do_unsynced(self, rig: ControllerRig, words: list[str]) -> None:
+        rig.synced = False
+        rig.situation()
 
-    def do_synced(self, bench: Bench, words: list[str]) -> None:
-        bench.synced = True
-        bench.situation()
+    def do_synced(self, rig: ControllerRig, words: list[str]) -> None:
+        rig.synced = True
+        rig.situation()
 
-    def do_boot(self, bench: Bench, words: list[str]) -> None:
-        bench.state.nodes[words[0]].boot_id = words[1]
-        bench.presence(**{words[0]: "online"})
-        bench.situation()
+    def do_boot(self, rig: ControllerRig, words: list[str]) -> None:
+        rig.state.nodes[words[0]].boot_id = words[1]
+        rig.presence(**{words[0]: "online"})
+        rig.situation()
 
-    def do_graph(self, bench: Bench, words: list[str]) -> None:
+    def do_graph(self, rig: ControllerRig, words: list[str]) -> None:
         options = {key: int(value) for key, value in (word.split("=") for word in words)}
-        bench.schedule(*self.synapses, **options)
+        rig.schedule(*self.synapses, **options)
         self.synapses: tuple[Synapse, ...] = ()
 
     synapses: tuple[Synapse, ...] = ()
 
-    def do_action(self, bench: Bench, words: list[str]) -> None:
+    def do_action(self, rig: ControllerRig, words: list[str]) -> None:
         match = ACTION.match(" ".join(words))
         assert match is not None, words
         number, what, rest = int(match["id"]), match["what"], match["rest"].split()
@@ -134,35 +134,35 @@ class Script:
             again = "again" in names
             made = operation(number, what, *(name for name in names if name != "again"), int(match["interval"] or 0), **attributes)
             if again:  # as the scheduler marks what it has seen under way
-                made = bench.again(made)
+                made = rig.again(made)
         after = [int(each) for each in (match["after"] or "").split(",") if each]
         self.synapses = (*self.synapses, synapse(made, *after, priority=int(match["priority"] or 0)))
 
-    def do_result(self, bench: Bench, words: list[str]) -> None:
+    def do_result(self, rig: ControllerRig, words: list[str]) -> None:
         resource, what, *rest = words
         facts = {key: int(value) for key, value in (word.split("=") for word in rest if "=" in word)}
         nodes = [word for word in rest if "=" not in word]
-        asked = [r for r in bench.requests() if (r.resource, r.operation) == (resource, what)]
+        asked = [r for r in rig.requests() if (r.resource, r.operation) == (resource, what)]
         request = [r for r in asked if not nodes or r.node in nodes][-1]
-        bench.foreign(result_of(request, facts.get("rc", 0), facts.get("status", 0)))
+        rig.foreign(result_of(request, facts.get("rc", 0), facts.get("status", 0)))
 
-    def do_agent(self, bench: Bench, words: list[str]) -> None:
+    def do_agent(self, rig: ControllerRig, words: list[str]) -> None:
         pairs = dict(word.split("=", 1) for word in words)
         rc = int(pairs.pop("rc", "0"))
         timed_out = pairs.pop("timed_out", "") == "yes"
         output = pairs.pop("output", "").replace("|", "\n")
-        bench.agent_exits(rc=rc, timed_out=timed_out, output=output, **pairs)
+        rig.agent_exits(rc=rc, timed_out=timed_out, output=output, **pairs)
 
-    def do_wait(self, bench: Bench, words: list[str]) -> None:
-        bench.wait(int(words[0]))
+    def do_wait(self, rig: ControllerRig, words: list[str]) -> None:
+        rig.wait(int(words[0]))
 
-    def do_change(self, bench: Bench, words: list[str]) -> None:
-        bench.foreign(change())
+    def do_change(self, rig: ControllerRig, words: list[str]) -> None:
+        rig.foreign(change())
 
-    def do_fenced(self, bench: Bench, words: list[str]) -> None:
+    def do_fenced(self, rig: ControllerRig, words: list[str]) -> None:
         """Another executor's result for the last request."""
-        fence = list(bench.state.fences.values())[-1].request
-        bench.foreign(
+        fence = list(rig.state.fences.values())[-1].request
+        rig.foreign(
             entries.FenceResult(
                 id=fence.id,
                 target=fence.target,
@@ -175,28 +175,28 @@ class Script:
             )
         )
 
-    def do_confirm(self, bench: Bench, words: list[str]) -> None:
+    def do_confirm(self, rig: ControllerRig, words: list[str]) -> None:
         request = protocol.FenceConfirmed(serial=1, request="c1", target=words[0], client="stonith_admin")
-        bench.carry(bench.fencer.asked(request, "root", bench.now, bench.state, 1_700_000_000))
+        rig.carry(rig.fencer.asked(request, "root", rig.now, rig.state, 1_700_000_000))
 
-    def do_hold(self, bench: Bench, words: list[str]) -> None:
-        bench.hold = True
+    def do_hold(self, rig: ControllerRig, words: list[str]) -> None:
+        rig.hold = True
 
-    def do_deliver(self, bench: Bench, words: list[str]) -> None:
-        bench.hold = False
-        bench.deliver()
+    def do_deliver(self, rig: ControllerRig, words: list[str]) -> None:
+        rig.hold = False
+        rig.deliver()
 
-    def do_lose(self, bench: Bench, words: list[str]) -> None:
-        bench.hold = False
-        bench.lose()
+    def do_lose(self, rig: ControllerRig, words: list[str]) -> None:
+        rig.hold = False
+        rig.lose()
 
-    def do_state(self, bench: Bench, words: list[str]) -> None:
-        state = bench.controller.state_name
-        presences = " ".join(f"{name}={presence.value}" for name, presence in bench.state.presences.items())
-        bench.trace.append(f"{state} {presences}")
+    def do_state(self, rig: ControllerRig, words: list[str]) -> None:
+        state = rig.controller.state_name
+        presences = " ".join(f"{name}={presence.value}" for name, presence in rig.state.presences.items())
+        rig.trace.append(f"{state} {presences}")
 
 
-def render(item: object, bench: Bench) -> str:
+def render(item: object, rig: ControllerRig) -> str:
     """One effect as one line; ids and keys shortened to what a reader needs."""
     match item:
         case str():
@@ -230,7 +230,7 @@ def render(item: object, bench: Bench) -> str:
             return f"run-agent {item.agent} {item.action} port={port} timeout {item.timeout_ms} ms"
         case fx.SetTimer():
             name = re.sub(r"job:.*", "job", item.name)
-            return f"timer {name} +{(item.at - bench.now) // MILLISECOND} ms"
+            return f"timer {name} +{(item.at - rig.now) // MILLISECOND} ms"
         case fx.Report():
             names = ("node", "target", "resource", "operation", "reason", "text")
             facts = [item.fields[name] for name in names if item.fields.get(name)]

@@ -14,14 +14,15 @@ from quorate.model.cib import status
 from quorate.model.cib.handovers import ATTRIBUTE
 from quorate.model.cib.private import set_private
 from quorate.model.messages import protocol
+from tests.build import attribute_set, meta, parameters
 
-from .node import Node, action, pairs, restarted
+from .rig import AlertsRig, action, restarted
 
 PLAIN = '<alert id="a" path="/bin/true"/>'
 TWO = '<alert id="a" path="/bin/true"><recipient id="r1" value="one"/><recipient id="r2" value="two"/></alert>'
 
 
-def kinds(node: Node) -> list[str]:
+def kinds(node: AlertsRig) -> list[str]:
     return [call.event.kind for call in node.all_told()]
 
 
@@ -29,7 +30,7 @@ def kinds(node: Node) -> list[str]:
 
 
 def test_an_operation_is_told_in_pacemakers_words():
-    node = Node(PLAIN)
+    node = AlertsRig(PLAIN)
     node.result("start")
     [call] = node.all_told()
     assert (call.event.kind, call.recipient.value, call.event.sequence) == ("resource", None, 1)
@@ -43,7 +44,7 @@ def test_an_operation_is_told_in_pacemakers_words():
 
 
 def test_probes_that_find_what_was_expected_and_what_was_refused_are_no_news():
-    node = Node(PLAIN)
+    node = AlertsRig(PLAIN)
     node.result("monitor", 7, target=7)
     node.result("start", 99, status=4)
     node.take(node.alerts.result(action("start", executor="n2", node="n2"), node.now, node.wall, node.state))
@@ -53,7 +54,7 @@ def test_probes_that_find_what_was_expected_and_what_was_refused_are_no_news():
 
 
 def test_a_monitor_that_is_cancelled_is_told_and_its_next_result_too():
-    node = Node(PLAIN)
+    node = AlertsRig(PLAIN)
     node.result("monitor", interval_ms=10_000)
     node.result("monitor", interval_ms=10_000, uuid="same again")
     node.result("monitor", status=1, interval_ms=10_000, uuid="cancel")
@@ -62,7 +63,7 @@ def test_a_monitor_that_is_cancelled_is_told_and_its_next_result_too():
 
 
 def test_a_failure_is_told_as_the_fail_count_that_it_raises():
-    node = Node('<alert id="a" path="/x"><select><select_attributes/></select></alert>')
+    node = AlertsRig('<alert id="a" path="/x"><select><select_attributes/></select></alert>')
     result = action("monitor", 7, interval_ms=10_000, changed_at=node.wall)
     status.set_attribute(node.state.cib, "n1", "fail-count-web#monitor_10000", "1")
     status.set_attribute(node.state.cib, "n1", "last-failure-web#monitor_10000", str(node.wall))
@@ -76,14 +77,14 @@ def test_a_failure_is_told_as_the_fail_count_that_it_raises():
 
 
 def test_a_result_that_is_given_to_the_log_again_is_told_once():
-    node = Node(PLAIN)
+    node = AlertsRig(PLAIN)
     node.result("start")
     node.result("start")
     assert kinds(node) == ["resource"]
 
 
 def test_every_node_tells_of_nodes_and_of_fencing():
-    node = Node(PLAIN)
+    node = AlertsRig(PLAIN)
     node.view(1, 2, 3)
     assert [(c.event.values["node"], c.event.values["desc"], c.event.values["nodeid"]) for c in node.all_told()] == [
         ("n2", "member", "2"), ("n3", "member", "3"),
@@ -102,7 +103,7 @@ def test_every_node_tells_of_nodes_and_of_fencing():
 
 
 def test_a_void_fencing_and_the_same_one_again_are_no_news():
-    node = Node(PLAIN)
+    node = AlertsRig(PLAIN)
     node.situate("n1", dc="n2")
     node.fenced(void=True)
     assert node.all_told() == []
@@ -113,7 +114,7 @@ def test_a_void_fencing_and_the_same_one_again_are_no_news():
 
 def test_attributes_are_told_to_those_who_select_them_by_the_node_where_they_were_set():
     only = '<select><select_attributes><attribute id="x1" name="ping"/></select_attributes></select>'
-    node = Node(f'<alert id="a" path="/bin/true">{only}</alert><alert id="b" path="/bin/true"/>')
+    node = AlertsRig(f'<alert id="a" path="/bin/true">{only}</alert><alert id="b" path="/bin/true"/>')
 
     def update(name: str, value: str | None, mine: bool = True) -> None:
         entry = entries.AttributeUpdate(request="", node="n2", name=name, value=value)
@@ -137,7 +138,7 @@ def test_attributes_are_told_to_those_who_select_them_by_the_node_where_they_wer
 
 
 def test_a_link_that_is_lost_is_told_once_and_its_return_too():
-    node = Node(PLAIN)
+    node = AlertsRig(PLAIN)
     node.report("link-up", peer="n2", link="net1", cause="heard")
     assert node.all_told() == [], "that a link works is no news"
     node.report("link-down", peer="n2", link="net1", cause="silent")
@@ -149,7 +150,7 @@ def test_a_link_that_is_lost_is_told_once_and_its_return_too():
 
 
 def test_quorum_is_told_by_the_dc_of_each_partition():
-    node = Node(PLAIN)
+    node = AlertsRig(PLAIN)
     node.situate("n1", "n2", "n3", dc="n2")
     node.situate("n1", quorate=False, dc="n1")
     node.situate("n1", quorate=False, dc="n1")
@@ -160,13 +161,13 @@ def test_quorum_is_told_by_the_dc_of_each_partition():
     ]
     node.situate("n1", quorate=False, dc="n2")
     assert node.all_told() == []
-    fresh = Node(PLAIN)
+    fresh = AlertsRig(PLAIN)
     fresh.situate("n1", quorate=False)
     assert fresh.all_told() == [], "a cluster that starts has lost nothing"
 
 
 def test_a_fencing_that_is_owed_is_told_and_that_it_is_settled():
-    node = Node(PLAIN)
+    node = AlertsRig(PLAIN)
     node.situate("n1", "n2")
     node.lost("n3")
     node.fenced(confirmed=False, reason="timed out")
@@ -180,19 +181,19 @@ def test_a_fencing_that_is_owed_is_told_and_that_it_is_settled():
 
 
 def test_what_the_wire_says_again_and_again_is_told_once_an_hour():
-    node = Node(PLAIN)
+    node = AlertsRig(PLAIN)
     for _ in range(5):
         node.report("wire-wrong-key", peer="", link="net0", source="10.0.0.9")
-        node.wait(60)
+        node.wait(seconds=60)
     assert kinds(node) == ["link"]
-    node.wait(3600)
+    node.wait(seconds=3600)
     node.report("wire-wrong-key", peer="", link="net0", source="10.0.0.9")
     node.report("wire-duplicate-id", peer="n2", link="net0", source="10.0.0.9")
     assert kinds(node) == ["link", "split-brain"]
 
 
 def test_a_test_goes_to_everybody():
-    node = Node(TWO.replace("<recipient", pairs("meta_attributes", "m", quorate_kinds="none") + "<recipient", 1))
+    node = AlertsRig(TWO.replace("<recipient", meta("m", quorate_kinds="none") + "<recipient", 1))
     number, effects = node.alerts.raised(protocol.AlertRaised(serial=1, text="hello"), node.now, node.wall, node.state)
     node.take(effects)
     assert (number, [c.event.values["desc"] for c in node.all_told()]) == (2, ["hello", "hello"])
@@ -203,7 +204,7 @@ def test_a_test_goes_to_everybody():
 
 def test_filters_let_through_what_is_selected_and_own_kinds_by_class_or_by_name():
     def alert(inside: str) -> model.Alert:
-        [found] = model.read_alerts(Node(f'<alert id="a" path="/x">{inside}</alert>').state.cib, 0)
+        [found] = model.read_alerts(AlertsRig(f'<alert id="a" path="/x">{inside}</alert>').state.cib, 0)
         return found
 
     def passed(inside: str) -> set[str]:
@@ -220,36 +221,36 @@ def test_filters_let_through_what_is_selected_and_own_kinds_by_class_or_by_name(
     named = '<select><select_attributes><attribute id="z" name="other"/></select_attributes></select>'
     assert passed(named) == always
     assert passed(
-        pairs("meta_attributes", "a", quorate_kinds="none") + "<select><select_nodes/></select>"
+        meta("a", quorate_kinds="none") + "<select><select_nodes/></select>"
     ) == always | {"node"}
     assert passed(
-        pairs("meta_attributes", "a", quorate_kinds="takeover, quorum") + "<select><select_nodes/></select>"
+        meta("a", quorate_kinds="takeover, quorum") + "<select><select_nodes/></select>"
     ) == (always | {"node", "takeover", "quorum"})
 
 
 def test_a_recipients_attributes_override_those_of_its_alert_and_may_be_switched_off():
     text = (
         '<alert id="a" path="/x">'
-        + pairs("meta_attributes", "a", timeout="15s", timestamp_format="%H")
-        + pairs("instance_attributes", "a", host="mail", port="25")
-        + '<recipient id="r1" value="one">' + pairs("meta_attributes", "r1", timeout="1min")
-        + pairs("instance_attributes", "r1", port="587") + "</recipient>"
-        + '<recipient id="r2" value="two">' + pairs("meta_attributes", "r2", enabled="false") + "</recipient></alert>"
-        + '<alert id="b" path="/y">' + pairs("meta_attributes", "b", enabled="false") + "</alert>"
+        + meta("a", timeout="15s", timestamp_format="%H")
+        + parameters("a", host="mail", port="25")
+        + '<recipient id="r1" value="one">' + meta("r1", timeout="1min")
+        + parameters("r1", port="587") + "</recipient>"
+        + '<recipient id="r2" value="two">' + meta("r2", enabled="false") + "</recipient></alert>"
+        + '<alert id="b" path="/y">' + meta("b", enabled="false") + "</alert>"
     )  # fmt: skip
-    [alert] = model.read_alerts(Node(text).state.cib, 0)
+    [alert] = model.read_alerts(AlertsRig(text).state.cib, 0)
     [one] = alert.recipients
     assert (one.timeout_ms, one.timestamp_format, one.parameters) == (60_000, "%H", {"host": "mail", "port": "587"})
 
 
 def test_what_is_referred_to_counts_as_if_it_stood_there():
     text = (
-        f'<alert id="a" path="/x">{pairs("instance_attributes", "a", smtp_host="mail", smtp_port="25")}</alert>'
-        '<alert id="b" path="/x"><instance_attributes id-ref="a-instance_attributes"/></alert>'
-        '<alert id="c" path="/x"><instance_attributes id="c-i"><nvpair id-ref="a-instance_attributes-smtp_host"/>'
-        '<nvpair id-ref="a-instance_attributes-smtp_port" name="port"/><nvpair id-ref="gone"/></instance_attributes></alert>'
+        f'<alert id="a" path="/x">{attribute_set("instance_attributes", "a-i", {"smtp-host": "mail", "smtp-port": "25"})}</alert>'
+        '<alert id="b" path="/x"><instance_attributes id-ref="a-i"/></alert>'
+        '<alert id="c" path="/x"><instance_attributes id="c-i"><nvpair id-ref="a-i-smtp-host"/>'
+        '<nvpair id-ref="a-i-smtp-port" name="port"/><nvpair id-ref="gone"/></instance_attributes></alert>'
     )
-    first, second, third = (alert.recipients[0].parameters for alert in model.read_alerts(Node(text).state.cib, 0))
+    first, second, third = (alert.recipients[0].parameters for alert in model.read_alerts(AlertsRig(text).state.cib, 0))
     assert first == second == {"smtp-host": "mail", "smtp-port": "25"}
     assert third == {"smtp-host": "mail", "port": "25"}
 
@@ -258,13 +259,13 @@ def test_a_rule_says_who_is_on_duty():
     hours = '<date_expression id="de" operation="date_spec"><date_spec id="ds" hours="8-17"/></date_expression>'
     rule = f'<rule id="ru" score="0">{hours}</rule>'
     day = (
-        pairs("meta_attributes", "day", enabled="true")
+        meta("day", enabled="true")
         .replace("<nvpair", rule + "<nvpair", 1)
         .replace("<meta_attributes ", '<meta_attributes score="10" ')
     )
-    off = pairs("meta_attributes", "off", enabled="false")
+    off = meta("off", enabled="false")
     text = f'<alert id="a" path="/x"><recipient id="r" value="one">{day}{off}</recipient><recipient id="s" value="two"/></alert>'
-    cib = Node(text).state.cib
+    cib = AlertsRig(text).state.cib
     midnight = 1_700_006_400 // 86_400 * 86_400
     assert [len(model.read_alerts(cib, midnight + hour * 3600)[0].recipients) for hour in (3, 12, 20)] == [1, 2, 1]
 
@@ -273,7 +274,7 @@ def test_a_rule_says_who_is_on_duty():
 
 
 def test_each_recipient_is_told_in_order_one_after_the_other_and_nobody_waits_for_another():
-    node = Node(TWO)
+    node = AlertsRig(TWO)
     for number in range(3):
         node.result("start", uuid=str(number))
     assert [(c.recipient.value, c.event.sequence) for c in node.running] == [("one", 1), ("two", 1)]
@@ -285,7 +286,7 @@ def test_each_recipient_is_told_in_order_one_after_the_other_and_nobody_waits_fo
 def test_with_more_recipients_than_may_run_at_once_everybody_has_his_turn():
     people = [str(number) for number in range(RUNNING_MAX + 4)]
     recipients = "".join(f'<recipient id="r{n}" value="{n}"/>' for n in people)
-    node = Node(f'<alert id="a" path="/x">{recipients}</alert>')
+    node = AlertsRig(f'<alert id="a" path="/x">{recipients}</alert>')
     for number in range(3):
         node.result("start", uuid=str(number))
     told = [call.recipient.value for call in node.all_told()]
@@ -293,19 +294,19 @@ def test_with_more_recipients_than_may_run_at_once_everybody_has_his_turn():
 
 
 def test_an_agent_that_asks_for_it_is_called_again_later_and_the_order_stays():
-    node = Node(PLAIN)
+    node = AlertsRig(PLAIN)
     node.result("start", uuid="1")
     node.result("start", uuid="2")
     for pause in (1, 2, 4):
         node.end(75)
         assert node.running == [] and node.reports[-1].fields["delay_s"] == str(pause)
-        node.wait(pause)
+        node.wait(seconds=pause)
         assert [c.event.sequence for c in node.running] == [1]
     assert [c.event.sequence for c in node.all_told()] == [1, 2]
 
 
 def test_other_failures_and_the_timeout_end_a_call_and_are_reported():
-    node = Node(PLAIN)
+    node = AlertsRig(PLAIN)
     for number in range(3):
         node.result("start", uuid=str(number))
     node.end(1)
@@ -316,7 +317,7 @@ def test_other_failures_and_the_timeout_end_a_call_and_are_reported():
 
 
 def test_a_full_lane_leaves_out_the_oldest_and_tells_how_many():
-    node = Node(PLAIN)
+    node = AlertsRig(PLAIN)
     for number in range(LANE_MAX + 5):
         node.result("start", uuid=str(number))
     told = node.all_told()
@@ -327,19 +328,19 @@ def test_a_full_lane_leaves_out_the_oldest_and_tells_how_many():
 
 
 def test_what_is_too_old_is_left_out_and_that_is_told():
-    node = Node('<alert id="a" path="/x">' + pairs("meta_attributes", "a", quorate_max_age="10min") + "</alert>")
+    node = AlertsRig('<alert id="a" path="/x">' + meta("a", quorate_max_age="10min") + "</alert>")
     node.result("start", uuid="1")
     node.result("start", uuid="2")
     for _ in range(40):
         if node.running:
             node.end(75)
-        node.wait(60)
+        node.wait(seconds=60)
     assert [r.code for r in node.reports if r.code == "alerts-dropped"] == ["alerts-dropped"]
     assert [c.event.kind for c in node.running] == ["alerts"]
 
 
 def test_an_alert_that_is_removed_is_not_told_any_more():
-    node = Node(TWO)
+    node = AlertsRig(TWO)
     node.result("start", uuid="1")
     node.result("start", uuid="2")
     section = node.state.cib.configuration.find("alerts")
@@ -355,14 +356,14 @@ def test_an_alert_that_is_removed_is_not_told_any_more():
 
 
 def test_the_event_is_kept_before_its_result_may_be_given_to_the_log():
-    node = Node(PLAIN)
+    node = AlertsRig(PLAIN)
     effects = node.result("start")
     names = [type(effect).__name__ for effect in effects]
     assert names.index("KeepAlert") < names.index("RunAlert")
 
 
 def test_a_killed_manager_loses_nothing_and_repeats_only_what_it_does_not_know_to_be_told():
-    node = Node(TWO)
+    node = AlertsRig(TWO)
     node.view(1, 2, 3)
     for number in range(3):
         node.result("start", uuid=str(number))
@@ -377,7 +378,7 @@ def test_a_killed_manager_loses_nothing_and_repeats_only_what_it_does_not_know_t
 
 
 def test_after_a_restart_old_news_are_no_news_and_what_has_changed_meanwhile_is():
-    node = Node(PLAIN)
+    node = AlertsRig(PLAIN)
     node.view(1, 2, 3)
     node.situate("n1", "n2", "n3")
     node.report("link-down", peer="n2", link="net1", cause="silent")
@@ -404,7 +405,7 @@ def test_after_a_restart_old_news_are_no_news_and_what_has_changed_meanwhile_is(
 
 
 def test_after_a_boot_the_queue_goes_on_and_how_things_stood_counts_no_more():
-    node = Node(PLAIN)
+    node = AlertsRig(PLAIN)
     node.view(1, 2, 3)
     node.result("start")
     node.end()
@@ -418,9 +419,9 @@ def test_after_a_boot_the_queue_goes_on_and_how_things_stood_counts_no_more():
 
 
 def test_a_joining_node_does_not_tell_the_clusters_history():
-    node = Node(PLAIN)
-    node.state.fences = Node(PLAIN).state.fences
-    donor = Node(PLAIN)
+    node = AlertsRig(PLAIN)
+    node.state.fences = AlertsRig(PLAIN).state.fences
+    donor = AlertsRig(PLAIN)
     donor.fenced("long-ago")
     node.state.fences = donor.state.fences
     node.situate("n1", "n2")
@@ -428,7 +429,7 @@ def test_a_joining_node_does_not_tell_the_clusters_history():
 
 
 def test_nothing_is_kept_while_no_alert_is_configured():
-    node = Node("")
+    node = AlertsRig("")
     node.view(1, 2, 3)
     node.result("start")
     node.fenced()
@@ -436,7 +437,7 @@ def test_nothing_is_kept_while_no_alert_is_configured():
 
 
 def test_the_journal_is_written_anew_before_it_grows_without_end():
-    node = Node(PLAIN)
+    node = AlertsRig(PLAIN)
     for number in range(3_000):
         node.result("start", uuid=str(number))
         node.end()
@@ -445,7 +446,7 @@ def test_the_journal_is_written_anew_before_it_grows_without_end():
 
 
 def test_the_cause_is_told_beside_pacemakers_words():
-    node = Node(PLAIN)
+    node = AlertsRig(PLAIN)
     node.result("stop", 1, reason="umount: /data: target is busy")
     node.fenced()
     told, fencing = node.all_told()
@@ -459,19 +460,19 @@ def test_the_cause_is_told_beside_pacemakers_words():
 @pytest.mark.parametrize("reloaded", ["n1", "n2"])
 def test_a_node_that_is_reloaded_is_not_told_as_lost_unless_it_stays_away(reloaded: str) -> None:
     """Who is reloaded itself misses the others."""
-    node = Node(PLAIN)
+    node = AlertsRig(PLAIN)
     node.view(1, 2, 3)
     node.all_told()
     set_private(node.state.cib, reloaded, ATTRIBUTE, "1")
     node.view(1, 3)
-    node.wait(1)
+    node.wait(seconds=1)
     node.view(1, 2, 3)
-    node.wait(60)
+    node.wait(seconds=60)
     assert node.all_told() == []
     node.view(1, 3)
-    node.wait(4)
+    node.wait(seconds=4)
     assert node.all_told() == []
-    node.wait(2)
+    node.wait(seconds=2)
     assert [(call.event.values["node"], call.event.values["desc"]) for call in node.all_told()] == [("n2", "lost")]
     node.view(1, 2, 3)
     assert [call.event.values["desc"] for call in node.all_told()] == ["member"]
@@ -479,21 +480,21 @@ def test_a_node_that_is_reloaded_is_not_told_as_lost_unless_it_stays_away(reload
 
 @pytest.mark.parametrize(("reloaded", "cause"), [("n2", "the peer said good-bye"), ("n1", "as found")])
 def test_links_are_no_news_while_one_end_is_reloaded_unless_they_stay_down(reloaded: str, cause: str) -> None:
-    node = Node(PLAIN)
+    node = AlertsRig(PLAIN)
     set_private(node.state.cib, reloaded, ATTRIBUTE, "1")
     for link in ("net1", "net2"):
         node.report("link-down", peer="n2", link=link, cause=cause)
-    node.wait(1)
+    node.wait(seconds=1)
     node.report("link-up", peer="n2", link="net1", cause="heard")
     assert node.all_told() == []
-    node.wait(5)
+    node.wait(seconds=5)
     assert [(call.event.values["task"], call.event.fields["link"]) for call in node.all_told()] == [("down", "net2")]
     node.report("link-up", peer="n2", link="net2", cause="heard")
     assert [call.event.values["task"] for call in node.all_told()] == ["up"]
 
 
 def test_a_link_that_fails_by_itself_meanwhile_is_told() -> None:
-    node = Node(PLAIN)
+    node = AlertsRig(PLAIN)
     set_private(node.state.cib, "n2", ATTRIBUTE, "1")
     node.report("link-down", peer="n2", link="net1", cause="silent")
     node.report("link-down", peer="n3", link="net1", cause="the peer said good-bye")
@@ -501,11 +502,11 @@ def test_a_link_that_fails_by_itself_meanwhile_is_told() -> None:
 
 
 def test_what_was_so_before_the_first_alert_was_configured_is_no_news_for_the_next_manager() -> None:
-    node = Node("")
+    node = AlertsRig("")
     node.situate("n1", "n2", "n3")
     node.view(1, 2, 3)
     node.result("monitor", interval_ms=1_000)
-    node.state.cib = Node(PLAIN).state.cib
+    node.state.cib = AlertsRig(PLAIN).state.cib
     node.situate("n1", "n2", "n3")
     after = restarted(node, PLAIN)
     after.view(1, 2, 3)

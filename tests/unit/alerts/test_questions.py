@@ -8,53 +8,54 @@ from quorate.core import events as ev
 from quorate.core.alerts.queue import LANE_MAX
 from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
+from tests.build import meta
 
-from .node import WALL, Node, pairs, restarted
+from .rig import WALL, AlertsRig, restarted
 
 DUTY = (
     '<alert id="duty" path="/bin/true">'
-    + pairs("meta_attributes", "duty", quorate_ask="true", quorate_escalate_after="5min")
+    + meta("duty", quorate_ask="true", quorate_escalate_after="5min")
     + '<recipient id="anna" value="anna@x"/><recipient id="bob" value="bob@x">'
-    + pairs("meta_attributes", "bob", quorate_escalate_after="1min")
+    + meta("bob", quorate_escalate_after="1min")
     + '</recipient></alert><alert id="all" path="/bin/true"><recipient id="log" value="log"/></alert>'
 )
 
 
 @pytest.fixture
-def node() -> Node:
-    made = Node(DUTY)
+def node() -> AlertsRig:
+    made = AlertsRig(DUTY)
     made.situate("n1", "n2")
     made.lost("n3")
     return made
 
 
-def postpone(node: Node) -> None:
+def postpone(node: AlertsRig) -> None:
     node.report("takeover-postponed", target="n3", boot_id="b3", arbiter="night", until=str(WALL + 300))
 
 
-def told(node: Node) -> list[tuple[str, str, bool]]:
+def told(node: AlertsRig) -> list[tuple[str, str, bool]]:
     """(recipient, task, is asked) of each call, all of which end well."""
     return [(c.recipient.value or "", c.event.values["task"], c.event.question is not None) for c in node.all_told()]
 
 
-def word(node: Node, said: str = "no", by: str = "anna@x") -> None:
+def word(node: AlertsRig, said: str = "no", by: str = "anna@x") -> None:
     entry = entries.TakeoverWord(request="q", node="n3", boot_id="b3", word=said, user=by)
     node.give(ev.Applied(entry=entry, view_index=1, mine=False))
 
 
-def test_everybody_is_told_and_the_first_on_duty_is_asked(node: Node):
+def test_everybody_is_told_and_the_first_on_duty_is_asked(node: AlertsRig):
     postpone(node)
     postpone(node)
     assert sorted(told(node)) == [("anna@x", "question", True), ("log", "postponed", False)]
 
 
-def test_the_question_names_its_node_its_boot_and_its_end(node: Node):
+def test_the_question_names_its_node_its_boot_and_its_end(node: AlertsRig):
     postpone(node)
     [asked] = [c.event.question for c in node.all_told() if c.event.question is not None]
     assert (asked.target, asked.boot_id, asked.until) == ("n3", "b3", WALL + 300)
 
 
-def test_a_question_does_not_wait_behind_what_else_is_to_be_told(node: Node):
+def test_a_question_does_not_wait_behind_what_else_is_to_be_told(node: AlertsRig):
     for number in range(3):
         node.result("start", uuid=str(number))
     postpone(node)
@@ -63,7 +64,7 @@ def test_a_question_does_not_wait_behind_what_else_is_to_be_told(node: Node):
 
 
 @pytest.mark.parametrize("storm_first", [True, False])
-def test_a_full_lane_leaves_out_no_question(node: Node, storm_first: bool):
+def test_a_full_lane_leaves_out_no_question(node: AlertsRig, storm_first: bool):
     node.result("start", uuid="running")
     if not storm_first:
         postpone(node)
@@ -75,17 +76,17 @@ def test_a_full_lane_leaves_out_no_question(node: Node, storm_first: bool):
     assert told.count(True) == 1 and len(told) == LANE_MAX + 1, "and one that tells how many were left out"
 
 
-def test_a_lane_full_of_questions_leaves_out_the_oldest(node: Node):
+def test_a_lane_full_of_questions_leaves_out_the_oldest(node: AlertsRig):
     postpone(node)
-    node.wait((LANE_MAX + 5) * 360)  # anna's agent never ends, and it is her turn every six minutes
+    node.wait(seconds=(LANE_MAX + 5) * 360)  # anna's agent never ends, and it is her turn every six minutes
     [hers] = [lane for lane in node.alerts._queue._lanes.values() if lane.recipient == "anna"]
     assert len(hers.waiting) == LANE_MAX
     assert hers.waiting[1] > hers.waiting[-1] > hers.waiting[0], "the one that is being told stays"
 
 
 def test_an_alert_that_asks_nobody_is_told_like_the_others():
-    node = Node(
-        '<alert id="duty" path="/bin/true">' + pairs("meta_attributes", "duty", quorate_ask="true") + "</alert>"
+    node = AlertsRig(
+        '<alert id="duty" path="/bin/true">' + meta("duty", quorate_ask="true") + "</alert>"
     )
     node.situate("n1", "n2")
     node.lost("n3")
@@ -93,22 +94,22 @@ def test_an_alert_that_asks_nobody_is_told_like_the_others():
     assert told(node) == [("", "postponed", False)]
 
 
-def test_unanswered_it_goes_to_the_next_on_duty_and_round_again(node: Node):
+def test_unanswered_it_goes_to_the_next_on_duty_and_round_again(node: AlertsRig):
     postpone(node)
     node.all_told()
-    node.wait(299)
+    node.wait(seconds=299)
     assert told(node) == []
-    node.wait(1)
+    node.wait(seconds=1)
     assert told(node) == [("bob@x", "question", True)]
-    node.wait(59)
+    node.wait(seconds=59)
     assert told(node) == []
-    node.wait(1)
+    node.wait(seconds=1)
     assert told(node) == [("anna@x", "question", True)]
 
 
-def test_an_answer_ends_it_and_who_was_asked_is_told(node: Node):
+def test_an_answer_ends_it_and_who_was_asked_is_told(node: AlertsRig):
     postpone(node)
-    node.wait(300)
+    node.wait(seconds=300)
     node.all_told()
     word(node)
     assert sorted(told(node)) == [
@@ -116,46 +117,46 @@ def test_an_answer_ends_it_and_who_was_asked_is_told(node: Node):
         ("bob@x", "decided-no", False),
         ("log", "decided-no", False),
     ]
-    node.wait(3600)
+    node.wait(seconds=3600)
     assert told(node) == []
     node.report("takeover-decided", target="n3", boot_id="b3", by="a person's word")
     assert told(node) == []
 
 
-def test_who_was_not_asked_is_not_told_that_it_is_over(node: Node):
+def test_who_was_not_asked_is_not_told_that_it_is_over(node: AlertsRig):
     postpone(node)
     node.all_told()
     node.state.record("n3").presence = Presence.ONLINE
     node.situate("n1", "n2", "n3")
     assert sorted(told(node)) == [("anna@x", "ended", False), ("log", "ended", False)]
-    node.wait(3600)
+    node.wait(seconds=3600)
     assert told(node) == []
 
 
-def test_a_restart_of_the_manager_asks_nobody_twice_and_forgets_nobody(node: Node):
+def test_a_restart_of_the_manager_asks_nobody_twice_and_forgets_nobody(node: AlertsRig):
     postpone(node)
     node.all_told()
-    node.wait(200)
+    node.wait(seconds=200)
     after = restarted(node, DUTY, later=40)
     after.situate("n1", "n2")
     postpone(after)
     assert told(after) == []
-    after.wait(59)
+    after.wait(seconds=59)
     assert told(after) == []
-    after.wait(1)
+    after.wait(seconds=1)
     assert told(after) == [("bob@x", "question", True)]
 
 
-def test_a_node_that_is_not_the_dc_any_more_asks_nobody(node: Node):
+def test_a_node_that_is_not_the_dc_any_more_asks_nobody(node: AlertsRig):
     postpone(node)
     node.all_told()
     node.situate("n1", "n2", dc="n2")
-    node.wait(3600)
+    node.wait(seconds=3600)
     word(node)
     assert told(node) == []
 
 
-def test_another_boot_of_the_same_node_is_another_question(node: Node):
+def test_another_boot_of_the_same_node_is_another_question(node: AlertsRig):
     postpone(node)
     node.all_told()
     word(node)

@@ -71,7 +71,7 @@ class DiskRig(Rig):
         return [effect.fields for effect in self.effects if isinstance(effect, disk.Say) and effect.code == code]
 
 
-def bench(setup: disk.Setup = SETUP, own: Record | Fault | None = None) -> DiskRig:
+def begun(setup: disk.Setup = SETUP, own: Record | Fault | None = None) -> DiskRig:
     made = DiskRig(setup, own)
     made.give(disk.Begun())
     return made
@@ -89,7 +89,7 @@ def letter(boot: bytes = BOOT, number: int = 77, how: str = "off") -> Letter:
 
 def test_the_own_slot_is_read_before_it_is_written_and_promises_are_kept() -> None:
     own = Record(node_id=1, boot=FORMER, sequence=40, decided=12, term=13, tried=96, accepted=64, released=11)
-    machine = bench(own=own)
+    machine = begun(own=own)
     assert isinstance(machine.pending, disk.Read)
     machine.serve()
     written = machine.all_of(disk.Write)[0]
@@ -104,7 +104,7 @@ def test_the_own_slot_is_read_before_it_is_written_and_promises_are_kept() -> No
 
 
 def test_a_damaged_own_slot_is_not_written_over() -> None:
-    machine = bench(own=Fault(what=DAMAGED, damaged=True))
+    machine = begun(own=Fault(what=DAMAGED, damaged=True))
     machine.serve()
     machine.beat()
     assert machine.all_of(disk.Write) == []
@@ -112,7 +112,7 @@ def test_a_damaged_own_slot_is_not_written_over() -> None:
 
 
 def test_an_operation_that_hangs_is_answered_in_time_and_nothing_else_is_begun() -> None:
-    machine = bench()
+    machine = begun()
     machine.serve()
     machine.give(disk.Questioned(client=5, question=question()))
     hanging = machine.pending
@@ -128,7 +128,7 @@ def test_an_operation_that_hangs_is_answered_in_time_and_nothing_else_is_begun()
 
 
 def test_a_question_of_another_node_and_a_second_question() -> None:
-    machine = bench()
+    machine = begun()
     machine.serve()
     machine.give(disk.Questioned(client=1, question=question(holder="n2")))
     machine.give(disk.Questioned(client=2, question=question()))
@@ -141,7 +141,7 @@ def test_a_question_of_another_node_and_a_second_question() -> None:
 
 
 def test_a_letter_is_answered_and_obeyed_once() -> None:
-    machine = bench()
+    machine = begun()
     machine.serve()
     machine.letter = letter()
     machine.beat()
@@ -162,7 +162,7 @@ def test_a_letter_is_answered_and_obeyed_once() -> None:
 
 
 def test_a_letter_is_obeyed_though_the_answer_cannot_be_written() -> None:
-    machine = bench()
+    machine = begun()
     machine.serve()
     machine.letter = letter()
     machine.now += 500 * MILLISECOND
@@ -179,7 +179,7 @@ def test_a_letter_is_obeyed_though_the_answer_cannot_be_written() -> None:
 
 
 def test_a_letter_is_read_and_obeyed_though_nothing_can_be_written() -> None:
-    machine = bench()
+    machine = begun()
     machine.serve()
     machine.is_read_only = True
     for _ in range(8):
@@ -194,7 +194,7 @@ def test_a_letter_is_read_and_obeyed_though_nothing_can_be_written() -> None:
 
 
 def test_a_disk_that_fails_in_two_ways_is_told_once() -> None:
-    machine = bench()
+    machine = begun()
     machine.serve()
     for _ in range(3):
         machine.now += 500 * MILLISECOND
@@ -223,7 +223,7 @@ def test_a_letter_to_another_boot_is_none_and_one_that_waits_is_answered() -> No
 
 
 def test_content_follows_the_letter_box_and_the_majority() -> None:
-    machine = bench()
+    machine = begun()
     assert not machine.machine.is_content(machine.now)
     machine.serve()
     assert machine.machine.is_content(machine.now + 2_900 * MILLISECOND)
@@ -239,7 +239,7 @@ def test_content_follows_the_letter_box_and_the_majority() -> None:
 
 
 def test_only_an_armed_watchdog_is_told_to_the_others() -> None:
-    machine = bench()
+    machine = begun()
     machine.serve()
     assert isinstance(machine.slots[0], Record)
     assert (machine.slots[0].watchdog_ms, machine.slots[0].death_ms) == (0, 0)
@@ -250,7 +250,7 @@ def test_only_an_armed_watchdog_is_told_to_the_others() -> None:
 
 
 def test_peers_that_live_and_fall_silent_are_told_and_named_in_answers() -> None:
-    machine = bench()
+    machine = begun()
     machine.serve()
     for sequence in range(2, 4):
         machine.slots[1] = msgspec.structs.replace(PEER, sequence=sequence)
@@ -267,7 +267,7 @@ def test_peers_that_live_and_fall_silent_are_told_and_named_in_answers() -> None
 
 
 def test_a_second_machine_in_the_slot_stops_the_writing_for_good() -> None:
-    machine = bench()
+    machine = begun()
     machine.serve()
     machine.now += 500 * MILLISECOND
     machine.give(disk.Fired(name=disk.BEAT_TIMER))
@@ -288,7 +288,7 @@ def test_a_second_machine_in_the_slot_stops_the_writing_for_good() -> None:
 
 
 def test_a_disk_that_lags_is_found_by_what_it_reads() -> None:
-    machine = bench()
+    machine = begun()
     machine.serve()
     before = machine.slots[0]
     machine.give(disk.Questioned(client=1, question=question()))
@@ -305,7 +305,7 @@ def test_a_disk_that_lags_is_found_by_what_it_reads() -> None:
 
 
 def test_a_node_that_came_later_may_hold_the_lease() -> None:
-    machine = bench()
+    machine = begun()
     machine.serve()
     holder = form.Value(slot=2, boot=b"3" * 16)
     learned = msgspec.structs.replace(PEER, decided=12, holder=holder)

@@ -14,7 +14,7 @@ from quorate.model.entries import HistoryCleared
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import say
 
-from .bench import Bench, change, operation, result_of, synapse
+from .rig import ControllerRig, change, operation, result_of, synapse
 
 UNIQUE = {"CRM_meta_clone": "0", "CRM_meta_globally_unique": "true"}
 ALIKE = {"CRM_meta_clone": "0", "CRM_meta_globally_unique": "false"}
@@ -139,15 +139,15 @@ def test_what_was_refused_on_one_node_is_not_held_up_for_it_on_another() -> None
 
 @pytest.mark.parametrize("writer, waits", [("n1", True), ("n2", False)])
 def test_an_agent_that_writes_to_the_configuration_while_it_runs_has_mended_nothing(writer: str, waits: bool) -> None:
-    bench = Bench()
-    bench.all_online()
+    rig = ControllerRig()
+    rig.all_online()
     for _ in range(FREE + 3):
-        bench.schedule(synapse(operation(1, "start", "a", "n1")))
-        while "a" not in [request.resource for request in bench.state.pending.values()]:
-            bench.wait(500)
-        bench.foreign(msgspec.structs.replace(change(), origin=writer))
-        bench.result(bench.requests()[-1].key, rc=1)
-        bench.wait(600)  # several writes in a row are scheduled for together
-    asked = len(bench.requests())
-    bench.schedule(synapse(operation(1, "start", "a", "n1")))
-    assert (len(bench.requests()) == asked) is waits
+        rig.schedule(synapse(operation(1, "start", "a", "n1")))
+        while "a" not in [request.resource for request in rig.state.pending.values()]:
+            rig.wait(500)
+        rig.foreign(msgspec.structs.replace(change(), origin=writer))
+        rig.result(rig.requests()[-1].key, rc=1)
+        rig.wait(600)  # several writes in a row are scheduled for together
+    asked = len(rig.requests())
+    rig.schedule(synapse(operation(1, "start", "a", "n1")))
+    assert (len(rig.requests()) == asked) is waits

@@ -10,146 +10,147 @@ from quorate.model import entries
 from quorate.model.cib.holdings import AWAITED
 from quorate.model.cib.status import find_node_state
 from quorate.model.messages import protocol
+from tests.build import device
 
-from .bench import RIGHTS, Bench, active, change, cib_with, device, fencing, operation, synapse
+from .rig import RIGHTS, ControllerRig, active, change, cib_with, fencing, operation, synapse
 
 RESOURCES = device("f", pcmk_host_list="n1 n2 n3")
 
 
-def left(deadtime: str = "20s") -> Bench:
+def left(deadtime: str = "20s") -> ControllerRig:
     """n3 is away with its services, and the scheduler wants to fence it."""
-    bench = active(cib_with({"dc-deadtime": deadtime}, resources=RESOURCES))
-    bench.presence(n3="holding")
-    bench.situation()
-    bench.schedule(synapse(fencing(1, "n3")))
-    return bench
+    rig = active(cib_with({"dc-deadtime": deadtime}, resources=RESOURCES))
+    rig.presence(n3="holding")
+    rig.situation()
+    rig.schedule(synapse(fencing(1, "n3")))
+    return rig
 
 
-def is_awaited(bench: Bench) -> bool:
+def is_awaited(rig: ControllerRig) -> bool:
     """As the scheduler was told last."""
-    cib = next(effect.cib for effect in reversed(bench.effects) if isinstance(effect, fx.RunScheduler))
+    cib = next(effect.cib for effect in reversed(rig.effects) if isinstance(effect, fx.RunScheduler))
     state = find_node_state(cib, "n3")
     return state is not None and state.get(AWAITED) is not None
 
 
-def is_fenced(bench: Bench) -> bool:
-    return any(isinstance(entry, entries.FenceRequest) for entry in bench.logged)
+def is_fenced(rig: ControllerRig) -> bool:
+    return any(isinstance(entry, entries.FenceRequest) for entry in rig.logged)
 
 
 def test_it_has_its_time_and_is_fenced_then() -> None:
-    bench = left()
-    assert is_awaited(bench)
-    bench.schedule()
-    bench.wait(19_000)
-    assert not is_fenced(bench) and not bench.controller.is_idle
-    bench.wait(2_000)
-    assert not is_awaited(bench)
-    bench.schedule(synapse(fencing(1, "n3")))
-    assert is_fenced(bench)
+    rig = left()
+    assert is_awaited(rig)
+    rig.schedule()
+    rig.wait(19_000)
+    assert not is_fenced(rig) and not rig.controller.is_idle
+    rig.wait(2_000)
+    assert not is_awaited(rig)
+    rig.schedule(synapse(fencing(1, "n3")))
+    assert is_fenced(rig)
 
 
 def test_it_comes_back_and_its_next_leave_counts_anew() -> None:
-    bench = left()
-    bench.schedule()
-    bench.wait(5_000)
-    bench.presence(n3="online")
-    bench.situation()
-    assert not bench.controller.is_idle
-    bench.schedule()
-    assert bench.controller.is_idle
-    bench.wait(30_000)
-    bench.presence(n3="holding")
-    bench.situation()
-    bench.schedule(synapse(fencing(1, "n3")))
-    assert is_awaited(bench) and not is_fenced(bench)
+    rig = left()
+    rig.schedule()
+    rig.wait(5_000)
+    rig.presence(n3="online")
+    rig.situation()
+    assert not rig.controller.is_idle
+    rig.schedule()
+    assert rig.controller.is_idle
+    rig.wait(30_000)
+    rig.presence(n3="holding")
+    rig.situation()
+    rig.schedule(synapse(fencing(1, "n3")))
+    assert is_awaited(rig) and not is_fenced(rig)
 
 
 def test_another_reason_to_fence_it_waits_for_nothing() -> None:
     """The scheduler knows that its services are left alone, and wants the fencing all the same."""
-    bench = left()
-    bench.schedule(synapse(fencing(1, "n3")))
-    assert is_fenced(bench)
+    rig = left()
+    rig.schedule(synapse(fencing(1, "n3")))
+    assert is_fenced(rig)
 
 
 def test_left_alone_again_it_is_not_fenced() -> None:
-    bench = left()
-    bench.schedule()
-    bench.foreign(change())
-    bench.schedule()
-    bench.wait(21_000)
-    bench.schedule()
-    assert not is_fenced(bench) and bench.controller.is_idle
+    rig = left()
+    rig.schedule()
+    rig.foreign(change())
+    rig.schedule()
+    rig.wait(21_000)
+    rig.schedule()
+    assert not is_fenced(rig) and rig.controller.is_idle
 
 
 def test_without_patience_it_is_fenced_at_once() -> None:
-    bench = left("0")
-    assert not is_awaited(bench)
-    bench.schedule(synapse(fencing(1, "n3")))
-    assert is_fenced(bench)
+    rig = left("0")
+    assert not is_awaited(rig)
+    rig.schedule(synapse(fencing(1, "n3")))
+    assert is_fenced(rig)
 
 
 # ---- a lost node whose fencing is held back ---------------------------------------------------------------------------
 
 
-def lost() -> Bench:
-    bench = active(cib_with(resources=RESOURCES))
-    bench.presence(n3="lost")
-    return bench
+def lost() -> ControllerRig:
+    rig = active(cib_with(resources=RESOURCES))
+    rig.presence(n3="lost")
+    return rig
 
 
 def test_the_scheduler_is_told_of_whom_it_may_not_fence_yet_and_plans_anew_when_it_may() -> None:
-    bench = lost()
-    bench.situation(postponed=("n3",))
-    assert is_awaited(bench)
-    bench.schedule(synapse(fencing(1, "n3")), synapse(operation(2, "stop", "unrelated", "n1")))
-    assert [request.resource for request in bench.requests()] == ["unrelated"] and not is_fenced(bench)
-    bench.situation()
-    assert not is_awaited(bench)
-    bench.schedule(synapse(fencing(1, "n3")))
-    assert is_fenced(bench)
+    rig = lost()
+    rig.situation(postponed=("n3",))
+    assert is_awaited(rig)
+    rig.schedule(synapse(fencing(1, "n3")), synapse(operation(2, "stop", "unrelated", "n1")))
+    assert [request.resource for request in rig.requests()] == ["unrelated"] and not is_fenced(rig)
+    rig.situation()
+    assert not is_awaited(rig)
+    rig.schedule(synapse(fencing(1, "n3")))
+    assert is_fenced(rig)
 
 
 def test_who_is_lost_for_good_is_not_awaited() -> None:
-    bench = lost()
-    bench.situation()
-    assert not is_awaited(bench)
+    rig = lost()
+    rig.situation()
+    assert not is_awaited(rig)
 
 
 def test_when_its_time_is_over_the_fencing_does_not_wait_for_the_new_plan() -> None:
     """This side got its quorum back a moment ago, and nobody tells that the moment is over."""
-    bench = lost()
-    bench.rights = msgspec.structs.replace(RIGHTS, fence=False, quorate=False, take_over=False)
-    bench.situation()
-    assert is_awaited(bench), "without quorum nobody is fenced"
-    bench.schedule()
-    bench.rights = msgspec.structs.replace(RIGHTS, take_over=False)
-    bench.situation()
-    assert is_awaited(bench)
-    bench.schedule(synapse(fencing(1, "n3")))
-    runs = bench.runs()
-    bench.wait(1_900)
-    assert bench.runs() == runs and not is_fenced(bench)
-    bench.wait(200)
-    assert is_fenced(bench) and not is_awaited(bench)
-    assert len(bench.runs()) == len(runs) + 1
+    rig = lost()
+    rig.rights = msgspec.structs.replace(RIGHTS, fence=False, quorate=False, take_over=False)
+    rig.situation()
+    assert is_awaited(rig), "without quorum nobody is fenced"
+    rig.schedule()
+    rig.rights = msgspec.structs.replace(RIGHTS, take_over=False)
+    rig.situation()
+    assert is_awaited(rig)
+    rig.schedule(synapse(fencing(1, "n3")))
+    runs = rig.runs()
+    rig.wait(1_900)
+    assert rig.runs() == runs and not is_fenced(rig)
+    rig.wait(200)
+    assert is_fenced(rig) and not is_awaited(rig)
+    assert len(rig.runs()) == len(runs) + 1
 
 
 def test_when_somebody_has_it_fenced_all_goes_on() -> None:
-    bench = lost()
-    bench.situation(postponed=("n3",))
-    bench.schedule(synapse(fencing(1, "n3")))
+    rig = lost()
+    rig.situation(postponed=("n3",))
+    rig.schedule(synapse(fencing(1, "n3")))
     asked = protocol.FenceAsked(serial=1, request="q1", target="n3", action="off")
-    bench.carry(bench.fencer.asked(asked, "root", bench.now, bench.state, 1_700_000_000))
-    assert is_fenced(bench) and not is_awaited(bench)
+    rig.carry(rig.fencer.asked(asked, "root", rig.now, rig.state, 1_700_000_000))
+    assert is_fenced(rig) and not is_awaited(rig)
 
 
 def test_an_order_for_a_former_boot_changes_nothing() -> None:
     """It is still being carried out, and what now runs there may go on."""
-    bench = lost()
+    rig = lost()
     former = entries.FenceRequest(
         id="late", target="n3", boot_id="former", action="reboot", origin="n1", client="c", executor="n2", devices=(), timeout_ms=1_000,
         delay_ms=0, cause="lost", at=1,
     )  # fmt: skip
-    bench.state.fences["late"] = FenceState(request=former)
-    bench.situation(postponed=("n3",))
-    assert is_awaited(bench)
+    rig.state.fences["late"] = FenceState(request=former)
+    rig.situation(postponed=("n3",))
+    assert is_awaited(rig)

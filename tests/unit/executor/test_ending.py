@@ -7,8 +7,9 @@ import pytest
 from quorate.core import effects as fx
 from quorate.model.cib.status import request_digest
 from quorate.model.entries import AS_STARTED, HistoryCleared
+from tests.rig import only
 
-from .bench import Bench, only, request, result
+from .rig import ExecutorRig, request, result
 
 # ---- fence devices ---------------------------------------------------------------------------------------------------
 
@@ -17,9 +18,9 @@ from .bench import Bench, only, request, result
 @pytest.mark.parametrize("operation", ["stop", "demote"])
 def test_what_ends_gets_the_parameters_that_it_runs_with(operation: str, given: dict[str, str]) -> None:
     """The configuration has changed, or does not know the resource any more: what was started must end all the same."""
-    bench = Bench()
-    bench.done(request("start", parameters={"ip": "10.0.0.1"}))
-    run = only(bench.commit(request(operation, parameters=given)), fx.RunAgent)
+    rig = ExecutorRig()
+    rig.done(request("start", parameters={"ip": "10.0.0.1"}))
+    run = only(rig.commit(request(operation, parameters=given)), fx.RunAgent)
     assert run.parameters == {"ip": "10.0.0.1"}
 
 
@@ -27,80 +28,80 @@ def test_what_ends_is_told_that_it_is_a_clone() -> None:
     """Without master_max the stop of heartbeat:pgsql with rep_mode answers 0 and leaves the server running."""
     clone = {"clone": "0", "clone_max": "2", "notify": "true", "master_max": "1", "promoted_max": "1"}
     start = {"name": "start", "on_fail": "restart", "notify_start_uname": "a", "on_node": "a", "timeout": "60000", **clone}
-    bench = Bench()
-    bench.done(request("start", resource="database", timeout_ms=60_000, meta=start))
-    run = only(bench.commit(request("stop", resource="database", meta={"on_node": "a"})), fx.RunAgent)
+    rig = ExecutorRig()
+    rig.done(request("start", resource="database", timeout_ms=60_000, meta=start))
+    run = only(rig.commit(request("stop", resource="database", meta={"on_node": "a"})), fx.RunAgent)
     assert run.meta == {"on_node": "a", **clone}  # taken out of the configuration
-    bench.exit(run, 1)
-    run = only(bench.executor.stop_all(bench.now), fx.RunAgent)
+    rig.exit(run, 1)
+    run = only(rig.executor.stop_all(rig.now), fx.RunAgent)
     assert run.meta == {"on_node": "a", "timeout": "300000", **clone}
     assert run.timeout_ms == 300_000  # the configured one of its stop
 
 
 def test_a_manager_that_is_started_again_knows_what_to_stop_with() -> None:
-    bench = Bench()
-    bench.executor.recall([request("start", parameters={"ip": "10.0.0.1"})])
-    bench.done(request("monitor", parameters={"ip": "10.0.0.2"}))
-    assert only(bench.commit(request("stop", parameters={})), fx.RunAgent).parameters == {"ip": "10.0.0.1"}
+    rig = ExecutorRig()
+    rig.executor.recall([request("start", parameters={"ip": "10.0.0.1"})])
+    rig.done(request("monitor", parameters={"ip": "10.0.0.2"}))
+    assert only(rig.commit(request("stop", parameters={})), fx.RunAgent).parameters == {"ip": "10.0.0.1"}
 
 
 def test_a_manager_that_is_started_again_looks_for_what_was_started() -> None:
     """The parameters were changed meanwhile: the digest says that the resource does not run with them yet."""
     changed = request("monitor", parameters={"ip": "10.0.0.2"})
-    bench = Bench()
-    bench.executor.recall([request("start", parameters={"ip": "10.0.0.1"})])
-    run = only(bench.commit(changed), fx.RunAgent)
+    rig = ExecutorRig()
+    rig.executor.recall([request("start", parameters={"ip": "10.0.0.1"})])
+    run = only(rig.commit(changed), fx.RunAgent)
     assert run.parameters == {"ip": "10.0.0.1"}
-    assert result(bench.exit(run)).digest == request_digest(request("monitor", parameters={"ip": "10.0.0.1"})) != request_digest(changed)
+    assert result(rig.exit(run)).digest == request_digest(request("monitor", parameters={"ip": "10.0.0.1"})) != request_digest(changed)
 
 
 def test_after_a_refresh_a_probe_says_with_what_it_runs() -> None:
     """As when an address was moved by hand in maintenance mode."""
-    bench = Bench()
-    bench.done(request("start", parameters={"ip": "10.0.0.1"}))
-    bench.commit(HistoryCleared(request="q", node="a", resource="r"))
-    bench.done(request("monitor", parameters={"ip": "10.0.0.2"}))
-    assert only(bench.commit(request("stop", parameters={})), fx.RunAgent).parameters == {"ip": "10.0.0.2"}
+    rig = ExecutorRig()
+    rig.done(request("start", parameters={"ip": "10.0.0.1"}))
+    rig.commit(HistoryCleared(request="q", node="a", resource="r"))
+    rig.done(request("monitor", parameters={"ip": "10.0.0.2"}))
+    assert only(rig.commit(request("stop", parameters={})), fx.RunAgent).parameters == {"ip": "10.0.0.2"}
 
 
 def test_what_was_changed_after_a_refresh_has_not_reached_the_resource() -> None:
-    bench = Bench()
-    bench.done(request("start", parameters={"ip": "10.0.0.1"}))
-    bench.commit(HistoryCleared(request="q", node="a", resource="r"))
+    rig = ExecutorRig()
+    rig.done(request("start", parameters={"ip": "10.0.0.1"}))
+    rig.commit(HistoryCleared(request="q", node="a", resource="r"))
     changed = request("monitor", parameters={"ip": "10.0.0.2"}, meta={AS_STARTED: "true"})
-    run = only(bench.commit(changed), fx.RunAgent)
+    run = only(rig.commit(changed), fx.RunAgent)
     assert run.parameters == {"ip": "10.0.0.1"}
-    assert result(bench.exit(run)).digest != request_digest(changed)
-    assert only(bench.commit(request("stop", parameters={})), fx.RunAgent).parameters == {"ip": "10.0.0.1"}
+    assert result(rig.exit(run)).digest != request_digest(changed)
+    assert only(rig.commit(request("stop", parameters={})), fx.RunAgent).parameters == {"ip": "10.0.0.1"}
 
 
 @pytest.mark.parametrize("is_new", [False, True], ids=["same manager", "new manager"])
 def test_what_was_deleted_is_looked_for_and_stopped_as_what_it_was(is_new: bool) -> None:
-    bench = Bench()
-    bench.done(request("start", parameters={"ip": "10.0.0.1"}))
+    rig = ExecutorRig()
+    rig.done(request("start", parameters={"ip": "10.0.0.1"}))
     if is_new:
-        former, bench = bench, Bench()
-        bench.executor.recall(former.executor.activities())
-    bench.commit(HistoryCleared(request="q", node="a", resource="r"))
+        former, rig = rig, ExecutorRig()
+        rig.executor.recall(former.executor.activities())
+    rig.commit(HistoryCleared(request="q", node="a", resource="r"))
     bare = {"crm_feature_set": "3.16.1"}
-    run = only(bench.commit(request("stop", parameters=bare)), fx.RunAgent)
+    run = only(rig.commit(request("stop", parameters=bare)), fx.RunAgent)
     assert run.parameters == {"ip": "10.0.0.1"}
-    bench.exit(run, 1)
-    run = only(bench.commit(request("monitor", parameters=bare)), fx.RunAgent)
+    rig.exit(run, 1)
+    run = only(rig.commit(request("monitor", parameters=bare)), fx.RunAgent)
     assert run.parameters == {"ip": "10.0.0.1"}
 
 
 def test_another_agent_of_the_same_name_is_not_looked_for_with_the_former_ones_parameters() -> None:
-    bench = Bench()
-    bench.done(request("start", parameters={"ip": "10.0.0.1"}))
-    assert only(bench.commit(request("monitor", agent="other", parameters={})), fx.RunAgent).parameters == {}
+    rig = ExecutorRig()
+    rig.done(request("start", parameters={"ip": "10.0.0.1"}))
+    assert only(rig.commit(request("monitor", agent="other", parameters={})), fx.RunAgent).parameters == {}
 
 
 def test_a_stop_after_a_reload_gets_what_was_reloaded() -> None:
-    bench = Bench()
-    bench.done(request("start", parameters={"ip": "10.0.0.1"}))
-    bench.done(request("reload-agent", parameters={"ip": "10.0.0.2"}))
-    assert only(bench.commit(request("stop", parameters={})), fx.RunAgent).parameters == {"ip": "10.0.0.2"}
+    rig = ExecutorRig()
+    rig.done(request("start", parameters={"ip": "10.0.0.1"}))
+    rig.done(request("reload-agent", parameters={"ip": "10.0.0.2"}))
+    assert only(rig.commit(request("stop", parameters={})), fx.RunAgent).parameters == {"ip": "10.0.0.2"}
 
 
 # ---- stopping everything ---------------------------------------------------------------------------------------------
@@ -108,7 +109,7 @@ def test_a_stop_after_a_reload_gets_what_was_reloaded() -> None:
 
 @pytest.mark.parametrize("known_by", ["start", "monitor"])
 def test_a_changed_agent_does_not_get_what_the_former_one_has_begun(known_by: str) -> None:
-    bench = Bench()
-    bench.done(request(known_by, agent="Old", parameters={"a": "1"}))
-    run = only(bench.commit(request("stop", agent="New", parameters={"b": "2"})), fx.RunAgent)
+    rig = ExecutorRig()
+    rig.done(request(known_by, agent="Old", parameters={"a": "1"}))
+    run = only(rig.commit(request("stop", agent="New", parameters={"b": "2"})), fx.RunAgent)
     assert (run.agent, run.parameters) == ("Old", {"a": "1"})

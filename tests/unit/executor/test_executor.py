@@ -10,19 +10,20 @@ from quorate.core.executor.machine import PARALLEL_MAX
 from quorate.core.replication.outbox import FULL
 from quorate.model.entries import ActionResult
 from quorate.model.ids import MILLISECOND, SECOND
+from tests.rig import all_of, only
 
-from .bench import Bench, all_of, device, only, request, result
+from .rig import ExecutorRig, device, request, result
 
 # ---- single actions --------------------------------------------------------------------------------------------------
 
 
 def test_an_action_runs_and_its_result_is_logged() -> None:
-    bench = Bench()
+    rig = ExecutorRig()
     start = request()
-    run = only(bench.commit(start), fx.RunAgent)
+    run = only(rig.commit(start), fx.RunAgent)
     assert (run.operation, run.resource, run.timeout_ms, run.parameters) == ("start", "r", 20_000, {"foo": "1"})
-    assert bench.executor.running() == (start.key,)
-    told = result(bench.exit(run))
+    assert rig.executor.running() == (start.key,)
+    told = result(rig.exit(run))
     assert (told.key, told.rc, told.status, told.call_id, told.started_at, told.execution_ms) == (
         start.key,
         0,
@@ -31,29 +32,29 @@ def test_an_action_runs_and_its_result_is_logged() -> None:
         5_100,
         20,
     )
-    assert bench.executor.running() == (start.key,)  # not in the log yet
-    bench.give(ev.Applied(entry=told, view_index=2, mine=True))
-    assert bench.executor.running() == () and bench.executor.active() == ("r",)
+    assert rig.executor.running() == (start.key,)  # not in the log yet
+    rig.give(ev.Applied(entry=told, view_index=2, mine=True))
+    assert rig.executor.running() == () and rig.executor.active() == ("r",)
 
 
 def test_other_nodes_actions_and_repeated_ones_are_not_run() -> None:
-    bench = Bench()
+    rig = ExecutorRig()
     start = request()
-    assert bench.commit(request(executor="b")) == []
-    assert all_of(bench.commit(start), fx.RunAgent) and bench.commit(start) == []
+    assert rig.commit(request(executor="b")) == []
+    assert all_of(rig.commit(start), fx.RunAgent) and rig.commit(start) == []
 
 
 def test_one_at_a_time_for_a_resource_and_side_by_side_for_others() -> None:
-    bench = Bench()
-    first = only(bench.commit(request()), fx.RunAgent)
-    assert not all_of(bench.commit(request("promote")), fx.RunAgent)
-    assert all_of(bench.commit(request(resource="other")), fx.RunAgent)
-    after = bench.exit(first)
+    rig = ExecutorRig()
+    first = only(rig.commit(request()), fx.RunAgent)
+    assert not all_of(rig.commit(request("promote")), fx.RunAgent)
+    assert all_of(rig.commit(request(resource="other")), fx.RunAgent)
+    after = rig.exit(first)
     assert only(after, fx.RunAgent).operation == "promote"
 
 
 def test_an_action_for_a_remote_node_is_run_there() -> None:
-    assert Bench().commit(request(node="r1")) == []
+    assert ExecutorRig().commit(request(node="r1")) == []
 
 
 @pytest.mark.parametrize(
@@ -67,92 +68,92 @@ def test_an_action_for_a_remote_node_is_run_there() -> None:
     ],
 )
 def test_how_it_ended(event: dict[str, object], rc: int, status: int, text: str) -> None:
-    told = result(Bench().done(request("stop"), rc=9, **event))
+    told = result(ExecutorRig().done(request("stop"), rc=9, **event))
     assert (told.rc, told.status) == (rc, status) and text in told.reason
 
 
 @pytest.mark.parametrize("how", [{}, {"timed_out": True}, {"missing": True}, {"killed": True}])
 def test_notify_never_fails(how: dict[str, object]) -> None:
     """What it tells of would be begun anew with the same notification, and so never."""
-    told = result(Bench().done(request("notify"), rc=1, **how))
+    told = result(ExecutorRig().done(request("notify"), rc=1, **how))
     assert (told.rc, told.status) == (0, 0)
 
 
 def test_a_lost_result_is_logged_again_until_it_is_applied() -> None:
-    bench = Bench()
-    told = result(bench.done(request()))
-    assert result(bench.give(ev.EntryLost(entry=told, cause="view"))) == told
-    bench.give(ev.Applied(entry=told, view_index=3, mine=True))
-    assert bench.give(ev.EntryLost(entry=told, cause="view")) == []
+    rig = ExecutorRig()
+    told = result(rig.done(request()))
+    assert result(rig.give(ev.EntryLost(entry=told, cause="view"))) == told
+    rig.give(ev.Applied(entry=told, view_index=3, mine=True))
+    assert rig.give(ev.EntryLost(entry=told, cause="view")) == []
 
 
 def test_nothing_follows_a_start_that_could_not_be_ended_before_it_is_gone() -> None:
     """A mount that hangs in the kernel may succeed after the stop that found nothing."""
-    bench = Bench()
-    start = only(bench.commit(request()), fx.RunAgent)
-    told = bench.exit(start, 1, timed_out=True, alive=True)
+    rig = ExecutorRig()
+    start = only(rig.commit(request()), fx.RunAgent)
+    told = rig.exit(start, 1, timed_out=True, alive=True)
     assert result(told).status == 2 and only(told, fx.Report).code == "agent-survives"
-    assert not all_of(bench.commit(request("stop")), fx.RunAgent) and bench.executor.active() == ("r",)
-    assert only(bench.exit(start, 1, killed=True), fx.RunAgent).operation == "stop"
+    assert not all_of(rig.commit(request("stop")), fx.RunAgent) and rig.executor.active() == ("r",)
+    assert only(rig.exit(start, 1, killed=True), fx.RunAgent).operation == "stop"
 
 
 def test_notifications_pass_what_could_not_be_ended() -> None:
     """The stop that the DC wants next waits for them: it must be asked for, so that it can fail."""
-    bench = Bench()
-    bench.exit(only(bench.commit(request()), fx.RunAgent), 1, timed_out=True, alive=True)
-    told = result(bench.commit(request("notify")))
+    rig = ExecutorRig()
+    rig.exit(only(rig.commit(request()), fx.RunAgent), 1, timed_out=True, alive=True)
+    told = result(rig.commit(request("notify")))
     assert (told.rc, told.status) == (0, 0)
 
 
 def test_a_fence_agent_that_could_not_be_ended_holds_up_nothing() -> None:
-    bench = Bench()
-    bench.exit(only(bench.commit(device("start")), fx.RunFenceAgent), 1, timed_out=True, alive=True)
-    assert result(bench.commit(device("stop"))).rc == 0
+    rig = ExecutorRig()
+    rig.exit(only(rig.commit(device("start")), fx.RunFenceAgent), 1, timed_out=True, alive=True)
+    assert result(rig.commit(device("stop"))).rc == 0
 
 
 def test_a_monitor_that_could_not_be_ended_keeps_nobody_from_stopping() -> None:
-    bench = Bench()
-    monitor = only(bench.commit(request("monitor", 10_000)), fx.RunAgent)
-    bench.exit(monitor, 1, timed_out=True, alive=True)
-    assert only(bench.commit(request("stop")), fx.RunAgent)
-    assert bench.exit(monitor, 1, killed=True) == []
+    rig = ExecutorRig()
+    monitor = only(rig.commit(request("monitor", 10_000)), fx.RunAgent)
+    rig.exit(monitor, 1, timed_out=True, alive=True)
+    assert only(rig.commit(request("stop")), fx.RunAgent)
+    assert rig.exit(monitor, 1, killed=True) == []
 
 
 def test_a_result_for_which_the_log_has_no_room_is_said_again_after_a_moment() -> None:
     """At once it would be refused at once, without end."""
-    bench = Bench()
-    run = only(bench.commit(request("stop")), fx.RunAgent)
-    told = result(bench.exit(run))
-    refused = bench.give(ev.EntryLost(entry=told, cause=FULL))
+    rig = ExecutorRig()
+    run = only(rig.commit(request("stop")), fx.RunAgent)
+    told = result(rig.exit(run))
+    refused = rig.give(ev.EntryLost(entry=told, cause=FULL))
     assert not all_of(refused, fx.Log)
     timer = only(refused, fx.SetTimer)
-    bench.now = timer.at
-    assert result(bench.give(ev.TimerFired(name=timer.name))) == told
+    rig.now = timer.at
+    assert result(rig.give(ev.TimerFired(name=timer.name))) == told
 
 
 def test_start_delay() -> None:
-    bench = Bench()
-    effects = bench.commit(request(start_delay_ms=3_000))
+    rig = ExecutorRig()
+    effects = rig.commit(request(start_delay_ms=3_000))
     timer = only(effects, fx.SetTimer)
-    assert timer.at == bench.now + 3 * SECOND and not all_of(effects, fx.RunAgent) and bench.executor.running()
-    bench.now = timer.at
-    assert only(bench.give(ev.TimerFired(name=timer.name)), fx.RunAgent).operation == "start"
+    assert timer.at == rig.now + 3 * SECOND and not all_of(effects, fx.RunAgent) and rig.executor.running()
+    rig.now = timer.at
+    assert only(rig.give(ev.TimerFired(name=timer.name)), fx.RunAgent).operation == "start"
 
 
 def test_a_stop_that_comes_before_a_delayed_start_takes_its_place() -> None:
-    bench = Bench()
-    bench.commit(request(start_delay_ms=300_000))
-    stopping = bench.commit(request("stop"))
+    rig = ExecutorRig()
+    rig.commit(request(start_delay_ms=300_000))
+    stopping = rig.commit(request("stop"))
     assert result(stopping).rc == 99 and only(stopping, fx.RunAgent).operation == "stop"
-    assert not all_of(bench.exit(only(stopping, fx.RunAgent)), fx.RunAgent)
+    assert not all_of(rig.exit(only(stopping, fx.RunAgent)), fx.RunAgent)
 
 
 def test_too_many_agents_wait_but_stops_do_not() -> None:
-    bench = Bench()
-    runs = [only(bench.commit(request("monitor", resource=f"r{n}")), fx.RunAgent) for n in range(PARALLEL_MAX)]
-    assert not all_of(bench.commit(request("monitor", resource="more")), fx.RunAgent)
-    assert only(bench.commit(request("stop", resource="urgent")), fx.RunAgent)
-    assert only(bench.exit(runs[0], rc=7), fx.RunAgent).resource == "more"
+    rig = ExecutorRig()
+    runs = [only(rig.commit(request("monitor", resource=f"r{n}")), fx.RunAgent) for n in range(PARALLEL_MAX)]
+    assert not all_of(rig.commit(request("monitor", resource="more")), fx.RunAgent)
+    assert only(rig.commit(request("stop", resource="urgent")), fx.RunAgent)
+    assert only(rig.exit(runs[0], rc=7), fx.RunAgent).resource == "more"
 
 
 # ---- rights ----------------------------------------------------------------------------------------------------------
@@ -160,8 +161,8 @@ def test_too_many_agents_wait_but_stops_do_not() -> None:
 
 @pytest.mark.parametrize("operation", ["start", "promote", "migrate_from"])
 def test_without_the_right_nothing_is_brought_to_life(operation: str) -> None:
-    bench = Bench(take_over=False)
-    effects = bench.commit(request(operation))
+    rig = ExecutorRig(take_over=False)
+    effects = rig.commit(request(operation))
     told = result(effects)
     assert (told.rc, told.status) == (99, 4) and "unsettled:c" in told.reason
     assert not all_of(effects, fx.RunAgent) and only(effects, fx.Report).code == "action-refused"
@@ -169,16 +170,16 @@ def test_without_the_right_nothing_is_brought_to_life(operation: str) -> None:
 
 @pytest.mark.parametrize("operation", ["stop", "monitor", "demote", "notify", "migrate_to", "reload-agent"])
 def test_what_ends_or_watches_is_always_allowed(operation: str) -> None:
-    bench = Bench(take_over=False, keep=False)
-    assert only(bench.commit(request(operation)), fx.RunAgent)
+    rig = ExecutorRig(take_over=False, keep=False)
+    assert only(rig.commit(request(operation)), fx.RunAgent)
 
 
 def test_the_right_is_asked_at_the_moment_of_execution() -> None:
-    bench = Bench()
-    run = only(bench.commit(request("stop")), fx.RunAgent)
-    bench.commit(request())
-    bench.rights(take_over=False)
-    told = [effect.entry for effect in all_of(bench.exit(run), fx.Log)]
+    rig = ExecutorRig()
+    run = only(rig.commit(request("stop")), fx.RunAgent)
+    rig.commit(request())
+    rig.rights(take_over=False)
+    told = [effect.entry for effect in all_of(rig.exit(run), fx.Log)]
     assert [(entry.operation, entry.rc) for entry in told if isinstance(entry, ActionResult)] == [
         ("stop", 0),
         ("start", 99),
@@ -186,48 +187,48 @@ def test_the_right_is_asked_at_the_moment_of_execution() -> None:
 
 
 def test_a_restart_in_place_needs_only_the_right_to_keep() -> None:
-    bench = Bench()
-    bench.done(request())
-    bench.rights(take_over=False)
-    bench.done(request("stop"))
-    assert only(bench.commit(request()), fx.RunAgent)
-    assert result(bench.commit(request(resource="new"))).rc == 99
-    bench.rights(take_over=False, keep=False)
-    bench.done(request("monitor", resource="x"), rc=7)
-    assert result(bench.commit(request(resource="x"))).rc == 99
+    rig = ExecutorRig()
+    rig.done(request())
+    rig.rights(take_over=False)
+    rig.done(request("stop"))
+    assert only(rig.commit(request()), fx.RunAgent)
+    assert result(rig.commit(request(resource="new"))).rc == 99
+    rig.rights(take_over=False, keep=False)
+    rig.done(request("monitor", resource="x"), rc=7)
+    assert result(rig.commit(request(resource="x"))).rc == 99
 
 
 def test_promotion_in_place_needs_to_have_been_promoted() -> None:
-    bench = Bench()
-    bench.done(request())
-    bench.rights(take_over=False)
-    assert result(bench.commit(request("promote"))).rc == 99
-    bench.rights(take_over=True)
-    bench.done(request("promote"))
-    bench.rights(take_over=False)
-    bench.done(request("demote"))
-    assert only(bench.commit(request("promote")), fx.RunAgent)
+    rig = ExecutorRig()
+    rig.done(request())
+    rig.rights(take_over=False)
+    assert result(rig.commit(request("promote"))).rc == 99
+    rig.rights(take_over=True)
+    rig.done(request("promote"))
+    rig.rights(take_over=False)
+    rig.done(request("demote"))
+    assert only(rig.commit(request("promote")), fx.RunAgent)
 
 
 def test_what_moved_away_is_not_held_any_more() -> None:
-    bench = Bench()
-    bench.done(request())
-    bench.rights(take_over=False)
-    bench.done(request("migrate_to"))
-    assert result(bench.commit(request())).rc == 99
+    rig = ExecutorRig()
+    rig.done(request())
+    rig.rights(take_over=False)
+    rig.done(request("migrate_to"))
+    assert result(rig.commit(request())).rc == 99
 
 
 # ---- stopping everything ---------------------------------------------------------------------------------------------
 
 
 def test_a_late_end_of_an_unknown_run_is_harmless() -> None:
-    assert Bench().give(ev.AgentExited(key="run-99:x", rc=0)) == []
+    assert ExecutorRig().give(ev.AgentExited(key="run-99:x", rc=0)) == []
 
 
 def test_queue_time_is_told() -> None:
-    bench = Bench()
-    run = only(bench.commit(request()), fx.RunAgent)
-    bench.commit(request("promote"))
-    bench.now += 70 * MILLISECOND
-    promote = only(bench.exit(run), fx.RunAgent)
-    assert result(bench.exit(promote)).queue_ms == 70
+    rig = ExecutorRig()
+    run = only(rig.commit(request()), fx.RunAgent)
+    rig.commit(request("promote"))
+    rig.now += 70 * MILLISECOND
+    promote = only(rig.exit(run), fx.RunAgent)
+    assert result(rig.exit(promote)).queue_ms == 70

@@ -10,8 +10,9 @@ from quorate.core import events as ev
 from quorate.model.agents.words import ADDED_ROOM, LOG_LINES_MAX, REASON_ROOM, for_log, in_full
 from quorate.model.fencing.devices import last_words, too_late
 from quorate.model.words import in_words
+from tests.rig import all_of, only
 
-from .bench import Bench, all_of, only, request, result
+from .rig import ExecutorRig, request, result
 
 MOUNT = "mount: /data: wrong fs type, bad superblock on /dev/sdb1"
 
@@ -35,42 +36,42 @@ def said(effects: list[fx.Effect]) -> list[tuple[str, str]]:
     ],
 )
 def test_a_failure_says_what_the_agent_said(event: dict[str, object], rc: int, reason: str) -> None:
-    assert result(Bench().done(request("start"), rc, **event)).reason == reason
+    assert result(ExecutorRig().done(request("start"), rc, **event)).reason == reason
 
 
 def test_however_much_an_agent_gives_as_its_reason_the_log_gets_little() -> None:
-    found = result(Bench().done(request("start"), 1, timed_out=True, reason="x" * 30_000))
+    found = result(ExecutorRig().done(request("start"), 1, timed_out=True, reason="x" * 30_000))
     assert len(msgspec.json.encode(found)) < 3_000
 
 
 def test_an_init_script_says_it_on_standard_output() -> None:
     start = request("start", agent_class="lsb", provider=None)
-    assert result(Bench().done(start, 1, output="Starting web: web\nno such user\n")).reason == "Starting web: web; no such user"
-    assert result(Bench().done(request("start"), 1, output="Starting web")).reason == ""
+    assert result(ExecutorRig().done(start, 1, output="Starting web: web\nno such user\n")).reason == "Starting web: web; no such user"
+    assert result(ExecutorRig().done(request("start"), 1, output="Starting web")).reason == ""
 
 
 def test_an_expected_code_is_no_failure() -> None:
     probe = request("monitor", key="1:1:7:u")
-    effects = Bench().done(probe, 7, errors="no such file")
+    effects = ExecutorRig().done(probe, 7, errors="no such file")
     assert result(effects).reason == "" and said(effects) == [("info", "no such file")]
 
 
 def test_all_of_it_is_in_the_log_line_by_line() -> None:
-    effects = Bench().done(request("stop"), 1, errors="first\n\n\tsecond \x1b[31m\n")
+    effects = ExecutorRig().done(request("stop"), 1, errors="first\n\n\tsecond \x1b[31m\n")
     assert said(effects) == [("warning", "first"), ("warning", "second ?[31m")]
 
 
 def test_a_monitor_is_news_by_its_outcome_and_its_words_are_told_when_they_change() -> None:
-    bench = Bench()
+    rig = ExecutorRig()
     monitor = request("monitor", 10_000)
-    run = only(bench.commit(monitor), fx.RunAgent)
+    run = only(rig.commit(monitor), fx.RunAgent)
     news = []
     for errors in ("down at 12:00", "down at 12:00", "down at 12:10", "", "down at 12:10"):
-        effects = bench.exit(run, 1, errors=errors)
+        effects = rig.exit(run, 1, errors=errors)
         news.append((len(all_of(effects, fx.Log)), [text for _, text in said(effects)]))
         timer = only(effects, fx.SetTimer)
-        bench.now = timer.at
-        run = only(bench.give(fired(timer)), fx.RunAgent)
+        rig.now = timer.at
+        run = only(rig.give(fired(timer)), fx.RunAgent)
     assert news == [(1, ["down at 12:00"]), (0, []), (0, ["down at 12:10"]), (0, []), (0, ["down at 12:10"])]
 
 

@@ -4,42 +4,43 @@ from __future__ import annotations
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from tests.rig import all_of, only
 
-from .bench import METADATA, Bench, all_of, only, request, result
+from .rig import METADATA, ExecutorRig, request, result
 
 
 def test_digests_follow_the_metadata() -> None:
-    told = result(Bench().done(request(parameters={"foo": "1", "bar": "2", "secret": "x", "CRM_meta_x": "y"})))
+    told = result(ExecutorRig().done(request(parameters={"foo": "1", "bar": "2", "secret": "x", "CRM_meta_x": "y"})))
     assert told.restart_parameters == "  bar  " and told.secure_parameters == "  secret  "
     assert told.restart_digest == "592070f16088ad2988879eb02fda8b2b"  # of bar="2" alone
     assert len({told.digest, told.restart_digest, told.secure_digest}) == 3
-    monitor = result(Bench().done(request("monitor", 10_000, parameters={})))
+    monitor = result(ExecutorRig().done(request("monitor", 10_000, parameters={})))
     assert (
         monitor.restart_digest is None and monitor.digest == "4811cef7f7f94e3a35a70be7916cb2fd" == monitor.secure_digest
     )
-    stop = result(Bench().done(request("stop")))
+    stop = result(ExecutorRig().done(request("stop")))
     assert stop.restart_digest is None and stop.secure_digest is None
 
 
 def test_a_result_waits_a_little_for_the_metadata() -> None:
-    bench = Bench(metadata=None)
-    effects = bench.commit(request())
+    rig = ExecutorRig(metadata=None)
+    effects = rig.commit(request())
     assert only(effects, fx.LoadMetadata).agent == "ocf:p:d"
-    held = bench.exit(only(effects, fx.RunAgent))
+    held = rig.exit(only(effects, fx.RunAgent))
     timer = only(held, fx.SetTimer)
-    assert not all_of(held, fx.Log) and len(bench.executor.running()) == 1
-    assert not all_of(bench.commit(request("monitor", resource="o")), fx.LoadMetadata)  # it is on its way
-    told = result(bench.give(ev.TimerFired(name=timer.name)))
+    assert not all_of(held, fx.Log) and len(rig.executor.running()) == 1
+    assert not all_of(rig.commit(request("monitor", resource="o")), fx.LoadMetadata)  # it is on its way
+    told = result(rig.give(ev.TimerFired(name=timer.name)))
     assert told.restart_digest is None
-    bench.give(ev.MetadataLoaded(agent="ocf:p:d", xml=METADATA))
-    assert result(bench.done(request("promote"))).restart_parameters == "  bar  "
+    rig.give(ev.MetadataLoaded(agent="ocf:p:d", xml=METADATA))
+    assert result(rig.done(request("promote"))).restart_parameters == "  bar  "
 
 
 def test_metadata_that_is_not_to_be_had_holds_nothing_up() -> None:
-    bench = Bench(metadata=None)
-    run = only(bench.commit(request()), fx.RunAgent)
-    assert not all_of(bench.exit(run), fx.Log)
-    effects = bench.give(ev.MetadataLoaded(agent="ocf:p:d", xml=None, error="it is broken"))
+    rig = ExecutorRig(metadata=None)
+    run = only(rig.commit(request()), fx.RunAgent)
+    assert not all_of(rig.exit(run), fx.Log)
+    effects = rig.give(ev.MetadataLoaded(agent="ocf:p:d", xml=None, error="it is broken"))
     assert result(effects).rc == 0 and only(effects, fx.Report).fields["error"] == "it is broken"
-    again = bench.commit(request("promote"))
-    assert not all_of(again, fx.LoadMetadata) and result(bench.exit(only(again, fx.RunAgent)))
+    again = rig.commit(request("promote"))
+    assert not all_of(again, fx.LoadMetadata) and result(rig.exit(only(again, fx.RunAgent)))

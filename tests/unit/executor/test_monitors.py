@@ -6,108 +6,109 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.model.entries import HistoryCleared
 from quorate.model.ids import SECOND
+from tests.rig import all_of, only
 
-from .bench import Bench, all_of, cancel, only, request, result
+from .rig import ExecutorRig, cancel, request, result
 
 # ---- monitors --------------------------------------------------------------------------------------------------------
 
 
 def test_a_monitor_comes_back_and_reports_changes_only() -> None:
-    bench = Bench()
+    rig = ExecutorRig()
     monitor = request("monitor", 10_000)
-    run = only(bench.commit(monitor), fx.RunAgent)
-    assert bench.executor.running() == (monitor.key,)
-    effects = bench.exit(run)
+    run = only(rig.commit(monitor), fx.RunAgent)
+    assert rig.executor.running() == (monitor.key,)
+    effects = rig.exit(run)
     assert result(effects).changed_at == 5_100
     timer = only(effects, fx.SetTimer)
-    assert timer.at == bench.now + 10 * SECOND
+    assert timer.at == rig.now + 10 * SECOND
     for rc, reason, news in ((0, "", False), (7, "", True), (7, "", False), (7, "gone", True), (0, "", True)):
-        bench.now += 10 * SECOND
-        run = only(bench.give(ev.TimerFired(name=timer.name)), fx.RunAgent)
-        effects = bench.exit(run, rc, reason=reason, started_at=5_200 + rc)
+        rig.now += 10 * SECOND
+        run = only(rig.give(ev.TimerFired(name=timer.name)), fx.RunAgent)
+        effects = rig.exit(run, rc, reason=reason, started_at=5_200 + rc)
         assert len(all_of(effects, fx.Log)) == news and only(effects, fx.SetTimer).name == timer.name
         if news:
             assert (result(effects).rc, result(effects).call_id) == (rc, 1)
-    assert bench.give(ev.TimerFired(name="executor-a:r:monitor:99")) == []
+    assert rig.give(ev.TimerFired(name="executor-a:r:monitor:99")) == []
 
 
 def test_when_only_the_reason_changes_the_time_of_the_change_stays() -> None:
-    bench = Bench()
-    effects = bench.exit(only(bench.commit(request("monitor", 10_000)), fx.RunAgent), 7, started_at=5_100)
-    run = only(bench.give(ev.TimerFired(name=only(effects, fx.SetTimer).name)), fx.RunAgent)
-    assert result(bench.exit(run, 7, reason="x", started_at=5_900)).changed_at == 5_100
+    rig = ExecutorRig()
+    effects = rig.exit(only(rig.commit(request("monitor", 10_000)), fx.RunAgent), 7, started_at=5_100)
+    run = only(rig.give(ev.TimerFired(name=only(effects, fx.SetTimer).name)), fx.RunAgent)
+    assert result(rig.exit(run, 7, reason="x", started_at=5_900)).changed_at == 5_100
 
 
 def test_cancel_ends_a_monitor_in_flight_and_is_answered() -> None:
-    bench = Bench()
+    rig = ExecutorRig()
     monitor = request("monitor", 10_000)
-    run = only(bench.commit(monitor), fx.RunAgent)
+    run = only(rig.commit(monitor), fx.RunAgent)
     asked = cancel(monitor)
-    effects = bench.commit(asked)
+    effects = rig.commit(asked)
     assert only(effects, fx.KillAgent).key == run.key
     told = result(effects)
     assert (told.key, told.status, told.operation, told.interval_ms) == (asked.key, 1, "monitor", 10_000)
-    assert bench.exit(run, killed=True) == []
-    assert bench.commit(asked) == []
+    assert rig.exit(run, killed=True) == []
+    assert rig.commit(asked) == []
 
 
 def test_cancel_of_a_waiting_monitor_takes_its_timer() -> None:
-    bench = Bench()
+    rig = ExecutorRig()
     monitor = request("monitor", 10_000)
-    timer = only(bench.done(monitor), fx.SetTimer)
-    assert only(bench.commit(cancel(monitor)), fx.CancelTimer).name == timer.name
-    assert bench.give(ev.TimerFired(name=timer.name)) == []
+    timer = only(rig.done(monitor), fx.SetTimer)
+    assert only(rig.commit(cancel(monitor)), fx.CancelTimer).name == timer.name
+    assert rig.give(ev.TimerFired(name=timer.name)) == []
 
 
 def test_cancel_of_what_is_not_there_is_answered_too() -> None:
-    assert result(Bench().commit(cancel(request("monitor", 10_000)))).status == 1
+    assert result(ExecutorRig().commit(cancel(request("monitor", 10_000)))).status == 1
 
 
 def test_a_state_change_cancels_monitors_and_waits_for_the_one_in_flight() -> None:
-    bench = Bench()
+    rig = ExecutorRig()
     slow, quick = request("monitor", 10_000), request("monitor", 11_000)
-    timer = only(bench.done(quick), fx.SetTimer)
-    run = only(bench.commit(slow), fx.RunAgent)
-    effects = bench.commit(request("stop"))
+    timer = only(rig.done(quick), fx.SetTimer)
+    run = only(rig.commit(slow), fx.RunAgent)
+    effects = rig.commit(request("stop"))
     assert only(effects, fx.KillAgent).key == run.key and only(effects, fx.CancelTimer).name == timer.name
-    after = bench.exit(run, killed=True)
+    after = rig.exit(run, killed=True)
     assert only(after, fx.RunAgent).operation == "stop" and not all_of(after, fx.Log)
 
 
 def test_probe_and_notify_leave_monitors_alone() -> None:
-    bench = Bench()
-    bench.done(request("monitor", 10_000))
+    rig = ExecutorRig()
+    rig.done(request("monitor", 10_000))
     for operation in ("monitor", "notify"):
-        assert not all_of(bench.commit(request(operation)), fx.CancelTimer)
+        assert not all_of(rig.commit(request(operation)), fx.CancelTimer)
 
 
 def test_the_same_monitor_again_takes_the_place_of_the_former() -> None:
-    bench = Bench()
+    rig = ExecutorRig()
     former, later = request("monitor", 10_000), request("monitor", 10_000, parameters={"foo": "2"})
-    bench.done(former)
-    effects = bench.commit(later)
+    rig.done(former)
+    effects = rig.commit(later)
     assert only(effects, fx.CancelTimer)
-    assert result(bench.exit(only(effects, fx.RunAgent))).key == later.key
+    assert result(rig.exit(only(effects, fx.RunAgent))).key == later.key
 
 
 def test_refreshed_history_ends_monitors_and_cleaned_failures_are_news_again() -> None:
-    bench = Bench()
+    rig = ExecutorRig()
     monitor = request("monitor", 10_000)
-    timer = only(bench.done(monitor, rc=7), fx.SetTimer)
-    bench.commit(HistoryCleared(request="c", node=None, resource="r", failures_only=True))
-    run = only(bench.give(ev.TimerFired(name=timer.name)), fx.RunAgent)
-    assert result(bench.exit(run, 7)).rc == 7
-    bench.commit(HistoryCleared(request="c", node="b", resource="r"))
-    assert only(bench.commit(HistoryCleared(request="d", node="a", resource="r")), fx.CancelTimer)
+    timer = only(rig.done(monitor, rc=7), fx.SetTimer)
+    rig.commit(HistoryCleared(request="c", node=None, resource="r", failures_only=True))
+    run = only(rig.give(ev.TimerFired(name=timer.name)), fx.RunAgent)
+    assert result(rig.exit(run, 7)).rc == 7
+    rig.commit(HistoryCleared(request="c", node="b", resource="r"))
+    assert only(rig.commit(HistoryCleared(request="d", node="a", resource="r")), fx.CancelTimer)
 
 
 # ---- metadata and digests --------------------------------------------------------------------------------------------
 
 
 def test_monitors_go_on_when_the_history_of_fencing_is_cleared() -> None:
-    bench = Bench()
-    bench.done(request("monitor", 10_000))
-    assert bench.commit(HistoryCleared(request="x", node=None, resource=None, fences=True)) == []
-    bench.now += 10 * SECOND
-    (timer,) = bench.executor._timers
-    assert only(bench.give(ev.TimerFired(name=timer)), fx.RunAgent).operation == "monitor"
+    rig = ExecutorRig()
+    rig.done(request("monitor", 10_000))
+    assert rig.commit(HistoryCleared(request="x", node=None, resource=None, fences=True)) == []
+    rig.now += 10 * SECOND
+    (timer,) = rig.executor._timers
+    assert only(rig.give(ev.TimerFired(name=timer)), fx.RunAgent).operation == "monitor"

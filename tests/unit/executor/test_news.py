@@ -8,14 +8,15 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor.news import MINUTE_MAX
 from quorate.model.ids import MILLISECOND, SECOND
+from tests.rig import all_of, only
 
-from .bench import Bench, all_of, only, request, result
+from .rig import ExecutorRig, request, result
 
 ENDED = ev.ServiceNews(about="service", name="r")
 SUPERVISED = ev.ServiceNews(about="service", name="r", is_supervised=True)
 
 
-class Served(Bench):
+class Served(ExecutorRig):
     """A service that runs, with a monitor every minute, some time after its start."""
 
     def __init__(self, **more: object) -> None:
@@ -35,99 +36,99 @@ class Served(Bench):
 
 
 def test_the_monitor_runs_at_once_and_its_bad_answer_counts() -> None:
-    bench = Served()
-    before = bench.now
-    run = bench.next_run(bench.give(ENDED))
-    assert bench.now == before and run.operation == "monitor"
-    assert result(bench.exit(run, 7)).rc == 7
+    rig = Served()
+    before = rig.now
+    run = rig.next_run(rig.give(ENDED))
+    assert rig.now == before and run.operation == "monitor"
+    assert result(rig.exit(run, 7)).rc == 7
 
 
 def test_a_good_answer_is_no_news_and_the_monitor_goes_on_as_before() -> None:
-    bench = Served()
-    effects = bench.exit(bench.next_run(bench.give(ENDED)))
-    assert only(effects, fx.SetTimer).at == bench.now + 50 * SECOND and not all_of(effects, fx.Log)
+    rig = Served()
+    effects = rig.exit(rig.next_run(rig.give(ENDED)))
+    assert only(effects, fx.SetTimer).at == rig.now + 50 * SECOND and not all_of(effects, fx.Log)
 
 
 def test_without_a_recurring_monitor_nobody_is_asked() -> None:
-    bench = Bench()
-    bench.done(request())
-    bench.now += 10 * SECOND
-    assert bench.give(ENDED) == []
+    rig = ExecutorRig()
+    rig.done(request())
+    rig.now += 10 * SECOND
+    assert rig.give(ENDED) == []
 
 
 @pytest.mark.parametrize("answers", [(7, 0), (7, 7, 0)])
 def test_what_a_supervisor_starts_again_has_not_failed(answers: tuple[int, ...]) -> None:
-    bench = Served()
-    effects = bench.give(SUPERVISED)
+    rig = Served()
+    effects = rig.give(SUPERVISED)
     for rc in answers:
-        run = bench.next_run(effects)
-        effects = bench.exit(run, rc)
+        run = rig.next_run(effects)
+        effects = rig.exit(run, rc)
         assert not all_of(effects, fx.Log)
-    assert 40 * SECOND < only(effects, fx.SetTimer).at - bench.now < 50 * SECOND
+    assert 40 * SECOND < only(effects, fx.SetTimer).at - rig.now < 50 * SECOND
 
 
 def test_what_no_supervisor_starts_again_has_failed_after_three_answers() -> None:
-    bench, asked = Served(), []
-    effects = bench.give(SUPERVISED)
+    rig, asked = Served(), []
+    effects = rig.give(SUPERVISED)
     for _ in range(3):
-        run = bench.next_run(effects)
-        asked.append(bench.now)
-        effects = bench.exit(run, 7)
+        run = rig.next_run(effects)
+        asked.append(rig.now)
+        effects = rig.exit(run, 7)
     assert result(effects).rc == 7
     assert [later - asked[0] for later in asked] == [0, SECOND, 3 * SECOND]
 
 
 def test_a_machine_that_stops_ends_services_in_its_own_order() -> None:
-    bench = Served()
-    effects = bench.exit(bench.next_run(bench.give(ENDED)), 7, system_stops=True)
+    rig = Served()
+    effects = rig.exit(rig.next_run(rig.give(ENDED)), 7, system_stops=True)
     assert not all_of(effects, fx.Log)
-    assert bench.executor.services() == ("r",)
+    assert rig.executor.services() == ("r",)
 
 
 def test_a_storm_of_events_begins_one_monitor_a_second_and_ten_a_minute() -> None:
-    bench, begun, timers = Served(), [], {}
-    end = bench.now + 30 * SECOND
-    while bench.now < end:
-        effects = bench.give(ENDED)
+    rig, begun, timers = Served(), [], {}
+    end = rig.now + 30 * SECOND
+    while rig.now < end:
+        effects = rig.give(ENDED)
         timers |= {each.name: each.at for each in all_of(effects, fx.SetTimer)}
-        for name in [name for name, at in timers.items() if at <= bench.now]:
+        for name in [name for name, at in timers.items() if at <= rig.now]:
             del timers[name]
-            for run in all_of(bench.give(ev.TimerFired(name=name)), fx.RunAgent):
-                begun.append(bench.now)
-                timers |= {each.name: each.at for each in all_of(bench.exit(run), fx.SetTimer)}
-        bench.now += 10 * MILLISECOND
+            for run in all_of(rig.give(ev.TimerFired(name=name)), fx.RunAgent):
+                begun.append(rig.now)
+                timers |= {each.name: each.at for each in all_of(rig.exit(run), fx.SetTimer)}
+        rig.now += 10 * MILLISECOND
     assert len(begun) == MINUTE_MAX
     assert min(later - earlier for earlier, later in zip(begun, begun[1:], strict=False)) >= SECOND
 
 
 def test_an_event_while_the_monitor_runs_lets_it_run_again() -> None:
     """It may have looked before the service ended."""
-    bench = Served()
-    run = bench.next_run(bench.give(ENDED))
-    bench.pass_s(2)
-    assert bench.give(ENDED) == []
-    effects = bench.exit(run)
-    assert only(effects, fx.SetTimer).at == bench.now
-    assert result(bench.exit(bench.next_run(effects), 7)).rc == 7
+    rig = Served()
+    run = rig.next_run(rig.give(ENDED))
+    rig.pass_s(2)
+    assert rig.give(ENDED) == []
+    effects = rig.exit(run)
+    assert only(effects, fx.SetTimer).at == rig.now
+    assert result(rig.exit(rig.next_run(effects), 7)).rc == 7
 
 
 def test_during_an_action_and_just_after_a_start_events_are_passed_over() -> None:
-    bench = Bench()
-    bench.done(request())
-    bench.done(request("monitor", 60_000))
-    bench.now += 2 * SECOND
-    assert bench.give(ENDED) == []
-    bench.now += 10 * SECOND
-    notify = only(bench.commit(request("notify")), fx.RunAgent)
-    assert bench.give(ENDED) == []
-    bench.exit(notify)
-    assert bench.give(ENDED) != []
+    rig = ExecutorRig()
+    rig.done(request())
+    rig.done(request("monitor", 60_000))
+    rig.now += 2 * SECOND
+    assert rig.give(ENDED) == []
+    rig.now += 10 * SECOND
+    notify = only(rig.commit(request("notify")), fx.RunAgent)
+    assert rig.give(ENDED) == []
+    rig.exit(notify)
+    assert rig.give(ENDED) != []
 
 
 def test_events_of_other_services_and_of_no_service_begin_nothing() -> None:
-    bench = Served()
+    rig = Served()
     for about, name in (("service", "other"), ("address", "10.0.0.5"), ("mount", "/srv")):
-        assert bench.give(ev.ServiceNews(about=about, name=name)) == []  # type: ignore[arg-type]
+        assert rig.give(ev.ServiceNews(about=about, name=name)) == []  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize(("about", "parameter", "told"), [
@@ -135,21 +136,21 @@ def test_events_of_other_services_and_of_no_service_begin_nothing() -> None:
     ("mount", "/srv/data/", "/srv/data"),
 ])  # fmt: skip
 def test_an_address_or_a_mount_concerns_who_has_it_among_the_parameters(about: str, parameter: str, told: str) -> None:
-    bench = Served(parameters={"it": parameter})
-    assert bench.next_run(bench.give(ev.ServiceNews(about=about, name=told))).operation == "monitor"  # type: ignore[arg-type]
+    rig = Served(parameters={"it": parameter})
+    assert rig.next_run(rig.give(ev.ServiceNews(about=about, name=told))).operation == "monitor"  # type: ignore[arg-type]
 
 
 def test_of_whom_nobody_tells_is_known_while_it_runs() -> None:
-    bench = Served()
-    bench.exit(bench.next_run(bench.give(ENDED)), is_polled=True)
-    assert bench.executor.polled() == ("r",)
-    bench.pass_s(2)
-    bench.exit(bench.next_run(bench.give(ENDED)), 7)
-    assert bench.executor.polled() == ()
+    rig = Served()
+    rig.exit(rig.next_run(rig.give(ENDED)), is_polled=True)
+    assert rig.executor.polled() == ("r",)
+    rig.pass_s(2)
+    rig.exit(rig.next_run(rig.give(ENDED)), 7)
+    assert rig.executor.polled() == ()
 
 
 def test_nobody_waits_for_a_supervisor_that_has_ended_too() -> None:
-    bench = Served()
-    run = bench.next_run(bench.give(SUPERVISED))
-    bench.give(ENDED)
-    assert result(bench.exit(run, 7)).rc == 7
+    rig = Served()
+    run = rig.next_run(rig.give(SUPERVISED))
+    rig.give(ENDED)
+    assert result(rig.exit(run, 7)).rc == 7

@@ -10,8 +10,9 @@ from quorate.core import events as ev
 from quorate.model.agents.waits import Look, Process, Socket
 from quorate.model.ids import SECOND
 from quorate.model.words import in_words
+from tests.rig import all_of, only
 
-from .bench import Bench, all_of, only, request, result
+from .rig import ExecutorRig, request, result
 
 CURL = Process(pid=7, parent=6, name="curl", states="SSSS", call="poll", sockets=(Socket(kind="tcp", state="open", peer="10.0.0.9:80"),))
 SILENT = Look(first=7, window_ms=1000, processes=(CURL,))
@@ -21,44 +22,44 @@ NOTHING_KNOWN = Look(first=7, window_ms=1000, processes=(Process(pid=7, parent=6
 WAITED = "curl (PID 7) waited for an answer from 10.0.0.9:80"
 
 
-def late(bench: Bench, run: fx.RunAgent, *looks: Look, **more: object) -> list[fx.Effect]:
-    bench.now += 14 * SECOND
+def late(rig: ExecutorRig, run: fx.RunAgent, *looks: Look, **more: object) -> list[fx.Effect]:
+    rig.now += 14 * SECOND
     for look in looks:
-        bench.give(ev.AgentSlow(key=run.key, look=look))
-    bench.now += 6 * SECOND
-    return bench.exit(run, 1, timed_out=True, execution_ms=20_000, **more)
+        rig.give(ev.AgentSlow(key=run.key, look=look))
+    rig.now += 6 * SECOND
+    return rig.exit(run, 1, timed_out=True, execution_ms=20_000, **more)
 
 
 def test_the_history_says_what_a_start_waited_for() -> None:
-    bench = Bench()
-    ended = result(late(bench, only(bench.commit(request()), fx.RunAgent), SILENT, errors="ERROR: no page\n"))
+    rig = ExecutorRig()
+    ended = result(late(rig, only(rig.commit(request()), fx.RunAgent), SILENT, errors="ERROR: no page\n"))
     assert ended.reason.startswith(f"Resource agent did not complete within 20s: {WAITED}") and "no page" in ended.reason
     assert in_words(ended.said) == ended.reason  # type: ignore[arg-type]
 
 
 def test_log_and_status_say_it_before_the_end() -> None:
-    bench = Bench()
-    run = only(bench.commit(request()), fx.RunAgent)
-    bench.now += 14 * SECOND
-    report = only(bench.give(ev.AgentSlow(key=run.key, look=SILENT)), fx.Report)
+    rig = ExecutorRig()
+    run = only(rig.commit(request()), fx.RunAgent)
+    rig.now += 14 * SECOND
+    report = only(rig.give(ev.AgentSlow(key=run.key, look=SILENT)), fx.Report)
     assert report.code == "agent-slow" and report.fields["why"] == WAITED
-    assert bench.give(ev.AgentSlow(key=run.key, look=SILENT)) == []  # the same again is no news
-    ((resource, said),) = bench.executor.slow()
+    assert rig.give(ev.AgentSlow(key=run.key, look=SILENT)) == []  # the same again is no news
+    ((resource, said),) = rig.executor.slow()
     assert resource == "r" and WAITED in in_words(said)
-    bench.exit(run)
-    assert bench.executor.slow() == ()
+    rig.exit(run)
+    assert rig.executor.slow() == ()
 
 
 def test_without_a_rule_there_are_facts_and_no_sentence() -> None:
-    bench = Bench()
-    run = only(bench.commit(request()), fx.RunAgent)
-    report = only(bench.give(ev.AgentSlow(key=run.key, look=NOTHING_KNOWN)), fx.Report)
+    rig = ExecutorRig()
+    run = only(rig.commit(request()), fx.RunAgent)
+    report = only(rig.give(ev.AgentSlow(key=run.key, look=NOTHING_KNOWN)), fx.Report)
     assert report.code == "agent-slow-unexplained" and report.fields["processes"] == "java (PID 7): futex"
-    assert bench.executor.slow() == ()
-    assert result(late(bench, run)).reason == "Resource agent did not complete within 20s"
+    assert rig.executor.slow() == ()
+    assert result(late(rig, run)).reason == "Resource agent did not complete within 20s"
 
 
-class Monitored(Bench):
+class Monitored(ExecutorRig):
     def __init__(self, *, tells: bool) -> None:
         super().__init__()
         self.executor._only_tells = lambda resource: tells
@@ -82,10 +83,10 @@ class Monitored(Bench):
     ],
 )
 def test_a_service_that_is_only_slow_is_told(tells: bool, look: Look, rc: int) -> None:
-    bench = Monitored(tells=tells)
-    ended = result(late(bench, bench.again(), look))
+    rig = Monitored(tells=tells)
+    ended = result(late(rig, rig.again(), look))
     assert ended.rc == rc
     if rc == 190:
         assert ended.status == 0 and "answers its clients" in ended.reason and "of a processor" in ended.reason
-        assert not all_of(late(bench, bench.again(), look), fx.Log)  # no news
-        assert result(bench.exit(bench.again())).rc == 0
+        assert not all_of(late(rig, rig.again(), look), fx.Log)  # no news
+        assert result(rig.exit(rig.again())).rc == 0

@@ -8,7 +8,8 @@ from quorate.model.cib import Cib
 from quorate.model.fencing.advice import fencing_findings
 from quorate.model.words import in_words
 from quorate.tools.cli.crm_verify import findings
-from tests.unit.controller.bench import cib_with, device
+from tests.build import device
+from tests.unit.controller.rig import cib_with
 
 GOOD = device("f", pcmk_host_list="n1 n2 n3")
 

@@ -18,7 +18,8 @@ from quorate.model.fencing.devices import (
     running_on,
     topology,
 )
-from tests.unit.controller.bench import agent_metadata, cib_with, device
+from tests.build import device
+from tests.unit.controller.rig import agent_metadata, cib_with
 
 FACTS = {"fence_test": parse_agent(agent_metadata(), "stonith:fence_test")}
 
@@ -71,7 +72,7 @@ def test_how_it_is_found_out_whom_a_device_knows(options: dict[str, str], action
 
 def test_a_stopped_device_is_none() -> None:
     stopped = '<meta_attributes id="m"><nvpair id="t" name="target-role" value="Stopped"/></meta_attributes>'
-    assert read_devices(cib_with(resources=device("f", meta=stopped))) == ()
+    assert read_devices(cib_with(resources=device("f", inside=stopped))) == ()
 
 
 def test_a_device_in_a_stopped_group_is_none() -> None:

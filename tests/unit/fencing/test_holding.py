@@ -7,7 +7,7 @@ import pytest
 from quorate.core.quorum.conditions import Presence
 
 from .test_fencer import requests, want
-from .test_virtual import WATCHDOG, bench_with
+from .test_virtual import WATCHDOG, rig_with
 
 LETTERS = '<primitive id="letters" class="stonith" type="fence_quorate_disk"/>'
 
@@ -17,11 +17,11 @@ def test_nobody_counts_on_a_node_that_has_left_to_end_itself(resources: str, dev
     """Its watchdog was disarmed, and nothing there reads letters on the quorum disk."""
     asked = {}
     for presence in ("lost", "holding"):
-        bench = bench_with(WATCHDOG if not resources else {}, resources=resources)
-        bench.presence(n3=presence)
-        bench.situation(exclusive=True)
-        want(bench)
-        asked[presence] = [request.devices for request in requests(bench)]
-        assert bench.state.presence("n3") is Presence(presence)
+        rig = rig_with(WATCHDOG if not resources else {}, resources=resources)
+        rig.presence(n3=presence)
+        rig.situation(exclusive=True)
+        want(rig)
+        asked[presence] = [request.devices for request in requests(rig)]
+        assert rig.state.presence("n3") is Presence(presence)
     assert asked["lost"] == [(device,)]
     assert (device,) not in asked["holding"]

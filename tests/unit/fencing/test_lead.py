@@ -11,9 +11,10 @@ from quorate.core.replication.state import FenceState, ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.fencing.devices import read_devices
-from tests.unit.controller.bench import cib_with, device
+from tests.build import device
+from tests.unit.controller.rig import cib_with
 
-from .test_fencer import bench_with, lost, results, want
+from .test_fencer import lost, results, rig_with, want
 
 TOKEN_MS = 1_000
 NOTICE_MS = NOTICE_TOKENS * TOKEN_MS
@@ -86,11 +87,11 @@ def test_the_slowest_of_all_times_and_devices_counts() -> None:
 
 def test_what_the_device_needed_is_measured_by_the_clock_of_who_asked_it() -> None:
     """Neither the delay before it counts, nor how the seconds of two clocks fall."""
-    bench = bench_with()
-    lost(bench)
-    want(bench, delay_ms=3_000)
-    bench.wait(3_000)
-    bench.wait(250)
-    bench.agent_exits(rc=0)
-    (result,) = results(bench)
+    rig = rig_with()
+    lost(rig)
+    want(rig, delay_ms=3_000)
+    rig.wait(3_000)
+    rig.wait(250)
+    rig.agent_exits(rc=0)
+    (result,) = results(rig)
     assert result.took_ms == 250

@@ -6,55 +6,55 @@ import pytest
 
 from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
-from tests.unit.controller.bench import Bench
+from tests.unit.controller.rig import ControllerRig
 from tests.unit.replication.bus import Bus
 
-from .test_fencer import bench_with, lost, request_for, requests, results, want
+from .test_fencer import lost, request_for, requests, results, rig_with, want
 
 
 def test_an_order_that_the_others_do_not_know_of_is_told_again() -> None:
     """Two sides meet and go on with the state of the other one, the target's own."""
-    bench = bench_with()
-    lost(bench)
-    want(bench)
-    (request,) = requests(bench)
-    bench.state.fences.clear()
-    bench.all_online()
-    assert requests(bench) == [request, request] and bench.state.fences[request.id].is_open
-    lost(bench)
-    want(bench)
-    assert len(requests(bench)) == 2  # the order that is on its way does for this loss, too
-    bench.agent_exits(rc=0)
-    (result,) = results(bench)
-    assert result.confirmed and bench.state.presence("n3") is Presence.DOWN
-    assert len(bench.agents()) == 1
+    rig = rig_with()
+    lost(rig)
+    want(rig)
+    (request,) = requests(rig)
+    rig.state.fences.clear()
+    rig.all_online()
+    assert requests(rig) == [request, request] and rig.state.fences[request.id].is_open
+    lost(rig)
+    want(rig)
+    assert len(requests(rig)) == 2  # the order that is on its way does for this loss, too
+    rig.agent_exits(rc=0)
+    (result,) = results(rig)
+    assert result.confirmed and rig.state.presence("n3") is Presence.DOWN
+    assert len(rig.agents()) == 1
 
 
 def test_the_agent_may_end_before_the_others_know_again() -> None:
-    bench = bench_with()
-    lost(bench)
-    want(bench)
-    bench.state.fences.clear()
-    bench.hold = True
-    bench.all_online()
-    lost(bench)
-    bench.agent_exits(rc=0)
-    assert results(bench) == []
-    bench.deliver()
-    bench.wait(2_000)
-    bench.deliver()
-    assert [result.confirmed for result in results(bench)] == [True]
-    assert bench.state.presence("n3") is Presence.DOWN
+    rig = rig_with()
+    lost(rig)
+    want(rig)
+    rig.state.fences.clear()
+    rig.hold = True
+    rig.all_online()
+    lost(rig)
+    rig.agent_exits(rc=0)
+    assert results(rig) == []
+    rig.deliver()
+    rig.wait(2_000)
+    rig.deliver()
+    assert [result.confirmed for result in results(rig)] == [True]
+    assert rig.state.presence("n3") is Presence.DOWN
 
 
 def test_an_order_that_was_not_given_yet_is_forgotten() -> None:
-    bench = bench_with()
-    lost(bench)
-    want(bench, delay_ms=5_000)
-    bench.state.fences.clear()
-    bench.all_online()
-    bench.wait(10_000)
-    assert bench.agents() == [] and len(requests(bench)) == 1 and bench.fencer.running() == ()
+    rig = rig_with()
+    lost(rig)
+    want(rig, delay_ms=5_000)
+    rig.state.fences.clear()
+    rig.all_online()
+    rig.wait(10_000)
+    assert rig.agents() == [] and len(requests(rig)) == 1 and rig.fencer.running() == ()
 
 
 @pytest.mark.parametrize("rules", [entries.ORDERS_END, entries.REFUTED_FENCINGS])
@@ -86,67 +86,67 @@ def test_a_target_that_boots_before_the_agent_has_ended_was_fenced(monkeypatch: 
         assert member.replica.state.presence("n3") is not Presence.DOWN
 
 
-def boots(bench: Bench) -> None:
-    bench.state.nodes["n3"].boot_id = "boot-later"
-    bench.all_online()
+def boots(rig: ControllerRig) -> None:
+    rig.state.nodes["n3"].boot_id = "boot-later"
+    rig.all_online()
 
 
 def test_a_node_that_a_late_order_has_struck_is_fenced_only_if_it_does_not_boot_again() -> None:
-    bench = bench_with()
-    lost(bench)
-    want(bench)
-    bench.wait(6_000)
-    boots(bench)
-    lost(bench)
-    want(bench)
-    assert len(requests(bench)) == 1, "it is lost because of the order that is under way"
-    bench.wait(3_000)
-    bench.agent_exits(rc=0)
-    bench.wait(13_000)
-    assert len(requests(bench)) == 1
-    bench.wait(2_000)
-    assert [request.boot_id for request in requests(bench)] == ["boot-n3", "boot-later"]
+    rig = rig_with()
+    lost(rig)
+    want(rig)
+    rig.wait(6_000)
+    boots(rig)
+    lost(rig)
+    want(rig)
+    assert len(requests(rig)) == 1, "it is lost because of the order that is under way"
+    rig.wait(3_000)
+    rig.agent_exits(rc=0)
+    rig.wait(13_000)
+    assert len(requests(rig)) == 1
+    rig.wait(2_000)
+    assert [request.boot_id for request in requests(rig)] == ["boot-n3", "boot-later"]
 
 
 def test_a_node_that_fails_later_is_fenced_at_once() -> None:
-    bench = bench_with()
-    lost(bench)
-    want(bench)
-    bench.wait(6_000)
-    boots(bench)
-    bench.agent_exits(rc=0)
-    bench.wait(6_000)
-    lost(bench)
-    want(bench)
-    assert len(requests(bench)) == 2
+    rig = rig_with()
+    lost(rig)
+    want(rig)
+    rig.wait(6_000)
+    boots(rig)
+    rig.agent_exits(rc=0)
+    rig.wait(6_000)
+    lost(rig)
+    want(rig)
+    assert len(requests(rig)) == 2
 
 
 def test_an_order_that_has_failed_is_no_reason_to_wait() -> None:
-    bench = bench_with()
-    lost(bench)
-    want(bench)
-    boots(bench)
-    lost(bench)
-    want(bench)
-    bench.agent_exits(rc=1)
-    bench.wait(1)
-    assert len(requests(bench)) == 2
+    rig = rig_with()
+    lost(rig)
+    want(rig)
+    boots(rig)
+    lost(rig)
+    want(rig)
+    rig.agent_exits(rc=1)
+    rig.wait(1)
+    assert len(requests(rig)) == 2
 
 
 def test_nobody_waits_for_an_order_that_hangs() -> None:
     """The device does not answer, and the node fails once more, for a reason of its own."""
-    bench = bench_with()
-    lost(bench)
-    want(bench)
-    bench.wait(6_000)
-    boots(bench)
-    bench.wait(4_000)
-    lost(bench)
-    want(bench)
-    assert len(requests(bench)) == 1
-    bench.wait(4_000)
-    assert len(requests(bench)) == 1
-    bench.wait(2_000)
-    first, second = requests(bench)
+    rig = rig_with()
+    lost(rig)
+    want(rig)
+    rig.wait(6_000)
+    boots(rig)
+    rig.wait(4_000)
+    lost(rig)
+    want(rig)
+    assert len(requests(rig)) == 1
+    rig.wait(4_000)
+    assert len(requests(rig)) == 1
+    rig.wait(2_000)
+    first, second = requests(rig)
     assert (first.boot_id, second.boot_id) == ("boot-n3", "boot-later")
     assert first.executor != second.executor, "the device takes one order at a time from each node"

@@ -12,7 +12,7 @@ from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.configuration import one_service
 from quorate.simulation.pairs import plan_of
 
-from .test_fencer import bench_with, lost
+from .test_fencer import lost, rig_with
 from .test_race import HEAD_START_MS, first_shot_ms, half
 
 NO_CARRIER = group.Diagnosis(code="send-error", peer=None, link="net0", fields={"cause": "eth0 has no carrier"})
@@ -22,9 +22,9 @@ HEARD = group.LinkChanged(peer=NodeId(2), link="net0", up=True, cause="beats hea
 def test_who_has_told_a_fault_is_not_waited_for_and_waits_itself() -> None:
     shots = {}
     for node in ("n1", "n2"):
-        bench = half(node, serves="n1")
-        set_private(bench.state.cib, "n1", TOLD, "net0")
-        shots[node] = first_shot_ms(bench)
+        rig = half(node, serves="n1")
+        set_private(rig.state.cib, "n1", TOLD, "net0")
+        shots[node] = first_shot_ms(rig)
     assert shots == {"n1": 2 * HEAD_START_MS, "n2": 0}
 
 
@@ -32,19 +32,19 @@ def test_where_both_have_told_one_the_shots_are_a_head_start_apart() -> None:
     """Their direct cable was pulled out first."""
     shots = {}
     for node in ("n1", "n2"):
-        bench = half(node, serves="n1")
+        rig = half(node, serves="n1")
         for each in ("n1", "n2"):
-            set_private(bench.state.cib, each, TOLD, "net0")
-        shots[node] = first_shot_ms(bench)
+            set_private(rig.state.cib, each, TOLD, "net0")
+        shots[node] = first_shot_ms(rig)
     assert shots == {"n1": 2 * HEAD_START_MS, "n2": 3 * HEAD_START_MS}
 
 
 def test_who_has_a_fault_that_it_could_not_tell_does_not_hurry() -> None:
     """The target has told one, and waits twice the head start."""
-    bench = half("n2", serves="n1")
-    set_private(bench.state.cib, "n1", TOLD, "net0")
-    bench.fencer.handle(NO_CARRIER, bench.moment)
-    assert first_shot_ms(bench) == 3 * HEAD_START_MS
+    rig = half("n2", serves="n1")
+    set_private(rig.state.cib, "n1", TOLD, "net0")
+    rig.fencer.handle(NO_CARRIER, rig.moment)
+    assert first_shot_ms(rig) == 3 * HEAD_START_MS
 
 
 def told(logged: list[entries.Entry]) -> list[str | None]:
@@ -52,36 +52,36 @@ def told(logged: list[entries.Entry]) -> list[str | None]:
 
 
 def test_a_fault_is_told_once_and_taken_back_when_the_link_works() -> None:
-    bench = bench_with()
-    bench.carry(bench.fencer.handle(NO_CARRIER, bench.moment))
-    assert told(bench.logged) == ["net0"] and has_told(bench.state.cib, "n1")
-    bench.wait(5_000)
-    bench.carry(bench.fencer.handle(HEARD, bench.moment))
-    bench.wait(AGAIN_NS // MILLISECOND)
-    assert told(bench.logged) == ["net0", None]
-    assert bench.fencer._links.faulty(bench.now, bench.state), "the other one may have missed it"
-    assert not bench.fencer._links.faulty(bench.now + FAULT_NS, bench.state)
+    rig = rig_with()
+    rig.carry(rig.fencer.handle(NO_CARRIER, rig.moment))
+    assert told(rig.logged) == ["net0"] and has_told(rig.state.cib, "n1")
+    rig.wait(5_000)
+    rig.carry(rig.fencer.handle(HEARD, rig.moment))
+    rig.wait(AGAIN_NS // MILLISECOND)
+    assert told(rig.logged) == ["net0", None]
+    assert rig.fencer._links.faulty(rig.now, rig.state), "the other one may have missed it"
+    assert not rig.fencer._links.faulty(rig.now + FAULT_NS, rig.state)
 
 
 def test_a_fault_is_taken_back_though_nobody_could_be_told_when_the_link_worked_again() -> None:
     """The members were just meeting, or the manager has begun anew."""
-    bench = bench_with()
-    set_private(bench.state.cib, "n1", TOLD, "net0")
-    bench.all_online()
-    bench.wait(AGAIN_NS // MILLISECOND)
-    assert told(bench.logged) == [None] and not has_told(bench.state.cib, "n1")
+    rig = rig_with()
+    set_private(rig.state.cib, "n1", TOLD, "net0")
+    rig.all_online()
+    rig.wait(AGAIN_NS // MILLISECOND)
+    assert told(rig.logged) == [None] and not has_told(rig.state.cib, "n1")
 
 
 def test_nothing_is_taken_back_while_somebody_is_lost_who_cannot_hear_it() -> None:
-    bench = bench_with()
-    bench.carry(bench.fencer.handle(NO_CARRIER, bench.moment))
-    lost(bench)
-    bench.carry(bench.fencer.handle(HEARD, bench.moment))
-    bench.wait(60_000)
-    assert told(bench.logged) == ["net0"]
-    bench.all_online()
-    bench.wait(AGAIN_NS // MILLISECOND)
-    assert told(bench.logged) == ["net0", None]
+    rig = rig_with()
+    rig.carry(rig.fencer.handle(NO_CARRIER, rig.moment))
+    lost(rig)
+    rig.carry(rig.fencer.handle(HEARD, rig.moment))
+    rig.wait(60_000)
+    assert told(rig.logged) == ["net0"]
+    rig.all_online()
+    rig.wait(AGAIN_NS // MILLISECOND)
+    assert told(rig.logged) == ["net0", None]
 
 
 def test_if_the_cables_of_the_active_node_are_pulled_one_after_the_other_nobody_waits() -> None:

@@ -17,58 +17,61 @@ from quorate.model.entries import ActionResult
 from quorate.model.fencing.devices import read_devices
 from quorate.model.ids import MILLISECOND, SECOND, NodeId, ViewId
 from quorate.model.store import won
-from tests.unit.controller.bench import WALL, Bench, cib_with, device, operation, synapse
+from tests.build import device
+from tests.unit.controller.rig import WALL, ControllerRig, cib_with, operation, synapse
 
 from .test_fencer import want
 
 HEAD_START_MS = NOTICE_TOKENS * 1_000 + UNMEASURED_MS  # with a token of a second, and a device that nobody has seen working
 
 
-def started(bench: Bench, node: str, resource: str, promoted: bool = False) -> ActionResult:
+def started(rig: ControllerRig, node: str, resource: str, promoted: bool = False) -> ActionResult:
     """A resource runs on a node, by its history. Returns the last result that says so."""
     for call, what in enumerate(("start", "promote") if promoted else ("start",), 1):
         result = ActionResult(
             key=f"{call}:1:0:u", node=node, executor=node, resource=resource, agent_class="ocf", provider="heartbeat",
             agent="Dummy", operation=what, interval_ms=0, rc=0, status=0, call_id=call, reason="", started_at=WALL,
         )  # fmt: skip
-        status.record_result(bench.state.cib, result)
+        status.record_result(rig.state.cib, result)
     return result
 
 
-def half(node: str, serves: str = "n1", options: dict[str, str] | None = None, has_just_begun: bool = False, **delays: str) -> Bench:
+def half(
+    node: str, serves: str = "n1", options: dict[str, str] | None = None, has_just_begun: bool = False, **delays: str
+) -> ControllerRig:
     """One of two nodes that have just lost each other; `serves` had the service when they last agreed. `has_just_begun`: its manager has
     never been in a view with the other one."""
     resources = device("f", pcmk_host_list="n1 n2", **delays) + (
         '<primitive id="web" class="ocf" provider="heartbeat" type="Dummy"/>'
     )
-    bench = Bench(cib_with(options, resources=resources), node=node)
-    del bench.state.nodes["n3"]
-    bench.exclusive = False
-    bench.presence(n1="online", n2="online")
+    rig = ControllerRig(cib_with(options, resources=resources), node=node)
+    del rig.state.nodes["n3"]
+    rig.exclusive = False
+    rig.presence(n1="online", n2="online")
     if not has_just_begun:
-        bench.fencer.serving.enter_view([bench.state.record(each).id for each in ("n1", "n2")])
+        rig.fencer.serving.enter_view([rig.state.record(each).id for each in ("n1", "n2")])
     if serves:
-        started(bench, serves, "web")
-    bench.situation()
-    bench.presence(**{"n2" if node == "n1" else "n1": "lost"})
-    bench.situation()
-    return bench
+        started(rig, serves, "web")
+    rig.situation()
+    rig.presence(**{"n2" if node == "n1" else "n1": "lost"})
+    rig.situation()
+    return rig
 
 
-def just_parted(bench: Bench, node: str, other: str) -> Serving:
+def just_parted(rig: ControllerRig, node: str, other: str) -> Serving:
     """What a node knows that has lost the other one."""
     serving = Serving()
-    serving.enter_view([bench.state.record(each).id for each in (node, other)])
-    serving.enter_view([bench.state.record(node).id])
+    serving.enter_view([rig.state.record(each).id for each in (node, other)])
+    serving.enter_view([rig.state.record(node).id])
     return serving
 
 
-def first_shot_ms(bench: Bench) -> int:
-    want(bench, target="n2" if bench.node == "n1" else "n1")
+def first_shot_ms(rig: ControllerRig) -> int:
+    want(rig, target="n2" if rig.node == "n1" else "n1")
     for waited in range(0, 30_000, 250):
-        if any(agent.action != "status" for agent in bench.agents()):
+        if any(agent.action != "status" for agent in rig.agents()):
             return waited
-        bench.wait(250)
+        rig.wait(250)
     raise AssertionError("it never shoots")
 
 
@@ -97,44 +100,44 @@ def test_a_third_node_that_was_away_before_is_on_neither_side() -> None:
     """It has the lowest id, and is only being added: both would think that the other side should win, and both would shoot."""
     waits = []
     for node, other in (("n2", "n3"), ("n3", "n2")):
-        bench = Bench(cib_with(None, resources=device("f", pcmk_host_list="n1 n2 n3")), node=node)
-        bench.presence(n1="unseen", n2="online", n3="online")
+        rig = ControllerRig(cib_with(None, resources=device("f", pcmk_host_list="n1 n2 n3")), node=node)
+        rig.presence(n1="unseen", n2="online", n3="online")
         apart = ev.Situation(
-            view=None, synced=True, node=node, dc=node, online=(node,), graced=(), absent=("n1", other), rights=bench.rights, boot_ids=(),
+            view=None, synced=True, node=node, dc=node, online=(node,), graced=(), absent=("n1", other), rights=rig.rights, boot_ids=(),
             incarnation=7, exclusive=False,
         )  # fmt: skip
-        bench.presence(**{other: "lost"})
-        known = (read_devices(bench.state.cib), 0, options_at(bench.state.cib, WALL), 1_000)
-        waits.append(race.delay_ms(bench.state, apart, other, *known, just_parted(bench, node, other)))
+        rig.presence(**{other: "lost"})
+        known = (read_devices(rig.state.cib), 0, options_at(rig.state.cib, WALL), 1_000)
+        waits.append(race.delay_ms(rig.state, apart, other, *known, just_parted(rig, node, other)))
     assert waits == [0, HEAD_START_MS]
 
 
 def test_who_has_tried_in_vain_lets_the_other_have_its_turn() -> None:
     """Both would shoot at once otherwise: the one again, the other for the first time."""
-    bench = half("n1")
+    rig = half("n1")
     alone = ev.Situation(
-        view=None, synced=True, node="n1", dc="n1", online=("n1",), graced=(), absent=("n2",), rights=bench.rights, boot_ids=(),
+        view=None, synced=True, node="n1", dc="n1", online=("n1",), graced=(), absent=("n2",), rights=rig.rights, boot_ids=(),
         incarnation=7, exclusive=False,
     )  # fmt: skip
-    known = (read_devices(bench.state.cib), 0, options_at(bench.state.cib, WALL), 1_000, just_parted(bench, "n1", "n2"))
-    waits = [race.delay_ms(bench.state, alone, "n2", *known, attempt) for attempt in (1, 2, 3)]
+    known = (read_devices(rig.state.cib), 0, options_at(rig.state.cib, WALL), 1_000, just_parted(rig, "n1", "n2"))
+    waits = [race.delay_ms(rig.state, alone, "n2", *known, attempt) for attempt in (1, 2, 3)]
     assert waits == [0, 2 * HEAD_START_MS, 2 * HEAD_START_MS]
 
 
-def shots_ms(bench: Bench, fails_after_ms: int) -> list[int]:
+def shots_ms(rig: ControllerRig, fails_after_ms: int) -> list[int]:
     """Within two minutes, by a device that refuses."""
     found: list[int] = []
-    target = "n2" if bench.node == "n1" else "n1"
-    began = bench.now
-    while bench.now - began < 120 * SECOND:
-        seen = len(bench.agents())
-        want(bench, target=target)
-        while not any(agent.action != "status" for agent in bench.agents()[seen:]):
-            bench.wait(250)
-        found.append((bench.now - began) // MILLISECOND)
-        bench.wait(fails_after_ms)
-        while bench.codes().count("fencing-failed") < len(found):
-            bench.agent_exits(rc=1)
+    target = "n2" if rig.node == "n1" else "n1"
+    began = rig.now
+    while rig.now - began < 120 * SECOND:
+        seen = len(rig.agents())
+        want(rig, target=target)
+        while not any(agent.action != "status" for agent in rig.agents()[seen:]):
+            rig.wait(250)
+        found.append((rig.now - began) // MILLISECOND)
+        rig.wait(fails_after_ms)
+        while rig.codes().count("fencing-failed") < len(found):
+            rig.agent_exits(rc=1)
     return found
 
 
@@ -144,10 +147,10 @@ def test_while_the_device_fails_the_sides_take_turns(ill: str, fails_after_ms: t
     """It may work again at any moment, and then both would be switched off."""
     shots = []
     for node, after_ms in zip(("n1", "n2"), fails_after_ms, strict=True):
-        bench = half(node)
+        rig = half(node)
         if node == ill:
-            status.set_attribute(bench.state.cib, node, "#health-smart", "red")
-        shots.append(shots_ms(bench, after_ms))
+            status.set_attribute(rig.state.cib, node, "#health-smart", "red")
+        shots.append(shots_ms(rig, after_ms))
     assert min(map(len, shots)) > 3
     assert min(abs(one - other) for one in shots[0] for other in shots[1]) >= HEAD_START_MS - 250, shots
 
@@ -156,20 +159,20 @@ def test_what_one_side_did_before_it_noticed_the_loss_does_not_count() -> None:
     """The DC stops its service in the second between the cut and the notice; the other side does not hear of it."""
     shots = {}
     for node in ("n1", "n2"):
-        bench = half(node, "n1")
-        bench.presence(n1="online", n2="online")
-        serving = bench.fencer.serving
+        rig = half(node, "n1")
+        rig.presence(n1="online", n2="online")
+        serving = rig.fencer.serving
         serving.enter_view((1, 2))
-        serving.note(10, bench.state)
+        serving.note(10, rig.state)
         if node == "n1":
-            status.erase_node(bench.state.cib, "n1")
-            bump_status(bench.state)
-            serving.note(11, bench.state)
+            status.erase_node(rig.state.cib, "n1")
+            bump_status(rig.state)
+            serving.note(11, rig.state)
         serving.leave_view(lambda index: index <= 10)
         serving.enter_view((1,) if node == "n1" else (2,))
-        bench.presence(**{"n2" if node == "n1" else "n1": "lost"})
-        bench.situation()
-        shots[node] = first_shot_ms(bench)
+        rig.presence(**{"n2" if node == "n1" else "n1": "lost"})
+        rig.situation()
+        shots[node] = first_shot_ms(rig)
     assert shots == {"n1": 0, "n2": HEAD_START_MS}
 
 
@@ -178,29 +181,29 @@ def test_the_node_of_a_primary_in_the_store_is_first_if_both_know_of_it(is_new: 
     """n1 runs a service of the cluster, n2 has the key of Patroni's primary. A member of an earlier release does not count it."""
     found = {}
     for node in ("n1", "n2"):
-        bench = half(node, "n1")
-        bench.presence(n1="online", n2="online")
-        serving = bench.fencer.serving
+        rig = half(node, "n1")
+        rig.presence(n1="online", n2="online")
+        serving = rig.fencer.serving
         serving.enter_view((1, 2))
-        set_private(bench.state.cib, "n2", won.ATTRIBUTE, won.text_of(won.Won(keys=1)))
-        bump_status(bench.state)
-        serving.note(10, bench.state, with_won=is_new)
+        set_private(rig.state.cib, "n2", won.ATTRIBUTE, won.text_of(won.Won(keys=1)))
+        bump_status(rig.state)
+        serving.note(10, rig.state, with_won=is_new)
         serving.leave_view(lambda index: True)
         serving.enter_view((1,) if node == "n1" else (2,))
-        bench.presence(**{"n2" if node == "n1" else "n1": "lost"})
-        bench.situation()
-        found[node] = first_shot_ms(bench)
+        rig.presence(**{"n2" if node == "n1" else "n1": "lost"})
+        rig.situation()
+        found[node] = first_shot_ms(rig)
     assert found == shots
 
 
 def test_what_all_have_confirmed_counts_until_a_node_comes() -> None:
-    bench = half("n1", serves="")
-    serving = bench.fencer.serving
+    rig = half("n1", serves="")
+    serving = rig.fencer.serving
     serving.enter_view((1, 2))
-    serving.note(10, bench.state)
-    started(bench, "n1", "web")
-    bump_status(bench.state)
-    serving.note(11, bench.state)
+    serving.note(10, rig.state)
+    started(rig, "n1", "web")
+    bump_status(rig.state)
+    serving.note(11, rig.state)
     serving.leave_view(lambda index: True)
     serving.enter_view((1,))
     assert serving.shared is not None and serving.shared["n1"] == (0, 0, 1)
@@ -213,10 +216,10 @@ def test_what_all_have_confirmed_counts_until_a_node_comes() -> None:
 
 def test_whoever_is_ill_the_shots_are_a_head_start_apart() -> None:
     def shot(node: str, is_ill: bool) -> int:
-        bench = half(node)
+        rig = half(node)
         if is_ill:
-            status.set_attribute(bench.state.cib, node, "#health-smart", "red")
-        return first_shot_ms(bench)
+            status.set_attribute(rig.state.cib, node, "#health-smart", "red")
+        return first_shot_ms(rig)
 
     times = {(node, is_ill): shot(node, is_ill) for node in ("n1", "n2") for is_ill in (True, False)}
     assert all(abs(times["n1", one] - times["n2", other]) >= HEAD_START_MS for one in (True, False) for other in (True, False))
@@ -225,50 +228,50 @@ def test_whoever_is_ill_the_shots_are_a_head_start_apart() -> None:
 
 @pytest.mark.parametrize(("rc", "waited_ms"), [(2, 0), (0, HEAD_START_MS), (1, HEAD_START_MS)])
 def test_a_target_without_power_shoots_at_nobody_and_is_not_waited_for(rc: int, waited_ms: int) -> None:
-    bench = half("n2")
-    want(bench, target="n1")
-    (look,) = bench.agents()
+    rig = half("n2")
+    want(rig, target="n1")
+    (look,) = rig.agents()
     assert look.action == "status"
-    bench.give(ev.AgentExited(key=look.key, rc=rc))
+    rig.give(ev.AgentExited(key=look.key, rc=rc))
     for waited in range(0, 30_000, 250):
-        if len(bench.agents()) > 1:
-            assert waited == waited_ms and bench.agents()[1].action == "reboot"
+        if len(rig.agents()) > 1:
+            assert waited == waited_ms and rig.agents()[1].action == "reboot"
             return
-        bench.wait(250)
+        rig.wait(250)
     raise AssertionError("it never shoots")
 
 
 def test_one_whose_own_links_cannot_send_is_last_even_if_it_serves() -> None:
-    bench = half("n1")
+    rig = half("n1")
     trouble = group.Diagnosis(code="send-error", peer=None, link="net0", fields={"cause": "network is down"})
-    bench.fencer.handle(trouble, bench.moment)
-    assert first_shot_ms(bench) > first_shot_ms(half("n2"))
-    bench = half("n1")
-    bench.fencer.handle(trouble, bench.moment)
-    bench.fencer.handle(group.LinkChanged(peer=NodeId(2), link="net0", up=True, cause="heard"), bench.moment)
-    assert first_shot_ms(bench) == 0, "that is over"
+    rig.fencer.handle(trouble, rig.moment)
+    assert first_shot_ms(rig) > first_shot_ms(half("n2"))
+    rig = half("n1")
+    rig.fencer.handle(trouble, rig.moment)
+    rig.fencer.handle(group.LinkChanged(peer=NodeId(2), link="net0", up=True, cause="heard"), rig.moment)
+    assert first_shot_ms(rig) == 0, "that is over"
 
 
 def test_one_that_a_health_agent_marked_red_is_last() -> None:
-    bench = half("n1")
-    status.set_attribute(bench.state.cib, "n1", "#health-smart", "red")
-    assert first_shot_ms(bench) == 2 * HEAD_START_MS
+    rig = half("n1")
+    status.set_attribute(rig.state.cib, "n1", "#health-smart", "red")
+    assert first_shot_ms(rig) == 2 * HEAD_START_MS
 
 
 def test_promoted_and_important_weigh_more_than_many() -> None:
-    bench = half("n1", serves="")
+    rig = half("n1", serves="")
     for name in ("a", "b", "c"):
-        started(bench, "n1", name)
-    started(bench, "n2", "db", promoted=True)
-    assert race.weight(bench.state, ["n2"]) > race.weight(bench.state, ["n1"])
+        started(rig, "n1", name)
+    started(rig, "n2", "db", promoted=True)
+    assert race.weight(rig.state, ["n2"]) > race.weight(rig.state, ["n1"])
     important = (
         '<group id="g"><primitive id="top" class="ocf" type="Dummy"/><meta_attributes id="m">'
         '<nvpair id="p" name="priority" value="10"/></meta_attributes></group>'
     )
-    bench = Bench(cib_with(resources=important))
-    started(bench, "n3", "top")
-    started(bench, "n2", "db", promoted=True)
-    assert race.weight(bench.state, ["n3"]) > race.weight(bench.state, ["n2"])
+    rig = ControllerRig(cib_with(resources=important))
+    started(rig, "n3", "top")
+    started(rig, "n2", "db", promoted=True)
+    assert race.weight(rig.state, ["n3"]) > race.weight(rig.state, ["n2"])
 
 
 @pytest.mark.parametrize(
@@ -276,9 +279,9 @@ def test_promoted_and_important_weigh_more_than_many() -> None:
     [({"priority-fencing-delay": "0"}, {}), ({}, {"pcmk_delay_base": "n9:5s"}), ({}, {"pcmk_delay_max": "3s"})],
 )
 def test_what_an_administrator_has_chosen_counts_instead(options: dict[str, str], delays: dict[str, str]) -> None:
-    bench = half("n2", options=options, **delays)
-    want(bench, target="n1")
-    assert "fencing-head-start" not in bench.codes()
+    rig = half("n2", options=options, **delays)
+    want(rig, target="n1")
+    assert "fencing-head-start" not in rig.codes()
 
 
 def test_a_longer_head_start_for_slow_devices_needs_no_priorities() -> None:
@@ -288,73 +291,73 @@ def test_a_longer_head_start_for_slow_devices_needs_no_priorities() -> None:
 
 def test_a_graph_that_counts_otherwise_does_not_let_both_wait() -> None:
     """It gives the delay to the shot of the node that serves, as the scheduler does where that is connected to a remote node."""
-    bench = half("n2", "n2", options={"priority-fencing-delay": "3s"})
-    want(bench, target="n1", delay_ms=3_000)
-    assert [agent.action for agent in bench.agents()] == ["reboot"]
+    rig = half("n2", "n2", options={"priority-fencing-delay": "3s"})
+    want(rig, target="n1", delay_ms=3_000)
+    assert [agent.action for agent in rig.agents()] == ["reboot"]
 
 
 def test_there_is_no_race_where_only_one_side_can_have_the_right() -> None:
-    bench = half("n2")
-    bench.situation(exclusive=True)
-    assert first_shot_ms(bench) == 0
+    rig = half("n2")
+    rig.situation(exclusive=True)
+    assert first_shot_ms(rig) == 0
 
 
 def test_a_node_whose_manager_alone_is_gone_shoots_at_nobody() -> None:
-    bench = half("n2")
+    rig = half("n2")
     view = group.View(id=ViewId(99, 1), nodes=(NodeId(1), NodeId(2)), members=(NodeId(2),), transitional=())
-    bench.situation(view=view)
-    assert first_shot_ms(bench) == 0
+    rig.situation(view=view)
+    assert first_shot_ms(rig) == 0
 
 
 def test_a_member_that_must_be_fenced_is_not_given_time() -> None:
-    bench = half("n2")
-    bench.presence(n1="online")
-    bench.situation()
-    assert first_shot_ms(bench) == 0
+    rig = half("n2")
+    rig.presence(n1="online")
+    rig.situation()
+    assert first_shot_ms(rig) == 0
 
 
 def test_what_was_done_while_the_graph_was_made_is_not_done_twice() -> None:
     """The graph was scheduled before the result came; its node is off by then."""
-    from tests.unit.controller.bench import fencing
+    from tests.unit.controller.rig import fencing
 
-    bench = Bench(cib_with(resources=device("f", pcmk_host_list="n1 n2 n3")))
-    bench.all_online()
-    bench.presence(n3="lost")
-    bench.situation()
-    bench.schedule()  # of the members as they were before
-    bench.state.nodes["n3"].presence = type(bench.state.presence("n3"))("down")
-    bench.schedule(synapse(fencing(1, "n3")), synapse(operation(2, "start", "web", "n1"), 1))
-    assert bench.agents() == []
-    assert [request.resource for request in bench.requests()] == ["web"]
-    assert not any(isinstance(effect, fx.RunFenceAgent) for effect in bench.effects)
+    rig = ControllerRig(cib_with(resources=device("f", pcmk_host_list="n1 n2 n3")))
+    rig.all_online()
+    rig.presence(n3="lost")
+    rig.situation()
+    rig.schedule()  # of the members as they were before
+    rig.state.nodes["n3"].presence = type(rig.state.presence("n3"))("down")
+    rig.schedule(synapse(fencing(1, "n3")), synapse(operation(2, "start", "web", "n1"), 1))
+    assert rig.agents() == []
+    assert [request.resource for request in rig.requests()] == ["web"]
+    assert not any(isinstance(effect, fx.RunFenceAgent) for effect in rig.effects)
 
 
 def test_one_entry_has_one_resource_counted_anew(monkeypatch: pytest.MonkeyPatch) -> None:
     """With hundreds of resources the count of all, for each result of an action, held the manager up. The sum is the same."""
-    bench = half("n1", serves="")
-    serving = bench.fencer.serving
+    rig = half("n1", serves="")
+    serving = rig.fencer.serving
     serving.enter_view((1, 2))
     for number in range(20):
-        started(bench, "n1", f"d{number}")
-    bump_status(bench.state)
-    serving.note(10, bench.state)
+        started(rig, "n1", f"d{number}")
+    bump_status(rig.state)
+    serving.note(10, rig.state)
     looked: list[str] = []
     monkeypatch.setattr("quorate.core.fencing.serving.resource_priority", lambda cib, resource: looked.append(resource) or 0)
-    result = started(bench, "n2", "web")
-    bump_status(bench.state)
+    result = started(rig, "n2", "web")
+    bump_status(rig.state)
     serving.applied(result)
-    serving.note(11, bench.state)
+    serving.note(11, rig.state)
     assert looked == ["web"]
     serving.leave_view(lambda index: True)
     serving.enter_view((1,))
-    assert serving.shared == {node: race.load(bench.state, node) for node in bench.state.nodes}
+    assert serving.shared == {node: race.load(rig.state, node) for node in rig.state.nodes}
     assert serving.shared["n1"] == (0, 0, 20) and serving.shared["n2"] == (0, 0, 1)
 
 
 @pytest.mark.parametrize("connected", ["n1", "n2"])
 def test_what_runs_in_a_guest_counts_for_the_node_that_has_the_guest(connected: str) -> None:
     """Both virtual machines run; the service is in the guest of one of them."""
-    benches = {}
+    rigs = {}
     for node in ("n1", "n2"):
         guests = "".join(
             f'<primitive id="vm{each}" class="ocf" provider="heartbeat" type="Dummy"><meta_attributes id="vm{each}-m">'
@@ -362,17 +365,17 @@ def test_what_runs_in_a_guest_counts_for_the_node_that_has_the_guest(connected: 
             for each in ("n1", "n2")
         )
         resources = device("f", pcmk_host_list="n1 n2") + guests + '<primitive id="web" class="ocf" provider="heartbeat" type="Dummy"/>'
-        bench = benches[node] = Bench(cib_with(None, resources=resources), node=node)
-        del bench.state.nodes["n3"]
-        bench.exclusive = False
-        bench.presence(n1="online", n2="online")
-        bench.fencer.serving.enter_view([bench.state.record(each).id for each in ("n1", "n2")])
+        rig = rigs[node] = ControllerRig(cib_with(None, resources=resources), node=node)
+        del rig.state.nodes["n3"]
+        rig.exclusive = False
+        rig.presence(n1="online", n2="online")
+        rig.fencer.serving.enter_view([rig.state.record(each).id for each in ("n1", "n2")])
         for each in ("n1", "n2"):
-            started(bench, each, f"vm{each}")
-            started(bench, each, f"g{each}")  # the connection
-        started(bench, f"g{connected}", "web")
-        bench.situation()
-        bench.presence(**{"n2" if node == "n1" else "n1": "lost"})
-        bench.situation()
-    shots = {node: first_shot_ms(bench) for node, bench in benches.items()}
+            started(rig, each, f"vm{each}")
+            started(rig, each, f"g{each}")  # the connection
+        started(rig, f"g{connected}", "web")
+        rig.situation()
+        rig.presence(**{"n2" if node == "n1" else "n1": "lost"})
+        rig.situation()
+    shots = {node: first_shot_ms(rig) for node, rig in rigs.items()}
     assert shots == {connected: 0, "n1" if connected == "n2" else "n2": HEAD_START_MS}

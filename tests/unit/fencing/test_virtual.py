@@ -12,56 +12,57 @@ from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
-from tests.unit.controller.bench import RIGHTS, Bench, cib_with, device
+from tests.build import device
+from tests.unit.controller.rig import RIGHTS, ControllerRig, cib_with
 
 from .test_fencer import request_for, requests, results, want
 
 WATCHDOG = {"have-watchdog": "true", "stonith-watchdog-timeout": "10s"}
 
 
-def bench_with(options: dict[str, str], node: str = "n1", resources: str = "", topology: str = "") -> Bench:
-    bench = Bench(cib_with(options, resources=resources, topology=topology), node=node)
-    bench.dc = "n1"
-    bench.presence(n1="online", n2="online", n3="online")
-    bench.situation(exclusive=True)
-    return bench
+def rig_with(options: dict[str, str], node: str = "n1", resources: str = "", topology: str = "") -> ControllerRig:
+    rig = ControllerRig(cib_with(options, resources=resources, topology=topology), node=node)
+    rig.dc = "n1"
+    rig.presence(n1="online", n2="online", n3="online")
+    rig.situation(exclusive=True)
+    return rig
 
 
-def lost(bench: Bench, **changes: object) -> None:
-    bench.presence(n3="lost")
-    bench.situation(**({"exclusive": True} | changes))
+def lost(rig: ControllerRig, **changes: object) -> None:
+    rig.presence(n3="lost")
+    rig.situation(**({"exclusive": True} | changes))
 
 
-def stops(bench: Bench) -> list[str]:
-    return [effect.how for effect in bench.effects if isinstance(effect, fx.StopNode)]
+def stops(rig: ControllerRig) -> list[str]:
+    return [effect.how for effect in rig.effects if isinstance(effect, fx.StopNode)]
 
 
 def test_a_lost_node_counts_as_fenced_once_its_watchdog_has_surely_fired() -> None:
-    bench = bench_with(WATCHDOG)
-    lost(bench)
-    want(bench)
-    assert requests(bench)[0].devices == ("watchdog",)
-    bench.wait(9_900)
-    assert results(bench) == [] and bench.agents() == []
-    bench.wait(200)
-    assert results(bench)[0].confirmed and results(bench)[0].device == "watchdog"
-    assert bench.state.presence("n3") is Presence.DOWN
+    rig = rig_with(WATCHDOG)
+    lost(rig)
+    want(rig)
+    assert requests(rig)[0].devices == ("watchdog",)
+    rig.wait(9_900)
+    assert results(rig) == [] and rig.agents() == []
+    rig.wait(200)
+    assert results(rig)[0].confirmed and results(rig)[0].device == "watchdog"
+    assert rig.state.presence("n3") is Presence.DOWN
 
 
 def test_the_wait_begins_anew_when_the_view_changes() -> None:
     """The target may have been back meanwhile, with all its rights."""
-    bench = bench_with(WATCHDOG)
-    lost(bench)
-    want(bench)
-    bench.wait(6_000)
-    bench.synced = False
-    bench.situation()
-    bench.synced = True
-    bench.situation(exclusive=True)
-    bench.wait(6_000)
-    assert results(bench) == []
-    bench.wait(4_100)
-    assert results(bench)[0].confirmed
+    rig = rig_with(WATCHDOG)
+    lost(rig)
+    want(rig)
+    rig.wait(6_000)
+    rig.synced = False
+    rig.situation()
+    rig.synced = True
+    rig.situation(exclusive=True)
+    rig.wait(6_000)
+    assert results(rig) == []
+    rig.wait(4_100)
+    assert results(rig)[0].confirmed
 
 
 @pytest.mark.parametrize(
@@ -74,102 +75,102 @@ def test_the_wait_begins_anew_when_the_view_changes() -> None:
     ],
 )
 def test_where_the_watchdog_is_not_counted_on(options: dict[str, str], exclusive: bool) -> None:
-    bench = bench_with(options)
-    lost(bench, exclusive=exclusive)
-    want(bench)
-    bench.wait(25_000)
-    assert not any(result.confirmed for result in results(bench))
-    assert bench.state.presence("n3") is Presence.LOST
+    rig = rig_with(options)
+    lost(rig, exclusive=exclusive)
+    want(rig)
+    rig.wait(25_000)
+    assert not any(result.confirmed for result in results(rig))
+    assert rig.state.presence("n3") is Presence.LOST
 
 
 def test_a_watchdog_that_its_node_could_not_arm_is_not_counted_on() -> None:
-    bench = bench_with(WATCHDOG)
-    status.set_attribute(bench.state.cib, "n3", UNARMED, "1")
-    lost(bench)
-    want(bench)
-    bench.wait(25_000)
-    assert not any(result.confirmed for result in results(bench))
+    rig = rig_with(WATCHDOG)
+    status.set_attribute(rig.state.cib, "n3", UNARMED, "1")
+    lost(rig)
+    want(rig)
+    rig.wait(25_000)
+    assert not any(result.confirmed for result in results(rig))
 
 
 def test_the_wait_is_worth_nothing_once_the_right_is_not_exclusive() -> None:
-    bench = bench_with(WATCHDOG)
-    lost(bench)
-    want(bench)
-    bench.wait(5_000)
-    bench.situation(exclusive=False)
-    bench.wait(5_100)
-    assert not any(result.confirmed for result in results(bench))
+    rig = rig_with(WATCHDOG)
+    lost(rig)
+    want(rig)
+    rig.wait(5_000)
+    rig.situation(exclusive=False)
+    rig.wait(5_100)
+    assert not any(result.confirmed for result in results(rig))
 
 
 def test_a_real_device_comes_first_and_a_level_may_name_the_watchdog() -> None:
     real = device("f", pcmk_host_list="n3", pcmk_reboot_retries="1")
-    bench = bench_with(WATCHDOG, resources=real)
-    lost(bench)
-    want(bench)
-    bench.agent_exits(rc=1)
-    assert not results(bench)[0].confirmed, "Pacemaker too uses the watchdog only where there is no other device"
+    rig = rig_with(WATCHDOG, resources=real)
+    lost(rig)
+    want(rig)
+    rig.agent_exits(rc=1)
+    assert not results(rig)[0].confirmed, "Pacemaker too uses the watchdog only where there is no other device"
     levels = (
         '<fencing-level id="l1" target="n3" index="1" devices="f"/>'
         '<fencing-level id="l2" target="n3" index="2" devices="watchdog"/>'
     )
-    bench = bench_with(WATCHDOG, resources=real, topology=levels)
-    lost(bench)
-    want(bench)
-    bench.agent_exits(rc=1)
-    bench.wait(10_100)
-    assert results(bench)[0].confirmed and results(bench)[0].device == "watchdog"
+    rig = rig_with(WATCHDOG, resources=real, topology=levels)
+    lost(rig)
+    want(rig)
+    rig.agent_exits(rc=1)
+    rig.wait(10_100)
+    assert results(rig)[0].confirmed and results(rig)[0].device == "watchdog"
 
 
 def test_a_device_may_stand_for_the_watchdogs_of_some_nodes() -> None:
     some = device("dogs", agent="fence_watchdog", pcmk_host_list="n3")
-    bench = bench_with(WATCHDOG, resources=some)
-    lost(bench)
-    want(bench)
-    assert requests(bench)[0].devices == ("dogs",)
-    bench.wait(10_100)
-    assert results(bench)[0].confirmed and bench.agents() == []
-    assert bench.fencer.devices(bench.state, "n2") == ()
-    bench = bench_with({}, resources=some)
-    lost(bench)
-    want(bench)
-    bench.wait(20_000)
-    assert not any(result.confirmed for result in results(bench)), "nobody is known to have a watchdog"
-    bench = bench_with(WATCHDOG, node="n3", resources=some)
-    bench.foreign(request_for("n1", devices=("dogs",)))
-    assert stops(bench) == ["reboot"]
+    rig = rig_with(WATCHDOG, resources=some)
+    lost(rig)
+    want(rig)
+    assert requests(rig)[0].devices == ("dogs",)
+    rig.wait(10_100)
+    assert results(rig)[0].confirmed and rig.agents() == []
+    assert rig.fencer.devices(rig.state, "n2") == ()
+    rig = rig_with({}, resources=some)
+    lost(rig)
+    want(rig)
+    rig.wait(20_000)
+    assert not any(result.confirmed for result in results(rig)), "nobody is known to have a watchdog"
+    rig = rig_with(WATCHDOG, node="n3", resources=some)
+    rig.foreign(request_for("n1", devices=("dogs",)))
+    assert stops(rig) == ["reboot"]
 
 
 def test_a_member_that_hears_of_it_ends_itself() -> None:
-    bench = bench_with(WATCHDOG, node="n3")
-    bench.foreign(request_for("n1", devices=("watchdog",), action="off"))
-    assert stops(bench) == ["off"]
-    bench = bench_with(WATCHDOG, node="n3")
-    bench.foreign(request_for("n1", devices=("f",)))
-    assert stops(bench) == []
+    rig = rig_with(WATCHDOG, node="n3")
+    rig.foreign(request_for("n1", devices=("watchdog",), action="off"))
+    assert stops(rig) == ["off"]
+    rig = rig_with(WATCHDOG, node="n3")
+    rig.foreign(request_for("n1", devices=("f",)))
+    assert stops(rig) == []
 
 
 @pytest.mark.parametrize("synced", [True, False])
 def test_a_node_that_lost_its_quorum_ends_itself_in_half_the_time_that_the_others_wait(synced: bool) -> None:
-    bench = bench_with(WATCHDOG, node="n3")
+    rig = rig_with(WATCHDOG, node="n3")
     without = msgspec.structs.replace(RIGHTS, quorate=False, fence=False, keep=False, take_over=False)
-    bench.synced = synced
-    bench.situation(rights=without)
-    bench.wait(4_900)
-    assert stops(bench) == []
-    bench.wait(200)
-    assert stops(bench) == ["reboot"]
+    rig.synced = synced
+    rig.situation(rights=without)
+    rig.wait(4_900)
+    assert stops(rig) == []
+    rig.wait(200)
+    assert stops(rig) == ["reboot"]
 
 
 def test_a_node_in_a_majority_whose_disks_are_slow_stays() -> None:
     """Nobody outside its view can have quorum, so nobody counts on its end."""
-    bench = bench_with(WATCHDOG, node="n3")
-    bench.synced = False
-    bench.situation(unrivalled=True)
-    bench.wait(60_000)
-    assert stops(bench) == []
-    bench.situation(unrivalled=False)
-    bench.wait(5_100)
-    assert stops(bench) == ["reboot"]
+    rig = rig_with(WATCHDOG, node="n3")
+    rig.synced = False
+    rig.situation(unrivalled=True)
+    rig.wait(60_000)
+    assert stops(rig) == []
+    rig.situation(unrivalled=False)
+    rig.wait(5_100)
+    assert stops(rig) == ["reboot"]
 
 
 def test_a_manager_that_is_started_again_goes_on_counting() -> None:
@@ -183,107 +184,107 @@ def test_a_manager_that_is_started_again_goes_on_counting() -> None:
 
 
 def test_a_member_that_is_to_be_fenced_over_the_disk_does_not_wait_for_the_letter() -> None:
-    bench = bench_with({}, node="n3", resources=device("letters", agent="fence_quorate_disk"))
-    bench.foreign(request_for("n1", devices=("letters",)))
-    assert stops(bench) == ["reboot"]
+    rig = rig_with({}, node="n3", resources=device("letters", agent="fence_quorate_disk"))
+    rig.foreign(request_for("n1", devices=("letters",)))
+    assert stops(rig) == ["reboot"]
 
 
 def test_a_member_that_may_not_hear_of_it_is_not_counted_off() -> None:
-    bench = bench_with(WATCHDOG)
-    bench.presence(n3="joining")
-    bench.situation(exclusive=True)
-    want(bench)
-    bench.wait(30_000)
-    assert not any(result.confirmed for result in results(bench))
+    rig = rig_with(WATCHDOG)
+    rig.presence(n3="joining")
+    rig.situation(exclusive=True)
+    want(rig)
+    rig.wait(30_000)
+    assert not any(result.confirmed for result in results(rig))
 
 
 def test_who_is_coming_back_during_the_wait_is_no_failure() -> None:
-    bench = bench_with(WATCHDOG)
-    lost(bench)
-    want(bench)
-    bench.wait(8_000)
-    bench.presence(n3="joining")
-    bench.situation(exclusive=True)
-    bench.presence(n3="online")
-    bench.situation(exclusive=True)
-    bench.wait(2_000)
-    assert [(result.confirmed, result.void) for result in results(bench)] == [(False, True)]
+    rig = rig_with(WATCHDOG)
+    lost(rig)
+    want(rig)
+    rig.wait(8_000)
+    rig.presence(n3="joining")
+    rig.situation(exclusive=True)
+    rig.presence(n3="online")
+    rig.situation(exclusive=True)
+    rig.wait(2_000)
+    assert [(result.confirmed, result.void) for result in results(rig)] == [(False, True)]
 
 
 def test_a_short_interruption_costs_nothing_and_one_that_never_had_quorum_waits_for_it() -> None:
     without = msgspec.structs.replace(RIGHTS, quorate=False, fence=False, keep=False, take_over=False)
-    bench = bench_with(WATCHDOG, node="n3")
-    bench.situation(rights=without)
-    bench.wait(4_000)
-    bench.situation(exclusive=True)
-    bench.wait(10_000)
-    assert stops(bench) == []
-    bench = Bench(cib_with(WATCHDOG), node="n3")
-    bench.presence(n3="online")
-    bench.situation(rights=without)
-    bench.wait(30_000)
-    assert stops(bench) == []
+    rig = rig_with(WATCHDOG, node="n3")
+    rig.situation(rights=without)
+    rig.wait(4_000)
+    rig.situation(exclusive=True)
+    rig.wait(10_000)
+    assert stops(rig) == []
+    rig = ControllerRig(cib_with(WATCHDOG), node="n3")
+    rig.presence(n3="online")
+    rig.situation(rights=without)
+    rig.wait(30_000)
+    assert stops(rig) == []
 
 
 # ---- a lapsed right -------------------------------------------------------------------------------------------------
 
 
 def test_a_lapsed_right_is_the_last_way() -> None:
-    bench = bench_with({}, resources=device("f", pcmk_host_list="n3", pcmk_reboot_retries="1"))
-    lost(bench, lapses=(("n3", 8_000),))
-    want(bench)
-    bench.agent_exits(rc=1)
-    assert results(bench) == []
-    bench.wait(8_100)
-    assert results(bench)[0].confirmed
-    assert bench.state.presence("n3") is Presence.LAPSED, "it has stopped; nobody says that it is off"
+    rig = rig_with({}, resources=device("f", pcmk_host_list="n3", pcmk_reboot_retries="1"))
+    lost(rig, lapses=(("n3", 8_000),))
+    want(rig)
+    rig.agent_exits(rc=1)
+    assert results(rig) == []
+    rig.wait(8_100)
+    assert results(rig)[0].confirmed
+    assert rig.state.presence("n3") is Presence.LAPSED, "it has stopped; nobody says that it is off"
 
 
 def test_a_node_whose_right_lapsed_is_not_told_to_go_down() -> None:
-    bench = bench_with({}, node="n3")
-    bench.foreign(request_for("n1", devices=("(lapse)",)))
+    rig = rig_with({}, node="n3")
+    rig.foreign(request_for("n1", devices=("(lapse)",)))
     result = entries.FenceResult(
         id="r1", target="n3", boot_id="boot-n3", action="reboot", executor="n1", device="(lapse)", confirmed=True
     )
-    bench.presence(n3="lost")
-    bench.foreign(result)
-    assert stops(bench) == []
+    rig.presence(n3="lost")
+    rig.foreign(result)
+    assert stops(rig) == []
 
 
 def test_a_node_that_is_here_does_not_lapse() -> None:
-    bench = bench_with({})
-    bench.situation(exclusive=True, lapses=(("n3", 8_000),))
-    want(bench)
-    bench.wait(9_000)
-    assert not any(result.confirmed for result in results(bench))
+    rig = rig_with({})
+    rig.situation(exclusive=True, lapses=(("n3", 8_000),))
+    want(rig)
+    rig.wait(9_000)
+    assert not any(result.confirmed for result in results(rig))
 
 
 # ---- postponed ------------------------------------------------------------------------------------------------------
 
 
 def test_nothing_is_asked_for_against_a_postponed_node_but_by_an_operator() -> None:
-    bench = bench_with({}, resources=device("f", pcmk_host_list="n3"))
-    lost(bench, postponed=("n3",))
-    want(bench)
-    bench.wait(120_000)
-    assert requests(bench) == [] and bench.codes().count("fencing-postponed") == 1
+    rig = rig_with({}, resources=device("f", pcmk_host_list="n3"))
+    lost(rig, postponed=("n3",))
+    want(rig)
+    rig.wait(120_000)
+    assert requests(rig) == [] and rig.codes().count("fencing-postponed") == 1
     asked = protocol.FenceAsked(serial=1, request="q1", target="n3", action="off")
-    bench.carry(bench.fencer.asked(asked, "root", bench.now, bench.state, 1_700_000_000))
-    assert [request.id for request in requests(bench)] == ["q1"] and len(bench.agents()) == 1
+    rig.carry(rig.fencer.asked(asked, "root", rig.now, rig.state, 1_700_000_000))
+    assert [request.id for request in requests(rig)] == ["q1"] and len(rig.agents()) == 1
 
 
 def test_what_was_postponed_is_done_when_that_ends() -> None:
-    bench = bench_with({}, resources=device("f", pcmk_host_list="n3"))
-    lost(bench, postponed=("n3",))
-    want(bench)
-    bench.situation(exclusive=True)
-    assert len(bench.agents()) == 1
+    rig = rig_with({}, resources=device("f", pcmk_host_list="n3"))
+    lost(rig, postponed=("n3",))
+    want(rig)
+    rig.situation(exclusive=True)
+    assert len(rig.agents()) == 1
 
 
 def test_a_fencing_that_still_waits_is_given_up_when_its_target_is_postponed() -> None:
-    bench = bench_with({}, resources=device("f", pcmk_host_list="n3", pcmk_delay_base="3s"))
-    lost(bench)
-    want(bench)
-    bench.situation(exclusive=True, postponed=("n3",))
-    bench.wait(4_000)
-    assert bench.agents() == [] and results(bench)[0].void
+    rig = rig_with({}, resources=device("f", pcmk_host_list="n3", pcmk_delay_base="3s"))
+    lost(rig)
+    want(rig)
+    rig.situation(exclusive=True, postponed=("n3",))
+    rig.wait(4_000)
+    assert rig.agents() == [] and results(rig)[0].void

@@ -15,7 +15,7 @@ from quorate.model.cib import Cib
 from quorate.model.cib.copies import copies, found_twice
 from quorate.model.words import in_words
 from quorate.model.zones import UTC, LocalTime
-from tests.unit.controller.bench import Bench, cib_with
+from tests.unit.controller.rig import ControllerRig, cib_with
 from tests.unit.doctor.clusters import facts
 from tests.unit.doctor.states import APP, AT, NOW, PING, POWER, State, cluster, history, ran, up
 
@@ -52,11 +52,11 @@ def test_a_probe_shows_it_when_the_service_answers_elsewhere(here: str, found: e
 
 
 def test_the_dc_writes_it_down_until_somebody_cleans_up() -> None:
-    bench = Bench(cib_with(resources=APP))
-    bench.all_online()
+    rig = ControllerRig(cib_with(resources=APP))
+    rig.all_online()
     for node, key in (("n1", "1:1:7:u"), ("n2", "2:1:7:u")):
-        bench.foreign(replace(probe(key=key), node=node, executor=node))
-    (found,) = copies(bench.state.cib.root)
+        rig.foreign(replace(probe(key=key), node=node, executor=node))
+    (found,) = copies(rig.state.cib.root)
     assert (found.resource, found.nodes, found.holders) == ("app", ("n1", "n2"), ("n1", "n2"))
     for cleared in (
         entries.HistoryCleared(request="r1", node=None, resource="other"),
@@ -64,10 +64,10 @@ def test_the_dc_writes_it_down_until_somebody_cleans_up() -> None:
         entries.HistoryCleared(request="", node=None, resource="app", failures_only=True),
         forgotten(probe()),
     ):
-        bench.foreign(cleared)
-        assert copies(bench.state.cib.root) == (found,)
-    bench.foreign(entries.HistoryCleared(request="r3", node=None, resource="app"))
-    assert copies(bench.state.cib.root) == ()
+        rig.foreign(cleared)
+        assert copies(rig.state.cib.root) == (found,)
+    rig.foreign(entries.HistoryCleared(request="r3", node=None, resource="app"))
+    assert copies(rig.state.cib.root) == ()
 
 
 def test_it_outlives_the_restart_of_one_node() -> None:

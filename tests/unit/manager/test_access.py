@@ -17,7 +17,8 @@ from quorate.model.entries import Position
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
 
-from .test_requests import Alone, change
+from .rig import ManagerRig
+from .test_requests import change
 
 OPTIONS = b'<crm_config><cluster_property_set id="o"><nvpair id="e" name="enable-acl" value="true"/></cluster_property_set></crm_config>'
 ACLS = b"""<acls><acl_role id="options"><acl_permission id="o1" kind="write" xpath="//crm_config"/>
@@ -29,8 +30,8 @@ OTHER = b'<crm_config><cluster_property_set id="o"><nvpair id="b" name="batch-li
 
 
 @pytest.fixture
-def node() -> Alone:
-    made = Alone()
+def node() -> ManagerRig:
+    made = ManagerRig()
     made.form()
     for name, value in (("colour", "red"), ("token", "t0p")):
         assert made.ask(protocol.AttributeSet(serial=1, request=name, name=name, value=value)).rc == 0
@@ -39,13 +40,13 @@ def node() -> Alone:
     return made
 
 
-def ask(node: Alone, request: protocol.Request, *groups: str, uid: int = 1000) -> Any:
+def ask(node: ManagerRig, request: protocol.Request, *groups: str, uid: int = 1000) -> Any:
     node.answers = []
     node.give(ev.Asked(client=1, uid=uid, user=request.user or "ann", groups=groups, request=request))
     return node.answers[-1]
 
 
-def test_grants_and_denials_by_group_count(node: Alone) -> None:
+def test_grants_and_denials_by_group_count(node: ManagerRig) -> None:
     seen = ask(node, protocol.CibQuery(serial=1), "users", "operators")
     assert seen.rc == 0 and b"enable-acl" in seen.data
     assert ask(node, protocol.CibQuery(serial=1), "users").rc == 4
@@ -53,7 +54,7 @@ def test_grants_and_denials_by_group_count(node: Alone) -> None:
     assert ask(node, protocol.StatusQuery(serial=1), "operators").rc == 0
 
 
-def test_nobody_nests_the_configuration_until_it_cannot_be_read(node: Alone) -> None:
+def test_nobody_nests_the_configuration_until_it_cannot_be_read(node: ManagerRig) -> None:
     """XML is read up to 256 levels, and with each change a rule can be put into a rule."""
     codes, parent = [], "//crm_config"
     for step in range(15):
@@ -69,13 +70,13 @@ def test_nobody_nests_the_configuration_until_it_cannot_be_read(node: Alone) -> 
     Cib.parse(node.manager.state.cib.serialize())
 
 
-def test_groups_travel_with_a_change_to_where_it_is_judged(node: Alone) -> None:
+def test_groups_travel_with_a_change_to_where_it_is_judged(node: ManagerRig) -> None:
     assert ask(node, change(3, OTHER), "users").rc == 4
     assert ask(node, change(4, OTHER), "operators", "trainees").rc == 4
     assert ask(node, change(5, OTHER), "operators").rc == 0
 
 
-def test_a_journal_is_read_again_without_judging_anew(node: Alone) -> None:
+def test_a_journal_is_read_again_without_judging_anew(node: ManagerRig) -> None:
     """By then the status that a list looked at is gone, and the lists may be another release's."""
     assert ask(node, change(5, OTHER), "operators").rc == 0
     records = [record for each in node.effects if isinstance(each, fx.AppendJournal) for record in each.records]
@@ -85,7 +86,7 @@ def test_a_journal_is_read_again_without_judging_anew(node: Alone) -> None:
     assert not done.problem and done.reached == records[-1][0] != Position(0, 0)
 
 
-def test_root_that_asks_for_a_user_gets_what_that_user_may(node: Alone) -> None:
+def test_root_that_asks_for_a_user_gets_what_that_user_may(node: ManagerRig) -> None:
     for groups, rc in (("operators",), 0), (("users",), 4):
         assert ask(node, protocol.CibQuery(serial=1, user="eve"), *groups, uid=0).rc == rc
         assert ask(node, protocol.StatusQuery(serial=1, user="eve"), *groups, uid=0).rc == rc
@@ -95,7 +96,7 @@ def test_root_that_asks_for_a_user_gets_what_that_user_may(node: Alone) -> None:
     assert b"<acls" in ask(node, protocol.CibQuery(serial=1, user="hacluster"), uid=0).data
 
 
-def test_attributes_are_filtered_as_the_cib_is(node: Alone) -> None:
+def test_attributes_are_filtered_as_the_cib_is(node: ManagerRig) -> None:
     def value(name: str, *groups: str, where: str | None = None) -> list[str]:
         return [each.value for each in ask(node, protocol.AttributeQuery(serial=1, name=name, node=where), *groups).values]
 
@@ -107,7 +108,7 @@ def test_attributes_are_filtered_as_the_cib_is(node: Alone) -> None:
     assert refused.rc == 105 and "may not read it" in refused.message
 
 
-def test_an_attribute_that_is_not_in_the_cib_yet_is_filtered_too(node: Alone) -> None:
+def test_an_attribute_that_is_not_in_the_cib_yet_is_filtered_too(node: ManagerRig) -> None:
     for name in ("token", "size"):
         node.ask(protocol.AttributeSet(serial=1, request=f"later-{name}", name=name, value="new", delay_ms=60_000))
         asked = protocol.AttributeQuery(serial=1, name=name)
@@ -118,7 +119,7 @@ def test_an_attribute_that_is_not_in_the_cib_yet_is_filtered_too(node: Alone) ->
 
 def test_a_change_that_only_says_status_needs_quorum_too() -> None:
     """An XPath, a patch set and an upgrade reach the whole configuration, whatever section is named."""
-    node = Alone("n1", "n2", "n3")
+    node = ManagerRig("n1", "n2", "n3")
     node.form()
     before = node.manager.state.cib.config_digest()
     pairs = b'<cluster_property_set id="z"><nvpair id="zz" name="stop-all-resources" value="true"/></cluster_property_set>'
@@ -134,7 +135,7 @@ def test_a_change_that_only_says_status_needs_quorum_too() -> None:
 
 def test_who_is_restricted_forces_nothing_without_quorum() -> None:
     """A fork can displace what a majority has changed meanwhile, the access lists too."""
-    node = Alone("n1", "n2", "n3")
+    node = ManagerRig("n1", "n2", "n3")
     node.form()
     assert node.ask(change(1, ACLS, section="acls", forced=True)).rc == 0
     assert node.ask(change(2, OPTIONS, forced=True)).rc == 0
@@ -147,7 +148,7 @@ def test_who_is_restricted_forces_nothing_without_quorum() -> None:
 
 
 def test_nor_does_he_by_asking_between_two_views() -> None:
-    node = Alone("n1", "n2", "n3")
+    node = ManagerRig("n1", "n2", "n3")
     node.form()
     assert node.ask(change(1, ACLS, section="acls", forced=True)).rc == 0
     assert node.ask(change(2, OPTIONS, forced=True)).rc == 0
@@ -158,13 +159,13 @@ def test_nor_does_he_by_asking_between_two_views() -> None:
     node.give(ev.Asked(client=1, uid=1000, user="ann", groups=("operators",), request=asked))
     assert node.answers == []
     node.form()
-    node.wait(30)
+    node.pass_deadlines(30)
     assert node.answers[-1].rc != 0 and node.manager.state.cib.config_digest() == before
 
 
 def test_a_node_that_starts_opens_no_right_by_the_old_lists_on_its_disk() -> None:
     """While it was away the lists may have been switched on; what it took then would be done when it has joined."""
-    node = Alone()
+    node = ManagerRig()
     assert answers(node) == [REFUSED] * 4
     node.answers = []
     node.give(ev.Asked(client=1, uid=1000, user="ann", request=change(3, OTHER)))
@@ -174,7 +175,7 @@ def test_a_node_that_starts_opens_no_right_by_the_old_lists_on_its_disk() -> Non
 
 
 def test_nor_does_one_whose_engine_has_ended() -> None:
-    node = Alone()
+    node = ManagerRig()
     node.form()
     node.give(ev.FromEngine(event=EngineGone(cause="killed")))
     assert answers(node) == [REFUSED] * 4
@@ -183,7 +184,7 @@ def test_nor_does_one_whose_engine_has_ended() -> None:
 REFUSED = (102, say("refusals.not-in-cluster"))
 
 
-def answers(node: Alone) -> list[tuple[int, object]]:
+def answers(node: ManagerRig) -> list[tuple[int, object]]:
     """To requests that need the cluster."""
     found = []
     for request in (
@@ -196,7 +197,7 @@ def answers(node: Alone) -> list[tuple[int, object]]:
     return found
 
 
-def test_a_large_document_of_a_restricted_user_does_not_hold_up_the_manager(node: Alone) -> None:
+def test_a_large_document_of_a_restricted_user_does_not_hold_up_the_manager(node: ManagerRig) -> None:
     """What is allowed is merged in one pass, whatever is there already; more is refused unread."""
 
     def many(count: int) -> protocol.CibChange:
@@ -222,7 +223,7 @@ def crowd(first: int, last: int) -> str:
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
 @pytest.mark.parametrize("groups", [("operators",), ()])
 def test_thousands_of_attributes_on_one_element_are_refused_before_they_are_judged(
-    node: Alone, groups: tuple[str, ...], encoding: str, monkeypatch: pytest.MonkeyPatch
+    node: ManagerRig, groups: tuple[str, ...], encoding: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """libxml2 goes through all of them for each: 25,000 kept a manager busy until it was killed."""
     monkeypatch.setattr(changes.acl_trial, "apply", None)
@@ -231,7 +232,7 @@ def test_thousands_of_attributes_on_one_element_are_refused_before_they_are_judg
     assert refused.rc == 65 and "has more than 200 attributes (leave out what" in refused.message
 
 
-def test_attributes_cannot_come_in_small_groups_either(node: Alone) -> None:
+def test_attributes_cannot_come_in_small_groups_either(node: ManagerRig) -> None:
     """One change may name an element many times, and a patch set each attribute by an element of its own."""
     sets = "".join(f'<cluster_property_set id="o" {crowd(100 * turn, 100 * turn + 100)}/>' for turn in range(5))
     refused = ask(node, change(51, f"<crm_config>{sets}</crm_config>".encode()), "operators")
@@ -243,7 +244,7 @@ def test_attributes_cannot_come_in_small_groups_either(node: Alone) -> None:
     assert refused.rc == 65 and "has more than 200 attributes" in refused.message
 
 
-def test_a_patch_set_of_a_restricted_user_searches_rarely(node: Alone) -> None:
+def test_a_patch_set_of_a_restricted_user_searches_rarely(node: ManagerRig) -> None:
     """For a path with other tests than those for ids, all siblings are gone through."""
 
     def patch(path: str) -> protocol.CibChange:
@@ -256,7 +257,7 @@ def test_a_patch_set_of_a_restricted_user_searches_rarely(node: Alone) -> None:
     assert ask(node, patch("x[@id='{}']"), "operators").rc == 0
 
 
-def test_many_small_changes_of_a_restricted_user_do_not_fill_the_memory(node: Alone, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_many_small_changes_of_a_restricted_user_do_not_fill_the_memory(node: ManagerRig, monkeypatch: pytest.MonkeyPatch) -> None:
     serial = 100
 
     def value(number: int, text: str) -> protocol.CibChange:
@@ -274,7 +275,7 @@ def test_many_small_changes_of_a_restricted_user_do_not_fill_the_memory(node: Al
     assert ask(node, value(101, "3"), "operators").rc == 0, "it becomes smaller"
 
 
-def test_a_large_status_is_not_the_fault_of_who_changes_the_configuration(node: Alone, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_large_status_is_not_the_fault_of_who_changes_the_configuration(node: ManagerRig, monkeypatch: pytest.MonkeyPatch) -> None:
     """It comes along where the change does not name a section, as in a patch."""
     monkeypatch.setattr(changes, "BYTES_MAX", 10_000)
     assert node.ask(protocol.AttributeSet(serial=1, request="large", name="large", value="3" * 10_000)).rc == 0

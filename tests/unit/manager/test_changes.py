@@ -17,7 +17,8 @@ from quorate.model.engine import group
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
 
-from .test_requests import Alone, change
+from .rig import ManagerRig
+from .test_requests import change
 from .test_restricted import UserWire
 
 COSTLY = "//*[count(//*[count(//*[count(//*) > 1]) > 1]) > 1]"
@@ -29,7 +30,7 @@ ACLS = b"""<acls><acl_role id="look"><acl_permission id="p1" kind="read" xpath="
 <acl_target id="reader"><role id="look"/></acl_target><acl_target id="mover"><role id="look"/><role id="move"/></acl_target></acls>"""
 
 
-class Watched(Alone):
+class Watched(ManagerRig):
     @property
     def logged(self) -> list[entries.Change]:
         """What was given to the log."""
@@ -152,7 +153,7 @@ def test_what_is_no_pattern_of_attributes_is_said(node: Watched) -> None:
 
 
 def test_a_list_whose_search_no_node_would_do_is_refused() -> None:
-    node = Alone()
+    node = ManagerRig()
     node.form()
     role = '<acls><acl_role id="r"><acl_permission id="p" kind="deny" xpath="{}"/></acl_role></acls>'
     first = change(1, role.format("//nvpair[@name=&apos;passwd&apos;]").encode(), section="acls")

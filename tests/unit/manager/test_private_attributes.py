@@ -9,41 +9,41 @@ from quorate.model.cib import Cib, status
 from quorate.model.cib.document import Element
 from quorate.model.messages import protocol
 
-from .test_requests import Alone
+from .rig import ManagerRig
 
 WHOLE = b"""<cib admin_epoch="0" epoch="9" num_updates="0"><configuration><crm_config/><nodes/><resources/><constraints/></configuration>
 </cib>"""
 
 
 @pytest.fixture
-def alone() -> Alone:
-    made = Alone()
+def alone() -> ManagerRig:
+    made = ManagerRig()
     made.form()
     assert put(made, "secret", "5", private=True) == 0
     return made
 
 
-def put(alone: Alone, name: str, value: str | None, **more: bool) -> int:
+def put(alone: ManagerRig, name: str, value: str | None, **more: bool) -> int:
     request = protocol.AttributeSet(serial=1, request=f"r{alone.now}", name=name, value=value, wait=True, **more)
     alone.now += 1
     return int(alone.ask(request).rc)
 
 
-def value(alone: Alone, name: str = "secret") -> list[str]:
+def value(alone: ManagerRig, name: str = "secret") -> list[str]:
     return [each.value for each in alone.ask(protocol.AttributeQuery(serial=1, name=name)).values]
 
 
-def document(alone: Alone) -> bytes:
+def document(alone: ManagerRig) -> bytes:
     return bytes(alone.ask(protocol.StatusQuery(serial=1, cib=True)).cib)
 
 
-def test_it_is_answered_and_stands_in_no_document(alone: Alone) -> None:
+def test_it_is_answered_and_stands_in_no_document(alone: ManagerRig) -> None:
     assert value(alone) == ["5"]
     assert b"secret" not in document(alone) and b"private" not in document(alone)
     assert alone.ask(protocol.CibQuery(serial=1, xpath="//nvpair[@name='secret']")).rc != 0
 
 
-def test_it_stays_private_whoever_sets_it_later_also_after_it_was_deleted(alone: Alone) -> None:
+def test_it_stays_private_whoever_sets_it_later_also_after_it_was_deleted(alone: ManagerRig) -> None:
     assert put(alone, "secret", "++") == 0 and value(alone) == ["6"]
     assert put(alone, "secret", None) == 0 and value(alone) == []
     assert put(alone, "secret", "7") == 0 and value(alone) == ["7"]
@@ -51,25 +51,25 @@ def test_it_stays_private_whoever_sets_it_later_also_after_it_was_deleted(alone:
     assert b"secret" not in document(alone)
 
 
-def test_the_option_makes_no_attribute_private_that_the_cib_has(alone: Alone) -> None:
+def test_the_option_makes_no_attribute_private_that_the_cib_has(alone: ManagerRig) -> None:
     put(alone, "open", "1")
     put(alone, "open", "2", private=True)
     assert b'name="open" value="2"' in document(alone)
 
 
-def test_changes_of_the_status_and_of_everything_leave_it(alone: Alone) -> None:
+def test_changes_of_the_status_and_of_everything_leave_it(alone: ManagerRig) -> None:
     for number, (kind, section, xml) in enumerate((("replace", None, WHOLE), ("modify", "status", b"<status/>"))):
         change = protocol.CibChange(serial=1, request=f"c{number}", kind=kind, section=section, xml=xml, allow_create=True)
         assert alone.ask(change).rc == 0
         assert value(alone) == ["5"]
 
 
-def test_a_member_that_comes_gets_it_with_the_state(alone: Alone) -> None:
+def test_a_member_that_comes_gets_it_with_the_state(alone: ManagerRig) -> None:
     state = alone.manager.state
     assert b"secret" in ReplicatedState.decode(state.encode(), state.position).encode()
 
 
-def test_an_attribute_of_one_node_is_not_looked_for_node_by_node(alone: Alone, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_attribute_of_one_node_is_not_looked_for_node_by_node(alone: ManagerRig, monkeypatch: pytest.MonkeyPatch) -> None:
     """Every member applies every update, and a ping resource on many nodes sends many."""
     state, usual = alone.manager.state, status.find_node_state
     looks: list[str] = []

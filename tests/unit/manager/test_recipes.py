@@ -15,7 +15,7 @@ from quorate.tools.invocation import captured
 from tests.build import primitive
 from tests.recipes import HARM, PROMISED, READER, history, options, reader, recipes, record, transient
 
-from .test_requests import Alone
+from .rig import ManagerRig
 
 START, START_WEB, STANDBY, CLEAN_WEB, CLEAN_ALL = recipes()
 FORMER = {  # as the page of the last release had them
@@ -55,8 +55,8 @@ RESOURCES = f"""<resources>{primitive("web")}{primitive("db")}{primitive("power"
 
 
 @pytest.fixture
-def node(lists: bytes) -> Alone:
-    made = Alone()
+def node(lists: bytes) -> ManagerRig:
+    made = ManagerRig()
     made.form()
     for section, xml in ("acls", lists), ("resources", RESOURCES), ("crm_config", SWITCH):
         assert change(made, "root", section, xml, key=section).rc == 0
@@ -67,7 +67,7 @@ def node(lists: bytes) -> Alone:
     return made
 
 
-def change(node: Alone, user: str, section: str, xml: str, *, key: str = "k", kind: str = "modify") -> Any:
+def change(node: ManagerRig, user: str, section: str, xml: str, *, key: str = "k", kind: str = "modify") -> Any:
     asked = protocol.CibChange(
         serial=1, request=f"{user}-{key}", kind=kind, section=section, xml=xml.encode(), allow_create=kind == "modify",
         forced=user == "root",
@@ -76,13 +76,13 @@ def change(node: Alone, user: str, section: str, xml: str, *, key: str = "k", ki
 
 
 @pytest.mark.parametrize("user", ALLOWED)
-def test_a_role_allows_what_it_says_and_nothing_else(node: Alone, user: str) -> None:
+def test_a_role_allows_what_it_says_and_nothing_else(node: ManagerRig, user: str) -> None:
     done = {what for what, (section, xml) in (HARM | PROMISED).items() if change(node, user, section, xml, key=what).rc != 4}
     assert done == ALLOWED[user]
 
 
 @pytest.mark.parametrize(("user", "all_of_them"), [("webcleaner", False), ("cleaner", True), ("olga", False), ("ivan", True)])
-def test_who_may_clean_up_deletes_failures_with_the_history(node: Alone, user: str, all_of_them: bool) -> None:
+def test_who_may_clean_up_deletes_failures_with_the_history(node: ManagerRig, user: str, all_of_them: bool) -> None:
     def left() -> set[str]:
         counts = node.manager.state.cib.status.iterfind("node_state/transient_attributes//nvpair")
         return {each.get("name", "") for each in counts}
@@ -97,14 +97,14 @@ def test_who_may_clean_up_deletes_failures_with_the_history(node: Alone, user: s
 
 
 @pytest.mark.parametrize("user", ["webcleaner", "olga"])
-def test_a_whole_history_can_be_deleted_by_hand_and_a_part_of_it_cannot(node: Alone, user: str) -> None:
+def test_a_whole_history_can_be_deleted_by_hand_and_a_part_of_it_cannot(node: ManagerRig, user: str) -> None:
     part = '<lrm_rsc_op id="web_last_0"/>'
     assert change(node, user, "status", part, key="part", kind="delete").rc == 4
     assert change(node, user, "status", '<lrm_resource id="db"/>', key="other", kind="delete").rc == 4
     assert change(node, user, "status", '<lrm_resource id="web"/>', key="whole", kind="delete").rc == 0
 
 
-def test_who_may_write_the_resources_is_not_held_up(node: Alone) -> None:
+def test_who_may_write_the_resources_is_not_held_up(node: ManagerRig) -> None:
     assert change(node, "root-like", "status", transient("standby", "on")).rc == 0
 
 

@@ -15,7 +15,8 @@ from quorate.model.messages import protocol
 from quorate.model.messages.rights import ROWS, Row, Share, granted
 from quorate.tools.reference.access import page
 
-from .test_requests import Alone, change
+from .rig import ManagerRig
+from .test_requests import change
 
 PAGE = Path(__file__).parents[3] / "docs" / "access.md"
 LISTS = b"""<acls><acl_role id="reader"><acl_permission id="r" kind="read" xpath="/cib"/><acl_permission id="d" kind="deny" xpath="//acls"/>
@@ -38,8 +39,8 @@ def example(kind: type[Any]) -> Any:
     return kind(serial=9, **{name: GIVEN[name] for name in kind.__struct_fields__ if name in GIVEN})
 
 
-def cluster(user: str) -> Alone:
-    node = Alone()
+def cluster(user: str) -> ManagerRig:
+    node = ManagerRig()
     node.form()
     assert node.ask(protocol.AttributeSet(serial=1, request="a", name="colour", value="red")).rc == 0
     assert node.ask(change(1, LISTS, section="acls")).rc == 0

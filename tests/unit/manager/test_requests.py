@@ -30,53 +30,10 @@ from quorate.model.settings.changes import link_changed, node_removed
 from quorate.model.words import has_words
 from quorate.simulation.life.cluster import first_settings
 
+from .rig import ManagerRig
+
 ACLS = b"""<acls><acl_role id="reader"><acl_permission id="r1" kind="read" xpath="/cib/configuration/resources"/></acl_role>
 <acl_target id="alice"><role id="reader"/></acl_target></acls>"""
-
-
-class Alone:
-    """A manager in a cluster of `names`, its engine and disk ideal, this node the only member of its views."""
-
-    def __init__(self, *names: str, **options: Any) -> None:
-        self.now = 0
-        nodes = tuple((name, i + 1, 1) for i, name in enumerate(names or ("n1",)))
-        self.manager = Manager(ManagerConfiguration(cluster="c", node="n1", nodes=nodes, **options))
-        self.answers: list[protocol.Answer] = []
-        self.effects: list[fx.Effect] = []
-        self.counter = 0
-        stored = ev.StoredState(promised=0, position=Position(0, 0), cib=None)
-        self.give(ev.Started(boot_id="b", incarnation=7, stored=stored, wall=1_700_000_000))
-
-    def give(self, event: ev.Event) -> None:
-        for effect in self.manager.handle(event, self.now):
-            self.effects.append(effect)
-            match effect:
-                case fx.ToEngine(request=group.Submit() as submit):
-                    assert self.view is not None
-                    delivered = group.Delivered(view=self.view.id, sender=1, payload=submit.payload, token=submit.token)
-                    self.give(ev.FromEngine(event=delivered))
-                case fx.SaveState(key=key) | fx.SavePromise(key=key) | fx.AppendJournal(key=key):
-                    self.give(ev.Saved(key=key))
-                case fx.Answer():
-                    self.answers.append(effect.answer)
-
-    view: group.View | None = None
-
-    def form(self, *others: int) -> None:
-        self.counter += 1
-        ids = (1, *others)
-        self.view = group.View(id=ViewId(self.counter, 1), nodes=ids, members=(1,), transitional=(1,))
-        self.give(ev.FromEngine(event=group.ViewChanged(view=self.view)))
-
-    def ask(self, request: protocol.Request, user: str = "root") -> Any:
-        self.answers = []
-        self.give(ev.Asked(client=1, uid=0 if user == "root" else 1000, user=user, request=request))
-        return self.answers[-1] if self.answers else None
-
-    def wait(self, seconds: int) -> None:
-        """Until open requests have waited so long."""
-        self.now += seconds * SECOND
-        self.give(ev.TimerFired(name="request-deadline"))
 
 
 def change(serial: int, xml: bytes, section: str = "crm_config", **more: Any) -> protocol.CibChange:
@@ -92,7 +49,7 @@ OPTION = (
 
 
 def test_a_change_is_answered_with_its_version_and_remembered():
-    node = Alone()
+    node = ManagerRig()
     node.form()
     answer = node.ask(change(1, OPTION))
     assert answer.rc == 0 and answer.data["version"][1] >= 1
@@ -102,14 +59,14 @@ def test_a_change_is_answered_with_its_version_and_remembered():
 
 def test_others_leave_root_room_for_requests(monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr(open_requests, "OPEN_MAX", 3)
-    node = Alone()  # before the first view every request waits
+    node = ManagerRig()  # before the first view every request waits
     codes = [getattr(node.ask(change(number, OPTION), user="hacluster" if number == 9 else "olga"), "rc", None) for number in range(10)]
     assert codes == [None, None, None, 124, 124, 124, 124, 124, 124, None]
 
 
 def test_what_is_remembered_of_requests_is_small():
     """On all members, of the last 2,000: whoever may change one option could fill their memory."""
-    node = Alone()
+    node = ManagerRig()
     node.form()
     assert node.ask(msgspec.structs.replace(change(1, OPTION), request="x" * 501)).rc == 64
     name = "/" + "x" * 100_000
@@ -120,14 +77,14 @@ def test_what_is_remembered_of_requests_is_small():
 
 @pytest.mark.parametrize("xml", [b"<nonsense", b"<bundle", b"<primitive remote", b"<acl_permission xpath"])
 def test_a_change_that_is_no_xml_is_refused(xml: bytes):
-    node = Alone()
+    node = ManagerRig()
     node.form()
     refused = node.ask(change(1, xml))
     assert refused.rc == 78 and "configuration.not-xml" in str(refused.said)
 
 
 def test_a_refusal_by_the_schema_is_told_as_a_sentence():
-    node = Alone()
+    node = ManagerRig()
     node.form()
     refused = node.ask(change(1, OPTION.replace(b'name="x"', b'nome="x"')))
     assert refused.said.code == "configuration.invalid-and-more" and has_words(refused.said, "chinese")
@@ -138,7 +95,7 @@ def test_a_refusal_by_the_schema_is_told_as_a_sentence():
 
 
 def test_without_quorum_a_change_is_refused_in_words_and_a_forced_one_is_named():
-    node = Alone("n1", "n2", "n3")
+    node = ManagerRig("n1", "n2", "n3")
     node.form()
     refused = node.ask(change(1, OPTION))
     assert refused.rc == 106 and refused.said == say("refusals.no-right", why="votes", remedy=say("refusals.force-forks"))
@@ -148,21 +105,21 @@ def test_without_quorum_a_change_is_refused_in_words_and_a_forced_one_is_named()
 
 
 def test_before_the_first_view_a_request_waits_and_is_then_refused():
-    node = Alone()
+    node = ManagerRig()
     assert node.ask(change(1, OPTION)) is None
-    node.wait(21)
+    node.pass_deadlines(21)
     assert node.answers[-1].rc == 102
 
 
 def test_what_waited_is_done_when_the_view_comes():
-    node = Alone()
+    node = ManagerRig()
     assert node.ask(change(1, OPTION)) is None
     node.form()
     assert node.answers[-1].rc == 0
 
 
 def test_the_status_between_two_views_is_told_when_the_next_one_stands():
-    node = Alone()
+    node = ManagerRig()
     assert node.ask(protocol.StatusQuery(serial=1)).quorate is False  # it has never been in: nothing to wait for
     node.form()
     node.give(ev.FromEngine(event=group.EngineGone(cause="killed")))
@@ -171,12 +128,12 @@ def test_the_status_between_two_views_is_told_when_the_next_one_stands():
     assert [(answer.serial, answer.quorate) for answer in node.answers] == [(2, True)]
     node.give(ev.FromEngine(event=group.EngineGone(cause="killed")))
     assert node.ask(protocol.StatusQuery(serial=3)) is None
-    node.wait(1)
+    node.pass_deadlines(1)
     assert [(answer.serial, answer.quorate) for answer in node.answers] == [(3, False)]
 
 
 def test_restricted_users_read_what_they_may_and_ask_for_nothing_else():
-    node = Alone()
+    node = ManagerRig()
     node.form()
     enable = OPTION.replace(b'id="x" name="x" value="1"', b'id="e" name="enable-acl" value="true"')
     assert node.ask(change(1, enable)).rc == 0
@@ -191,7 +148,7 @@ def test_restricted_users_read_what_they_may_and_ask_for_nothing_else():
 @pytest.mark.parametrize("span_ms", [-(2**63), 2**63 - 1])
 def test_a_time_that_no_timer_can_have_ends_no_recording(span_ms: int):
     """Each user may wait for the cluster; the recording tells afterwards who has done what."""
-    node = Alone()
+    node = ManagerRig()
     node.form()
     for request in (
         protocol.WaitIdle(serial=1, timeout_ms=span_ms),
@@ -205,7 +162,7 @@ def test_a_time_that_no_timer_can_have_ends_no_recording(span_ms: int):
 
 
 def test_attributes_count_up_and_are_listed():
-    node = Alone()
+    node = ManagerRig()
     node.form()
     for serial, value in enumerate(("5", "++", "a+=2"), 1):
         assert node.ask(protocol.AttributeSet(serial=serial, request=f"a{serial}", name="a", value=value)).rc == 0
@@ -215,7 +172,7 @@ def test_attributes_count_up_and_are_listed():
 
 
 def test_a_dampened_attribute_is_logged_once():
-    node = Alone()
+    node = ManagerRig()
     node.form()
     for serial in (1, 2, 3):
         node.ask(
@@ -230,7 +187,7 @@ def test_a_dampened_attribute_is_logged_once():
 
 def test_who_asks_for_a_dampened_attribute_gets_what_was_set():
     """Agents set a value and read it back, whatever the delay is."""
-    node = Alone()
+    node = ManagerRig()
     node.form()
 
     def told(value: str | None, request: str, delay_ms: int = 5000) -> str | None:
@@ -252,7 +209,7 @@ def test_who_asks_for_a_dampened_attribute_gets_what_was_set():
 
 def test_a_step_is_added_when_it_is_applied(monkeypatch):
     """Two nodes may count up at the same time, and nobody waits for either."""
-    node = Alone()
+    node = ManagerRig()
     node.form()
     logged: list[entries.AttributeUpdate] = []
     monkeypatch.setattr(node.manager.attributes, "set", lambda update, delay_ms, now: logged.append(update) or [])
@@ -261,15 +218,15 @@ def test_a_step_is_added_when_it_is_applied(monkeypatch):
 
 
 def test_what_a_node_says_of_itself_before_it_has_joined_is_not_lost():
-    node = Alone()
+    node = ManagerRig()
     OwnWord("#health-disk", node.give).say("red")
-    node.wait(30)
+    node.pass_deadlines(30)
     node.form()
     assert status.get_attribute(node.manager.state.cib, "n1", "#health-disk") == "red"
 
 
 def test_deleting_by_a_pattern_also_deletes_what_waits():
-    node = Alone()
+    node = ManagerRig()
     node.form()
     node.ask(protocol.AttributeSet(serial=1, request="a", name="ping-a", value="1", delay_ms=5000))
     node.ask(protocol.AttributeSet(serial=2, request="b", name="ping", value=None, pattern=True))
@@ -281,7 +238,7 @@ def test_deleting_by_a_pattern_also_deletes_what_waits():
 
 def test_a_node_that_nobody_knows_is_neither_fenced_nor_confirmed():
     """At once, and as Pacemaker says it."""
-    node = Alone()
+    node = ManagerRig()
     node.form()
     for request in (
         protocol.FenceAsked(serial=1, request="f", target="n9", action="off"),
@@ -293,20 +250,20 @@ def test_a_node_that_nobody_knows_is_neither_fenced_nor_confirmed():
 
 
 def test_a_failure_by_hand_needs_a_history():
-    node = Alone()
+    node = ManagerRig()
     node.form()
     assert node.ask(protocol.ResourceFail(serial=1, request="x", resource="none", node="n1")).rc == 105
 
 
 def test_a_present_node_is_not_removed():
-    node = Alone()
+    node = ManagerRig()
     node.form()
     answer = node.ask(protocol.NodeRemove(serial=1, request="x", node="n1"))
     assert (answer.rc, answer.said) == (107, say("refusals.is-member", node="n1"))
 
 
 def test_a_restarted_manager_remembers_who_is_settled():
-    node = Alone("n1", "n2", two_node=True)
+    node = ManagerRig("n1", "n2", two_node=True)
     node.form(2)
     record = node.manager.state.record("n2")
     assert record.id == 2
@@ -330,7 +287,7 @@ def test_a_damaged_disk_is_told():
 
 
 def test_the_journal_brings_back_the_same_configuration_with_its_stamps():
-    node = Alone()
+    node = ManagerRig()
     node.form()
     node.ask(change(1, OPTION))
     records = tuple(record for effect in node.effects if isinstance(effect, fx.AppendJournal) for record in effect.records)
@@ -345,7 +302,7 @@ def test_the_journal_brings_back_the_same_configuration_with_its_stamps():
 
 
 def test_a_veto_of_votequorum_is_told_at_the_top():
-    node = Alone()
+    node = ManagerRig()
     node.form()
     assert node.view is not None
     vetoed = group.View(id=ViewId(9, 1), nodes=(1,), members=(1,), transitional=(1,), vetoed=True)
@@ -357,7 +314,7 @@ def test_a_veto_of_votequorum_is_told_at_the_top():
 
 
 def test_a_full_disk_stands_at_the_top_of_the_status():
-    node = Alone("n1")
+    node = ManagerRig("n1")
     node.form()
     warning = say("manager.disk-full", node="n1")
     for shortage, is_told in (("full", True), ("", False)):
@@ -366,7 +323,7 @@ def test_a_full_disk_stands_at_the_top_of_the_status():
 
 
 def test_links_are_listed_with_kind_and_address():
-    node = Alone("n1", "n2")
+    node = ManagerRig("n1", "n2")
     link = group.LinkStatus(
         peer=2, link="net1", up=True, kind="udp", address="192.0.2.2:5405", received=1, lost=0, rtt_us=None
     )
@@ -380,7 +337,7 @@ def test_links_are_listed_with_kind_and_address():
 
 def test_a_changed_address_is_listed_while_the_engine_goes_on():
     """It tells the address with which it was started."""
-    node = Alone("n1", "n2")
+    node = ManagerRig("n1", "n2")
     former = group.LinkStatus(peer=2, link="net0", up=True, kind="udp", address="10.0.0.2:5405", received=1, lost=0, rtt_us=None)
     status = group.EngineStatus(engine="heartbeat", node=1, token_ms=1000, view=None, links=(former,), counters={})
     node.give(ev.FromEngine(event=status))
@@ -396,7 +353,7 @@ def test_a_changed_address_is_listed_while_the_engine_goes_on():
 
 
 def test_links_of_what_was_removed_are_not_listed():
-    node = Alone("n1", "n2", "n3")
+    node = ManagerRig("n1", "n2", "n3")
     node.form()
     for peer, link in ((2, "net0"), (2, "former"), (3, "net0")):
         node.give(ev.FromEngine(event=group.LinkChanged(peer=peer, link=link, up=False, cause="silent")))
@@ -410,7 +367,7 @@ def test_links_of_what_was_removed_are_not_listed():
 
 
 def test_nodes_without_the_new_key_stand_at_the_top_of_the_status():
-    node = Alone("n1", "n2", "n3")
+    node = ManagerRig("n1", "n2", "n3")
     node.form(2)
     node.give(ev.FromEngine(event=group.KeyState(newest=2, sends=1, behind=(2, 3))))
     answer = node.ask(protocol.StatusQuery(serial=1))
@@ -422,18 +379,18 @@ def test_nodes_without_the_new_key_stand_at_the_top_of_the_status():
 
 
 def test_an_engine_that_is_gone_tells_nothing_of_keys():
-    node = Alone("n1", "n2")
+    node = ManagerRig("n1", "n2")
     node.form(2)
     node.give(ev.FromEngine(event=group.KeyState(newest=2, sends=1, behind=(2,))))
     node.give(ev.FromEngine(event=group.EngineGone(cause="killed")))
     node.ask(protocol.StatusQuery(serial=1))
-    node.wait(1)
+    node.pass_deadlines(1)
     assert node.answers[-1].keys_behind == ()
 
 
 @pytest.mark.parametrize("how", ["patch", "xpath", "whole"])
 def test_a_change_that_would_not_repeat_itself_without_the_status_is_kept_as_its_result(how: str):
-    node = Alone()
+    node = ManagerRig()
     node.form()
     node.ask(change(1, OPTION))
     node.ask(protocol.AttributeSet(serial=2, request="a", name="a", value="1"))  # the version that a patch set names
@@ -454,7 +411,7 @@ def test_a_change_that_would_not_repeat_itself_without_the_status_is_kept_as_its
 
 
 def test_a_request_with_a_character_that_xml_cannot_hold_is_refused_by_name():
-    node = Alone()
+    node = ManagerRig()
     node.form()
     refused = node.ask(protocol.AttributeSet(serial=1, request="a", name="load\x01", value="1"))
     assert refused.rc == 64 and refused.said == say("refusals.character", field="name", character="'\\x01'")
@@ -462,7 +419,7 @@ def test_a_request_with_a_character_that_xml_cannot_hold_is_refused_by_name():
 
 def test_a_journal_that_cannot_be_read_claims_no_more_than_what_was_read():
     """The first record began a lineage: without it this disk holds the former one only."""
-    node = Alone()
+    node = ManagerRig()
     node.form()
     node.ask(change(1, OPTION))
     good = next(record for effect in node.effects if isinstance(effect, fx.AppendJournal) for record in effect.records)
@@ -480,7 +437,7 @@ def test_a_journal_that_cannot_be_read_claims_no_more_than_what_was_read():
 
 
 def test_a_restarted_manager_still_says_that_its_configuration_is_a_fork():
-    manager = Manager(Alone().manager.configuration)
+    manager = Manager(ManagerRig().manager.configuration)
     stored = ev.StoredState(promised=1, position=Position(1, 1), cib=manager.state.cib.serialize(), dirty=True, forked="n1 by me")
     manager.handle(ev.Started(boot_id="b", incarnation=2, stored=stored, wall=1), 0)
     effects = manager.handle(ev.Asked(client=1, uid=0, user="root", request=protocol.StatusQuery(serial=1, cib=False)), 0)
@@ -488,7 +445,7 @@ def test_a_restarted_manager_still_says_that_its_configuration_is_a_fork():
     assert say("manager.forked", where="n1 by me") in answer.sentences
 
 
-def started(node: Alone, resource: str) -> None:
+def started(node: ManagerRig, resource: str) -> None:
     """The resource is started on this node, as the DC asks for it."""
     request = entries.ActionRequest(
         key=f"1:1:0:{resource}", node="n1", executor="n1", resource=resource, agent_class="lsb", provider=None, agent="x",
@@ -500,7 +457,7 @@ def started(node: Alone, resource: str) -> None:
 
 
 def test_a_restarted_manager_without_a_group_stops_what_its_predecessor_ran():
-    node = Alone()
+    node = ManagerRig()
     node.form()
     started(node, "web")
     assert any(isinstance(effect, fx.SetTimer) and effect.name == "node-facts" for effect in node.effects)
@@ -515,7 +472,7 @@ def test_a_restarted_manager_without_a_group_stops_what_its_predecessor_ran():
 
 
 def test_without_a_group_the_policy_of_the_stored_configuration_counts():
-    node = Alone()
+    node = ManagerRig()
     node.form()
     started(node, "web")
     node.give(ev.TimerFired(name="node-facts"))
@@ -532,7 +489,7 @@ def test_without_a_group_the_policy_of_the_stored_configuration_counts():
 
 def test_a_shutdown_by_command_has_an_end_too():
     """`quorate stop` and `crmadmin -K` ask through the log: the patience is the same as for a signal."""
-    node = Alone()
+    node = ManagerRig()
     node.form()
     node.ask(protocol.Shutdown(serial=1, request="s1", node="n1"))
     armed = [e for e in node.effects if isinstance(e, fx.SetTimer) and e.name == "node-departure"]

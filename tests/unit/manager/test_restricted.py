@@ -18,8 +18,8 @@ from quorate.tools import cli
 from quorate.tools.client import _expect
 from quorate.tools.invocation import captured
 
+from .rig import ManagerRig
 from .test_request_rights import example
-from .test_requests import Alone
 
 OPTIONS = b"""<crm_config><cluster_property_set id="o"><nvpair id="e" name="enable-acl" value="true"/>
 <nvpair id="s" name="stonith-enabled" value="false"/></cluster_property_set></crm_config>"""
@@ -43,7 +43,7 @@ class UserWire:
 
     client = user = ""
 
-    def __init__(self, node: Alone, who: str) -> None:
+    def __init__(self, node: ManagerRig, who: str) -> None:
         self._node, self._who = node, who
         self._serials = itertools.count(1)
 
@@ -64,8 +64,8 @@ class UserWire:
 
 
 @pytest.fixture(scope="module")
-def node() -> Alone:
-    made = Alone("n1", "n2", two_node=True)
+def node() -> ManagerRig:
+    made = ManagerRig("n1", "n2", two_node=True)
     made.form(2)
     for number, (section, xml) in enumerate((("resources", RESOURCES), ("acls", ACLS), ("crm_config", OPTIONS)), 1):
         asked = protocol.CibChange(
@@ -75,32 +75,32 @@ def node() -> Alone:
     return made
 
 
-def run(node: Alone, who: str, *words: str) -> tuple[int, str, str]:
+def run(node: ManagerRig, who: str, *words: str) -> tuple[int, str, str]:
     call, out, err = captured(*words)
     call.wire = UserWire(node, who)
     return cli.execute(call), out.getvalue(), err.getvalue()
 
 
 @pytest.mark.parametrize("words", [("crm_mon", "-1"), ("crm_mon", "-1", "--output-as=xml"), ("crm", "status")])
-def test_the_status_is_shown_to_who_may_read_it(node: Alone, words: tuple[str, ...]) -> None:
+def test_the_status_is_shown_to_who_may_read_it(node: ManagerRig, words: tuple[str, ...]) -> None:
     code, text, said = run(node, "monitor", *words)
     assert code == 0 and "web" in text and "db" in text and "n2" in text and "FENCING IS SWITCHED OFF" in text, said
 
 
 @pytest.mark.parametrize("words", [("crm_mon", "-1rA"), ("crm_mon", "-1", "--output-as=xml"), ("crm_mon", "-s"), ("crm", "status")])
 @pytest.mark.parametrize("who", ["webmaster", "half"])
-def test_a_part_of_it_is_shown_as_well(node: Alone, who: str, words: tuple[str, ...]) -> None:
+def test_a_part_of_it_is_shown_as_well(node: ManagerRig, who: str, words: tuple[str, ...]) -> None:
     _, text, said = run(node, who, *words)
     assert text and "Traceback" not in said
     assert "n2" not in text and ("db" not in text or who == "half")
 
 
-def test_who_may_read_nothing_is_told_so(node: Alone) -> None:
+def test_who_may_read_nothing_is_told_so(node: ManagerRig) -> None:
     code, text, said = run(node, "mallory", "crm_mon", "-1")
     assert code == 4 and not text and "mallory may read nothing of the CIB" in said
 
 
-def test_resources_are_looked_at_as_far_as_they_may_be_read(node: Alone) -> None:
+def test_resources_are_looked_at_as_far_as_they_may_be_read(node: ManagerRig) -> None:
     assert run(node, "monitor", "crm_resource", "--list-raw")[:2] == (0, "web\ndb\n")
     assert run(node, "webmaster", "crm_resource", "--list-raw")[:2] == (0, "web\n")
     assert run(node, "webmaster", "crm_resource", "-r", "web", "--get-parameter", "passwd")[:2] == (0, "s3cret\n")
@@ -114,7 +114,7 @@ def test_resources_are_looked_at_as_far_as_they_may_be_read(node: Alone) -> None
         assert code == 4 and "You may not see the state of the nodes" in said and "NOT" not in text
 
 
-def test_the_values_themselves_are_reduced(node: Alone) -> None:
+def test_the_values_themselves_are_reduced(node: ManagerRig) -> None:
     whole = node.ask(protocol.StatusQuery(serial=1))
     told = node.ask(protocol.StatusQuery(serial=1), user="monitor")
     assert b"s3cret" in whole.cib and b"s3cret" not in told.cib and told.nodes == whole.nodes and told.banners == whole.banners
@@ -125,7 +125,7 @@ def test_the_values_themselves_are_reduced(node: Alone) -> None:
 
 
 @pytest.fixture
-def fenced(node: Alone) -> Iterator[Alone]:
+def fenced(node: ManagerRig) -> Iterator[ManagerRig]:
     """n1, for a resource, by a device and a node that not everybody may see."""
     request = entries.FenceRequest(
         id="n2-7-1", target="n1", boot_id="b", action="reboot", origin="n2", client="quorate", executor="n2", devices=("db",), timeout_ms=1,
@@ -141,7 +141,7 @@ def fenced(node: Alone) -> Iterator[Alone]:
 
 
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: row.request.__name__)
-def test_no_answer_names_what_the_lists_hide(fenced: Alone, row: Row) -> None:
+def test_no_answer_names_what_the_lists_hide(fenced: ManagerRig, row: Row) -> None:
     hidden = re.compile(rb"(?<![\w-])(db|n2)(?![\w])")
     status = fenced.ask(protocol.StatusQuery(serial=1))
     assert hidden.search(protocol.encode(status))
@@ -152,7 +152,7 @@ def test_no_answer_names_what_the_lists_hide(fenced: Alone, row: Row) -> None:
         assert fenced.manager.state.cib.serialize() == before
 
 
-def test_who_sees_the_node_sees_that_it_was_fenced(fenced: Alone) -> None:
+def test_who_sees_the_node_sees_that_it_was_fenced(fenced: ManagerRig) -> None:
     (seen,) = fenced.ask(protocol.StatusQuery(serial=1), user="node-n1").fences
     assert (seen.target, seen.state, seen.client) == ("n1", "failed", "quorate")
     (seen,) = fenced.ask(protocol.StatusQuery(serial=1), user="monitor").fences
@@ -172,9 +172,9 @@ CLEANERS = b"""<acls><acl_role id="cleaner"><acl_permission id="c1" kind="read" 
 
 
 @pytest.fixture
-def failed() -> Alone:
+def failed() -> ManagerRig:
     """Both resources have failed on n1."""
-    made = Alone()
+    made = ManagerRig()
     made.form()
     for number, (section, xml) in enumerate((("resources", RESOURCES), ("acls", CLEANERS), ("crm_config", OPTIONS)), 1):
         asked = protocol.CibChange(serial=number, request=f"r{number}", kind="modify", section=section, xml=xml, allow_create=True)
@@ -189,13 +189,13 @@ def failed() -> Alone:
     return made
 
 
-def failures(node: Alone) -> str:
+def failures(node: ManagerRig) -> str:
     counts = node.manager.state.cib.status.iterfind(".//transient_attributes//nvpair")
     return " ".join(sorted(name for pair in counts if (name := pair.get("name", "")).startswith("fail-count-")))
 
 
 @pytest.mark.parametrize("command", ["--cleanup", "--refresh"])
-def test_failures_are_forgotten_by_who_may_write_the_status_of_the_resource(failed: Alone, command: str) -> None:
+def test_failures_are_forgotten_by_who_may_write_the_status_of_the_resource(failed: ManagerRig, command: str) -> None:
     both = failures(failed)
     assert both == "fail-count-db#monitor_10000 fail-count-web#monitor_10000"
     for who, resource in ("monitor", "web"), ("half-cleaner", "web"), ("cleaner", "db"):

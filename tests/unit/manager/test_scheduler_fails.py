@@ -16,13 +16,14 @@ from quorate.model.words import in_words
 from quorate.tools.explain.command import answer
 from tests.unit.doctor.clusters import facts
 
-from .test_requests import OPTION, Alone, change
+from .rig import ManagerRig
+from .test_requests import OPTION, change
 
 ERROR = "the run took more than 120 s and was ended"
 INPUT = "/var/lib/quorate/pengine/pe-error-0a1b2c3d.bz2"
 
 
-def run(node: Alone, graph: Graph | None) -> None:
+def run(node: ManagerRig, graph: Graph | None) -> None:
     """Answer the scheduler's last run; then the next one is due."""
     keys = [effect.key for effect in node.effects if isinstance(effect, fx.RunScheduler)]
     error, name = (ERROR, INPUT) if graph is None else ("", "")
@@ -31,7 +32,7 @@ def run(node: Alone, graph: Graph | None) -> None:
     node.give(ev.TimerFired(name="controller-retry"))
 
 
-def told(node: Alone) -> list[Waiting]:
+def told(node: ManagerRig) -> list[Waiting]:
     reply: protocol.StatusReply = node.ask(protocol.StatusQuery(serial=9))
     found = [each for each in reply.waiting if each.code == "scheduler"]
     assert all(each.text in reply.banners for each in found)
@@ -39,13 +40,13 @@ def told(node: Alone) -> list[Waiting]:
 
 
 @pytest.fixture
-def node() -> Alone:
-    made = Alone()
+def node() -> ManagerRig:
+    made = ManagerRig()
     made.form()
     return made
 
 
-def test_the_second_time_says_what_is_known(node: Alone) -> None:
+def test_the_second_time_says_what_is_known(node: ManagerRig) -> None:
     run(node, Graph(synapses=()))
     epoch = node.manager.state.cib.version.epoch
     asked = msgspec.structs.replace(change(1, OPTION), client="cibadmin")
@@ -61,13 +62,13 @@ def test_the_second_time_says_what_is_known(node: Alone) -> None:
     assert not told(node)
 
 
-def test_nothing_is_known_of_a_run_that_succeeded(node: Alone) -> None:
+def test_nothing_is_known_of_a_run_that_succeeded(node: ManagerRig) -> None:
     run(node, None)
     run(node, None)
     assert "quorate history restore NUMBER" in told(node)[0].text
 
 
-def test_explain_and_doctor_name_it(node: Alone) -> None:
+def test_explain_and_doctor_name_it(node: ManagerRig) -> None:
     run(node, None)
     run(node, None)
     waiting = tuple(told(node))

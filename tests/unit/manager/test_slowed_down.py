@@ -6,11 +6,11 @@ import pytest
 
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
-from tests.unit.manager.test_requests import Alone
+from tests.unit.manager.rig import ManagerRig
 
 
 def test_what_is_slowed_down_is_waited_for_and_told_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    node = Alone("n1")
+    node = ManagerRig("n1")
     node.form()
     said = say("manager.slowed-down", operation="start", resource="db", place="n1", times=5)
     monkeypatch.setattr(node.manager.controller, "slowed_down", lambda: [said])

@@ -6,7 +6,8 @@ import msgspec
 import pytest
 
 from quorate.model import entries
-from tests.unit.manager.test_requests import Alone, change
+from tests.unit.manager.rig import ManagerRig
+from tests.unit.manager.test_requests import change
 
 REMOTE = b'<primitive id="far" class="ocf" provider="pacemaker" type="remote"/>'
 GUEST = (
@@ -26,7 +27,7 @@ def resources(xml: bytes) -> bytes:
 
 
 def test_it_is_refused_with_what_to_do() -> None:
-    node = Alone()
+    node = ManagerRig()
     node.form()
     answer = node.ask(change(1, resources(INSIDE), section="resources"))
     assert answer.rc == 78 and "use podman" in answer.message and "--force" in answer.message
@@ -37,13 +38,13 @@ def test_it_is_refused_with_what_to_do() -> None:
 
 @pytest.mark.parametrize("xml", [REMOTE, GUEST, PLAIN, FILLED])
 def test_remote_nodes_guests_and_bundles_are_taken(xml: bytes) -> None:
-    node = Alone()
+    node = ManagerRig()
     node.form()
     assert node.ask(change(1, resources(xml), section="resources")).rc == 0
 
 
 def test_what_is_stored_already_can_be_changed_and_loaded_again() -> None:
-    node = Alone()
+    node = ManagerRig()
     node.form()
     assert node.ask(change(1, resources(INSIDE), section="resources", forced=True)).rc == 0
     described = INSIDE.replace(b'id="web"', b'id="web" description="old"')
@@ -51,7 +52,7 @@ def test_what_is_stored_already_can_be_changed_and_loaded_again() -> None:
 
 
 def test_a_remote_node_has_a_name_of_its_own() -> None:
-    node = Alone()
+    node = ManagerRig()
     node.form()
     for serial, xml in enumerate((REMOTE.replace(b'"far"', b'"n1"'), GUEST.replace(b'"inside"', b'"n1"')), start=1):
         answer = node.ask(change(serial, resources(xml), section="resources", forced=True))
@@ -59,7 +60,7 @@ def test_a_remote_node_has_a_name_of_its_own() -> None:
 
 
 def test_a_member_of_a_former_release_must_be_upgraded_before_the_first_remote_node() -> None:
-    node = Alone()
+    node = ManagerRig()
     node.form()
     assert node.ask(change(1, resources(REMOTE), section="resources")).rc == 0
     hellos = node.manager._cluster.replica._hellos  # type: ignore[union-attr]
@@ -71,7 +72,7 @@ def test_a_member_of_a_former_release_must_be_upgraded_before_the_first_remote_n
 
 
 def test_and_before_the_first_resource_inside_a_bundle_however_it_comes() -> None:
-    node = Alone()
+    node = ManagerRig()
     node.form()
     hellos = node.manager._cluster.replica._hellos  # type: ignore[union-attr]
     hellos["n2"] = msgspec.structs.replace(hellos["n1"], node="n2", rules=entries.BUNDLES - 1)

@@ -18,24 +18,24 @@ from quorate.model.update import WORD, Step, Survey, Turn, Word
 from quorate.model.words import LANGUAGES, in_words
 from quorate.tools.monitor.headlines import first_lines
 
-from .test_requests import Alone
+from .rig import ManagerRig
 
 
-def wish(node: Alone, verb: Any) -> Any:
+def wish(node: ManagerRig, verb: Any) -> Any:
     return node.ask(protocol.UpdateChange(serial=1, request=f"update:{verb}", verb=verb, run="r", turns=(Turn(node="n1"),)))
 
 
-def status(node: Alone) -> Any:
+def status(node: ManagerRig) -> Any:
     return node.ask(protocol.StatusQuery(serial=1))
 
 
-def tell(node: Alone, **fields: Any) -> None:
+def tell(node: ManagerRig, **fields: Any) -> None:
     word = Word(boot_id="b", key=status(node).updates.run.key, **fields)
     assert node.ask(protocol.AttributeSet(serial=1, request=word.key, name=WORD, value=word.text, private=True)).rc == 0
 
 
-def begun() -> Alone:
-    node = Alone()
+def begun() -> ManagerRig:
+    node = ManagerRig()
     node.form()
     assert wish(node, "plan").rc == 0
     tell(node, outcome="done", survey=Survey(manager="apt", count=1))
@@ -44,7 +44,7 @@ def begun() -> Alone:
     return node
 
 
-def meet_an_earlier_release(node: Alone) -> None:
+def meet_an_earlier_release(node: ManagerRig) -> None:
     assert node.manager.replication is not None
     hellos = node.manager.replication._hellos
     hellos["n0"] = msgspec.structs.replace(hellos["n1"], node="n0", rules=entries.UPDATES - 1)
@@ -66,7 +66,7 @@ def test_a_stop_is_shown_first_and_is_an_alert() -> None:
 
 
 def test_none_begins_beside_an_earlier_release() -> None:
-    node = Alone()
+    node = ManagerRig()
     node.form()
     meet_an_earlier_release(node)
     assert "The release of n0 is too old" in wish(node, "plan").message

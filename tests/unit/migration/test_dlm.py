@@ -7,7 +7,8 @@ import pytest
 from quorate.model.cib import parse_fragment, unsupported
 from quorate.model.words import in_words
 from tests.build import parameters, primitive
-from tests.unit.manager.test_requests import Alone, change
+from tests.unit.manager.rig import ManagerRig
+from tests.unit.manager.test_requests import change
 
 
 def resource(agent: str, **values: str) -> bytes:
@@ -35,7 +36,7 @@ def test_what_is_named(xml: bytes, begins: str) -> None:
 
 
 def test_its_daemon_is_refused_unless_it_is_forced_or_there_already() -> None:
-    node = Alone()
+    node = ManagerRig()
     node.form()
     answer = node.ask(change(1, resource("controld"), section="resources"))
     assert answer.rc == 78 and "cannot have a lost node fenced" in answer.message and "rests" not in answer.message

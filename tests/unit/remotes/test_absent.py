@@ -16,6 +16,8 @@ from quorate.model.cib import Cib
 from quorate.model.cib.remotes import remote_names
 from quorate.model.ids import SECOND
 from quorate.model.messages import remote
+from tests import build
+from tests.rig import Rig, all_of
 
 from .wire import Far, Near, situation
 
@@ -42,7 +44,7 @@ UP = record("start", 0, 3) + record("start", 1, 1, "last_failure_0")
 STARTING = '<lrm_rsc_op id="far_last_0" operation="start" interval="0" rc-code="-1" op-status="-1" call-id="-1" transition-key="1:3:0:u"/>'
 
 
-def cib(*histories: str, wish: str = "", resources: str = CONNECTION) -> Cib:
+def with_connection(*histories: str, wish: str = "", resources: str = CONNECTION) -> Cib:
     """`histories`: of the connection, on n1, n2, ..."""
     states = "".join(
         f'<node_state id="{i}" uname="n{i}"><lrm id="{i}"><lrm_resources><lrm_resource id="far" {AGENT}>{history}</lrm_resource>'
@@ -50,19 +52,18 @@ def cib(*histories: str, wish: str = "", resources: str = CONNECTION) -> Cib:
         for i, history in enumerate(histories, 1)
     )
     far = f'<node_state id="far" uname="far" remote_node="true">{wish}</node_state>'
-    top = f"<crm_config/><nodes/><resources>{resources}</resources><constraints/>"
-    return Cib.parse(f"<cib><configuration>{top}</configuration><status>{states}{far}</status></cib>".encode())
+    return build.cib(resources, nodes=0, status=states + far, header={})
 
 
 @pytest.mark.parametrize(
     "document, found",
     [
-        (cib(FAILED, FAILED), (False, True)),
-        (cib(STOPPED, wish=WISH), (True, False)),
-        (cib(FAILED, wish=WISH), (True, True)),
-        (cib(STOPPED), None),  # somebody has stopped it
-        (cib(FAILED, STARTING), None),  # the next node tries it
-        (cib(FAILED, UP), None),
+        (with_connection(FAILED, FAILED), (False, True)),
+        (with_connection(STOPPED, wish=WISH), (True, False)),
+        (with_connection(FAILED, wish=WISH), (True, True)),
+        (with_connection(STOPPED), None),  # somebody has stopped it
+        (with_connection(FAILED, STARTING), None),  # the next node tries it
+        (with_connection(FAILED, UP), None),
     ],
 )
 def test_who_is_called(document: Cib, found: tuple[bool, bool] | None) -> None:
@@ -73,31 +74,32 @@ def test_who_is_called(document: Cib, found: tuple[bool, bool] | None) -> None:
 
 def test_a_connection_may_have_a_template() -> None:
     template = f'<template id="t" {AGENT}>{SERVER}</template><primitive id="far" template="t"/><primitive id="web" template="u"/>'
-    document = cib(FAILED, resources=template)
+    document = with_connection(FAILED, resources=template)
     assert remote_names(document) == {"far"}
     assert [each.address for each in away(document)] == ["10.0.0.9"]
 
 
-class Node:
+class AbsentRig(Rig):
     """`Absent` on n1."""
 
     def __init__(self, dc: str = "n1") -> None:
+        super().__init__(SECOND)
         self.near = Near(Far())
         self.absent = Absent("n1", self.near.hosts)
-        self.now = SECOND
-        self.cib = cib(FAILED, wish=WISH)
-        self.timer = 0
+        self.cib = with_connection(FAILED, wish=WISH)
         self.does(msgspec.structs.replace(situation(), dc=dc))
 
+    def handle(self, event: ev.Event) -> list[fx.Effect]:
+        return self.absent.handle(event, ClusterMoment(self.now, 0, ReplicatedState(cib=self.cib), str))
+
     def does(self, event: ev.Event) -> list[fx.Effect]:
-        out = self.absent.handle(event, ClusterMoment(self.now, 0, ReplicatedState(cib=self.cib), str))
-        self.timer = next((effect.at for effect in out if isinstance(effect, fx.SetTimer)), self.timer)
-        return [effect for effect in out if not isinstance(effect, fx.SetTimer)]
+        """The effects of an event, without the timer."""
+        return [effect for effect in self.give(event) if not isinstance(effect, fx.SetTimer)]
 
     def calls(self) -> list[fx.CallRemote]:
         """At the next time that its timer tells."""
-        self.now = self.timer
-        return [effect for effect in self.does(ev.TimerFired(name=TIMER)) if isinstance(effect, fx.CallRemote)]
+        self.now = self.timers[TIMER]
+        return all_of(self.give(ev.TimerFired(name=TIMER)), fx.CallRemote)
 
     def answers(self, call: fx.CallRemote) -> list[fx.Effect]:
         return self.does(ev.RemoteHeard(node="far", call=call.call, message=self.near.far.node.greeting))
@@ -106,23 +108,23 @@ class Node:
 @pytest.mark.parametrize("port", ["0", "65536", "9" * 5_000, "\u00b2", "x"])
 def test_what_is_no_port_is_not_called(port: str) -> None:
     given = f'<instance_attributes id="i"><nvpair id="p" name="port" value="{port}"/></instance_attributes>'
-    assert not [*away(cib(FAILED, resources=f'<primitive id="far" {AGENT}>{given}</primitive>'))]
+    assert not [*away(with_connection(FAILED, resources=f'<primitive id="far" {AGENT}>{given}</primitive>'))]
 
 
 def test_what_kept_it_away_is_forgotten_when_it_answers() -> None:
-    node = Node()
+    node = AbsentRig()
     (call,) = node.calls()
     assert (call.address, node.now) == ("10.0.0.9", SECOND + CALL_NS)
     assert node.does(ev.RemoteLost(node="far", call=call.call, cause="no answer")) == []
     (call,) = node.calls()
     logged = [effect.entry for effect in node.answers(call) if isinstance(effect, fx.Log)]
     assert [type(entry) for entry in logged] == [entries.HistoryCleared, entries.AttributeUpdate]
-    node.cib = cib(UP)
+    node.cib = with_connection(UP)
     assert node.calls() == []
 
 
 def test_one_that_answers_and_cannot_be_connected_is_called_less_and_less() -> None:
-    node = Node()
+    node = AbsentRig()
     times = []
     while len(times) < 4:
         for call in node.calls():
@@ -133,15 +135,15 @@ def test_one_that_answers_and_cannot_be_connected_is_called_less_and_less() -> N
 
 
 def test_others_than_the_dc_call_too_and_who_may_start_nothing_does_not() -> None:
-    node = Node(dc="n2")
-    assert node.timer == SECOND + CALL_OF_OTHERS_NS
+    node = AbsentRig(dc="n2")
+    assert node.timers[TIMER] == SECOND + CALL_OF_OTHERS_NS
     none = msgspec.structs.replace(situation().rights, take_over=False)
     node.does(situation(none))
     assert node.calls() == []
 
 
 def test_a_call_does_not_disturb_a_connection_that_was_begun_meanwhile() -> None:
-    node = Node()
+    node = AbsentRig()
     (call,) = node.calls()
     assert node.near.connection("start", "s") is not None
     assert node.answers(call) == [] and node.calls() == []

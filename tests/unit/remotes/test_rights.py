@@ -13,7 +13,8 @@ from quorate.core.remotes import rights
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.messages import protocol, remote
-from tests.unit.manager.test_requests import Alone, change
+from tests.unit.manager.rig import ManagerRig
+from tests.unit.manager.test_requests import change
 
 RESOURCES = b"""<resources>
 <primitive id="far" class="ocf" provider="pacemaker" type="remote"/>
@@ -50,15 +51,15 @@ def result(resource: str, operation: str, executor: str, key: str = "k") -> entr
 
 
 @pytest.fixture
-def node() -> Alone:
-    made = Alone()
+def node() -> ManagerRig:
+    made = ManagerRig()
     made.form()
     assert made.ask(change(1, RESOURCES, section="resources")).rc == 0
     assert status.record_result(made.manager.state.cib, result("db:0", "start", "n1", "1:1:0:u"))
     return made
 
 
-def ask(node: Alone, request: protocol.Request, at: str = "far", user: str = "root") -> Any:
+def ask(node: ManagerRig, request: protocol.Request, at: str = "far", user: str = "root") -> Any:
     """As root of the remote node, which may name any user."""
     node.answers = []
     node.give(ev.Asked(client=remote.FIRST_CLIENT, uid=0, user=user, request=request, remote=at))
@@ -102,7 +103,7 @@ def attribute(name: str, on: str, **more: Any) -> protocol.AttributeSet:
                b'attribute="a" operation="defined"/></rule></instance_attributes></node></nodes>', section="nodes"),
     ],
 )
-def test_it_changes_nothing_of_others(node: Alone, request_: protocol.Request) -> None:
+def test_it_changes_nothing_of_others(node: ManagerRig, request_: protocol.Request) -> None:
     before = node.manager.state.cib.serialize()
     answer = ask(node, request_)
     assert answer.rc == 4 and "remote-trusted" in answer.message
@@ -123,11 +124,11 @@ def test_it_changes_nothing_of_others(node: Alone, request_: protocol.Request) -
         protocol.FenceDevices(serial=1),
     ],
 )
-def test_its_own_and_that_of_its_services_is_open_to_it(node: Alone, request_: protocol.Request) -> None:
+def test_its_own_and_that_of_its_services_is_open_to_it(node: ManagerRig, request_: protocol.Request) -> None:
     assert ask(node, request_).rc == 0
 
 
-def test_many_attributes_at_once_do_not_hold_up_the_manager(node: Alone) -> None:
+def test_many_attributes_at_once_do_not_hold_up_the_manager(node: ManagerRig) -> None:
     pairs = "".join(f'<nvpair id="p{number}" name="db-{number}"/>' for number in range(1_700))
     xml = f'<nodes><node id="far" uname="far" type="remote"><instance_attributes id="n">{pairs}</instance_attributes></node></nodes>'
     began = time.process_time()
@@ -135,7 +136,7 @@ def test_many_attributes_at_once_do_not_hold_up_the_manager(node: Alone) -> None
     assert time.process_time() - began < 1  # 4 s, when each name was searched for
 
 
-def test_passwords_of_what_it_never_runs_are_not_shown(node: Alone) -> None:
+def test_passwords_of_what_it_never_runs_are_not_shown(node: ManagerRig) -> None:
     document = ask(node, protocol.CibQuery(serial=1)).data
     assert b'id="power"' in document and b"s3cret" not in document
     seen = ask(node, protocol.StatusQuery(serial=1, cib=True))
@@ -144,7 +145,7 @@ def test_passwords_of_what_it_never_runs_are_not_shown(node: Alone) -> None:
 
 
 @pytest.mark.parametrize(("at", "resource"), [("far", "far"), ("inside", "vm")])
-def test_a_trusted_one_may_change_all(node: Alone, at: str, resource: str) -> None:
+def test_a_trusted_one_may_change_all(node: ManagerRig, at: str, resource: str) -> None:
     refused = ask(node, change(2, NEW, section="resources"), at)
     assert f"attribute of {resource}" in refused.message
     trusted = f'<resources><primitive id="{resource}"><meta_attributes id="t">{pair("t", rights.TRUSTED, "true")}'
@@ -153,13 +154,13 @@ def test_a_trusted_one_may_change_all(node: Alone, at: str, resource: str) -> No
     assert b"s3cret" in ask(node, protocol.CibQuery(serial=1), at).data
 
 
-def test_all_are_trusted_by_the_defaults_of_resources(node: Alone) -> None:
+def test_all_are_trusted_by_the_defaults_of_resources(node: ManagerRig) -> None:
     defaults = f'<rsc_defaults><meta_attributes id="t">{pair("t", rights.TRUSTED, "yes")}</meta_attributes></rsc_defaults>'
     assert node.ask(change(3, defaults.encode(), section="rsc_defaults")).rc == 0
     assert ask(node, change(4, NEW, section="resources"), "inside").rc == 0
 
 
-def test_it_does_not_say_how_actions_of_other_nodes_have_ended(node: Alone) -> None:
+def test_it_does_not_say_how_actions_of_other_nodes_have_ended(node: ManagerRig) -> None:
     def action(node: str, resource: str = "web") -> entries.ActionRequest:
         return entries.ActionRequest(
             key="k", node=node, executor="n1", resource=resource, agent_class="ocf", provider="heartbeat", agent="nginx", operation="stop",
@@ -172,7 +173,7 @@ def test_it_does_not_say_how_actions_of_other_nodes_have_ended(node: Alone) -> N
     assert rights.counts(cib, {"k": action("far")}, "far", said)
 
 
-def test_it_is_given_no_secrets_by_saying_that_a_service_runs_there(node: Alone) -> None:
+def test_it_is_given_no_secrets_by_saying_that_a_service_runs_there(node: ManagerRig) -> None:
     """The cluster would stop it, with all that its agent needs for that."""
     cib = node.manager.state.cib
     assert rights.counts(cib, {}, "far", result("db:1", "monitor", "far"))
@@ -181,13 +182,13 @@ def test_it_is_given_no_secrets_by_saying_that_a_service_runs_there(node: Alone)
 
 
 @pytest.mark.parametrize("odd", [{"changed_at": 2**64 - 1}, {"rc": -5}, {"digest": "x" * rights.BYTES_MAX}, {"call_id": 1 << 62}])
-def test_results_with_which_nobody_can_calculate_do_not_count(node: Alone, odd: dict[str, Any]) -> None:
+def test_results_with_which_nobody_can_calculate_do_not_count(node: ManagerRig, odd: dict[str, Any]) -> None:
     said = result("db:0", "monitor", "far")
     assert rights.counts(node.manager.state.cib, {}, "far", said)
     assert not rights.counts(node.manager.state.cib, {}, "far", msgspec.structs.replace(said, **odd))
 
 
-def test_the_ids_of_its_attributes_count_too(node: Alone) -> None:
+def test_the_ids_of_its_attributes_count_too(node: ManagerRig) -> None:
     """The id of the set is in that of each attribute."""
     ask(node, msgspec.structs.replace(attribute("first", "far"), set_id="s" * 5_000))
     codes = [ask(node, attribute(f"a{number}", "far")).rc for number in range(100)]
@@ -195,7 +196,7 @@ def test_the_ids_of_its_attributes_count_too(node: Alone) -> None:
     assert len(node.manager.state.cib.serialize()) < 2 * rights.TRANSIENT_BYTES_MAX
 
 
-def test_it_does_not_fill_the_memory_of_the_members(node: Alone) -> None:
+def test_it_does_not_fill_the_memory_of_the_members(node: ManagerRig) -> None:
     half = "x" * (rights.TRANSIENT_BYTES_MAX // 2)
     first, second = (protocol.AttributeSet(serial=1, request=name, name=name, value=half, node="far") for name in "ab")
     assert ask(node, first).rc == 0
@@ -211,7 +212,7 @@ def test_it_does_not_fill_the_memory_of_the_members(node: Alone) -> None:
     assert codes[:10] == [0] * 10 and codes[-1] == 4
 
 
-def test_an_agent_that_is_just_starting_writes_for_its_service_and_one_that_probes_does_not(node: Alone) -> None:
+def test_an_agent_that_is_just_starting_writes_for_its_service_and_one_that_probes_does_not(node: ManagerRig) -> None:
     for serial, (operation, rc) in enumerate((("monitor", 4), ("start", 0)), start=2):
         request = entries.ActionRequest(
             key=f"{serial}:1:0:u", node="far", executor="n1", resource="web", agent_class="ocf", provider="heartbeat", agent="nginx",
@@ -221,7 +222,7 @@ def test_an_agent_that_is_just_starting_writes_for_its_service_and_one_that_prob
         assert ask(node, attribute("master-web", "n1")).rc == rc
 
 
-def test_a_container_writes_for_the_service_of_its_bundle_and_is_trusted_by_the_bundle(node: Alone) -> None:
+def test_a_container_writes_for_the_service_of_its_bundle_and_is_trusted_by_the_bundle(node: ManagerRig) -> None:
     inside = '<primitive id="cache" class="ocf" provider="heartbeat" type="redis"/>'
     box = '<resources><bundle id="box"><podman image="x"/><network control-port="3124"/>{}</bundle></resources>'
     assert node.ask(change(2, box.format(inside).encode(), section="resources")).rc == 0

@@ -18,54 +18,48 @@ from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.engine import group
 from quorate.model.ids import SECOND, ViewId
+from tests.rig import Rig
 
 WALL = 1_700_000_000
 STORED = ev.StoredState(promised=0, position=entries.Position(0, 0), cib=None)
 
 
-def cib(alerts: str) -> Cib:
+def cib_with_alerts(alerts: str) -> Cib:
     made = Cib.empty(feature_set="3.16.1", cluster_name="c")
     text = made.serialize().replace(b"</configuration>", f"<alerts>{alerts}</alerts></configuration>".encode())
     return Cib.parse(text)
 
 
-def pairs(tag: str, owner: str, **values: str) -> str:
-    rows = "".join(
-        f'<nvpair id="{owner}-{tag}-{n}" name="{n.replace("_", "-")}" value="{v}"/>' for n, v in values.items()
-    )
-    return f'<{tag} id="{owner}-{tag}">{rows}</{tag}>'
-
-
-class Node:
+class AlertsRig(Rig):
     """n1 of n1, n2, n3. Agents end when told to (`end`), with `rc`."""
 
     def __init__(
         self, alerts: str, kept: list[model.Record] | None = None, boot: str = "boot1", wall: int = WALL
     ) -> None:
-        self.state = ReplicatedState(cib=cib(alerts))
+        super().__init__(100 * SECOND)
+        self.state = ReplicatedState(cib=cib_with_alerts(alerts))
         self.kept: list[model.Record] = list(kept or [])
-        self.now, self.wall, self.boot = 100 * SECOND, wall, boot
+        self.wall, self.boot = wall, boot
         self.view_number = 0
         self.situation = self._situation(("n1", "n2", "n3"), quorate=True)
         self.running: list[fx.RunAlert] = []
-        self.timers: dict[str, int] = {}
-        self.reports: list[fx.Report] = []
         self.alerts = Alerts("n1", (("n1", 1), ("n2", 2), ("n3", 3)))
         started = ev.Started(boot_id=boot, incarnation=1, stored=STORED, wall=self.wall, alert_records=tuple(self.kept))
         self.give(started)
 
-    def take(self, effects: list[fx.Effect]) -> list[fx.Effect]:
-        for effect in effects:
-            match effect:
-                case fx.KeepAlert():
-                    self.kept = [effect.record] if effect.replaces else [*self.kept, effect.record]
-                case fx.RunAlert():
-                    self.running.append(effect)
-                case fx.SetTimer():
-                    self.timers[effect.name] = effect.at
-                case fx.Report():
-                    self.reports.append(effect)
-        return effects
+    def handle(self, event: ev.Routed) -> list[fx.Effect]:
+        return self.alerts.handle(event, ClusterMoment(self.now, self.wall, self.state, str))
+
+    def carry_out(self, effect: fx.Effect) -> None:
+        match effect:
+            case fx.KeepAlert():
+                self.kept = [effect.record] if effect.replaces else [*self.kept, effect.record]
+            case fx.RunAlert():
+                self.running.append(effect)
+
+    def move_clock(self, now: int) -> None:
+        self.wall += (now - self.now) // SECOND
+        super().move_clock(now)
 
     def end(self, rc: int = 0, *, index: int = 0, timed_out: bool = False) -> fx.RunAlert:
         call = self.running.pop(index)
@@ -77,21 +71,6 @@ class Node:
         while self.running:
             told.append(self.end())
         return told
-
-    def give(self, event: ev.Routed) -> None:
-        self.take(self.alerts.handle(event, ClusterMoment(self.now, self.wall, self.state, str)))
-
-    def wait(self, seconds: int) -> None:
-        """Time passes; timers that come due fire."""
-        until = self.now + seconds * SECOND
-        while (due := min(((at, name) for name, at in self.timers.items() if at <= until), default=None)) is not None:
-            at, name = due
-            self.wall += max(0, at - self.now) // SECOND
-            self.now = max(self.now, at)
-            del self.timers[name]
-            self.give(ev.TimerFired(name=name))
-        self.wall += (until - self.now) // SECOND
-        self.now = until
 
     def view(self, *ids: int) -> None:
         self.view_number += 1
@@ -142,9 +121,9 @@ def action(
     return entries.ActionResult(operation=operation, rc=rc, status=status, interval_ms=interval_ms, **given)
 
 
-def restarted(node: Node, alerts: str, *, boot: str = "", later: int = 0) -> Node:
+def restarted(node: AlertsRig, alerts: str, *, boot: str = "", later: int = 0) -> AlertsRig:
     """Another manager of the same node, from what was kept; the replicated state is what it was."""
-    after = Node(alerts, kept=node.kept, boot=boot or node.boot, wall=node.wall + later)
+    after = AlertsRig(alerts, kept=node.kept, boot=boot or node.boot, wall=node.wall + later)
     after.state.fences = node.state.fences
     after.state.nodes = node.state.nodes
     return after

@@ -1,4 +1,4 @@
-"""A bench for the controller and the fencer of one node: a replicated state of its own, a log that answers at once.
+"""A rig for the controller and the fencer of one node: a replicated state of its own, a log that answers at once.
 
 What the machines log is applied with the real `apply` and told to both as Applied and Committed, in order; everything
 else is kept in `effects`. With `hold` set, entries stay in transit until `deliver` or `lose`.
@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import itertools
 from collections import deque
+from collections.abc import Iterable
 
 import msgspec
 
@@ -23,7 +24,9 @@ from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.engine.group import View
 from quorate.model.graph import Action, ActionKind, Graph, Synapse
-from quorate.model.ids import MILLISECOND, SECOND, ViewId
+from quorate.model.ids import SECOND, ViewId
+from tests import build
+from tests.rig import Rig, all_of
 
 RIGHTS = ev.Rights(keep=True, fence=True, write=True, take_over=True, quorate=True, policy="stop")
 WALL = 1_700_000_000
@@ -32,25 +35,9 @@ WALL = 1_700_000_000
 def cib_with(
     options: dict[str, str] | None = None, resources: str = "", topology: str = "", constraints: str = ""
 ) -> Cib:
-    pairs = "".join(f'<nvpair id="o-{name}" name="{name}" value="{value}"/>' for name, value in (options or {}).items())
-    nodes = "".join(f'<node id="{number}" uname="n{number}"/>' for number in (1, 2, 3))
+    """The CIB of the rig's three nodes. `topology`: the fencing levels."""
     levels = f"<fencing-topology>{topology}</fencing-topology>" if topology else ""
-    return Cib.parse(
-        f"""<cib admin_epoch="0" epoch="1" num_updates="0" validate-with="pacemaker-3.9"><configuration>
-        <crm_config><cluster_property_set id="o">{pairs}</cluster_property_set></crm_config>
-        <nodes>{nodes}</nodes><resources>{resources}</resources><constraints>{constraints}</constraints>{levels}
-        </configuration><status/></cib>""".encode()
-    )
-
-
-def device(name: str, agent: str = "fence_test", meta: str = "", **options: str) -> str:
-    pairs = "".join(
-        f'<nvpair id="{name}-{option}" name="{option}" value="{value}"/>' for option, value in options.items()
-    )
-    return (
-        f'<primitive id="{name}" class="stonith" type="{agent}"><instance_attributes id="{name}-p">{pairs}'
-        f"</instance_attributes>{meta}</primitive>"
-    )
+    return build.cib(resources, constraints, options=options or {}, nodes=3, sections=levels)
 
 
 def agent_metadata(
@@ -64,17 +51,18 @@ def agent_metadata(
     ).encode()
 
 
-class Bench:
+class ControllerRig(Rig):
+    """The controller and the fencer of one of the nodes n1, n2 and n3."""
+
     def __init__(self, cib: Cib | None = None, node: str = "n1", grace_ms: int = 10_000) -> None:
+        super().__init__(100 * SECOND)
         self.node = node
-        self.now = 100 * SECOND
         self.state = ReplicatedState(cib=cib if cib is not None else cib_with())
         for number in (1, 2, 3):
             record = self.state.record(f"n{number}")
             record.id = number
         self.fencer = Fencer(node)
         self.controller = Controller(node, grace_ms=grace_ms, fencer=self.fencer)
-        self.effects: list[fx.Effect] = []
         self.logged: list[entries.Entry] = []
         self.transit: deque[entries.Entry] = deque()
         self.hold = False
@@ -96,33 +84,35 @@ class Bench:
     def moment(self) -> ClusterMoment:
         return ClusterMoment(self.now, WALL, self.state, "n{}".format)
 
+    def handle(self, event: ev.Routed) -> list[fx.Effect]:
+        return [*self.fencer.handle(event, self.moment), *self.controller.handle(event, self.moment)]
+
     def give(self, event: ev.Event | ev.Inner) -> list[fx.Effect]:
         """Run one event and all that follows from it inside the node; the effects for the driver."""
         start = len(self.effects)
         self._queue.append(event)
         while self._queue:
-            event = self._queue.popleft()
-            for machine in (self.fencer, self.controller):
-                self._take(machine.handle(event, self.moment))
+            super().give(self._queue.popleft())
             if not self.hold:
                 self._deliver()
         return self.effects[start:]
 
-    def _take(self, effects: list[fx.Effect]) -> None:
-        for effect in effects:
-            if isinstance(effect, fx.Log):
-                self.trace.append(effect.entry)
-                self.logged.append(effect.entry)
-                self.transit.append(effect.entry)
-                continue
-            self.trace.append(effect)
-            self.effects.append(effect)
-            if isinstance(effect, fx.LoadMetadata) and self.metadata is not None:
-                self._queue.append(ev.MetadataLoaded(agent=effect.agent, xml=self.metadata))
+    def take(self, effects: Iterable[fx.Effect]) -> list[fx.Effect]:
+        """Entries go to the log, and are not among the effects."""
+        effects = list(effects)
+        entries_logged = [effect.entry for effect in all_of(effects, fx.Log)]
+        self.trace += [effect.entry if isinstance(effect, fx.Log) else effect for effect in effects]
+        self.logged += entries_logged
+        self.transit += entries_logged
+        return super().take(effect for effect in effects if not isinstance(effect, fx.Log))
+
+    def carry_out(self, effect: fx.Effect) -> None:
+        if isinstance(effect, fx.LoadMetadata) and self.metadata is not None:
+            self._queue.append(ev.MetadataLoaded(agent=effect.agent, xml=self.metadata))
 
     def carry(self, effects: list[fx.Effect]) -> None:
         """Effects of a call that is no event (`want`, `asked`)."""
-        self._take(effects)
+        self.take(effects)
         if not self.hold:
             self.deliver()
 
@@ -196,50 +186,17 @@ class Bench:
         self.presence(n1="online", n2="online", n3="online")
         return self.situation()
 
-    def wait(self, milliseconds: int) -> list[fx.Effect]:
-        """Let time pass and fire the timers that are due, in order."""
-        end = self.now + milliseconds * MILLISECOND
-        fired: list[fx.Effect] = []
-        while True:
-            due = sorted((at, name) for name, at in self.timers.items() if at <= end)
-            if not due:
-                break
-            at, name = due[0]
-            self.now = max(self.now, at)
-            self._spent[name] = at
-            fired += self.give(ev.TimerFired(name=name))
-        self.now = end
-        return fired
-
-    _spent: dict[str, int]
-
-    @property
-    def timers(self) -> dict[str, int]:
-        """Timers that are set."""
-        if not hasattr(self, "_spent"):
-            self._spent = {}
-        found: dict[str, int] = {}
-        for effect in self.effects:
-            if isinstance(effect, fx.SetTimer):
-                found[effect.name] = effect.at
-            elif isinstance(effect, fx.CancelTimer):
-                found.pop(effect.name, None)
-        return {name: at for name, at in found.items() if self._spent.get(name) != at}
-
     # ---- looking ----------------------------------------------------------------------------------------------------
 
     def runs(self) -> list[int]:
         """Keys of the scheduler's runs asked for."""
-        return [effect.key for effect in self.effects if isinstance(effect, fx.RunScheduler)]
+        return [effect.key for effect in self.all_of(fx.RunScheduler)]
 
     def requests(self) -> list[entries.ActionRequest]:
         return [entry for entry in self.logged if isinstance(entry, entries.ActionRequest)]
 
-    def codes(self) -> list[str]:
-        return [effect.code for effect in self.effects if isinstance(effect, fx.Report)]
-
     def agents(self) -> list[fx.RunFenceAgent]:
-        return [effect for effect in self.effects if isinstance(effect, fx.RunFenceAgent)]
+        return self.all_of(fx.RunFenceAgent)
 
     # ---- answering --------------------------------------------------------------------------------------------------
 
@@ -329,13 +286,13 @@ def fencing(number: int, node: str, action: str = "reboot", **attributes: str) -
     return event(number, "stonith", node, CRM_meta_stonith_action=action, **attributes)
 
 
-def active(cib: object = None) -> Bench:
-    """A bench whose node is DC of three, with an idle cluster."""
-    bench = Bench(cib)  # type: ignore[arg-type]
-    bench.all_online()
-    bench.schedule()
-    assert bench.controller.is_idle
-    return bench
+def active(cib: object = None) -> ControllerRig:
+    """A rig whose node is DC of three, with an idle cluster."""
+    rig = ControllerRig(cib)  # type: ignore[arg-type]
+    rig.all_online()
+    rig.schedule()
+    assert rig.controller.is_idle
+    return rig
 
 
 _numbers = itertools.count(1)

@@ -1,9 +1,8 @@
-"""An executor by itself: a bench on which time moves only when told, and the entries that it is given."""
+"""An executor by itself: a rig on which time moves only when told, and the entries that it is given."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TypeVar
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
@@ -11,30 +10,31 @@ from quorate.core.executor import Executor
 from quorate.core.parts import Moment
 from quorate.model.entries import ActionCancel, ActionRequest, ActionResult, HistoryCleared
 from quorate.model.ids import SECOND
+from tests.rig import Rig, only
 
-T = TypeVar("T")
 METADATA = b"""<?xml version="1.0"?>
 <resource-agent name="d"><parameters>
 <parameter name="foo" reloadable="1"/><parameter name="bar"/><parameter name="secret" private="1" reloadable="1"/>
 </parameters><actions><action name="start"/><action name="reload-agent"/></actions></resource-agent>"""
 
 
-class Bench:
+class ExecutorRig(Rig):
     """One executor on node "a", with the agents' metadata known; time moves only when told."""
 
     def __init__(self, *, take_over: bool = True, keep: bool = True, metadata: bytes | None = METADATA) -> None:
+        super().__init__(1_000 * SECOND)
         self.executor = Executor("a", lambda resource: 300_000 if resource == "database" else 20_000)
-        self.now = 1_000 * SECOND
         self.metadata = metadata
         self.give(ev.Started(boot_id="b", incarnation=1, stored=NOTHING, wall=5_000))
         self.rights(take_over=take_over, keep=keep)
 
-    def give(self, event: ev.Event | ev.Inner) -> list[fx.Effect]:
+    def handle(self, event: ev.Event | ev.Inner) -> list[fx.Effect]:
+        """A question for metadata is answered at once; the effects of the answer take its place."""
         effects = self.executor.handle(event, Moment(self.now))
         for effect in list(effects):
             if isinstance(effect, fx.LoadMetadata) and self.metadata is not None:
                 effects.remove(effect)
-                effects += self.give(ev.MetadataLoaded(agent=effect.agent, xml=self.metadata))
+                effects += self.handle(ev.MetadataLoaded(agent=effect.agent, xml=self.metadata))
         return effects
 
     def rights(self, *, take_over: bool, keep: bool = True, fence: bool = False) -> None:
@@ -80,16 +80,6 @@ def request(operation: str = "start", interval_ms: int = 0, resource: str = "r",
         "target_rc": 0, "parameters": {"foo": "1"}, "meta": {"timeout": "20000"},
     }  # fmt: skip
     return ActionRequest(**(values | more))  # type: ignore[arg-type]
-
-
-def all_of(effects: Iterable[fx.Effect], kind: type[T]) -> list[T]:
-    return [effect for effect in effects if isinstance(effect, kind)]
-
-
-def only(effects: Iterable[fx.Effect], kind: type[T]) -> T:
-    found = all_of(effects, kind)
-    assert len(found) == 1, effects
-    return found[0]
 
 
 def result(effects: Iterable[fx.Effect]) -> ActionResult:
