@@ -226,7 +226,7 @@ def test_thousands_of_attributes_on_one_element_are_refused_before_they_are_judg
     node: ManagerRig, groups: tuple[str, ...], encoding: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """libxml2 goes through all of them for each: 25,000 kept a manager busy until it was killed."""
-    monkeypatch.setattr(changes.acl_trial, "apply", None)
+    monkeypatch.setattr(changes, "apply", None)
     xml = f'<crm_config><cluster_property_set id="o" {crowd(0, 25_000)}/></crm_config>'.encode(encoding)
     refused = ask(node, change(50, xml), *groups) if groups else node.ask(change(50, xml))
     assert refused.rc == 65 and "has more than 200 attributes (leave out what" in refused.message

@@ -191,7 +191,7 @@ def test_what_nobody_foresaw_in_a_trial_is_a_refusal(node: Watched, monkeypatch:
     def fail(*_: object) -> None:
         raise RecursionError("too deep")
 
-    monkeypatch.setattr(changes.acl_trial, "tried", fail)
+    monkeypatch.setattr(changes, "tried", fail)
     answer = ask(node, "mover", kind="delete", xpath="//rsc_location[@id='l1']")
     assert answer.rc == 70 and "too deep" in answer.message and not node.logged
 
