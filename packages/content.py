@@ -20,6 +20,7 @@ import zipfile
 from pathlib import Path
 
 from quorate.tools.cli import COMMANDS
+from quorate.tools.installation.command import Work
 from quorate.tools.installation.places import (
     AGENTS,
     DAEMONS_ELSEWHERE,
@@ -30,7 +31,6 @@ from quorate.tools.installation.places import (
     Link,
     links,
 )
-from quorate.tools.installation.work import Work
 
 TOP = Path(__file__).resolve().parents[1]
 PYTHONS = ("3.11", "3.12", "3.13", "3.14")  # Debian 12, Ubuntu 24.04, Debian 13, Ubuntu 26.04 and the next Debian

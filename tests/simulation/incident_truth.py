@@ -21,7 +21,7 @@ from quorate.simulation.machine import WALL_EPOCH
 from quorate.simulation.services import OCF_OK, OCF_PROMOTED, plain
 from quorate.simulation.stage import Device, Observer, Stage
 from quorate.simulation.world import World
-from quorate.tools.history.incidents.causes import Cause
+from quorate.tools.history.incidents.account import Cause
 
 from .taped import Tapes
 

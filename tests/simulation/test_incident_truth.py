@@ -14,8 +14,7 @@ from quorate.analysis.incidents.command import of_incident
 from quorate.analysis.incidents.facts import Reader
 from quorate.analysis.replay.sources import find
 from quorate.model.ids import SECOND
-from quorate.tools.history.incidents.account import Incident, incidents
-from quorate.tools.history.incidents.causes import Cause
+from quorate.tools.history.incidents.account import Cause, Incident, incidents
 
 from .incident_truth import MONITOR_S, Play, Told, played, wall
 

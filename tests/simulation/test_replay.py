@@ -20,8 +20,8 @@ from quorate.model.state.recording import Frames, opened
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.machine import WALL_EPOCH
 from quorate.simulation.plan import Plan
+from quorate.tools.cli.crm_report import write_archive
 from quorate.tools.failure import CommandFailed
-from quorate.tools.report.archive import write_archive
 
 from .taped import Tapes
 

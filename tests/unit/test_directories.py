@@ -21,9 +21,9 @@ OTHERS = {  # what these make is not the product's own
     "host/readiness/stage_program.py": "covers of the system's folders, in a mount namespace of their own",
     "lab": "the disks of its nodes, in a directory of its own",
     "tools/cli/crm_shadow.py": "shadow configurations of who types: in the home, or where Pacemaker has root's",
-    "tools/installation/work.py": "directories of the system",
+    "tools/installation/command.py": "directories of the system",
     "tools/reference/pages.py": "the checkout",
-    "tools/report/archive.py": "the report, where its reader wants it",
+    "tools/cli/crm_report.py": "the report, where its reader wants it",
     "tools/shell/interactive.py": "the home of who types",
     "tools/shell/levels/cib.py": "shadow configurations",
 }

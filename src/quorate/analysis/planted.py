@@ -39,8 +39,8 @@ from quorate.model.rules import evaluate_rule
 from quorate.model.update import Run, Step
 from quorate.simulation.daily import drill_acts
 from quorate.simulation.daily.campaign import Bug
-from quorate.tools.cli import crm_ticket
-from quorate.tools.commands import cleanup, parameters
+from quorate.tools.cli import crm_ticket, resource_changes
+from quorate.tools.commands import parameters
 
 BUGS: dict[str, Bug] = {}
 TRUE = ("true", "on", "yes", "y", "1")
@@ -290,7 +290,7 @@ def members_left_out() -> list[Any]:
 
 @bug("cleanup forgets the failure, and the monitor that goes on failing tells it again", "blocked-until-cleanup", "blocking")
 def cleanup_leaves_it_failing() -> list[Any]:
-    return [mock.patch.object(cleanup, "_failing", lambda *asked: [])]
+    return [mock.patch.object(resource_changes, "_failing", lambda *asked: [])]
 
 
 @bug("an agent that cannot take over parameters is asked to, and its refusal counts as done", "set-parameter")

@@ -10,6 +10,7 @@ import msgspec
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import Said, Sentence
 from quorate.model.words import in_words
+from quorate.tools.failure import CommandFailed
 
 from .values import Act, Change, Done, Effects, Fencing, Incident, Proof, Status, Text, TimeLine, Why
 
@@ -78,3 +79,11 @@ class Cluster(Protocol):
     async def reply(self) -> StatusReply:
         """The manager's own reply with the CIB without secrets, for the metrics. It is at most a quarter of a second old."""
         ...
+
+
+class CommandRefused(CommandFailed):
+    """A command that ends early, with the sentence for those who tell it in another language."""
+
+    def __init__(self, code: int, why: Said) -> None:
+        super().__init__(code, in_words(why))
+        self.said = why

@@ -15,17 +15,14 @@ from quorate.tools.report.masks import Masks
 
 from .actions.staged_store import StagedStore
 from .cluster import ANSWERS_BY_LINK, Refused, Visitor
-from .live.acts import Acts
+from .live.acts import Acts, Submitter
 from .live.connection import Connection
-from .live.status_cache import seconds
-from .live.submit import Submitter
-from .live.visible_status import StatusViewer, only_its_incident
+from .live.visible_status import StatusViewer, only_its_incident, seconds
 from .live.workers import Workers
 from .reading import status as reading
-from .reading.incidents import cases
+from .reading.incidents import cases, timeline
 from .reading.look import Look
 from .reading.resources import resources
-from .reading.timeline import timeline
 from .reading.why import why
 from .values import Act, Change, Done, Effects, Fencing, Incident, Proof, Status, TimeLine, Why
 

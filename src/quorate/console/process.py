@@ -14,13 +14,13 @@ import signal
 import socket
 from collections.abc import Callable, Mapping
 from http import HTTPStatus
-from typing import TypeVar
+from typing import TypeVar, cast
 
 from starlette.applications import Starlette
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
 from starlette.responses import Response
-from starlette.routing import BaseRoute
+from starlette.routing import BaseRoute, Route
 from starlette.types import Message, Scope
 
 from quorate import __version__
@@ -29,24 +29,30 @@ from quorate.host.arbiters import tls
 from quorate.host.listening import METRICS, PAGES
 from quorate.host.log import Log
 from quorate.host.log_for_others import LogForOthers
+from quorate.host.places import Places
 from quorate.host.web import server as web
 from quorate.host.web.methods import allowed
 from quorate.host.web.names import address_of, names_of
+from quorate.model.cib import acl
 from quorate.model.confinement import Need
 from quorate.model.ids import SECOND
 from quorate.model.sentences import say
 from quorate.model.settings import SerialLink, Settings
 from quorate.model.state.console import AUTHORITY_FILE, CERTIFICATE, USER
 
-from .access import pages as door
+from .access import alert_links
 from .access.entry import Entry, asking
+from .access.entry import routes as entry_routes
 from .actions.staged_store import StagedStore
+from .api.routes import routes as api
 from .cluster import Refused
 from .live.connection import Connection
 from .live.workers import Workers
-from .parts import parts
-from .web.answers import refusal
+from .manager import LiveCluster
+from .metrics.routes import routes as metrics
+from .pages.routes import routes as pages
 from .web.guard import Guard
+from .web.page import refusal
 
 CONNECTIONS_MAX = 512
 CONNECTIONS_OF_ONE_MAX = 64
@@ -76,7 +82,7 @@ class Console:
 
     def application(self, routes: list[BaseRoute]) -> Guard:
         """The guarded application. `routes` are those behind the door."""
-        own = door.routes(self.entry, self._where.console / AUTHORITY_FILE)
+        own = entry_routes(self.entry, self._where.console / AUTHORITY_FILE)
         handlers = {Refused: _refused, HTTPException: _no_such_page, Exception: self._failed}
         return Guard(Starlette(routes=[*own, *routes], exception_handlers=handlers), self.entry, self.names, clock.now)
 
@@ -203,3 +209,31 @@ def run(chosen: Settings, logs: LogForOthers, sockets: Mapping[str, socket.socke
     workers.begin()
     asyncio.run(console.serve(sockets, pages, Starlette(routes=metrics), logs))
     return 0
+
+
+# ---- the parts of the console ----------------------------------------------------------------------------------------
+
+
+def parts(
+    entry: Entry, chosen: Settings, where: Places, consoles: dict[str, str], shelf: StagedStore | None = None,
+    workers: Workers | None = None,
+) -> tuple[list[BaseRoute], list[BaseRoute]]:
+    """The routes behind the door, and those for Prometheus. `consoles`: of the other nodes. `shelf`: for staged changes."""
+    cluster = LiveCluster(where.console_socket, consoles=consoles, settings=chosen, shelf=shelf, workers=workers)
+    measured = metrics(cluster, chosen)
+    on_duty = alert_links.routes(entry, cluster, where.console_socket)
+    return [*on_duty, *map(_for_root, measured), *api(cluster), *pages(cluster)], measured
+
+
+def _for_root(route: BaseRoute) -> BaseRoute:
+    """Metrics tell of the whole cluster, whatever the access lists say."""
+    assert isinstance(route, Route)
+    answer = route.endpoint
+
+    async def guarded(request: Request) -> Response:
+        if request.state.visitor.user not in acl.UNRESTRICTED:
+            text = "The metrics show the whole cluster, so only root and hacluster see them here."
+            raise Refused(403, "insufficient-priv", text, rc=4)
+        return cast(Response, await answer(request))
+
+    return Route(route.path, guarded)

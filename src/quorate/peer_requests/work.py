@@ -18,12 +18,12 @@ from quorate.model.settings.agreed import Agreed
 from quorate.model.state.drills import KeepDrills
 from quorate.model.state.history import TakeFork
 from quorate.model.words import said_by
+from quorate.tools import drills
 from quorate.tools.changes.fitness import fitness
 from quorate.tools.changes.leave import see_out
 from quorate.tools.doctor import gathering
-from quorate.tools.drills import record
 from quorate.tools.failure import CommandFailed
-from quorate.tools.history.lost_changes import take
+from quorate.tools.history.book import take_fork
 from quorate.tools.report import material
 from quorate.tools.report.masks import MaskError
 from quorate.tools.setup.files import read_settings
@@ -70,10 +70,10 @@ class Worker:
 
                 return could_start(work, read_settings(self._config), self.store)
             case KeepDrills():
-                record.keep(read_settings(self._config).state_dir, work.news)
+                drills.keep(read_settings(self._config).state_dir, work.news)
                 return True
             case TakeFork():
-                return take(Path(read_settings(self._config).state_dir), work)
+                return take_fork(Path(read_settings(self._config).state_dir), work)
 
     def _fitness(self, agreed: Agreed) -> Fitness:
         """A node writes its file some moments after the cluster has agreed: until then the file is behind, and nobody has edited it."""

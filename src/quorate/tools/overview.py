@@ -17,9 +17,9 @@ from quorate.model.harmless import one_line
 from quorate.model.messages import protocol
 
 from .client import Connection, run_dir
-from .colours import ALARM, GREEN, RED, YELLOW, paint, rule
 from .failure import CommandFailed
 from .invocation import from_process
+from .terminal import ALARM, GREEN, RED, YELLOW, paint, rule
 
 RIGHTS = ("keep", "fence", "write", "take-over")
 POLLED_MAX = 10  # services that are named

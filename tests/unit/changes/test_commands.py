@@ -15,7 +15,8 @@ from quorate.model.messages.courier import Fitness, SeeOut
 from quorate.model.messages.settings import NodeSettings, SettingsReply
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import Agreed
-from quorate.tools.changes import leave, proposal, tables
+from quorate.tools.changes import cluster as tables
+from quorate.tools.changes import leave, proposal
 from quorate.tools.changes.cluster import Answers
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.setup.init import first_configuration

@@ -16,9 +16,8 @@ from quorate.model.settings.changes import (
     node_added,
     node_removed,
 )
-from quorate.tools.changes.fitness import fitness
+from quorate.tools.changes.fitness import fitness, is_held_by_node
 from quorate.tools.setup import corosync
-from quorate.tools.setup.ports import is_held_by_node
 
 
 @pytest.fixture

@@ -11,9 +11,9 @@ from quorate.core.doctor import Machine, Severity, examine
 from quorate.model import confinement
 from quorate.model.confinement import APPARMOR, SELINUX, Need, Unconfined
 from quorate.model.words import LANGUAGES, in_words
-from quorate.tools.confinement import denials, processes
-from quorate.tools.confinement.denials import Denial
-from quorate.tools.confinement.problems import judged
+from quorate.tools.confinement import problems as denials
+from quorate.tools.confinement import processes
+from quorate.tools.confinement.problems import Denial, judged
 from quorate.tools.confinement.processes import Process
 from tests.unit.doctor.clusters import facts
 
@@ -37,7 +37,7 @@ def process(role: str, outside: Unconfined | None = None, *, is_confined: bool =
 
 
 def test_denials_are_read_from_the_audit_log_and_from_the_journal() -> None:
-    assert list(denials.parse([AVC, OF_JOURNAL])) == [
+    assert list(denials.parse_denials([AVC, OF_JOURNAL])) == [
         Denial("engine", 1700000000.25, "read file authkey (var_t)"), Denial("console", 1700000001.5, "open /srv/a b?"),
     ]  # fmt: skip
 
@@ -50,7 +50,7 @@ def test_denials_are_read_from_the_audit_log_and_from_the_journal() -> None:
     ],
 )  # fmt: skip
 def test_these_are_no_denials_of_a_running_process(line: str) -> None:
-    assert list(denials.parse([line])) == []
+    assert list(denials.parse_denials([line])) == []
 
 
 def test_a_denial_counts_for_a_day_or_until_the_process_is_replaced() -> None:

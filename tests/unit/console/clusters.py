@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.console.metrics.facts import Facts
+from quorate.console.metrics.page import Facts
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
 from quorate.tools.monitor.words import calendar

@@ -11,9 +11,8 @@ import pytest
 
 from quorate.console.cluster import Refused, Visitor
 from quorate.console.live import acts, visible_status
-from quorate.console.live.status_cache import local_now
-from quorate.console.live.submit import Submitter
-from quorate.console.live.visible_status import VisibleStatus
+from quorate.console.live.acts import Submitter
+from quorate.console.live.visible_status import VisibleStatus, local_now
 from quorate.console.manager import LiveCluster
 from quorate.console.reading.status import digest
 from quorate.core.replication.state import FenceState

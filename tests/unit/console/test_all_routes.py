@@ -8,8 +8,7 @@ import pytest
 from starlette.routing import Route
 
 from quorate.console.access.entry import OPEN, Entry
-from quorate.console.parts import parts
-from quorate.console.process import Console
+from quorate.console.process import Console, parts
 from quorate.console.web.guard import Guard
 from quorate.host import places
 from quorate.host.log import Log

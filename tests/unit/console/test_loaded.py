@@ -30,7 +30,7 @@ from quorate.model.settings import Settings
 run = Path(sys.argv[1])
 chosen = Settings.parse((run / "quorate.toml").read_text(), "test")
 preloading.load((*preloading.shared_by(chosen), *preloading.CONSOLE))
-from quorate.console.parts import parts
+from quorate.console.process import parts
 from quorate.console.process import Console
 from quorate.host import places
 from quorate.host.log import Log

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.console.metrics import drbd8
+from quorate.console.metrics import drbd
 
 TOLD = """version: 8.4.11 (api:1/proto:86-101)
 srcversion: 0
@@ -34,7 +34,7 @@ def machine(tmp_path: Path) -> Path:
 
 
 def test_each_copy_has_its_state(machine: Path) -> None:
-    found = drbd8.resources(machine)
+    found = drbd.drbd8_resources(machine)
     assert found is not None
     data, log = found
     assert (data.name, data.role, [each.volume for each in data.devices]) == ("data", "Primary", [0, 1])
@@ -46,6 +46,6 @@ def test_each_copy_has_its_state(machine: Path) -> None:
 
 def test_drbd_9_has_no_devices_there(machine: Path) -> None:
     (machine / "proc/drbd").write_text("version: 9.1.4 (api:2/proto:86-121)\n")
-    assert drbd8.resources(machine) is None
+    assert drbd.drbd8_resources(machine) is None
     (machine / "proc/drbd").unlink()
-    assert drbd8.resources(machine) is None
+    assert drbd.drbd8_resources(machine) is None

@@ -15,7 +15,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from starlette.applications import Starlette
 
 from quorate.console.cluster import Refused
-from quorate.console.metrics import corosync, drbd, machine, own, pacemaker, page, routes, sbd, storage
+from quorate.console.metrics import drbd, own, pacemaker, page, quorum, routes
 from quorate.console.metrics.sheet import Family, Sheet
 from quorate.host import clock
 from quorate.model.cib import parse_fragment
@@ -35,7 +35,7 @@ ROOT = Path(__file__).parents[3]
 ALERTS, DASHBOARD = ROOT / "share/quorate/prometheus/alerts.yml", ROOT / "share/quorate/grafana/dashboard.json"
 FAMILIES = {
     family.name: family
-    for module in (corosync, drbd, own, page, pacemaker, sbd, storage)
+    for module in (quorum, drbd, own, page, pacemaker, quorum, own)
     for held in vars(module).values()
     for family in (held.values() if isinstance(held, dict) else (held,))
     if isinstance(family, Family)
@@ -311,14 +311,14 @@ def test_only_reading_is_possible() -> None:
 
 
 def test_drbd_is_asked_where_it_is_installed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(machine, "PROGRAM_PLACES", str(tmp_path))
-    assert asyncio.run(machine.drbd()) is None
+    monkeypatch.setattr(routes, "PROGRAM_PLACES", str(tmp_path))
+    assert asyncio.run(routes.read_drbd()) is None
     program = tmp_path / "drbdsetup"
     program.write_text(f"#!/bin/sh\n[ \"$*\" = 'status --json' ] && cat <<'END'\n{clusters.DRBD.decode()}\nEND\n")
     program.chmod(0o755)
-    monkeypatch.setattr(machine, "SPLIT_BRAINS", tmp_path)
+    monkeypatch.setattr(routes, "SPLIT_BRAINS", tmp_path)
     (tmp_path / "drbd-split-brain-detected-my-data-0").touch()
-    found = asyncio.run(machine.drbd())
+    found = asyncio.run(routes.read_drbd())
     assert (
         found is not None
         and found.resources
@@ -326,10 +326,10 @@ def test_drbd_is_asked_where_it_is_installed(tmp_path: Path, monkeypatch: pytest
         and found.split_brains == (("my-data", "0"),)
     )
     program.write_text("#!/bin/sh\nexit 10\n")
-    assert asyncio.run(machine.drbd()) == drbd.Drbd(split_brains=(("my-data", "0"),))
-    monkeypatch.setattr(machine, "PROGRAM_SECONDS", 0.05)
+    assert asyncio.run(routes.read_drbd()) == drbd.Drbd(split_brains=(("my-data", "0"),))
+    monkeypatch.setattr(routes, "PROGRAM_SECONDS", 0.05)
     program.write_text("#!/bin/sh\nexec sleep 60\n")
-    assert asyncio.run(machine.drbd()) == drbd.Drbd(split_brains=(("my-data", "0"),))
+    assert asyncio.run(routes.read_drbd()) == drbd.Drbd(split_brains=(("my-data", "0"),))
 
 
 # ---- what names the metrics ---------------------------------------------------------------------------------------------------

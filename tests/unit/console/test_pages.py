@@ -13,18 +13,16 @@ from msgspec.structs import replace
 from starlette.requests import Request
 
 from quorate.console.cluster import Refused, Visitor
-from quorate.console.live.connection import ManagerSilent
-from quorate.console.live.refusals import refused
-from quorate.console.live.submit import _unknown
+from quorate.console.live.acts import _unknown
+from quorate.console.live.connection import ManagerSilent, refused
 from quorate.console.pages.language import Words
-from quorate.console.pages.overview.drawing import cut
+from quorate.console.pages.overview import cut
 from quorate.console.pages.proof import headline
-from quorate.console.pages.reasons import reason
+from quorate.console.pages.resource import reason
 from quorate.console.values import Answer, Fence, Move, Node, Reason, Resource, Status, Text, TimeLine
-from quorate.console.web.answers import refusal
 from quorate.console.web.elements import element
 from quorate.console.web.elements import html as written
-from quorate.console.web.languages import language_of
+from quorate.console.web.page import language_of, refusal
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
 from quorate.model.words import in_words

@@ -17,12 +17,12 @@ from starlette.responses import Response
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from quorate.console import api, manager
-from quorate.console.api.events import events
+from quorate.console.api.reads import events
 from quorate.console.cluster import Refused, Visitor
 from quorate.console.live.workers import WAITING_MAX
 from quorate.console.manager import LiveCluster
 from quorate.console.values import Standby
-from quorate.console.web.answers import refusal
+from quorate.console.web.page import refusal
 from quorate.core import events as ev
 from quorate.model.engine import group
 from quorate.model.messages import protocol

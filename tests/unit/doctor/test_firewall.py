@@ -12,7 +12,7 @@ import pytest
 from quorate.core.doctor import Card, Problem
 from quorate.model.settings import Settings
 from quorate.model.words import in_words
-from quorate.tools.firewall import problems as firewall
+from quorate.tools import firewall
 from tests import build
 
 CARDS = {"10.0.0.1": Card(interface="eth0", network="10.0.0.0/24", carrier="eth0")}

@@ -16,7 +16,7 @@ from quorate.model.entries import Position
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.tools import invocation
-from quorate.tools.doctor import cards, gathering
+from quorate.tools.doctor import gathering, machine
 from quorate.tools.doctor.stored import read_configuration
 from quorate.tools.installation import accounts
 
@@ -206,7 +206,7 @@ def test_the_card_below_a_vlan_is_found() -> None:
             **link,
         }
 
-    found = cards.parse(
+    found = machine.parse_cards(
         [
             interface("eth0", "10.0.0.1"),
             interface("eth0.7", "10.0.7.1", "vlan", "eth0"),

@@ -9,7 +9,7 @@ import pytest
 from quorate.core.update.updater import Job, Result, Task
 from quorate.host.update import reboots, service
 from quorate.model.update import Options, Package, Survey
-from quorate.tools.doctor import patching
+from quorate.tools.doctor import machine as patching
 
 APT_LIST = """\
 The following packages have been kept back:
@@ -125,14 +125,14 @@ def test_a_check_that_hangs_is_ended(machine: Machine) -> None:
 
 
 def test_the_doctor_names_what_is_not_wired_up(machine: Machine) -> None:
-    assert not list(patching.problems())
+    assert not list(patching.patching_problems())
     machine.file("usr/sbin/needrestart")
     machine.file("usr/bin/unattended-upgrade")
     machine.file("etc/apt/apt.conf.d/50unattended-upgrades", '//Unattended-Upgrade::Automatic-Reboot "true";\n')
-    assert [each.place for each in patching.problems()] == ["needrestart"]
+    assert [each.place for each in patching.patching_problems()] == ["needrestart"]
     machine.file("etc/apt/apt.conf.d/52mine", 'Unattended-Upgrade::Automatic-Reboot "true";\n')
     machine.file("usr/lib/systemd/logind.conf.d/unattended-upgrades-logind-maxdelay.conf", "[Login]\nInhibitDelayMaxSec=30\n")
     machine.file("etc/systemd/logind.conf.d/10-early.conf", "[Login]\nInhibitDelayMaxSec=1h\n")
-    assert "only 30 s" in str(list(patching.problems())[-1])
+    assert "only 30 s" in str(list(patching.patching_problems())[-1])
     machine.file(patching.DROP_IN[1:], "[Login]\nInhibitDelayMaxSec=30min\n")
-    assert [each.place for each in patching.problems()] == ["needrestart"]
+    assert [each.place for each in patching.patching_problems()] == ["needrestart"]

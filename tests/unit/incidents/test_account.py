@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from quorate.analysis.incidents.text import lines
 from quorate.model.ids import SECOND
-from quorate.tools.history.incidents.account import QUIET_NS, Incident, chosen, incidents
-from quorate.tools.history.incidents.causes import Cause
+from quorate.tools.history.incidents.account import QUIET_NS, Cause, Incident, chosen, incidents
 from quorate.tools.history.incidents.entries import Fact, Kind
 
 from .told import begun, dies, done, fact, runs, typed

@@ -5,9 +5,8 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from quorate.console.reading.incidents import cases
+from quorate.console.reading.incidents import cases, timeline
 from quorate.console.reading.look import look
-from quorate.console.reading.timeline import timeline
 from quorate.core.controller.requests import forgotten
 from quorate.core.doctor import Running, Severity, examine
 from quorate.model import entries

@@ -12,7 +12,7 @@ import msgspec
 import pytest
 
 from quorate.console.cluster import Refused, Scope, Visitor
-from quorate.console.live.status_cache import seconds
+from quorate.console.live.visible_status import seconds
 from quorate.console.manager import LiveCluster
 from quorate.console.values import Act, Answer, Cleanup, Clear, Maintenance, Move, Run, Standby
 from quorate.host.alerts.alert_links import incident_link

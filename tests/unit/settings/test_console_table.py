@@ -9,7 +9,7 @@ import pytest
 
 from quorate.host.web.names import names_of
 from quorate.model.settings import Settings, SettingsError
-from quorate.tools.setup import console
+from quorate.tools.setup import check
 from tests import build
 
 
@@ -52,7 +52,7 @@ def test_check_looks_whether_the_machine_fits(tmp_path: Path) -> None:
         port = taken.getsockname()[1]
         lines = f'listen = "127.0.0.1:{port}"\nmetrics_listen = "192.0.2.77:9664"\ncertificate = "/no/c"\ncertificate_key = "/no/k"\n'
         chosen = build.settings(f'run_dir = "{tmp_path}"\n[console]\n{lines}')
-        found = [str(each) for each in console.examine(chosen)]
+        found = [str(each) for each in check.examine_console(chosen)]
     assert [each.startswith("warning: quorate.toml: console.") for each in found] == [True] * 4
     assert f"port {port} is in use" in found[0] and "192.0.2.77 is not an address of this machine" in found[1]
     assert "/no/c cannot be read" in found[2]

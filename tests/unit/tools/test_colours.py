@@ -17,13 +17,13 @@ import pytest
 from quorate.model.messages import protocol
 from quorate.tools import cli, overview
 from quorate.tools.cli import crm_mon
-from quorate.tools.colours import ALARM, BOLD, GREEN, RED, YELLOW, paint
+from quorate.tools.cli.crm_mon import _COLOUR_RULES
 from quorate.tools.doctor.text import COLOURS as DOCTOR
 from quorate.tools.invocation import captured
-from quorate.tools.monitor import keys
-from quorate.tools.monitor.colours import RULES
+from quorate.tools.monitor import options
 from quorate.tools.monitor.options import Shown
 from quorate.tools.monitor.screen import fitting
+from quorate.tools.terminal import ALARM, BOLD, GREEN, RED, YELLOW, paint
 from tests.waiting import PATIENCE_SECONDS, until
 
 from .fake_manager import FakeManager
@@ -31,7 +31,7 @@ from .fake_manager import FakeManager
 STYLE = re.compile(r"\033\[([\d;]*)m(.*?)\033\[0m")
 
 
-def styled(line: str, rules: object = RULES) -> tuple[str, str] | None:
+def styled(line: str, rules: object = _COLOUR_RULES) -> tuple[str, str] | None:
     """What is painted, and how."""
     painted = paint(line, rules)  # type: ignore[arg-type]
     assert re.sub(r"\033\[[\d;]*m", "", painted) == line
@@ -117,23 +117,23 @@ def test_crm_can_be_told_to_be_plain(tmp_path: Path) -> None:
 
 
 def test_each_key_switches_its_part_and_back() -> None:
-    for key in keys.KEYS:
+    for key in options.KEYS:
         shown = Shown()
         first = key.is_on(shown), set(shown.sections), shown.fence_level
-        assert keys.press(shown, key.letter)
+        assert options.press(shown, key.letter)
         assert (key.is_on(shown), set(shown.sections), shown.fence_level) != first
         for _ in range(1 if key.letter != "m" else 3):
-            keys.press(shown, key.letter)
+            options.press(shown, key.letter)
         if key.letter not in "tm":  # these bring sections that stay
             assert (key.is_on(shown), shown.sections) == first[:2]
-    assert not keys.press(Shown(), "x")
+    assert not options.press(Shown(), "x")
 
 
 def test_times_come_with_the_operations_and_go_with_them() -> None:
     shown = Shown()
-    keys.press(shown, "t")
+    options.press(shown, "t")
     assert shown.timing and shown.has("operations")
-    keys.press(shown, "o")
+    options.press(shown, "o")
     assert not shown.timing and not shown.has("operations")
 
 
@@ -223,5 +223,5 @@ def test_without_its_terminal_the_live_display_ends(tmp_path: Path) -> None:
 
 
 def test_every_key_has_a_text() -> None:
-    page = keys.help_page(Shown(), crm_mon._KEY_TEXTS)
-    assert len(re.findall(r"^[ *\d] \w: \t\w", page, re.MULTILINE)) == len(keys.KEYS)
+    page = options.help_page(Shown(), crm_mon._KEY_TEXTS)
+    assert len(re.findall(r"^[ *\d] \w: \t\w", page, re.MULTILINE)) == len(options.KEYS)

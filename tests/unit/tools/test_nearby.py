@@ -6,7 +6,8 @@ import pytest
 from lxml import etree
 
 from quorate.core.scheduler import unpack
-from quorate.tools.commands import nearby, resources
+from quorate.tools.cli import resource_request
+from quorate.tools.commands import resources
 from tests.build import primitive
 
 NOW = 1_700_000_000
@@ -47,7 +48,7 @@ CIB = (
 def places(text: bytes, name: str, *, narrowed: bool) -> list[resources.Location]:
     root = etree.fromstring(text)
     if narrowed:
-        nearby.narrow(root, name)
+        resource_request.narrow(root, name)
     ws = unpack(root, NOW)
     return resources.locations(resources.require(ws, name, anonymous=True), name)
 
@@ -63,7 +64,7 @@ def test_where_it_runs(name: str) -> None:
 
 def test_the_others_are_left_out() -> None:
     root = etree.fromstring(CIB)
-    assert nearby.narrow(root, "single")
+    assert resource_request.narrow(root, "single")
     assert [str(top.get("id")) for top in root.iterfind("configuration/resources/*")] == ["single", "far"]
     assert {str(entry.get("id")) for entry in root.iter("lrm_resource")} == {"single", "far"}
 
@@ -71,5 +72,5 @@ def test_the_others_are_left_out() -> None:
 @pytest.mark.parametrize("name", ["nosuch", "borrows"])
 def test_the_whole_stays_where_something_else_may_bear_on_it(name: str) -> None:
     root = etree.fromstring(CIB)
-    assert not nearby.narrow(root, name)
+    assert not resource_request.narrow(root, name)
     assert etree.tostring(root) == etree.tostring(etree.fromstring(CIB))

@@ -21,7 +21,7 @@ from quorate.model.words.english.reports import SENTENCES
 from quorate.tools import cli
 from quorate.tools.cli import crm_report
 from quorate.tools.invocation import captured
-from quorate.tools.report import archive, material
+from quorate.tools.report import material
 from quorate.tools.report.masks import MaskError, Masks
 from tests.build import history, live_cib, primitive
 from tests.unit.scheduler.test_schedule import actions
@@ -182,7 +182,7 @@ def test_one_time_line() -> None:
 
 
 def test_differences_between_nodes_and_what_is_missing_stand_out() -> None:
-    files = archive.assemble(
+    files = crm_report.assemble(
         {"n1": {"cib.xml": b"<a/>", "log.txt": LOG.encode()}, "n2": {"cib.xml": b"<b/>"}}, {"n3": "it is not up"},
         since=0, until=NOON, made_on="n1", patterns=["stopping"],
     )  # fmt: skip
@@ -194,10 +194,10 @@ def test_differences_between_nodes_and_what_is_missing_stand_out() -> None:
 
 def test_what_was_masked_is_told_by_name_and_number() -> None:
     nodes = {"n1": {"masked.txt": b"passwd 3\npass phrase 1\n"}, "n2": {"masked.txt": b"passwd 2\n"}}
-    assert archive.masked(nodes) == "Masked values: pass phrase (1), passwd (5)"
-    assert archive.masked({"n1": {"masked.txt": b""}, "n2": {}}) == "Masked values: none; unknown of n2"
+    assert crm_report.masked(nodes) == "Masked values: pass phrase (1), passwd (5)"
+    assert crm_report.masked({"n1": {"masked.txt": b""}, "n2": {}}) == "Masked values: none; unknown of n2"
     many = b"".join(b"key%d 1\n" % number for number in range(100))
-    assert archive.masked({"n1": {"masked.txt": many}}).endswith(", and 70 more names (NODE/masked.txt)")
+    assert crm_report.masked({"n1": {"masked.txt": many}}).endswith(", and 70 more names (NODE/masked.txt)")
 
 
 def report(place: Path, *words: str) -> tuple[int, str, str]:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.console.metrics import storage as metrics
+from quorate.console.metrics import own as metrics
 from quorate.console.metrics.sheet import Sheet
 from quorate.core.scheduler import unpack
 from quorate.model.cib import Cib
@@ -162,7 +162,7 @@ def degraded(cib: Cib) -> None:
 def test_metrics_tell_what_status_does(away: Controllers) -> None:
     def rows(cib: Cib) -> list[str]:
         sheet = Sheet()
-        metrics.fill(sheet, "shop", unpack(cib.root, NOW))
+        metrics.fill_storage(sheet, "shop", unpack(cib.root, NOW))
         told = sheet.page().decode().replace('cluster="shop",', "").replace("quorate_storage_", "")
         return [line for line in told.splitlines() if not line.startswith("#")]
 

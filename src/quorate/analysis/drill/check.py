@@ -16,7 +16,7 @@ from quorate.model.readiness import CouldStart, Readiness, decode_readiness
 from quorate.model.sentences import Sentence
 from quorate.model.state.drills import Check, Lack, Record
 from quorate.model.words import in_words
-from quorate.tools.drills import record
+from quorate.tools import drills
 from quorate.tools.peer_requests import run_errand
 
 from .services import Service, services
@@ -138,7 +138,7 @@ def remember(environ: Mapping[str, str], checked: Checked) -> tuple[str, ...]:
     )
     forgetful: dict[str, None] = {}
     for piece in pieces(checks):
-        forgetful |= dict.fromkeys(record.tell(environ, Record(checks=piece), checked.nodes))
+        forgetful |= dict.fromkeys(drills.tell(environ, Record(checks=piece), checked.nodes))
     return tuple(forgetful)
 
 

@@ -22,9 +22,9 @@ from quorate.model.messages import protocol
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.state import fencings as fencing_record
 from quorate.model.state.drills import Drill, Record
+from quorate.tools import drills
 from quorate.tools.backends import Backend, open_backend
 from quorate.tools.commands.locations import clear
-from quorate.tools.drills import record
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import from_process
 from quorate.tools.setup.files import config_path, read_settings
@@ -282,16 +282,16 @@ def _carried_out(cluster: Cluster, plan: Plan, checked: Checked, program: str, f
         return _refused([f"`{program}` fails while {plan.service.id} runs; it must end with 0 when the service answers"])
     begun = msgspec.structs.replace(begun, client=client.name if is_measured else "")
     nodes = tuple(node.name for node in cluster.status.nodes if node.manager)
-    record.tell(cluster.environ, Record(drills=(begun,)), nodes)
+    drills.tell(cluster.environ, Record(drills=(begun,)), nodes)
     try:
         with _stoppable():
             done = Trial(plan, cluster.backend, client if is_measured else None, _say).run(begun)
     except CommandFailed as failure:  # nothing was begun
-        record.tell(cluster.environ, Record(drills=(msgspec.structs.replace(begun, outcome=failure.message),)), nodes)
+        drills.tell(cluster.environ, Record(drills=(msgspec.structs.replace(begun, outcome=failure.message),)), nodes)
         raise
     finally:
         client.close()
-    record.tell(cluster.environ, Record(drills=(done,)), nodes)
+    drills.tell(cluster.environ, Record(drills=(done,)), nodes)
     for step in done.steps:
         what, origin, target, predicted, measured, took = text.row(step)
         _say(f"{what + ':':<10} {origin} to {target}: no answer for {measured} (predicted {predicted}), complete after {took}")

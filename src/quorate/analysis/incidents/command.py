@@ -47,7 +47,7 @@ def found_in(films: Sequence[Film], at_ns: int | None, resource: str | None) -> 
 def about(found: Found, at: str, resource: str | None, node: str | None) -> tuple[str, Incident]:
     """The incident, and the node whose recording tells of it. Raises CommandFailed."""
     from quorate.analysis.replay import sources, terminal
-    from quorate.tools.history.incidents.causes import Cause
+    from quorate.tools.history.incidents.account import Cause
 
     if node is not None and node not in found.films:
         raise CommandFailed(Exit.NOSUCH, f"there is no recording of {node}; there are: {', '.join(sorted(found.films))}")

@@ -10,8 +10,7 @@ from msgspec.structs import replace
 from quorate.analysis.replay.terminal import clock, day
 from quorate.core.replication.refuted import RAN_ON
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.tools.history.incidents.account import Incident
-from quorate.tools.history.incidents.causes import Cause
+from quorate.tools.history.incidents.account import Cause, Incident
 from quorate.tools.history.incidents.configured import plain
 from quorate.tools.history.incidents.entries import Fact, Kind, is_order
 from quorate.tools.history.incidents.serving import Interruption

@@ -25,8 +25,7 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.settings import SerialLink, Settings, UdpLink
 from quorate.model.time import parse_interval_ms
 from quorate.tools.explain.causes import Because
-from quorate.tools.explain.trials import BY_FENCING
-from quorate.tools.proposed import can_be_typed
+from quorate.tools.explain.trials import BY_FENCING, can_be_typed
 
 from .configured import machine_of, machines, meta
 from .dated import failures

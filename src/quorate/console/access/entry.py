@@ -1,17 +1,24 @@
-"""Who a request comes from: what its browser or program has sent is handed to the courier, which knows (`peer_requests/visitors`)."""
+"""The way into the console: who a request comes from, and the routes `/enter` for a one-time link, `/leave`, and the authority's
+certificate.
+
+What a browser or program has sent is handed to the courier, which knows whose it is (`peer_requests/visitors`).
+"""
 
 from __future__ import annotations
 
 import hashlib
 from collections.abc import Awaitable, Callable
+from pathlib import Path
 from typing import TypeVar
 
 import msgspec
 from starlette.requests import Request
+from starlette.responses import PlainTextResponse, RedirectResponse, Response
+from starlette.routing import BaseRoute, Route
 
 from quorate.host.web.access import bearer
 from quorate.model.messages import protocol, visits
-from quorate.model.messages.visits import SESSION, TOKEN, Entered, Judged
+from quorate.model.messages.visits import SESSION, SESSION_SECONDS, TOKEN, Entered, Judged
 from quorate.model.sentences import Said, say
 from quorate.model.state.console import Duty
 from quorate.model.words import in_words
@@ -19,8 +26,12 @@ from quorate.model.words import in_words
 from ..cluster import Refused, Visitor
 from ..live.connection import Connection, ManagerSilent
 from ..live.visible_status import unheard
-from ..web.forms import FORM_TYPE, fields
-from ..web.guard import Visit
+from ..web.elements import element
+from ..web.guard import FORM_TYPE, Visit, fields, form_of
+from ..web.page import button, page, said
+
+# ---- the visitor's proof ---------------------------------------------------------------------------------------------
+
 
 OPEN = ("/static/", "/enter", "/authority.pem", "/duty", "/answer")  # to everybody
 PROGRAMS = ("/api/", "/metrics")  # what they ask for
@@ -170,3 +181,38 @@ def form_token(proof: str) -> str:
 
 def asking(connection: Connection) -> Callable[[visits.Request], Awaitable[protocol.Answer]]:
     return lambda request: connection.ask(request, ANSWER_SECONDS)
+
+
+# ---- the routes ------------------------------------------------------------------------------------------------------
+
+
+def routes(entry: Entry, authority: Path) -> list[BaseRoute]:
+    """The routes to sign in, to sign out and to fetch the authority's certificate. `authority` is the file with it; there may be none."""
+
+    async def look(request: Request) -> Response:
+        """Previews of a chat open links, too: only the button spends the code."""
+        code = request.query_params.get("code", "")
+        await entry.look(code)
+        hours = SESSION_SECONDS // 3600
+        text = said(request, say("entry.opens", hours=hours))
+        title, hidden = said(request, say("entry.open")), element("input", type="hidden", name="code", value=code)
+        return page(request, title, element("p", text), element("form", hidden, button(title), method="post", action="/enter"))
+
+    async def enter(request: Request) -> Response:
+        code = (await form_of(request)).get("code", "")
+        return RedirectResponse("/", 303, {"Set-Cookie": await entry.enter(code)})
+
+    async def leave(request: Request) -> Response:
+        header = {"Set-Cookie": await entry.leave(request)}
+        text = said(request, say("entry.open-again"))
+        return page(request, said(request, say("entry.left")), element("p", text, " ", element("code", REMEDY)), headers=header)
+
+    async def certificate(request: Request) -> Response:
+        if not authority.exists():
+            raise Refused(404, "no-authority", "This console has a certificate of its administrator's, or none.")
+        return PlainTextResponse(authority.read_text(), media_type="application/x-x509-ca-cert")
+
+    return [
+        Route("/enter", look), Route("/enter", enter, methods=["POST"]), Route("/leave", leave, methods=["POST"]),
+        Route("/authority.pem", certificate),
+    ]  # fmt: skip

@@ -7,15 +7,17 @@ refused, too. What the cluster does anyway does not count.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 import msgspec
 from lxml import etree
 
 from quorate.core.access import changes
 from quorate.core.access.visible import RESOURCES, hidden_names, names_any, resources_of
+from quorate.core.doctor import Facts, Finding, Running, Severity, examine
 from quorate.core.doctor.departure import quorum_without
 from quorate.core.replication.stored import carry_out
+from quorate.core.scheduler import schedule
 from quorate.model import entries
 from quorate.model.cib import Cib, acl, options_at, status
 from quorate.model.cib.clearing import clear_history
@@ -23,6 +25,7 @@ from quorate.model.cib.holdings import held
 from quorate.model.fencing.advice import unfenceable_nodes
 from quorate.model.fencing.devices import read_devices
 from quorate.model.messages import protocol
+from quorate.model.messages.protocol import StatusReply
 from quorate.model.node_names import as_known
 from quorate.model.patterns import lazy_pattern
 from quorate.model.reports import ExitCode
@@ -32,17 +35,89 @@ from quorate.model.words import in_words
 from quorate.model.zones import LocalTime
 from quorate.tools.failure import CommandFailed
 from quorate.tools.simulate.injection import inject
+from quorate.tools.simulate.summary import Change, node_changes, resource_changes
+from quorate.tools.simulate.timetable import Timetable
 
-from ..reading.effects import Foreseen, foreseen
-from ..reading.findings import new_findings
+from ..cluster import CommandRefused
 from ..reading.look import document
 from ..reading.status import digest
-from ..reading.texts import effect, masked, plain
-from ..refused import CommandRefused
-from ..values import Act, Answer, ConfirmOff, Effects, Fence, Maintenance, Move, Text
-from .commands import command_of
-from .difference import between, change_of
-from .trial import Beside, cleared, tried
+from ..reading.texts import effect, masked, of_sentence, plain
+from ..values import Act, Answer, ConfirmOff, Effects, Fence, Level, Maintenance, Move, Text
+from .trial import Beside, change_of, cleared, command_of, difference_between, tried
+
+# ---- the doctor's new findings ---------------------------------------------------------------------------------------
+# What the doctor would find with another configuration, and does not find with the present one.
+
+
+_LEVELS: Mapping[Severity, Level] = {Severity.ADVICE: "notice", Severity.WARNING: "warning"}
+
+
+def new_findings(settings: Settings, reply: StatusReply, before: Cib, after: Cib, now: int) -> list[Text]:
+    known = [(each.code, each.what) for each in _found(settings, reply, before, now)]
+    return [_text_of_finding(each) for each in _found(settings, reply, after, now) if (each.code, each.what) not in known]
+
+
+def _found(settings: Settings, reply: StatusReply, cib: Cib, now: int) -> tuple[Finding, ...]:
+    return examine(Facts(settings=settings, cib=cib, now=now, running=Running(status=reply), is_planned=True)).findings
+
+
+def _text_of_finding(finding: Finding) -> Text:
+    return Text(
+        text=f"{in_words(finding.what)}. {in_words(finding.remedy)}".strip(),
+        level=_LEVELS.get(finding.severity, "error"),
+        code=f"doctor.{finding.code}",
+        said=finding.what,
+        command=finding.lines[0] if finding.lines else "",
+    )
+
+
+# ---- the scheduler's actions -----------------------------------------------------------------------------------------
+# What the cluster would do with a document: its actions in their order, and how long each service would be away.
+# The times are those of `tools/simulate/timetable`.
+
+
+_ENDS, _BEGINS = ("stop", "migrate_to"), ("start", "migrate_from")
+
+
+class Foreseen(msgspec.Struct, frozen=True, kw_only=True):
+    actions: tuple[Text, ...]
+    away_s: dict[str, float]
+    stopped: tuple[str, ...]  # and not started again
+    started: tuple[str, ...] = ()  # that ran nowhere
+
+
+def foreseen(root: etree._Element, now: LocalTime, ended_at_once: Collection[str] = ()) -> Foreseen:
+    """What the scheduler would do with a CIB, and how long services would be away. `ended_at_once`: resources that end with their node
+    before anything else is done. No plan stops them: they are stopped where none starts them elsewhere."""
+    done = schedule(root, now)
+    ws = done.working_set
+    assert ws is not None
+    times = Timetable(done.graph, ws)
+    began, ended = times.first_beginnings(_ENDS), times.last_ends(_BEGINS)
+    devices = {rsc.id for rsc in ws.all_resources if rsc.is_fencing_device}  # nobody misses them for a moment
+    changes = sorted(resource_changes(ws), key=lambda change: began.get(change.resource.partition(":")[0], 0))
+    for change in changes:  # no agent stops these
+        if change.resource in ended and (change.resource in ended_at_once or change.verb in ("Move", "Recover")):
+            began[change.resource] = 0
+    stopped = [each.resource for each in changes if each.verb == "Stop"]
+    stopped += [name for name in ended_at_once if name not in ended and name not in stopped]
+    fencings = node_changes(ws)
+    return Foreseen(
+        actions=(*(of_sentence(each, "warning") for each in fencings), *map(_text_of_action, changes)),
+        away_s={name: round((ended[name] - at) / 1000, 1) for name, at in sorted(began.items()) if name in ended.keys() - devices},
+        stopped=tuple(name for name in stopped if name not in devices),
+        started=tuple(each.resource for each in changes if each.verb == "Start" and each.resource in ended.keys() - devices - began.keys()),
+    )
+
+
+def _text_of_action(change: Change) -> Text:
+    reason = masked(change.reason.strip())
+    text = effect("notice", f"verb-{change.verb.lower()}", resource=change.resource, details=change.details)
+    return msgspec.structs.replace(text, text=f"{text.text} {reason}".strip())
+
+
+# ---- the plan --------------------------------------------------------------------------------------------------------
+
 
 NOTHING = Foreseen(actions=(), away_s={}, stopped=())
 _END = lazy_pattern(r'\bdate lt "[^"]*"')  # of a move for some time, which counts from the moment in which it is done
@@ -110,7 +185,7 @@ def plan(setting: Setting, act: Act) -> Plan:
     target = present.copy()
     target.root.replace(target.configuration, done.cib.copy().configuration)
     target.touch()
-    found = between(present, target, setting.now, is_whole=setting.is_whole)
+    found = difference_between(present, target, setting.now, is_whole=setting.is_whole)
     patch, lines = found.patch, found.lines
     words = " ".join(command)
     effects = effects_of(setting, patch, done.beside, lines, [plain(masked(text), "warning") for text in done.warnings], repr(act))
@@ -171,7 +246,7 @@ def _judge(setting: Setting, whole: Cib, patch: bytes, beside: Sequence[Beside])
         raise CommandRefused(refused.rc, refused.message)
 
 
-# ---- what is shown ----------------------------------------------------------------------------------------------------
+# ---- what is shown ---------------------------------------------------------------------------------------------------
 
 
 def _shown(
@@ -242,7 +317,7 @@ def _left(setting: Setting, act: Act, lines: Sequence[str]) -> tuple[Text, ...]:
     return tuple(effect("warning", "left", name=name, command=command) for name in made)
 
 
-# ---- words to the manager ---------------------------------------------------------------------------------------------
+# ---- words to the manager --------------------------------------------------------------------------------------------
 
 
 def _of_word(setting: Setting, act: Act) -> Plan:

@@ -1,4 +1,5 @@
-"""A command carried out on a copy of the cluster's document: what it changes, what it asks of the manager besides, and what it says."""
+"""An act tried on a copy of the cluster's document: its command, what that changes, what it asks of the manager besides, and what it says.
+"""
 
 from __future__ import annotations
 
@@ -6,11 +7,13 @@ import io
 import re
 
 import msgspec
+from lxml import etree
 
 from quorate.core.replication.apply import operation_of
 from quorate.core.replication.guard import guarded
+from quorate.core.replication.stored import carry_out
 from quorate.model import entries
-from quorate.model.cib import Cib, CibError, query, status
+from quorate.model.cib import Cib, CibError, diff, query, status
 from quorate.model.cib.clearing import clear_history
 from quorate.model.cib.private import known_attribute
 from quorate.model.messages import protocol
@@ -19,9 +22,48 @@ from quorate.model.zones import LocalTime
 from quorate.tools.cli import execute
 from quorate.tools.client import ANSWER_SECONDS, AnswerT, request_id
 from quorate.tools.failure import CommandFailed
+from quorate.tools.history.difference import difference
 from quorate.tools.invocation import Invocation
 
-from .commands import Command
+from ..values import Act, Cleanup, Clear, Maintenance, Move, Run, Standby
+
+# ---- the command of an act -------------------------------------------------------------------------------------------
+# The command that each act stands for, as words of a command line.
+# Names come from the configuration, so they can be any word. `forever` stands behind the names of nodes because `crm node` would take a
+# last word such as `reboot` for a lifetime; resources are moved and cleaned up by `crm_resource`, as `crm resource` does it itself.
+
+
+Command = tuple[str, ...]
+
+
+def command_of(act: Act) -> Command | None:
+    """The command line that carries out an act. None if the act is no change of the configuration or the status, but a word to the
+    manager."""
+    match act:
+        case Standby(node=node, on=on):
+            return ("crm", "node", "standby" if on else "online", node, "forever")
+        case Maintenance(node=node, on=on) if node:
+            return ("crm", "node", "maintenance" if on else "ready", node)
+        case Maintenance(resource=resource, on=on) if resource:
+            return ("crm", "resource", "maintenance", resource, "on" if on else "off")
+        case Maintenance(on=on):
+            return ("crm", "maintenance", "on" if on else "off")
+        case Move(resource=resource, node=node, minutes=minutes):
+            lifetime = ("--lifetime", f"PT{minutes}M") if minutes else ()
+            return ("crm_resource", "--quiet", "--move", "--resource", resource, *(("--node", node) if node else ("--force",)), *lifetime)
+        case Clear(resource=resource):
+            return ("crm_resource", "--quiet", "--clear", "--resource", resource)
+        case Cleanup(resource=resource, node=node):
+            return (
+                "crm_resource", "--cleanup", *(("--resource", resource) if resource else ()), *(("--node", node) if node else ()),
+            )  # fmt: skip
+        case Run(resource=resource, on=on):
+            return ("crm", "resource", "start" if on else "stop", resource)
+    return None
+
+
+# ---- the trial -------------------------------------------------------------------------------------------------------
+
 
 Beside = protocol.AttributeSet | protocol.ClearHistory
 _MARK = re.compile(r"^(?:\w+: )?(?:error|warning|note|info): ", re.IGNORECASE)
@@ -130,3 +172,32 @@ def tried(command: Command, cib: Cib, reply: protocol.StatusReply, now: LocalTim
     if code != 0:
         raise CommandFailed(code, " ".join(said) or f"`{' '.join(command)}` ended with {code}")
     return Tried(cib=wire.cib, beside=tuple(wire.beside), warnings=said)
+
+
+# ---- the difference --------------------------------------------------------------------------------------------------
+# The difference between the present configuration and a wanted one: as a patch for the manager, and as lines for people.
+
+
+class Difference(msgspec.Struct, frozen=True, kw_only=True):
+    """`patch` b"": both are the same. It is for this epoch of the configuration; what happens to the status meanwhile does not matter."""
+
+    patch: bytes = b""
+    lines: tuple[str, ...] = ()
+
+
+def difference_between(present: Cib, target: Cib, now: int, *, is_whole: bool) -> Difference:
+    """CommandFailed when the cluster would refuse it. `is_whole`: nothing is hidden in them; else what refers to hidden things would look
+    like a mistake, and only the whole document can tell."""
+    patch = etree.fromstring(diff(present, target))
+    for source in patch.iterfind("version/source"):
+        source.attrib.pop("num_updates", "")
+    xml: bytes = etree.tostring(patch, encoding="utf-8", xml_declaration=False)
+    result = present.copy() if is_whole else target
+    if is_whole and (refused := carry_out(result, change_of(xml, now), is_new=True)):
+        raise CommandFailed(ExitCode.CONFIG, refused)
+    lines = difference(present, result)  # also without what the cluster puts back
+    return Difference(patch=xml, lines=tuple(lines)) if lines else Difference()
+
+
+def change_of(patch: bytes, now: int, user: str = "root", groups: tuple[str, ...] = ()) -> entries.Change:
+    return entries.Change(request="", origin="", client="console", user=user, kind="patch", xml=patch, at=now, groups=groups)

@@ -34,8 +34,7 @@ from ..values import (
     Run,
     Standby,
 )
-from .conditions import tags_of
-from .row import Call, Given, Handler, Row
+from .row import Call, Given, Handler, Row, tags_of
 
 KEY_CHARACTERS_MAX = 200
 LOOK_SECONDS = 1.0  # between two looks whether somebody waits

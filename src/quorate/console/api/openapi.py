@@ -14,7 +14,7 @@ import msgspec
 
 from ..cluster import Scope
 from ..live.acts import WAIT_SECONDS_MAX
-from ..web.answers import Problem
+from ..web.page import Problem
 from .acts import fields_of
 from .row import ROOT, Row
 

@@ -1,17 +1,20 @@
-"""What can be read. All parts of the status come from one look, and have its ETag."""
+"""What can be read: the status and its parts, and the stream of events. All parts of the status come from one look, and have its ETag."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable
+from collections.abc import AsyncIterator, Callable, Iterable
+from contextlib import aclosing
 from typing import TypeVar
 
 import msgspec
 from lxml import etree
+from starlette.requests import Request
+from starlette.responses import StreamingResponse
 
 from quorate.model.node_names import as_known
 
-from ..cluster import Refused
+from ..cluster import Cluster, Refused
 from ..reading.incidents import within
 from ..values import Arbiter, Fencing, Incident, Link, Node, Question, Resource, Status, TimeLine, Why
 from .row import Call, Given, Handler, Row
@@ -101,3 +104,43 @@ ROWS = (
     Row(method="GET", path="/configuration", summary="The CIB without the values of secrets, as XML or JSON", handler=_configuration,
         media=XML, gives=XmlElement),
 )  # fmt: skip
+
+
+# ---- events ----------------------------------------------------------------------------------------------------------
+# Server-sent events: `changed` with the ETag of the status. Who gets one reads anew, so no change can be missed.
+
+
+ALIVE_SECONDS = 15.0  # proxies cut what says nothing
+RETRY_MS = 1_000
+
+
+async def events(cluster: Cluster, request: Request) -> StreamingResponse:
+    """The stream of events for a visitor. A refusal comes before the stream begins."""
+    found = cluster.events(request.state.visitor)
+    first = await anext(found)
+    headers = {"Cache-Control": "no-store", "X-Accel-Buffering": "no"}
+    return StreamingResponse(_lines(first, found), headers=headers, media_type="text/event-stream")
+
+
+async def _lines(first: str, found: AsyncIterator[str]) -> AsyncIterator[bytes]:
+    yield f"retry: {RETRY_MS}\n\n".encode() + _event(first)
+    async with aclosing(found):  # type: ignore[type-var]  # an asynchronous generator
+        following = asyncio.ensure_future(anext(found))
+        try:
+            while True:
+                done, _ = await asyncio.wait([following], timeout=ALIVE_SECONDS)
+                if not done:
+                    yield b":\n\n"
+                    continue
+                try:
+                    yield _event(following.result())
+                except (StopAsyncIteration, Refused):  # the visitor may not see the cluster any more
+                    return
+                following = asyncio.ensure_future(anext(found))
+        finally:
+            following.cancel()
+            await asyncio.wait([following])
+
+
+def _event(etag: str) -> bytes:
+    return b"event: changed\ndata: " + msgspec.json.encode({"etag": etag}) + b"\n\n"

@@ -13,10 +13,9 @@ from starlette.routing import BaseRoute, Route
 from ..cluster import Cluster
 from ..reading.status import digest
 from . import acts, reads
-from .conditions import tags_of
-from .events import events
 from .openapi import description
-from .row import ROOT, Call, Given, Row
+from .reads import events
+from .row import ROOT, Call, Given, Row, tags_of
 
 ROWS = (*reads.ROWS, *acts.ROWS)
 

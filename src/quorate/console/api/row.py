@@ -1,4 +1,4 @@
-"""One operation of the API, as a row of its table."""
+"""One operation of the API, as a row of its table, and what its handler gets and gives."""
 
 from __future__ import annotations
 
@@ -53,3 +53,8 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
     is_act: bool = False
     media: str = "application/json"
     status: int = 200
+
+
+def tags_of(header: str) -> list[str]:
+    """The ETags of a condition; whether they are called weak does not matter here."""
+    return [tag.strip().removeprefix("W/") for tag in header.split(",")]

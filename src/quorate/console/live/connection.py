@@ -7,7 +7,7 @@ for by its id (`core/manager/clients/logged`).
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import cast
@@ -16,8 +16,12 @@ import msgspec
 
 from quorate import frames
 from quorate.model.messages import protocol, visits
+from quorate.model.reports import ExitCode
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.words import in_words
+
+from ..cluster import Refused
+from ..reading.texts import quoted
 
 CLIENT = "console"
 OWN = "root"  # with whose eyes the console itself looks, though it is shown no secrets
@@ -126,3 +130,38 @@ class Connection:
 def _lost(error: OSError | None) -> Sentence:
     why = error.strerror if error is not None else ""
     return say("reasons.manager-lost-why", why=why) if why else say("reasons.manager-lost")
+
+
+# ---- refusals --------------------------------------------------------------------------------------------------------
+# What the manager and the commands refuse, as HTTP has it: Pacemaker's exit code gives the status.
+
+
+STATUSES: Mapping[int, int] = {
+    ExitCode.INSUFFICIENT_PRIV: 403,
+    ExitCode.NOPERM: 403,
+    ExitCode.USAGE: 400,
+    ExitCode.DATAERR: 422,
+    ExitCode.CONFIG: 422,
+    ExitCode.NOSUCH: 404,
+    ExitCode.OLD: 412,
+    ExitCode.DISCONNECT: 503,
+    ExitCode.TEMPFAIL: 503,
+    ExitCode.INDETERMINATE: 504,
+    ExitCode.TIMEOUT: 504,
+}  # all others: it cannot be done at present
+
+
+def refused_with(rc: int, why: Said, *, remedy: Said = "") -> Refused:
+    """The refusal for an exit code and a reason. It may quote what was refused, and so a secret."""
+    try:
+        code = ExitCode(rc).name.lower().replace("_", "-")
+    except ValueError:
+        code = "error"
+    return Refused(STATUSES.get(rc, 409), code, quoted(why), remedy=remedy, rc=rc or 1)
+
+
+def refused(answer: protocol.Answer) -> Refused:
+    """The refusal for an answer that is not the one that was asked for."""
+    if isinstance(answer, protocol.Reply):
+        return refused_with(answer.rc, answer.said or answer.message or say("reasons.refused"))
+    return Refused(503, "protocol", say("reasons.no-sense"), rc=76)

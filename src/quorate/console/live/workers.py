@@ -24,8 +24,7 @@ from quorate.model.words import said_by
 from quorate.tools.failure import CommandFailed
 from quorate.tools.workers import PROCESSES_MAX, WorkerPool
 
-from ..cluster import Refused
-from ..refused import CommandRefused
+from ..cluster import CommandRefused, Refused
 
 T = TypeVar("T")
 WAITING_MAX = 20  # of one person

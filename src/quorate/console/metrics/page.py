@@ -2,13 +2,29 @@
 
 from __future__ import annotations
 
+import msgspec
+
 from quorate.model.cib import CibError, parse_fragment
+from quorate.model.messages.protocol import StatusReply
+from quorate.model.settings import Settings
 from quorate.tools.monitor.options import XML_DEFAULT, Shown
 from quorate.tools.monitor.status import ClusterStatus, build
 
-from . import corosync, drbd, own, pacemaker, sbd, storage
-from .facts import Facts
+from . import drbd, own, pacemaker, quorum
+from .drbd import Drbd
 from .sheet import Family, Sheet
+
+
+class Facts(msgspec.Struct, frozen=True, kw_only=True):
+    """`reply` None: no manager answers. `settings`: None if the console's user may not read quorate.toml. `missing`: devices of quorum
+    disks that are not there. `now`: wall seconds."""
+
+    now: int
+    reply: StatusReply | None = None
+    settings: Settings | None = None
+    missing: frozenset[str] = frozenset()
+    drbd: Drbd | None = None
+
 
 SUCCESS = Family(
     name="ha_cluster_scrape_success", labels=("collector",), text="Whether the metrics of this part could be collected"
@@ -28,14 +44,14 @@ def text(facts: Facts) -> bytes:
     status = _cluster(facts)
     sheet.put(SUCCESS, status is not None, collector="pacemaker")
     if reply is not None:
-        corosync.fill(sheet, reply, settings)
+        quorum.fill_votes_and_rings(sheet, reply, settings)
         own.fill(sheet, reply, status)
     if status is not None:
         pacemaker.fill(sheet, status)
         own.fill_resources(sheet, cluster, status)
-        storage.fill(sheet, cluster, status.ws)
+        own.fill_storage(sheet, cluster, status.ws)
     if settings is not None:
-        sbd.fill(sheet, settings, reply, facts.missing)
+        quorum.fill_disks(sheet, settings, reply, facts.missing)
     if facts.drbd is not None:
         sheet.put(SUCCESS, facts.drbd.resources is not None, collector="drbd")
         drbd.fill(sheet, facts.drbd)

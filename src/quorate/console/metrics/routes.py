@@ -3,22 +3,26 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import os
+import re
+import shutil
 from collections.abc import Awaitable
+from pathlib import Path
 from typing import TypeVar
 
 from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import BaseRoute, Route
 
-from quorate.host import clock
+from quorate.host import clock, places
 from quorate.model.ids import SECOND
-from quorate.model.settings import Settings
+from quorate.model.settings import Settings, SettingsError
 from quorate.model.zones import LocalTime
 
 from ..cluster import Cluster, Refused
-from . import machine
-from .facts import Facts
-from .page import text, text_of_durations
+from .drbd import Drbd, drbd8_resources, resources_of
+from .page import Facts, text, text_of_durations
 from .sheet import CONTENT_TYPE
 
 KEPT_NS = SECOND  # for so long a page serves everybody who asks
@@ -53,9 +57,9 @@ class _Metrics:
     async def _make(self) -> bytes:
         durations: dict[str, float] = {}
         reply = await _timed(_or_none(asyncio.wait_for(self._cluster.reply(), ANSWER_SECONDS)), durations, "corosync", "pacemaker")
-        drbd = await _timed(machine.drbd(), durations, "drbd")
-        settings = self._settings = machine.settings() or self._settings
-        missing = machine.missing_devices(settings)
+        drbd = await _timed(read_drbd(), durations, "drbd")
+        settings = self._settings = read_settings() or self._settings
+        missing = missing_devices(settings)
         if drbd is None:
             del durations["drbd"]
         now = LocalTime(clock.wall() // _DATE_SECONDS * _DATE_SECONDS, clock.zone())
@@ -78,3 +82,65 @@ async def _timed(asked: Awaitable[T], durations: dict[str, float], *collectors: 
     found = await asked
     durations.update(dict.fromkeys(collectors, (clock.now() - began) / SECOND))
     return found
+
+
+# ---- this machine ----------------------------------------------------------------------------------------------------
+# What this node knows by itself, also while the cluster is down: quorate.toml, devices, DRBD. Nothing here needs root rights.
+
+
+PROGRAM, PROGRAM_PLACES = "drbdsetup", "/usr/sbin:/sbin:/usr/bin:/bin"
+PROGRAM_SECONDS = 5
+SPLIT_BRAINS = Path("/run/drbd/splitbrain")  # where ha_cluster_exporter looks, too
+_SPLIT_BRAIN = re.compile(r"drbd-split-brain-detected-([\w-]+)-([\w-]+)")
+
+
+def read_settings() -> Settings | None:
+    """This node's settings. None where quorate.toml cannot be read, or has mistakes: `quorate check` tells them."""
+    try:
+        return places.load_settings(places.config_path(None))
+    except (places.PlaceError, SettingsError):
+        return None
+
+
+def missing_devices(chosen: Settings) -> frozenset[str]:
+    devices = (arbiter.options["device"] for arbiter in chosen.arbiters if arbiter.kind == "disk")
+    return frozenset(device for device in devices if not os.path.exists(device))
+
+
+async def read_drbd() -> Drbd | None:
+    """The state of DRBD on this machine. None where DRBD is not installed."""
+    program = shutil.which(PROGRAM, path=PROGRAM_PLACES)
+    if program is None:
+        return None
+    output = await _output(program, "status", "--json")  # DRBD 8.4 has no such answer
+    return Drbd(resources=drbd8_resources() if output is None else resources_of(output), split_brains=split_brains())
+
+
+def split_brains() -> tuple[tuple[str, str], ...]:
+    """A handler of DRBD makes a file for each."""
+    try:
+        names = sorted(os.listdir(SPLIT_BRAINS))
+    except OSError:
+        return ()
+    return tuple((found[1], found[2]) for name in names if (found := _SPLIT_BRAIN.fullmatch(name)))
+
+
+async def _output(*command: str) -> bytes | None:
+    """The standard output of a command. None if it fails or takes too long."""
+    try:
+        process = await asyncio.create_subprocess_exec(
+            *command,
+            stdin=asyncio.subprocess.DEVNULL,
+            stdout=asyncio.subprocess.PIPE,
+            stderr=asyncio.subprocess.DEVNULL,
+        )
+    except OSError:
+        return None
+    try:
+        output, _ = await asyncio.wait_for(process.communicate(), PROGRAM_SECONDS)
+    except TimeoutError:
+        with contextlib.suppress(ProcessLookupError):
+            process.kill()
+        await process.wait()
+        return None
+    return output if process.returncode == 0 else None

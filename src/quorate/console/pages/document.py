@@ -7,10 +7,10 @@ from collections.abc import Mapping
 
 import msgspec
 
-from ..cluster import Visitor
+from ..cluster import Refused, Visitor
 from ..values import Level, Status
-from ..web.elements import Child, Element, element
-from ..web.languages import TAGS
+from ..web.elements import Child, Element, element, remedy
+from ..web.page import TAGS
 from . import files
 from .language import Words
 from .marks import Mark, picture
@@ -138,7 +138,7 @@ def picture_of_quorate() -> Element:
     )
 
 
-# ---- parts that several pages have ------------------------------------------------------------------------------------
+# ---- parts that several pages have -----------------------------------------------------------------------------------
 
 
 def section(title: Child, *content: Child, name: str, class_: str = "") -> Element:
@@ -172,3 +172,42 @@ def back(words: Words, href: str, name: Child = None) -> Element:
 
 def button(text: Child, href: str, kind: str = "") -> Element:
     return element("a", text, href=href, class_=f"button {kind}".strip())
+
+
+# ---- the page of a refusal -------------------------------------------------------------------------------------------
+# The page for what was refused, or does not exist.
+
+
+_TITLES: Mapping[int, str] = {
+    400: "pages.status-400",
+    403: "pages.status-403",
+    404: "pages.status-404",
+    409: "pages.status-409",
+    412: "pages.status-412",
+    503: "pages.status-503",
+    504: "pages.status-504",
+}
+
+
+def _remedy(words: Words, refused: Refused) -> Child:
+    """The browser sends the form again, with the key that it has."""
+    return words("pages.send-again") if refused.status == 504 else remedy(words.plain(refused.help))
+
+
+def refusal(view: View, refused: Refused) -> Element:
+    words = view.words
+    return document(
+        view,
+        words(_TITLES.get(refused.status, "pages.status-400")),
+        back(words, "/"),
+        element(
+            "section",
+            picture("warning"),
+            element("h1", words(_TITLES.get(refused.status, "pages.status-400"))),
+            element("p", words.text(refused.text), class_="lead"),
+            element("p", words("pages.remedy"), " ", _remedy(words, refused)) if refused.remedy else None,
+            other_consoles(view) if refused.status == 503 else None,
+            class_="verdict plain",
+        ),
+        follows=False,
+    )

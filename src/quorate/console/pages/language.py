@@ -12,7 +12,7 @@ from quorate.model.time import in_calendar
 
 from ..values import Text
 from ..web.elements import Child, Element, element, with_commands
-from ..web.languages import ENGLISH, TAGS
+from ..web.page import ENGLISH, TAGS
 
 _DAY = 86_400
 _PARTS = (

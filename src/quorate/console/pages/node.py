@@ -10,12 +10,10 @@ from quorate.model.sentences import say
 from ..cluster import Refused
 from ..values import Act, ConfirmOff, Fence, Maintenance, Node, Resource, Standby
 from ..web.elements import Element, element
-from . import paths
-from .acts import maintained
+from . import acts, paths
 from .document import View, back, button, document, row, section
 from .marks import picture
-from .overview.nodes import mark_of
-from .overview.services import service
+from .overview import mark_of, service
 from .standing import node_since
 
 MENTIONED_MIB = 512  # a service that needs less says nothing of a node
@@ -112,7 +110,7 @@ def _links(view: View, found: Node) -> Element | None:
 def _acts(view: View, found: Node) -> Element | None:
     if not view.may_act:
         return None
-    words, over = view.words, maintained.above(view.status)
+    words, over = view.words, acts.maintenance_above(view.status)
     buttons = [
         button(words(code), paths.act(act), "danger" if isinstance(act, Fence) else "")
         for code, act in _possible(found)
@@ -120,8 +118,8 @@ def _acts(view: View, found: Node) -> Element | None:
     ]
     return section(
         words("pages.acts"),
-        maintained.explained(view, over) if over else None,
-        element("p", buttons, maintained.end(view, over) if over else None, class_="choices"),
+        acts.maintenance_explained(view, over) if over else None,
+        element("p", buttons, acts.end_maintenance(view, over) if over else None, class_="choices"),
         name="acts",
     )
 

@@ -16,20 +16,21 @@ from ..values import (
     Maintenance,
     Move,
     NodeReasons,
+    Reason,
     Resource,
     Run,
     Status,
     Text,
     Why,
 )
-from ..web.elements import Element, element
+from ..web.elements import Child, Element, element
 from . import paths
-from .acts import maintained
+from .acts import end_maintenance, maintenance_above, maintenance_explained
 from .document import View, back, button, document, row, section
+from .language import Words
 from .marks import Mark, picture
 from .marks import of_resource as mark_of
-from .overview.services import service
-from .reasons import reason
+from .overview import service
 from .standing import notes, of_failure
 from .standing import of_resource as standing
 
@@ -90,7 +91,7 @@ def _may_act(view: View, found: Resource) -> bool:
     return view.may_act and ":" not in found.id
 
 
-# ---- failures ---------------------------------------------------------------------------------------------------------
+# ---- failures --------------------------------------------------------------------------------------------------------
 
 
 def _all_failures(found: Resource) -> Iterator[Failure]:
@@ -122,7 +123,7 @@ def _failures(view: View, found: Resource) -> Element | None:
     )
 
 
-# ---- where ------------------------------------------------------------------------------------------------------------
+# ---- where -----------------------------------------------------------------------------------------------------------
 
 
 def _places(view: View, found: Resource, why: Why) -> Element | None:
@@ -180,13 +181,61 @@ def _inside(view: View, found: Resource) -> Element | None:
     )
 
 
-# ---- what can be done -------------------------------------------------------------------------------------------------
+# ---- reasons ---------------------------------------------------------------------------------------------------------
+# Why a resource may run on a node, or not, in words for a person who does not know the configuration.
+# A kind of reason that is not here, or whose particulars only its own sentence has, is shown as `quorate explain` says it.
+
+
+INFINITY = 1_000_000
+IMPLIED = "#"  # constraints that nobody has written, such as those within a group
+_WORDS: Mapping[str, str] = {
+    "colocation": "pages.why-colocation",
+    "stickiness": "pages.why-stickiness",
+    "fail-count": "pages.why-fail-count",
+    "best": "pages.why-best",
+    "node-offline": "pages.why-offline",
+    "node-unclean": "pages.why-unclean",
+    "node-shutdown": "pages.why-shutdown",
+    "standby": "pages.why-standby",
+    "target-role": "pages.why-target-role",
+    "ticket": "pages.why-ticket",
+    "quorum": "pages.why-quorum",
+    "no-node": "pages.why-no-node",
+    "asymmetric": "pages.why-asymmetric",
+    "utilization": "pages.why-utilization",
+    "shutdown-lock": "pages.why-shutdown-lock",
+    "promotion": "pages.why-promotion",
+    "waiting": "pages.why-waiting",
+    "removed": "pages.why-removed",
+}
+
+
+def reason(words: Words, found: Reason) -> Child:
+    code = _WORDS.get(found.kind, "")
+    if found.kind == "location" and found.score is not None:
+        code = (
+            "pages.why-forbids"
+            if found.score <= -INFINITY
+            else "pages.why-against"
+            if found.score < 0
+            else "pages.why-for"
+        )
+    if found.kind == "maintenance":
+        code = "pages.why-maintenance-node" if found.node else "pages.why-maintenance"
+    if found.kind == "colocation" and found.score is not None and found.score < 0:
+        code = "pages.why-together-not" if found.subject.startswith(IMPLIED) or not found.subject else "pages.why-apart"
+    if not code:
+        return words.text(found.text)
+    return words(code, subject=found.subject, resource=found.resource, node=found.node)
+
+
+# ---- what can be done ------------------------------------------------------------------------------------------------
 
 
 def _acts(view: View, found: Resource) -> Element | None:
     if not _may_act(view, found):
         return None
-    over = maintained.above(view.status, {place.node for place in found.places}) if found.is_maintenance else None
+    over = maintenance_above(view.status, {place.node for place in found.places}) if found.is_maintenance else None
     acts = [
         button(view.words(code), paths.act(act))
         for code, act in _possible(found, len(view.status.nodes))
@@ -194,8 +243,8 @@ def _acts(view: View, found: Resource) -> Element | None:
     ]
     return section(
         view.words("pages.acts"),
-        maintained.explained(view, over) if over else None,
-        element("p", acts, maintained.end(view, over) if over else None, class_="choices"),
+        maintenance_explained(view, over) if over else None,
+        element("p", acts, end_maintenance(view, over) if over else None, class_="choices"),
         name="acts",
     )
 

@@ -17,22 +17,45 @@ from ..values import Done, Proof, Status, Text
 from ..web import FORM_TOKEN, form_of, form_token
 from ..web import refusal as plain_refusal
 from ..web.elements import Element, element, html
-from ..web.languages import language_of
+from ..web.page import language_of
 from . import files, language, paths
-from .acts.fields import read_act
-from .acts.naming import page_of
-from .acts.page import ask
-from .change import COMMIT, DROP, change
-from .document import View, document
+from .acts import COMMIT, DROP, ask, change, page_of, read_act
+from .document import View, document, refusal
 from .incident import incident
 from .language import Words
 from .marks import picture
 from .node import node
 from .overview import overview
 from .proof import of_change, proof
-from .receipts import Receipts
-from .refusal import refusal
 from .resource import resource
+
+# ---- receipts --------------------------------------------------------------------------------------------------------
+# What the cluster has answered to the last acts. The browser is sent on after an act, so that loading the page again repeats nothing; the
+# answer waits here for the page where it arrives.
+
+
+KEPT_MAX = 256
+
+
+class Receipts:
+    def __init__(self) -> None:
+        self._kept: dict[str, tuple[Visitor, Done]] = {}
+
+    def keep(self, who: Visitor, done: Done) -> str:
+        """Keep a receipt, and return its name, by which only the same visitor finds it."""
+        self._kept.pop(done.request, None)
+        self._kept[done.request] = who, done
+        while len(self._kept) > KEPT_MAX:
+            del self._kept[next(iter(self._kept))]
+        return done.request
+
+    def find(self, who: Visitor, name: str) -> Done | None:
+        asked, done = self._kept.get(name, (None, None))
+        return done if asked == who else None
+
+
+# ---- routes ----------------------------------------------------------------------------------------------------------
+
 
 Handler = Callable[[Request, Visitor], Awaitable[Response]]
 LOOK_AGAIN = (400, 409, 412)  # nothing was done, and the visitor can decide anew

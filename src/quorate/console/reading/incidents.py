@@ -1,5 +1,5 @@
-"""What went wrong in the last days, for those who look at the cluster: the account of `tools/history/incidents`, of what the cluster
-remembers.
+"""What went wrong in the last days, for those who look at the cluster: incidents, their time lines, and their open questions. It is the
+account of `tools/history/incidents`, of what the cluster remembers.
 
 Decided here: by which names incidents are known. An id is made of names and of the node's boot, so that it is the same on every node, and
 an alert can name it. So one that has cost two nodes has two names, and each tells of its node.
@@ -7,25 +7,26 @@ an alert can name it. So one that has cost two nodes has two names, and each tel
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Literal
 
 import msgspec
 
 from quorate.model.cib.failures import failed_resource, is_asked
 from quorate.model.ids import SECOND
-from quorate.model.messages.protocol import FenceRecord, Loss
+from quorate.model.messages.protocol import FenceRecord, Loss, OpenQuestion, StatusReply
 from quorate.model.sentences import say
 from quorate.model.state.fencings import MANUAL
 from quorate.tools.history.incidents import account
-from quorate.tools.history.incidents.causes import is_trouble
+from quorate.tools.history.incidents.account import is_trouble
 from quorate.tools.history.incidents.configured import plain
 from quorate.tools.history.incidents.entries import Fact, Kind
 from quorate.tools.history.incidents.remembered import facts
 from quorate.tools.history.incidents.serving import Stay, stays
 
-from ..values import Incident, Resource, Text
+from ..values import Bar, Choice, Incident, Level, Mark, Question, Resource, Text, TimeLine
 from .look import Look
-from .texts import told
+from .texts import quoted, told
 
 REMEMBERED_S = 7 * 86_400
 SHOWN_MAX = 50
@@ -68,7 +69,7 @@ def _incident(one: account.Incident, name: str, text: Text, node: str, resources
     return Incident(id=name, text=text, began_at=one.begins // SECOND, ended_at=ended_at, nodes=(node,), resources=tuple(sorted(resources)))
 
 
-# ---- nodes ------------------------------------------------------------------------------------------------------------
+# ---- nodes -----------------------------------------------------------------------------------------------------------
 
 
 def _of_nodes(look: Look, one: account.Incident) -> Iterator[Incident]:
@@ -125,7 +126,7 @@ def _of_copies(one: account.Incident) -> Iterator[Incident]:
         yield msgspec.structs.replace(found, nodes=fact.nodes)
 
 
-# ---- failures of resources --------------------------------------------------------------------------------------------
+# ---- failures of resources -------------------------------------------------------------------------------------------
 
 
 def _of_failures(one: account.Incident) -> Iterator[Incident]:
@@ -146,3 +147,113 @@ def within(resources: Iterable[Resource]) -> Iterator[Resource]:
     for each in resources:
         yield each
         yield from within(each.children)
+
+
+# ---- questions -------------------------------------------------------------------------------------------------------
+# Open questions, with what can be answered.
+
+
+_LEVELS: Mapping[str, Level] = {"now": "warning", "no": "notice", "off": "error"}
+
+
+def questions(reply: StatusReply) -> Iterator[Question]:
+    for each in reply.questions:
+        choices = tuple(_choice(each.node, word) for word in each.words)
+        yield Question(id=each.id, text=_text(each), node=each.node, until=each.until or None, choices=choices)
+
+
+def incident_of(question: str) -> str:
+    """The incident that the question with this id is about."""
+    _, _, place = question.partition(":")
+    node, _, boot_id = place.partition(":")
+    return incident_id(node, boot_id)
+
+
+def _choice(node: str, word: str) -> Choice:
+    text = told(_LEVELS.get(word, "notice"), f"say-{word}", node=node)
+    return Choice(word=word, text=text, confirm=node if word == "off" else "")
+
+
+def _text(question: OpenQuestion) -> Text:
+    if "off" in question.words:
+        return told("error", "is-off", node=question.node)
+    is_refused = "no" not in question.words
+    return told("error", "takeover-refused" if is_refused else "takeover", node=question.node)
+
+
+# ---- the time line ---------------------------------------------------------------------------------------------------
+# An incident as a time line: marks on the lane of each node, and a bar for each time that a service ran somewhere.
+
+
+BEFORE_S = 120  # what ended so long before it is no part of the picture
+MarkKind = Literal["lost", "fencing", "fenced", "failure", "stop", "start", "promote", "demote", "return", "decision"]
+_MARKS: dict[str, Literal["start", "stop", "promote", "demote"]] = {
+    "start": "start", "migrate_from": "start", "stop": "stop", "migrate_to": "stop", "promote": "promote", "demote": "demote",
+}  # fmt: skip
+
+
+def timeline(look: Look, case: Case) -> TimeLine:
+    marks = sorted((mark for fact in case.told.facts for mark in _marks(fact)), key=lambda mark: mark.at)
+    return TimeLine(
+        incident=case.incident,
+        marks=tuple(marks),
+        bars=tuple(_bars(case)),
+        questions=tuple(each for each in questions(look.reply) if incident_of(each.id) == case.incident.id),
+    )
+
+
+# ---- marks -----------------------------------------------------------------------------------------------------------
+
+
+def _marks(fact: Fact) -> Iterator[Mark]:
+    node = fact.node
+    match fact.kind:
+        case Kind.LOST:
+            yield _mark(fact, "lost", told("error", "mark-lost", node=node))
+        case Kind.FENCING:
+            cause, by = quoted(fact.reason), fact.by or say("reasons.cluster")
+            yield _mark(fact, "fencing", told("warning", "mark-fencing", by=by, node=node, action=fact.operation, cause=cause))
+        case Kind.NOT_FENCED:
+            reason = quoted(fact.reason) or say("reasons.no-reason")
+            yield _mark(fact, "fencing", told("error", "mark-fencing-failed", node=node, reason=reason))
+        case Kind.FENCED:
+            yield _mark(fact, "fenced", told("notice", "mark-fenced", node=node, device=fact.by or say("reasons.other-node")))
+        case Kind.CONFIRMED:
+            yield _mark(fact, "decision", told("notice", "mark-confirmed", node=node))
+        case Kind.WORD:
+            yield _mark(fact, "decision", told("notice", f"mark-{fact.why}", node=node, by=fact.by))
+        case Kind.LAPSED:
+            yield _mark(fact, "decision", told("warning", "mark-lapsed", node=node))
+        case Kind.BACK:
+            yield _mark(fact, "return", told("ok", "mark-return", node=node))
+        case Kind.FAILED:
+            text = told("error", "mark-failure", operation=fact.operation, resource=fact.resource, reason=quoted(fact.reason))
+            yield _mark(fact, "failure", text)
+        case Kind.TWICE:
+            yield _mark(fact, "failure", told("error", "was-twice", name=fact.resource, nodes=fact.nodes))
+        case Kind.DONE if not fact.is_device:
+            kind = _MARKS[fact.operation]
+            yield _mark(fact, kind, told("notice", f"mark-{kind}", resource=fact.resource))
+        case _:
+            return
+
+
+def _mark(fact: Fact, kind: MarkKind, text: Text) -> Mark:
+    return Mark(at=fact.at // SECOND, node=fact.node, kind=kind, text=text, resource=fact.resource)
+
+
+# ---- bars ------------------------------------------------------------------------------------------------------------
+
+
+def _bars(case: Case) -> Iterator[Bar]:
+    """The bars of the services that an incident has touched: where they ran, and since when they answered there."""
+    promoted = {(each.resource, each.node) for each in case.stays if each.is_promoted}
+    for each in case.stays:
+        if each.resource in case.incident.resources and not each.is_promoted and _is_near(each, case):
+            role = "Promoted" if (each.resource, each.node) in promoted else "Started"
+            began, ended = (None if at is None else at // SECOND for at in (each.since, each.until))
+            yield Bar(resource=each.resource, node=each.node, role=role, began_at=began, ended_at=ended)
+
+
+def _is_near(stay: Stay, case: Case) -> bool:
+    return stay.until is None or stay.until // SECOND >= case.incident.began_at - BEFORE_S

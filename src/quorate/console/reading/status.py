@@ -3,22 +3,25 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import zip_longest
 
 import msgspec
+from msgspec.structs import replace
 
+from quorate.core.doctor import Point, in_full, verdict
+from quorate.core.scheduler.working_set import WorkingSet
+from quorate.model.cib import Cib
 from quorate.model.messages.protocol import StatusReply
+from quorate.model.sentences import Said, Sentence
+from quorate.model.words import in_words
 
-from ..values import Fencing, Status
-from .incidents import cases
+from ..values import Fencing, Level, Status, Text
+from .incidents import cases, questions
 from .look import Look
 from .nodes import arbiters, links, nodes
-from .operations import is_at_work
-from .questions import questions
 from .resources import resources
 from .texts import masked, of_manager, quoted
-from .verdict import is_told, points
 
 _encoder = msgspec.json.Encoder(order="deterministic")
 
@@ -83,4 +86,96 @@ def fencing(reply: StatusReply) -> tuple[Fencing, ...]:
             ended_at=each.ended_at or None,
         )
         for each in found
+    )
+
+
+# ---- verdict ---------------------------------------------------------------------------------------------------------
+# How the cluster stands, as the core has it (`quorate.core.doctor.standing`), in the console's texts.
+
+
+_BY_MANAGER = ("no-quorum", "stands-still", "warned")  # why: its own sentences say that, which are shown too
+_OWN = "cluster."  # steps: others come from the manager, whose sentences are shown too
+_ANSWER = "quorate takeover"  # where a person must decide, one of the two answers alone helps nobody
+_THE_SAME = {
+    "manager.thin-quorum": "cluster.next-quorum", "manager.being-fenced": "cluster.down-fencing",
+    "manager.quorum-ignored": "cluster.quorum-ignored",
+}  # fmt: skip
+
+
+def points(look: Look) -> list[Text]:
+    """The most important first: its text is whole, with the reason and what to do, which also follow as texts of their own."""
+    first, *others = verdict(Cib(look.status.cib), look.now, look.reply)
+    whole = masked(in_words(in_full(replace(first, since=None), look.now)))  # its age would be another text each minute
+    texts = [replace(_with_command(first), text=whole)]
+    if first.why and first.code not in _BY_MANAGER:
+        texts.append(_text(first.why, first.level))
+    if isinstance(first.step, Sentence) and first.step.code.startswith(_OWN) and not first.has_condition:
+        texts.append(_text(first.step, first.level))
+    texts += _condition(first)
+    for point in others:
+        texts += [_with_command(point), *_condition(point)]
+    return texts
+
+
+def _with_command(point: Point) -> Text:
+    return replace(_text(point.said, point.level), command="" if point.line.startswith(_ANSWER) else point.line)
+
+
+def _condition(point: Point) -> list[Text]:
+    """The text that says when or where a command is right, if it has such a condition. It stands before the command."""
+    return [replace(_text(point.step, point.level), command=point.line)] if point.has_condition else []
+
+
+def is_told(said: Sentence | None, points: Sequence[Text]) -> bool:
+    """Whether one of them says the same as this sentence of the manager."""
+    if said is None:
+        return False
+    first = [point.said.fields.get("first") for point in points if isinstance(point.said, Sentence) and point.code == "cluster.warned"]
+    same = _THE_SAME.get(said.code)
+    return any(point.code == same for point in points) or any(isinstance(each, Sentence) and each.code == said.code for each in first)
+
+
+def _text(said: Said, level: Level) -> Text:
+    return of_manager(in_words(said), said if isinstance(said, Sentence) else None, level)
+
+
+# ---- operations ------------------------------------------------------------------------------------------------------
+# What the status section remembers of operations: the last of each kind for each resource and node, with its time.
+
+
+TASKS = ("start", "stop", "promote", "demote", "migrate_from", "migrate_to")
+PENDING = "-1"
+
+
+class Operation(msgspec.Struct, frozen=True, kw_only=True):
+    at: int
+    resource: str
+    node: str
+    task: str
+    is_done: bool  # and it has succeeded
+
+
+def operations(ws: WorkingSet) -> Iterator[Operation]:
+    for state in ws.cib.iterfind("status/node_state"):
+        for resource in state.iterfind("lrm/lrm_resources/lrm_resource"):
+            if resource.get("class") == "stonith":
+                continue
+            for record in resource.iterchildren("lrm_rsc_op"):
+                at, task = record.get("last-rc-change") or "", record.get("operation") or ""
+                if not at.isdecimal() or at == "0":
+                    continue
+                yield Operation(
+                    at=int(at),
+                    resource=resource.get("id") or "",
+                    node=state.get("uname") or "",
+                    task=task,
+                    is_done=task in TASKS and record.get("op-status") == "0" and record.get("rc-code") in ("0", "8"),
+                )
+
+
+def is_at_work(ws: WorkingSet) -> bool:
+    """Whether an operation is under way anywhere, the first run of a monitor excepted."""
+    return any(
+        record.get("op-status") == PENDING and record.get("interval", "0") == "0"
+        for record in ws.cib.iterfind("status/node_state/lrm/lrm_resources/lrm_resource/lrm_rsc_op")
     )

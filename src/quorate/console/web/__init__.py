@@ -5,7 +5,7 @@ guard refuses a browser's POST without it, so no page has to look. `form_of(requ
 everybody; each other one has `request.state.visitor`. A `Refused` that leaves a route becomes an answer by `refusal`.
 """
 
-from .answers import refusal as refusal
-from .forms import FORM_TOKEN as FORM_TOKEN
-from .forms import form_of as form_of
-from .forms import form_token as form_token
+from .guard import FORM_TOKEN as FORM_TOKEN
+from .guard import form_of as form_of
+from .guard import form_token as form_token
+from .page import refusal as refusal

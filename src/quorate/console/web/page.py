@@ -1,15 +1,45 @@
-"""The few pages of the door itself: a sentence, a button. Trees, so that texts stay texts."""
+"""The plain pages of the door, and refusals, in the visitor's language. A page is a tree with a sentence and a button, so texts stay texts.
+"""
 
 from __future__ import annotations
 
+from http import HTTPStatus
+
+import msgspec
 from starlette.requests import Request
 from starlette.responses import Response
 
 from quorate.model.sentences import Said, say
 from quorate.model.words import in_words
 
-from .elements import Child, Element, element, html
-from .languages import TAGS, language_of
+from ..cluster import Refused
+from .elements import Child, Element, element, html, remedy
+
+# ---- languages -------------------------------------------------------------------------------------------------------
+# The languages of the pages, and which one a browser asks for.
+
+
+ENGLISH, CHINESE = "english", "chinese"
+TAGS = {ENGLISH: "en", CHINESE: "zh-Hans"}
+
+
+def language_of(accepted: str) -> str:
+    """The language for the header Accept-Language: the first that there is, by weight; else English."""
+    wanted: list[tuple[float, str]] = []
+    for part in accepted.split(",")[:20]:
+        tag, _, weight = part.strip().partition(";q=")
+        try:
+            wanted.append((-float(weight or 1), tag.lower()))
+        except ValueError:
+            continue
+    for rank, tag in sorted(wanted, key=lambda each: each[0]):
+        if rank and (found := {"en": ENGLISH, "zh": CHINESE}.get(tag.partition("-")[0])):
+            return found
+    return ENGLISH
+
+
+# ---- plain pages -----------------------------------------------------------------------------------------------------
+
 
 STYLE, ICON = "/static/page.css", "/static/icon.svg"  # of all pages
 
@@ -36,3 +66,44 @@ def page(request: Request, title: str, *content: Child, status: int = 200, heade
 
 def _language(request: Request) -> str:
     return language_of(request.headers.get("accept-language", ""))
+
+
+# ---- refusals --------------------------------------------------------------------------------------------------------
+# A refusal as an answer: a page for people, `application/problem+json` for programs.
+
+
+API = "/api/"
+_RETRY_SECONDS = "1"
+
+
+class Problem(msgspec.Struct, frozen=True, kw_only=True):
+    """RFC 9457, with the code, the remedy and Pacemaker's exit code. `said`: `detail` as code and fields, where it has them."""
+
+    title: str
+    status: int
+    detail: str
+    code: str
+    remedy: str = ""
+    rc: int = 1
+    said: Said | None = None
+
+
+def refusal(request: Request, refused: Refused) -> Response:
+    headers = {}
+    if refused.status in (429, 503):
+        headers["Retry-After"] = _RETRY_SECONDS
+    if refused.status == 401:
+        headers["WWW-Authenticate"] = "Bearer"
+    if refused.status == 413:
+        headers["Connection"] = "close"
+    title = HTTPStatus(refused.status).phrase
+    if request.url.path.startswith(API) or "text/html" not in request.headers.get("accept", ""):
+        problem = Problem(
+            title=title, status=refused.status, detail=str(refused), code=refused.code, remedy=refused.remedy, rc=refused.rc,
+            said=refused.text.said,
+        )  # fmt: skip
+        return Response(msgspec.json.encode(problem), refused.status, headers, "application/problem+json")
+    if refused.status == 429 and request.method == "GET":
+        headers["Refresh"] = _RETRY_SECONDS  # the browser asks again by itself
+    helps = element("p", said(request, say("entry.to-do")), " ", remedy(refused.remedy)) if refused.remedy else None
+    return page(request, said(request, refused.text.said or refused.text.text), helps, status=refused.status, headers=headers)

@@ -98,7 +98,7 @@ def _arbiters(facts: Facts, stance: Stance) -> Iterator[Finding]:
 
 
 POWER, NO_WAIT = "store-no-power", "store-no-wait"
-STORE_CODES = (POWER, NO_WAIT, "store-impatient", "store-trouble")  # the last two: of the nodes' own reports (`tools/doctor/store_looks`)
+STORE_CODES = (POWER, NO_WAIT, "store-impatient", "store-trouble")  # the last two: of the nodes' own reports (`tools/doctor/machine`)
 DISK_AGENTS = ("fence_scsi", "fence_mpath", "fence_ifmib")  # they take away a disk or a network port; the memory of the node lives on
 
 

@@ -8,9 +8,13 @@ from contextlib import closing
 
 import click
 import msgspec
+import tomlkit
 
+from quorate.model.cib import Cib
 from quorate.model.harmless import one_line
 from quorate.model.settings import SettingsError
+from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.text import text_of
 
 from ..backends import open_backend
 from ..changes.cluster import Cluster
@@ -18,11 +22,73 @@ from ..changes.proposal import Wishes, confirmed, told
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation, from_process
 from ..service import start_command
-from . import document, machine
+from ..shell.configuration import HIDDEN_DEFAULT, is_hidden
+from ..shell.language.kinds import listed, objects
+from ..shell.language.render import Rendering, is_xml, render
+from ..shell.structure import detached
+from . import document, operator_state
 from .document import Document
-from .export import document_of
-from .plan import Applying, Limits
-from .report import Report, outage_words, plan_lines
+from .plan import Applying, Limits, Outage
+from .resources import is_the_clusters
+from .settings import Machine, plan_file, write_file
+
+# ---- the report ------------------------------------------------------------------------------------------------------
+# What `quorate apply` tells: one value, as JSON for programs and as lines for people.
+
+
+FORMAT = 1  # of the JSON. Keys may be added under the same number
+
+
+class Report(msgspec.Struct, kw_only=True):
+    """The result of a run of `quorate apply`. `differs`: the cluster was not as the document says. `changed`: this run has changed it, also
+    if it has failed afterwards. `settings` and `difference`: what changes. `machine`: with --local."""
+
+    format: int = FORMAT
+    exit_code: int = 0
+    differs: bool = False
+    changed: bool = False
+    summary: str = ""
+    settings: tuple[str, ...] = ()
+    difference: tuple[str, ...] = ()
+    outage: Outage = Outage()
+    kept: tuple[str, ...] = ()
+    ended: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+    errors: tuple[str, ...] = ()
+    machine: Machine | None = None
+
+
+def plan_lines(report: Report) -> Iterator[str]:
+    """All that is known before anything changes."""
+    parts = (
+        ("Settings", report.settings),
+        ("Configuration" if report.machine is None else report.machine.file, report.difference),
+        ("The cluster will", report.outage.actions),
+        ("Stays in force", report.kept),
+        ("The document ends", report.ended),
+    )
+    for title, lines in parts:
+        if lines:
+            yield f"{title}:"
+            yield from (f"  {line}" for line in lines)
+
+
+def outage_words(outage: Outage) -> str:
+    """The worst first."""
+    parts = []
+    if outage.lost:
+        parts.append(f"{', '.join(outage.lost)} will stop and can run nowhere")
+    if outage.away_s:
+        parts.append(", ".join(f"{name} about {seconds:g} s" for name, seconds in outage.away_s.items()))
+    if outage.stops:
+        parts.append(f"{', '.join(outage.stops)} will be stopped")
+    if outage.deferred:
+        parts.append(f"{'' if parts else 'none now; '}{', '.join(outage.deferred)} will be interrupted when the maintenance ends")
+    return f"Predicted outage: {'; '.join(parts) or 'none'}."
+
+
+# ---- the command -----------------------------------------------------------------------------------------------------
+
 
 DIFFERS = 2  # exit code of --check
 
@@ -122,12 +188,12 @@ class _Run:
 
     def on_machine(self, wanted: Document, node: str | None) -> None:
         report = self._report
-        plan = machine.plan(self._call, wanted, node, force=self._limits.force)
+        plan = plan_file(self._call, wanted, node, force=self._limits.force)
         report.machine, report.differs, report.difference, report.warnings = plan.machine, bool(plan.lines), plan.lines, plan.warnings
         report.summary = f"This machine is the node {plan.machine.node}." if plan.lines else f"Nothing to change in {plan.machine.file}."
         self._show()
         if self._goes_on(f"Write {plan.machine.file}?"):
-            machine.write(plan)
+            write_file(plan)
             self._done.append("file")
             self._say("Done.", *_next_steps(plan.machine))
 
@@ -173,9 +239,34 @@ class _Run:
             click.echo(one_line(line))
 
 
-def _next_steps(found: machine.Machine) -> Iterator[str]:
+def _next_steps(found: Machine) -> Iterator[str]:
     if found.has_joined or found.is_running:
         return
     if not found.has_key:
         yield f"Next: `quorate keygen` on the first node, and copy {found.key_file} from there to the others."
     yield f"Then start the nodes with `{start_command()}`, and give the same document to `quorate apply` on one of them."
+
+
+# ---- --export --------------------------------------------------------------------------------------------------------
+# `quorate apply --export`: the document that describes the running cluster, to begin with.
+
+
+def document_of(agreed: Agreed | None, cib: Cib) -> str:
+    """The document that describes a cluster, without what the cluster writes itself, and without standby, maintenance and the like. Secrets
+    are hidden: as they stand there, they keep their values in this cluster."""
+    configuration = operator_state.without_it(cib).configuration
+    for pair in configuration.findall("crm_config/cluster_property_set/nvpair"):
+        if is_the_clusters(pair):
+            detached(pair)
+    how = Rendering(
+        hidden=lambda name: is_hidden(name, HIDDEN_DEFAULT),
+        referenced={each.get("id-ref") or "" for each in configuration.iterfind(".//*[@id-ref]")},
+        nodes=[node.get("uname") or "" for node in configuration.iterfind("nodes/node")],
+    )
+    found = [each for each in listed(objects(configuration)) if each.keyword not in ("node", "property") or len(each.element)]
+    texts = [(each.element, render(each, how)) for each in found]
+    whole = {element for element, text in texts if is_xml(text)}  # with the resources in it
+    crm = "".join(f"{text}\n" for element, text in texts if whole.isdisjoint(element.iterancestors())).replace("\\\n\t", "\\\n    ")
+    value = f"'''\n{crm}'''" if "'''" not in crm else tomlkit.string(crm).as_string()
+    settings = "" if agreed is None else f"{text_of(agreed)}\n"
+    return f"{settings}[resources]\ncrm = {value}\n"

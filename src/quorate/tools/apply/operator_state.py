@@ -1,4 +1,4 @@
-"""What people set while they operate a cluster, and a document does not undo unless it names it.
+"""What people set while they operate a cluster, and how a document changes it. A document does not undo what it does not name.
 
 These are standby and maintenance of nodes, a resource that was stopped or is left alone, moves and bans, maintenance of the whole cluster,
 and secrets that `cibsecret` keeps.
@@ -12,11 +12,18 @@ from collections.abc import Iterator
 from lxml import etree
 
 from quorate.model.cib import Cib
+from quorate.model.cib.remotes import names_in
+from quorate.model.node_names import as_known
 from quorate.model.secrets import MARK
-from quorate.model.values import is_true
+from quorate.model.values import boolean, is_true
 
-from ..shell.language.ids import assign
-from ..shell.language.kinds import CONSTRAINT_TAGS, CONTAINERS, RESOURCE_TAGS, Element, Object, objects
+from ..shell.language.ids import assign, taken_ids
+from ..shell.language.kinds import CONSTRAINT_TAGS, CONTAINERS, RESOURCE_TAGS, Element, Object, members, objects
+from ..shell.language.lexer import LanguageError
+from ..shell.levels.configure_load import LoadedLine, put_lines
+from ..shell.session import Session
+from ..shell.structure import detached, did_you_mean, find
+from .document import Resources
 
 OF_NODES = ("standby", "maintenance")
 OF_RESOURCES = ("target-role", "maintenance", "is-managed")
@@ -117,3 +124,101 @@ def _is_on(pair: Element) -> bool:
     if pair.get("name") == "target-role":
         return value.lower() in ("stopped", "unpromoted", "slave")
     return not is_true(value, True) if pair.get("name") == "is-managed" else is_true(value)
+
+
+# ---- lines of nodes --------------------------------------------------------------------------------------------------
+# `node` lines of a document: they add attributes to a node, and are the only way for a document to end a standby or a maintenance.
+
+
+def put_node(desk: Session, line: LoadedLine, element: Element) -> list[tuple[str, str]]:
+    """Stage the line of a node. `element`: what the line says. Gives (node, attribute) of what holds until a reboot and is to be cleared.
+    standby=off holds already where nobody has set it, and `true` says the same as `on`. Raises LanguageError."""
+    staged = desk.staged
+    known = staged.node_names()
+    name = as_known(element.get("uname") or "", known)
+    if name not in known and element.get("type") != "remote":
+        remedy = did_you_mean(name, known) or f"; the nodes are {', '.join(known)}"
+        raise LanguageError(f"line {line.number}: there is no node {name}{remedy}")
+    before = {each: [pair.get("value") for pair in _lasting(staged.cib, name, each)] for each in OF_NODES}
+    was_there = _node(staged.cib, name) is not None
+    put_lines(desk, [line], whole=False)
+    node = _node(staged.cib, name)
+    assert node is not None
+    if not was_there and name in names_in(staged.configuration):
+        node.set("type", "remote")
+    cleared = []
+    for attribute, former in before.items():
+        for text in (pair.get("value") or "" for pair in pairs(element, PARAMETERS, attribute)[-1:]):
+            if (is_on := boolean(text)) is None:
+                raise LanguageError(f"line {line.number}: {attribute}={text} is neither on nor off", remedy=f"write {attribute}=on or off")
+            _settle(pairs(node, PARAMETERS, attribute), former, text)
+            if not is_on and any(is_true(pair.get("value")) for pair in passing(staged.cib, name, attribute)):
+                cleared.append((name, attribute))
+    if not was_there and node.find(".//nvpair") is None:
+        detached(node)
+    staged.cib.touch()
+    return cleared
+
+
+def _settle(found: list[Element], former: list[str | None], text: str) -> None:
+    """Give all pairs of one attribute the value, or leave them as they were if that says the same."""
+    is_so = all(is_true(value) == is_true(text) for value in former) if former else not is_true(text)
+    for place, pair in enumerate(found):
+        if is_so and len(found) > len(former) and place == 0:  # the line has added it to the first set
+            detached(pair)
+        else:
+            pair.set("value", (former[place - len(found)] or "") if is_so else text)
+
+
+def _node(cib: Cib, name: str) -> Element | None:
+    return next((node for node in cib.configuration.iterfind("nodes/node") if node.get("uname") == name), None)
+
+
+def _lasting(cib: Cib, node: str, name: str) -> list[Element]:
+    element = _node(cib, node)
+    return [] if element is None else pairs(element, PARAMETERS, name)
+
+
+# ---- target roles ----------------------------------------------------------------------------------------------------
+# The lists `started` and `stopped` of a document: target roles, changed only where they say something else.
+
+
+def set_roles(configuration: Element, wanted: Resources) -> None:
+    """Set the target roles as `crm resource stop` and `start` do: the word is for all that is in the resource. Raises LanguageError."""
+    for key, name in (*(("stopped", each) for each in wanted.stopped), *(("started", each) for each in wanted.started)):
+        found = find(configuration, name)
+        if found is None or found.element.tag not in RESOURCE_TAGS:
+            known = [each.id for each in objects(configuration) if each.element.tag in RESOURCE_TAGS]
+            remedy = did_you_mean(name, known) or "; define it, or remove it from the list"
+            raise LanguageError(f"resources.{key}: there is no resource {name}{remedy}")
+        if key == "stopped":
+            _stop(configuration, found.element)
+        elif holder := next((each.get("id") for each in found.element.iterancestors(*CONTAINERS) if _stops(each)), None):
+            raise LanguageError(f"resources.started: {name} is in {holder}, which is stopped", remedy=f"start {holder}")
+        else:
+            _start(configuration, found.element, set(wanted.stopped))
+
+
+def _stops(element: Element, tag: str = META) -> list[Element]:
+    return [pair for pair in pairs(element, tag, "target-role") if (pair.get("value") or "").lower() == "stopped"]
+
+
+def _stop(configuration: Element, element: Element) -> None:
+    for each in element.iter(*RESOURCE_TAGS):
+        for pair in pairs(each, META, "target-role"):
+            if pair not in _stops(each):
+                pair.set("value", "Stopped")
+    if not _is_stopped(element):
+        add_pair(taken_ids(configuration), element, META, "target-role", "Stopped")
+
+
+def _is_stopped(element: Element) -> bool:
+    return bool(_stops(element)) or (bool(members(element)) and all(map(_is_stopped, members(element))))
+
+
+def _start(configuration: Element, element: Element, but: set[str]) -> None:
+    for each in element.iter(*RESOURCE_TAGS):
+        for pair in _stops(each) if each.get("id") not in but else ():
+            pair.set("value", "Started")
+    if _stops(configuration, f"rsc_defaults/{META}") and not pairs(element, META, "target-role"):
+        add_pair(taken_ids(configuration), element, META, "target-role", "Started")

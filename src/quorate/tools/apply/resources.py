@@ -6,8 +6,9 @@ what says the same stays untouched, and that a name which looks misspelt is an e
 
 from __future__ import annotations
 
+import copy
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 
 import msgspec
 from lxml import etree
@@ -21,8 +22,8 @@ from ..failure import CommandFailed, Exit
 from ..history import restore
 from ..invocation import Invocation
 from ..shell.configuration import Staged
-from ..shell.language.ids import taken_ids
-from ..shell.language.kinds import CONTAINERS, RESOURCE_TAGS, Element, Object, objects
+from ..shell.language.ids import REFERENCES, taken_ids
+from ..shell.language.kinds import CONTAINERS, RESOURCE_TAGS, Element, Object, members, objects
 from ..shell.language.lexer import LanguageError
 from ..shell.language.others import PROPERTY_SET
 from ..shell.language.parse import parse
@@ -30,10 +31,9 @@ from ..shell.language.resources import MEMBER
 from ..shell.levels.configure_load import LoadedLine, named_objects, ordered_lines, put_lines
 from ..shell.session import Session
 from ..shell.structure import delete, detached, find, section
-from . import operator_state, sameness
+from . import operator_state
 from .document import Document, Resources
-from .node_lines import put_node
-from .roles import set_roles
+from .operator_state import put_node, set_roles
 
 WRITTEN_BY_CLUSTER = ("dc-version", "cluster-name", "cluster-infrastructure", "have-watchdog", "last-lrm-refresh")
 _OPTIONS = ("property", "rsc_defaults", "op_defaults")
@@ -131,7 +131,7 @@ def _placed(document: Document, text: str, line: int | None = None) -> str:
     return f"{document.source}, line {line + above}: {text}"
 
 
-# ---- the lines go in ---------------------------------------------------------------------------------------------------
+# ---- the lines go in -------------------------------------------------------------------------------------------------
 
 
 def _stage(desk: _Desk, wanted: Resources) -> tuple[tuple[str, str], ...]:
@@ -155,7 +155,7 @@ def _stage(desk: _Desk, wanted: Resources) -> tuple[tuple[str, str], ...]:
         if new.tag in RESOURCE_TAGS:
             operator_state.carry_over(taken, old, new)
     set_roles(staged.configuration, wanted)
-    sameness.keep_the_same(staged.cib, known)
+    keep_the_same(staged.cib, known)
     return cleared
 
 
@@ -229,7 +229,70 @@ def is_the_clusters(pair: Element) -> bool:
     return pair.get("name") in WRITTEN_BY_CLUSTER or (pair.get("name"), pair.get("value")) == (OPTION, REFUSED)
 
 
-# ---- checks ------------------------------------------------------------------------------------------------------------
+# ---- objects that say the same ---------------------------------------------------------------------------------------
+# Whether two elements say the same, so that the one in the cluster can stay as it is.
+# crm, pcs and crm_resource give other ids to the same things, and write them in another order. Neither counts here, nor do comments and
+# empty sets. The order of members, of rules and of several sets of one kind counts.
+
+
+_UNORDERED = ("nvpair", "op")
+_SETS = ("meta_attributes", "instance_attributes", "utilization", "operations")
+
+Meaning = tuple[str, tuple[tuple[str, str], ...], tuple["Meaning", ...]]
+
+
+def keep_the_same(cib: Cib, objects: Iterable[tuple[Element, Element]]) -> None:
+    """Put back the objects whose meaning has not changed. `objects`: each as it was, and as it is in `cib`. Those that say the same become
+    what they were, if their ids are still free."""
+    cib.touch()
+    taken = set(cib.ids())
+    referenced = {each.get("id-ref") or "" for each in cib.configuration.iterfind(".//*[@id-ref]")}
+    for old, new in objects:
+        if _says_the_same(old, new, referenced) and taken.isdisjoint(_own_ids(old) - _own_ids(new)):
+            _put_back(old, new)
+    cib.touch()
+
+
+def _says_the_same(old: Element, new: Element, referenced: Container[str]) -> bool:
+    """Whether two objects mean the same. Of members only the names count: they are objects of their own. `referenced`: ids that something
+    refers to; these count."""
+    return _meaning(old, referenced) == _meaning(new, referenced)
+
+
+def _put_back(old: Element, new: Element) -> None:
+    """Make `new`, which says the same as `old`, a copy of it. Its members stay what they are."""
+    inside = iter(members(new))
+    children = [next(inside) if child.tag in RESOURCE_TAGS else copy.deepcopy(child) for child in old]
+    new.attrib.clear()
+    new.attrib.update({str(name): str(value) for name, value in old.attrib.items()})
+    new[:] = children
+
+
+def _own_ids(element: Element) -> set[str]:
+    """The ids of what is in an object, without its members."""
+    return {id for child in element.iterchildren(etree.Element) if child.tag not in RESOURCE_TAGS for id in taken_ids(child)}
+
+
+def _meaning(element: Element, referenced: Container[str]) -> Meaning:
+    keeps_id = element.tag in REFERENCES or element.get("id", "") in referenced
+    attributes = tuple(sorted((str(name), str(value)) for name, value in element.attrib.items() if name != "id" or keeps_id))
+    children: list[Meaning] = []
+    for child in element.iterchildren(etree.Element):
+        found = ("member", (("id", child.get("id", "")),), ()) if child.tag in RESOURCE_TAGS else _meaning(child, referenced)
+        if found[0] not in _SETS or found[1] or found[2]:
+            children.append(found)
+    children.sort(key=_place)
+    return str(element.tag), attributes, tuple(children)
+
+
+def _place(child: Meaning) -> tuple[str, str, str]:
+    """The key by which a child is sorted. Of two pairs with one name the first one counts, so these keep their order."""
+    tag, attributes, _ = child
+    values = dict(attributes) if tag in _UNORDERED else {}
+    return tag, values.get("name", ""), f"{values.get('interval')} {values.get('role')}"
+
+
+# ---- checks ----------------------------------------------------------------------------------------------------------
 
 
 def _checked(desk: _Desk, document: Document, force: bool) -> list[str]:

@@ -1,4 +1,4 @@
-"""The settings of a document as the next ones of a running cluster: nodes, links, times, quorum and arbiters.
+"""The settings of a document: as the next ones of a running cluster (nodes, links, times, quorum, arbiters), and as this machine's file.
 
 The document gives the same quorate.toml on every machine, also on one that joins later. So nothing is taken over from the cluster in
 silence: an id or a number that differs is refused. What needs steps on the machines is left to the command that knows them.
@@ -6,14 +6,33 @@ silence: an id or a number that differs is refused. What needs steps on the mach
 
 from __future__ import annotations
 
+import difflib
+import os
 from collections.abc import Collection, Iterator
+from pathlib import Path
 
 import msgspec
+import tomlkit
 
-from quorate.model.settings import Settings
+from quorate.model.cib import Cib
+from quorate.model.files.toml import values_of
+from quorate.model.messages import enrolment
+from quorate.model.settings import Settings, text_of_file
 from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.options import SHARED
+from quorate.model.settings.raw import Raw
+from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit
+from ..invocation import Invocation
+from ..local_address import is_local
+from ..report.masks import Masks
+from ..setup.check import examine_link
+from ..setup.files import config_path, is_running, read_settings, write_whole
+from . import resources
+from .document import Document
+
+# ---- the cluster -----------------------------------------------------------------------------------------------------
 
 
 def following(present: Agreed, wanted: Settings, here: Collection[str]) -> Agreed | None:
@@ -62,3 +81,163 @@ def _not_by_a_document(present: Agreed, agreed: Agreed) -> Iterator[str]:
         engine = agreed.engine
         yield f'the cluster has the engine {present.engine}; write engine = "{present.engine}", or first `quorate engine {engine}`'
     yield from other_watchdog(present.watchdog_ms, agreed.watchdog_ms)
+
+
+# ---- this machine ----------------------------------------------------------------------------------------------------
+# `quorate apply --local`: this machine's quorate.toml from a document.
+# A machine on which quorate has never run gets the whole file. A node of a cluster gets only the keys that are its own, such as
+# directories and `[console]`: the cluster writes the rest. Keys of its own that the document does not name stay as they are.
+
+
+_OF_CLUSTER = (*SHARED, "quorum", "nodes", "links", "arbiters")
+
+
+class Machine(msgspec.Struct, frozen=True, kw_only=True):
+    """What a program needs to know to set up a node. `has_joined`: it has been a member of a cluster with quorum."""
+
+    node: str
+    nodes: tuple[str, ...]
+    file: str
+    key_file: str
+    has_key: bool
+    has_joined: bool
+    is_running: bool
+
+
+class FilePlan(msgspec.Struct, frozen=True, kw_only=True):
+    """The planned change of this machine's quorate.toml. `lines`: the difference; none: the file stays."""
+
+    machine: Machine
+    text: str
+    lines: tuple[str, ...]
+    warnings: tuple[str, ...]
+
+
+def plan_file(call: Invocation, document: Document, node: str | None, *, force: bool) -> FilePlan:
+    """Changes nothing. Raises CommandFailed, SettingsError."""
+    if document.settings is None:
+        raise CommandFailed(Exit.CONFIG, f"{document.source} has no settings for this machine; add cluster, [[nodes]] and [[links]]")
+    path = config_path(None)
+    present = read_settings(path) if os.path.lexists(path) else None
+    old = "" if present is None else text_of_file(path.read_bytes(), str(path))
+    if present is not None and present.cluster != document.cluster:
+        problem = f"{document.source} is for the cluster {document.cluster}, and {path} for {present.cluster}"
+        raise CommandFailed(Exit.CONFIG, f"{problem}; correct the name, or take this machine out first: quorate leave --forget")
+    if present is not None and _has_run(present):
+        text, warnings = _of_member(document, present, old, node), []
+    else:
+        text = _with_values(old, {"node": _this_node(document.settings, node, present), **document.values}, gone=_OF_CLUSTER)
+        warnings = list(_fitting(call, document, Settings.parse(text, str(path)), force))
+    settings = Settings.parse(text, str(path))
+    if present is not None and _has_run(present) and (settings.state_dir, settings.key_file) != (present.state_dir, present.key_file):
+        raise CommandFailed(Exit.CONFIG, f"state_dir or key_file is not as in {path}; stop the node, move the files, and edit it there")
+    is_same = present is not None and values_of(old) == values_of(text)
+    machine = Machine(
+        node=settings.node, nodes=tuple(each.name for each in document.settings.nodes), file=str(path), key_file=settings.key_file,
+        has_key=os.path.lexists(settings.key_file), has_joined=_has_joined(settings), is_running=is_running(present or settings),
+    )  # fmt: skip
+    if machine.is_running:
+        warnings.append(f"{settings.node} reads the new values at its next start")
+    lines = () if is_same else _difference(old, text)
+    return FilePlan(machine=machine, text=text, lines=lines, warnings=tuple(warnings) if lines else ())
+
+
+def write_file(found: FilePlan) -> None:
+    """Write this machine's quorate.toml. The former file is kept as *.old. Raises CommandFailed."""
+    path = Path(found.machine.file)
+    try:
+        mode = path.stat().st_mode & 0o777 if path.exists() else 0o644
+        if path.exists():
+            write_whole(path.with_name(f"{path.name}.old"), path.read_bytes(), mode)
+        write_whole(path, found.text, mode)
+    except OSError as error:
+        raise CommandFailed(Exit.CANTCREAT, f"{path} cannot be written ({error.strerror}); run as root") from None
+
+
+def not_applied(document: Document, present: Settings) -> Iterator[str]:
+    """A warning where keys of this machine differ from the document."""
+    path = Path(present.source)
+    old = text_of_file(path.read_bytes(), str(path))
+    before, after = values_of(old), values_of(_with_values(old, _own(document)))
+    if keys := [key for key in after if before.get(key) != after[key]]:
+        yield f"{path} differs in {', '.join(keys)}, which each machine has for itself; type `quorate apply --local FILE` on each node"
+
+
+def _own(document: Document) -> Raw:
+    return {key: value for key, value in document.values.items() if key not in _OF_CLUSTER}
+
+
+def _of_member(document: Document, present: Settings, old: str, node: str | None) -> str:
+    assert document.settings is not None
+    if node not in (None, present.node):
+        raise CommandFailed(Exit.CONFIG, f"this machine is the node {present.node}, not {node}; correct the name")
+    ours, wanted = Agreed.of(present), Agreed.of(document.settings)
+    if wanted.watchdog_ms and (problem := next(other_watchdog(ours.watchdog_ms, wanted.watchdog_ms), None)):
+        raise CommandFailed(Exit.CONFIG, problem)
+    return _with_values(old, _own(document))
+
+
+def _has_joined(settings: Settings) -> bool:
+    """Whether the node keeps settings that were agreed."""
+    return _exists(Path(settings.state_dir, "settings"))
+
+
+def _has_run(settings: Settings) -> bool:
+    return is_running(settings) or _has_joined(settings) or _exists(Path(settings.state_dir, "cib"))
+
+
+def _exists(path: Path) -> bool:
+    try:
+        return path.exists()
+    except OSError as error:
+        raise CommandFailed(Exit.INSUFFICIENT_PRIV, f"{path} cannot be read ({error.strerror}); run as root") from None
+
+
+def _this_node(wanted: Settings, given: str | None, present: Settings | None) -> str:
+    """The name of this machine's node: as it was said, or as before; else by the machine's name, or by its addresses."""
+    names = [each.name for each in wanted.nodes]
+    if given is not None and given not in names:
+        raise CommandFailed(Exit.CONFIG, f"there is no node {given} in {wanted.source}; the nodes are {', '.join(names)}")
+    known = (given, present.node if present is not None else None, os.uname().nodename)
+    if name := next((each for each in known if each in names), None):
+        return name
+    if len(here := enrolment.nodes_here(wanted, tuple(names), is_local)) == 1:
+        return here[0]
+    problem = f"this machine's name, {os.uname().nodename}, is not one of the nodes {', '.join(names)}"
+    raise CommandFailed(Exit.CONFIG, f"{problem}; say which one it is with --node")
+
+
+def _fitting(call: Invocation, document: Document, settings: Settings, force: bool) -> Iterator[str]:
+    """Check before the first start whether the machine has its addresses and the agents. Gives warnings, and raises CommandFailed."""
+    if settings.engine != "heartbeat":
+        remedy = "write them with `quorate init --engine corosync`, and start the nodes first"
+        raise CommandFailed(Exit.CONFIG, f"a document does not bring Corosync's file and key; {remedy}")
+    problems = [(each, link.name) for link in settings.my_links for each in examine_link(settings, link, lambda _address, _port: False)]
+    texts = [(each.fatal, f"{settings.node}: link {link}: {in_words(each.whole)}") for each, link in problems]
+    if not force and (fatal := [text for is_fatal, text in texts if is_fatal]):
+        raise CommandFailed(Exit.CONFIG, "\n".join(fatal))
+    yield from (text for _, text in texts)
+    yield from settings.warnings()
+    if not force:
+        empty = Cib.empty(cluster_name=settings.cluster)
+        resources.change(call, document, empty, {each.name: each.id for each in settings.nodes}, force=False)
+
+
+def _with_values(text: str, values: Raw, gone: tuple[str, ...] = ()) -> str:
+    """The text of a TOML file with these values set. Comments and other keys stay. `gone`: keys that are only as `values` has them."""
+    file, before = tomlkit.parse(text), values_of(text)
+    for key in gone:
+        if key in before and before[key] != values.get(key):
+            del file[key], before[key]
+    for key, value in values.items():
+        if isinstance(value, dict) and isinstance(before.get(key), dict):
+            file[key].update({name: each for name, each in value.items() if before[key].get(name) != each})
+        elif before.get(key) != value:
+            file[key] = value
+    return tomlkit.dumps(file)
+
+
+def _difference(old: str, new: str) -> tuple[str, ...]:
+    before, after = (Masks().text(text).splitlines() for text in (old, new))
+    found = [f"{line[0]} {line[1:]}".rstrip() for line in list(difflib.unified_diff(before, after, lineterm="", n=1))[2:] if line[0] != "@"]
+    return tuple(found) or ("+ (a value that is not shown)",)

@@ -158,3 +158,18 @@ def open_backend(call: Invocation) -> Backend:
     groups = () if user in ("", *_ADMINISTRATORS) else groups_of(user)
     directory = "" if call.wire is not None else run_dir(call.environ)
     return LiveBackend(directory, client=call.name, user=user, groups=groups, wire=call.wire, words=call.args)
+
+
+# ---- private files ---------------------------------------------------------------------------------------------------
+# Files that hold a configuration, and so may hold passwords: for their owner only, whatever the umask.
+
+
+def write_private(path: str, data: str | bytes) -> None:
+    """One that is there keeps its rights. Raises OSError."""
+    with open(path, "wb", opener=private) as file:
+        file.write(data.encode() if isinstance(data, str) else data)
+
+
+def private(path: str, flags: int) -> int:
+    """An `opener`."""
+    return os.open(path, flags, 0o600)

@@ -22,8 +22,7 @@ from quorate.model.messages import protocol
 
 from ..failure import CommandFailed, Exit, errno_text
 from ..invocation import INPUT_BYTES_MAX, Invocation, bounded, is_packed, unpacked
-from ..private_file import private
-from . import STDIN, groups_of
+from . import STDIN, groups_of, private
 from .searching import limited
 
 

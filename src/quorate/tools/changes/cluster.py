@@ -2,22 +2,23 @@
 
 from __future__ import annotations
 
+import json
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
+import click
 import msgspec
 
 from quorate.model.messages import courier, protocol
 from quorate.model.messages import settings as settings_protocol
 from quorate.model.messages.courier import Fit, Fitness, Follow
-from quorate.model.settings import Settings
+from quorate.model.settings import Link, SerialLink, Settings
 from quorate.model.settings.agreed import Agreed
 
 from ..client import Connection, request_id
-from ..departure import LEAVING_SECONDS, who_stays
 from ..failure import CommandFailed, Exit
 from ..peer_requests import run_errand
-from ..setup.files import config_path, read_settings
+from ..setup.files import LEAVING_SECONDS, config_path, read_settings, who_stays
 from .fitness import environment_of
 
 ASKING_SECONDS = 30.0  # the nodes try new arbiters, too
@@ -139,3 +140,37 @@ def ask_all(environ: Mapping[str, str], work: Fit | Follow, nodes: tuple[str, ..
             if is_late or failure.code not in _PASSING_CODES:
                 raise
         time.sleep(_POLL_SECONDS)
+
+
+# ---- tables ----------------------------------------------------------------------------------------------------------
+# What the commands list: rows under their names, or JSON; of the running cluster, else of this node's file.
+
+
+Row = Mapping[str, object]
+
+
+def known_settings(config: str | None) -> tuple[Agreed, protocol.StatusReply | None]:
+    """What was agreed, else what the file says, then with a word about it. Raises SettingsError, CommandFailed."""
+    try:
+        cluster = Cluster(config)
+        return cluster.agreed, cluster.status()
+    except CommandFailed as failure:
+        if failure.code not in (Exit.DISCONNECT, Exit.TEMPFAIL):
+            raise
+        click.echo(f"{failure.message}; this is what its file says:", err=True)
+        return Agreed.of(read_settings(config_path(config))), None
+
+
+def end_of(link: Link, node: str) -> str:
+    return (link.devices if isinstance(link, SerialLink) else link.addresses).get(node, "-")
+
+
+def show_table(rows: Sequence[Row], as_json: bool) -> int:
+    if as_json:
+        click.echo(json.dumps(rows, indent=2))
+    elif rows:
+        columns = [[name, *(str(row[name]) for row in rows)] for name in rows[0]]
+        widths = [max(map(len, column)) for column in columns]
+        for line in zip(*columns, strict=True):
+            click.echo("  ".join(cell.ljust(width) for cell, width in zip(line, widths, strict=True)).rstrip())
+    return Exit.OK

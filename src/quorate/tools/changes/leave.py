@@ -23,10 +23,9 @@ from quorate.model.settings import changes as change
 from quorate.model.settings.raw import ChangeError
 from quorate.model.words import in_words
 
-from ..departure import LEAVING_SECONDS, who_stays
 from ..failure import CommandFailed, Exit
 from ..peer_requests import run_errand
-from ..setup.files import has_left
+from ..setup.files import LEAVING_SECONDS, has_left, who_stays
 from .cluster import Cluster
 from .fitness import environment_of
 from .proposal import Wishes, changing, check_removable, confirmed, propose

@@ -11,8 +11,7 @@ from quorate.model.settings import changes as change
 from quorate.model.settings.raw import ChangeError
 
 from ..failure import Exit
-from . import tables
-from .cluster import Cluster
+from .cluster import Cluster, end_of, known_settings, show_table
 from .proposal import Wishes, changing, propose, told
 
 _KEYS = ("kind", "port", "group", "ttl", "broadcast", "baud")
@@ -28,17 +27,17 @@ def link() -> None:
 @click.option("--config", metavar="PATH", help="This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate.")
 def list_links(as_json: bool, config: str | None) -> int:
     """Show the kind, the port and the addresses of each link. `quorate links` shows which links are up."""
-    return told(lambda: tables.show(_rows(config), as_json))
+    return told(lambda: show_table(_rows(config), as_json))
 
 
 def _rows(config: str | None) -> list[dict[str, object]]:
-    agreed, _ = tables.known(config)
+    agreed, _ = known_settings(config)
     return [
         {
             "link": each.name,
             "kind": each.kind,
             "port": "-" if isinstance(each, SerialLink) else each.port,
-            **{node.name: tables.end_of(each, node.name) for node in agreed.nodes},
+            **{node.name: end_of(each, node.name) for node in agreed.nodes},
         }
         for each in agreed.links
     ]

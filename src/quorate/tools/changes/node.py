@@ -19,8 +19,7 @@ from quorate.model.words import in_words
 from ..enrolment.invite import hold
 from ..failure import CommandFailed, Exit
 from ..overview import node_state
-from . import tables
-from .cluster import Cluster
+from .cluster import Cluster, end_of, known_settings, show_table
 from .proposal import Wishes, changing, check_removable, confirmed, propose, told
 
 _INVITED_MINUTES = 10
@@ -37,11 +36,11 @@ def node() -> None:
 @click.option("--config", metavar="PATH", help="This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate.")
 def list_nodes(as_json: bool, config: str | None) -> int:
     """Show each node with its id, votes, addresses and state."""
-    return told(lambda: tables.show(_rows(config), as_json))
+    return told(lambda: show_table(_rows(config), as_json))
 
 
 def _rows(config: str | None) -> list[dict[str, object]]:
-    agreed, status = tables.known(config)
+    agreed, status = known_settings(config)
     states = {} if status is None else {each.name: node_state(each) for each in status.nodes}
     return [
         {
@@ -49,7 +48,7 @@ def _rows(config: str | None) -> list[dict[str, object]]:
             "id": each.id,
             "votes": each.votes,
             "state": states.get(each.name, "not known" if status is None else "absent"),
-            **{link.name: tables.end_of(link, each.name) for link in agreed.links},
+            **{link.name: end_of(link, each.name) for link in agreed.links},
         }
         for each in agreed.nodes
     ]

@@ -15,16 +15,47 @@ from quorate.model.cib import CibError, parse_fragment
 from quorate.model.time import parse_interval_ms
 
 from ..backends import is_offline, open_backend
-from ..colours import paint
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..monitor import html, json, keys, text, xml
-from ..monitor.colours import RULES
+from ..monitor import html, json, options, text, xml
 from ..monitor.options import TEXT_DEFAULT, XML_DEFAULT, Shown, choose
 from ..monitor.status import ClusterStatus, build
 from ..options import APPLICATION_OPTIONS, VERSION, Parsed, Table, begin, opt
+from ..terminal import ALARM, BOLD, GREEN, RED, YELLOW, paint, rule
 from .output import Redirected, finish_result, new_result, serialize
 from .times import check_times
+
+# ---- colours ---------------------------------------------------------------------------------------------------------
+# Which lines of a status have which colour: red is what does not work, yellow what people have switched off or what is under way.
+
+
+_STATE = r"\t\(\S+\):\t "  # of a single resource, behind its agent
+_PLACES = r"(?: \([^)]*\))?: \[.*"  # of a clone: the nodes behind a state
+
+_COLOUR_RULES = (
+    rule(r"^!! .*", ALARM),
+    rule(r"^Failed .*:$", ALARM),
+    rule(r"^\S.*:$", BOLD),
+    rule(r"^ +\*{3} .*", YELLOW),
+    rule(r"partition (WITHOUT quorum)$", ALARM),
+    rule(r"Current DC: (NONE)$", ALARM),
+    rule(r"^ *\* (?:Guest|Remote)?Node [^:]*: ((?:UNCLEAN|OFFLINE).*?):?$", RED),
+    rule(r"^ *\* (?:Guest|Remote)?Node [^:]*: ((?:standby|maintenance|pending).*?):?$", YELLOW),
+    rule(r"^ *\* (?:Guest|Remote)?Node [^:]*: (online.*?):?$", GREEN),
+    rule(r"^ *\* (?:Guest|Remote)?(OFFLINE: \[.*)", RED),
+    rule(r"^ *\* ((?:Guest|Remote)?Online: \[.*)", GREEN),
+    rule(rf"{_STATE}(.*\b(?:FAILED|ORPHANED|UNCLEAN|blocked)\b.*)", RED),
+    rule(rf"{_STATE}(Stopped(?!.*\bdisabled\b).*)", RED),
+    rule(rf"{_STATE}(Stopped.*|\w+ing\b.*|.*\b(?:unmanaged|maintenance)\b.*)", YELLOW),
+    rule(rf"{_STATE}(.*)", GREEN),
+    rule(r"^ *\* (Stopped \([^)]*disabled[^)]*\): \[.*)", YELLOW),
+    rule(rf"^ *\* (Stopped{_PLACES})", RED),
+    rule(rf"^ *\* ((?:Started|Promoted|Unpromoted){_PLACES})", GREEN),
+)
+
+
+# ---- the command -----------------------------------------------------------------------------------------------------
+
 
 _OUTPUT, _DISPLAY, _MORE, _OLD = "Output Options", "Display Options", "Additional Options", "Deprecated Options"
 TABLE = Table(
@@ -308,7 +339,7 @@ def _go_to_background(call: Invocation, parsed: Parsed) -> None:
 
 
 def _painted(call: Invocation, output: str, shape: str) -> str:
-    return paint(output, RULES) if call.wants_colours and shape in ("console", "text") else output
+    return paint(output, _COLOUR_RULES) if call.wants_colours and shape in ("console", "text") else output
 
 
 def _again(call: Invocation, parsed: Parsed, shape: str, shown: Shown) -> int:
@@ -342,10 +373,10 @@ def _at_terminal(page: Callable[[], str], shown: Shown, seconds: float) -> int:
     is_helping = False
     with Screen() as screen:
         while True:
-            screen.show(keys.help_page(shown, _KEY_TEXTS) if is_helping else page())
+            screen.show(options.help_page(shown, _KEY_TEXTS) if is_helping else page())
             pressed = screen.key(None if is_helping else seconds)
-            if pressed in (keys.END, GONE):
+            if pressed in (options.END, GONE):
                 return 0
             if pressed is not None:
-                has_switched = keys.press(shown, pressed)
-                is_helping = pressed == keys.HELP or (is_helping and has_switched)
+                has_switched = options.press(shown, pressed)
+                is_helping = pressed == options.HELP or (is_helping and has_switched)

@@ -11,7 +11,6 @@ from quorate.model.time import parse_interval_ms
 from ..backends import open_backend
 from ..commands import locations, parameters, resources
 from ..commands.agent_actions import TASKS
-from ..commands.cleanup import forget_all, forget_failures
 from ..commands.resources import META
 from ..failure import CommandFailed, Exit, NotFound, exit_description
 from ..invocation import Invocation
@@ -19,6 +18,7 @@ from ..monitor.resources import bundle_parts, nodes_of
 from ..options import Parsed, begin
 from . import resource_agents, resource_changes, resource_lists
 from .output import Output, run_with_output
+from .resource_changes import forget_all, forget_failures
 from .resource_request import TABLE, Context
 from .times import check_times, given_ms
 

@@ -15,7 +15,6 @@ from ..backends import Backend
 from ..commands import constraints, resources
 from ..commands.constraints import Link, Tree
 from ..failure import NotFound
-from ..monitor.lines import Lines
 from ..monitor.options import Shown
 from ..monitor.resource_text import ResourceText
 from ..monitor.resources import (
@@ -29,7 +28,7 @@ from ..monitor.resources import (
     primitive_line,
 )
 from ..monitor.status import ClusterStatus
-from ..monitor.words import calendar, status_text
+from ..monitor.words import Lines, calendar, status_text
 from ..monitor.xml import fill_resources, resource_element
 from .output import Output, serialize
 

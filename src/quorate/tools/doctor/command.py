@@ -12,9 +12,9 @@ from quorate.model.cib import Cib, CibError
 from quorate.model.settings import SettingsError
 from quorate.model.words import in_words
 
-from ..colours import paint
 from ..invocation import from_process
 from ..setup.files import config_path
+from ..terminal import paint
 from . import text
 from .gathering import gather
 

@@ -24,18 +24,16 @@ from quorate.model.state.drills import Record
 from quorate.model.state.fencings import Tried
 from quorate.model.words import in_words
 
-from .. import durations_file
+from .. import durations_file, firewall
 from ..client import Connection
 from ..confinement import problems as confinement
-from ..drills.record import read as read_drills
+from ..drills import read as read_drills
 from ..failure import CommandFailed
-from ..firewall import problems as firewall
 from ..peer_requests import run_errand
 from ..setup.check import examine_machine
 from ..setup.files import is_running, read_settings
-from . import patching, service_groups, storage_files, store_looks
-from .cards import own_cards
-from .own_zone import own_zone
+from . import machine, storage_files
+from .machine import own_cards, own_zone
 from .stored import read_configuration
 
 NODES_SECONDS = 20.0  # each tries its arbiters, too
@@ -62,7 +60,8 @@ def gather(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> Gathere
     cards = own_cards()
     problems = (*problems, *firewall.problems(settings, cards))
     if cib is None and is_running(settings):
-        problems = (*problems, *service_groups.problems(), *store_looks.problems(settings), *patching.problems(), *confinement.problems())
+        problems = (*problems, *machine.cgroup_problems(), *machine.store_problems(settings))
+        problems = (*problems, *machine.patching_problems(), *confinement.problems())
     unseen = [in_words(say("flaws.at", place=each.place, problem=each.whole)) for each in found if _is_refused(each)]
     facts = Facts(
         settings=settings,
@@ -218,8 +217,8 @@ def examined(config: Path) -> courier.Examined:
     try:
         settings = read_settings(config)
         digest, tried, took = settings.digest(), _own_record(settings, []), durations_file.read(Path(settings.state_dir))
-        found = [*examine_machine(settings), *_room(settings), *service_groups.problems(), *store_looks.problems(settings)]
-        found += [*patching.problems(), *firewall.problems(settings, own_cards()), *confinement.problems()]
+        found = [*examine_machine(settings), *_room(settings), *machine.cgroup_problems(), *machine.store_problems(settings)]
+        found += [*machine.patching_problems(), *firewall.problems(settings, own_cards()), *confinement.problems()]
         if storage_files.has_sets(Path(settings.state_dir)):
             found += storage_files.problems()
     except SettingsError as error:  # it was changed since the node was started

@@ -9,8 +9,7 @@ from typing import Any
 from quorate.core.doctor import Diagnosis, Finding, Severity
 from quorate.model.words import in_words
 
-from ..colours import ALARM, BOLD, GREEN, YELLOW, rule
-from ..paragraph import paragraph
+from ..terminal import ALARM, BOLD, GREEN, YELLOW, paragraph, rule
 from .gathering import Gathered
 
 WIDTH = 100

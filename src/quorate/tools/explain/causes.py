@@ -12,8 +12,8 @@ from quorate.core.scheduler.working_set import Colocation, Node, Resource, Role,
 from quorate.core.scheduler.working_set.reasons import Cause, Reason
 from quorate.model.values import INFINITY
 
-from . import behind, failures, stopped
-from .explanation import FAILURE, Because, Explanation, NodeView, kind_of, of_fencing
+from . import explanation, stopped
+from .explanation import FAILURE, Because, Explanation, NodeView, kind_of, newest_failures, of_fencing
 
 __all__ = ["Because", "Explanation", "NodeView", "explain", "find", "main_cause"]
 
@@ -59,7 +59,7 @@ def explain(done: Schedule, rsc: Resource, asked: frozenset[int] = frozenset()) 
         result.not_promoted = list(stopped.why_not_promoted(ws, rsc.enclosing_clone))
     result.blocked = list(stopped.blocked(ws, rsc))
     named = {(each.subject, each.node) for each in (*result.blocked, *(cause for view in result.nodes for cause in view.because))}
-    result.failures = [each for each in failures.of(rsc) if (each.subject, each.node) not in named]
+    result.failures = [each for each in explanation.failures_of(rsc) if (each.subject, each.node) not in named]
     return result
 
 
@@ -174,20 +174,20 @@ def _value(ws: WorkingSet, rsc: Resource, reason: Reason) -> Iterator[Because]:
         count = fail_count(ws, ws.nodes[reason.node], failed).count
         yield Because(kind=kind, subject=f"fail-count-{fail_name(failed)}", resource=fail_name(failed), node=node, score=score,
                       detail=f"{_number(count)} of migration-threshold {_number(failed.migration_threshold)}")
-        yield from failures.newest(failures.kin(failed), reason.node)
+        yield from explanation.newest_failures(explanation.kin(failed), reason.node)
     elif reason.cause is Cause.FAILURE:
-        parts, others = failures.kin(rsc), primitives(rsc.top)
-        found = failures.newest(parts, reason.node) or failures.newest(parts, None) or failures.newest(others, reason.node)
+        parts, others = explanation.kin(rsc), primitives(rsc.top)
+        found = newest_failures(parts, reason.node) or newest_failures(parts, None) or newest_failures(others, reason.node)
         yield from found or [Because(kind=kind, subject=str(subject), resource=rsc.id, node=node, score=score)]
     elif reason.cause is Cause.LOCATION and node is not None:
-        if behind.constraint(ws, str(subject)) is None:  # the strategy for the health of nodes
-            told = behind.health(ws.nodes[reason.node])
+        if explanation.constraint(ws, str(subject)) is None:  # the strategy for the health of nodes
+            told = explanation.health_behind(ws.nodes[reason.node])
             yield Because(kind=kind_of(Cause.HEALTH), subject=str(subject), node=node, score=score, detail=told)
         else:
-            told = behind.attributes(ws, str(subject), ws.nodes[reason.node])
+            told = explanation.attributes_behind(ws, str(subject), ws.nodes[reason.node])
             yield Because(kind=kind, subject=str(subject), node=node, score=score, detail=told)
     elif reason.cause is Cause.UTILIZATION and node is not None:
-        yield Because(kind=kind, node=node, score=score, detail=behind.shortage(rsc, ws.nodes[reason.node]))
+        yield Because(kind=kind, node=node, score=score, detail=explanation.shortage(rsc, ws.nodes[reason.node]))
     elif reason.cause not in (Cause.BEST, Cause.NO_NODE):
         yield Because(kind=kind, subject=None if subject is None else str(subject), node=node, score=score)
 

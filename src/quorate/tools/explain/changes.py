@@ -10,7 +10,7 @@ from quorate.core.scheduler.facts.failcounts import fail_name
 from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.working_set import Resource, Role, WorkingSet
 
-from .behind import HEALTH
+from .explanation import HEALTH
 
 IMPLIED = "explain-trial"  # how the ids begin that a change adds
 

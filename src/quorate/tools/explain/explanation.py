@@ -2,10 +2,24 @@
 
 from __future__ import annotations
 
-import msgspec
+from collections.abc import Iterable, Iterator, Sequence
 
+import msgspec
+from lxml import etree
+from msgspec.structs import replace
+
+from quorate.core.scheduler.constraints.references import find_resource
+from quorate.core.scheduler.facts.failcounts import fail_name, strip_instance
+from quorate.core.scheduler.facts.options import resolve
+from quorate.core.scheduler.outcome import primitives, will_run
+from quorate.core.scheduler.placement.promotable import agents_score
+from quorate.core.scheduler.placement.utilization import colocated_resources
+from quorate.core.scheduler.working_set import Kind, Node, Operation, Resource, WorkingSet
 from quorate.core.scheduler.working_set.reasons import Cause
-from quorate.model.sentences import Said, Sentence
+from quorate.model.cib.status_marks import exit_reason
+from quorate.model.rules import RuleInput, evaluate_condition, evaluate_rule
+from quorate.model.sentences import Said, Sentence, say
+from quorate.model.values import score_text
 from quorate.model.words import in_words
 
 
@@ -61,3 +75,122 @@ def kind_of(cause: Cause) -> str:
 
 
 FAILURE = kind_of(Cause.FAILURE)
+
+
+# ---- failures --------------------------------------------------------------------------------------------------------
+# What has failed, as causes: which operation, where, and whether it would fail again.
+# Instances of an anonymous clone share their failures: what has failed on a node keeps all of them from it.
+
+
+# Codes of OCF: a wrong parameter, an action that the agent does not have, rights, something that is not installed, a wrong configuration
+LASTING_CODES = frozenset({"2", "3", "4", "5", "6"})
+
+
+def kin(rsc: Resource) -> Sequence[Resource]:
+    """The resource, or all instances of the clone that it cannot be told apart from."""
+    clone = rsc.enclosing_clone
+    if clone is None or rsc.unique:
+        return (rsc,)
+    return [part for part in primitives(clone) if fail_name(part) == fail_name(rsc)]
+
+
+def newest_failures(parts: Iterable[Resource], node: int | None) -> list[Because]:
+    """The last failure of these there that is still in the history; empty if there is none. None: on another node, and it counts for
+    all."""
+    found = [(each, part) for part in parts for each in part.failures if node in (None, each.node.index)]
+    found = sorted(found, key=lambda pair: pair[0].last_change or 0)[-1:]
+    causes = [failure(part, operation) for operation, part in found]
+    return causes if node is not None else [because_of(each, say("reasons.for-all", what=each.said)) for each in causes]  # type: ignore[arg-type]
+
+
+def failures_of(rsc: Resource) -> list[Because]:
+    """The newest first, once for each operation and node."""
+    return list({(each.key, each.node.index): failure(rsc, each) for each in reversed(rsc.failures)}.values())
+
+
+def failure(rsc: Resource, operation: Operation) -> Because:
+    because = Because(kind=kind_of(Cause.FAILURE), subject=operation.key, resource=rsc.id, node=operation.node.name,
+                      lasts=operation.xml.get("rc-code") in LASTING_CODES)  # fmt: skip
+    return because_of(because, ending(operation))
+
+
+def because_of(because: Because, said: Sentence) -> Because:
+    return replace(because, detail=in_words(said), said=said)
+
+
+def ending(operation: Operation) -> Sentence:
+    """The code that was recorded, whatever the scheduler makes of it, and why."""
+    rc, why = operation.xml.get("rc-code", str(operation.rc)), exit_reason(operation.xml)
+    return say("reasons.rc-why", rc=rc, why=why) if why else say("reasons.rc", rc=rc)
+
+
+# ---- what stands behind a cause --------------------------------------------------------------------------------------
+# What stands behind a cause: the attribute a rule looks at, a node's health, the capacity that is short, the score that is missing.
+# Each answer is a few words with the values of the moment ("pingd is 0"); who asks puts them beside the cause.
+
+
+HEALTH = "#health"
+
+
+def constraint(ws: WorkingSet, identifier: str) -> etree._Element | None:
+    return next((one for one in ws.cib.iterfind("configuration/constraints/*") if one.get("id") == identifier), None)
+
+
+def attributes_behind(ws: WorkingSet, identifier: str, node: Node) -> str | None:
+    """What the rules of a location that hold on the node look at there. None: it has no rule about attributes of nodes."""
+    element = constraint(ws, identifier)
+    given = RuleInput(now=ws.now, node_attributes=node.attributes)
+    found: list[str] = []
+    for child in element.iterchildren("rule") if element is not None else ():
+        rule = resolve(ws, child)
+        if rule is None or not evaluate_rule(rule, given):
+            continue
+        names = [one.get("attribute") or "" for one in rule.iter("expression") if evaluate_condition(one, given)]
+        found += [_value(name, node) for name in (*names, rule.get("score-attribute") or "") if name and not name.startswith("#")]
+    return ", ".join(dict.fromkeys(found)) or None
+
+
+def health_behind(node: Node) -> str | None:
+    """All health attributes that are not green."""
+    return ", ".join(_value(name, node) for name, value in sorted(node.attributes.items())
+                     if name.startswith(HEALTH) and value not in ("green", "0")) or None  # fmt: skip
+
+
+def _value(name: str, node: Node) -> str:
+    return f"{name} is {node.attributes[name]}" if name in node.attributes else f"{name} is not set"
+
+
+def shortage(rsc: Resource, node: Node) -> str | None:
+    """The capacities of which the node has too little for the resource and what must be with it. None if there are none."""
+    needs: dict[str, int] = {}
+    left = dict(node.capacity)
+    for part in colocated_resources(rsc):
+        for name, amount in part.utilization.items() if part.kind is Kind.PRIMITIVE else ():
+            needs[name] = needs.get(name, 0) + amount
+            if part.assigned is node and name in left:
+                left[name] += amount
+    short = [f"{name}: {amount} needed, {left.get(name, 0)} left" for name, amount in sorted(needs.items()) if amount > left.get(name, 0)]
+    return ", ".join(short) or None
+
+
+def missing(ws: WorkingSet, identifier: str) -> tuple[str, int, str] | None:
+    """The clone of an order that asks for some of its instances: its id, how many it takes, and how many there will be."""
+    element = constraint(ws, identifier)
+    clone = find_resource(ws, element.get("first")) if element is not None else None
+    if clone is None or clone.clone is None:
+        return None
+    up = sum(all(will_run(part) for part in primitives(child)) for child in clone.children)
+    wanted = clone.clone.clone_min or 1
+    return clone.id, wanted, f"{up} can run, {max(wanted - up, 0)} missing"
+
+
+def no_promotion(ws: WorkingSet, clone: Resource) -> Iterator[tuple[str, str]]:
+    """(attribute, words) when the agents' scores are why nothing is promoted."""
+    placed = [(part, part.assigned) for child in clone.children for part in primitives(child) if part.assigned is not None]
+    scores = {node.name: agents_score(ws, part, node) for part, node in placed}
+    names = ", ".join(dict.fromkeys(f"master-{strip_instance(part.id)}" for part, _ in placed))
+    if scores and all(score is None for score in scores.values()):
+        yield names, "no node has a promotion score"
+    elif scores and all(score is None or score < 0 for score in scores.values()):
+        told = ", ".join(f"{name} {score_text(score)}" for name, score in sorted(scores.items()) if score is not None)
+        yield names, f"no node has a promotion score of 0 or more ({told})"

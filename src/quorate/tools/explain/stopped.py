@@ -15,7 +15,7 @@ from quorate.core.scheduler.working_set.terms import OPTIONAL, RUNNABLE
 from quorate.model.values import INFINITY, is_true
 from quorate.model.words import in_words
 
-from . import behind, failures
+from . import explanation
 from .explanation import FAILURE, Because, Explanation, kind_of, of_fencing
 
 _STOPPED_BY_FAILURE = {"on-fail=stop": "on-fail=stop", "remote reset": "reconnect_interval"}
@@ -87,7 +87,7 @@ def _stopped_by_failure(rsc: Resource) -> Because | None:
     """The cause of a resource that a failure keeps stopped: by on-fail=stop, and for a while by the reconnect_interval of a remote node."""
     for reason in rsc.reasons:
         if reason.cause is Cause.TARGET_ROLE and reason.subject in _STOPPED_BY_FAILURE:
-            last = failures.newest(failures.kin(rsc), None)
+            last = explanation.newest_failures(explanation.kin(rsc), None)
             return Because(kind="on-fail", subject=_STOPPED_BY_FAILURE[str(reason.subject)], resource=rsc.id,
                            node=last[0].node if last else None)
     return None
@@ -143,7 +143,7 @@ def why_not_promoted(ws: WorkingSet, clone: Resource) -> Iterator[Because]:
     for constraint in clone.tickets:
         if constraint.role is Role.PROMOTED and (not constraint.ticket.granted or constraint.ticket.standby):
             yield _ticket(constraint)
-    for attribute, words in behind.no_promotion(ws, clone):
+    for attribute, words in explanation.no_promotion(ws, clone):
         yield Because(kind="not-promoted", subject=attribute, resource=clone.id, detail=words)
 
 
@@ -175,7 +175,7 @@ def why_not_started(ws: WorkingSet, rsc: Resource) -> Iterator[Because]:
     for ordering in ws.orderings:
         gate = ordering.first
         if ordering.then_rsc in around and gate is not None and gate.task.startswith("clone-one-or-more:") and not gate.flags & RUNNABLE:
-            lack = behind.missing(ws, ordering.constraint or "")
+            lack = explanation.missing(ws, ordering.constraint or "")
             if lack is not None:
                 yield Because(kind=kind_of(Cause.ORDERING), subject=ordering.constraint, resource=lack[0], score=lack[1], detail=lack[2])
                 told = True
@@ -206,7 +206,7 @@ def blocked(ws: WorkingSet, rsc: Resource) -> Iterator[Because]:
             yield Because(kind=kind_of(Cause.BLOCKED), resource=rsc.id)
         else:
             because = Because(kind=kind_of(Cause.BLOCKED), subject=failed.key, resource=rsc.id, node=failed.node.name)
-            yield failures.because_of(because, failures.ending(failed))
+            yield explanation.because_of(because, explanation.ending(failed))
     elif not rsc.managed and (found := unmanaged(ws, rsc)) is not None:
         yield found
     if len(rsc.running_on) > 1:

@@ -17,14 +17,13 @@ from quorate.core.scheduler.outcome import primitives, will_run
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.core.scheduler.placement.colocations import node_available
 from quorate.core.scheduler.working_set import Resource, Role, WorkingSet
+from quorate.model.patterns import lazy_pattern
 from quorate.model.values import INFINITY
 from quorate.model.zones import LocalTime, zone_of
 
-from ..proposed import can_be_typed
-from . import changes, failures, stopped
-from .behind import constraint
+from . import changes, explanation, stopped
 from .causes import explain, find
-from .explanation import Because, Explanation
+from .explanation import Because, Explanation, constraint
 
 TRIALS_MAX = 48
 WORK_MAX = 250_000  # nodes x resources x trials: some ten seconds
@@ -278,7 +277,7 @@ def _cleaned(ws: WorkingSet, rsc: Resource, because: Because, node: str) -> Iter
     failed = find(ws, because.resource or "") or rsc
     if stopped.is_within(failed, rsc) or stopped.is_within(rsc, failed):
         failed = rsc
-    last = failures.newest(primitives(failed), found.index)
+    last = explanation.newest_failures(primitives(failed), found.index)
     cause = last[0] if last and last[0].lasts else None
     yield _Change(CLEANED, failed.id, node, f"crm_resource --cleanup -r {failed.id} -N {node}",
                   lambda root: changes.clean(ws, root, failed, node), cause=cause)
@@ -293,3 +292,16 @@ def _prefer(rsc: Resource, node: str, score: int) -> _Change:
     subject = rsc.top_with_bundle.id
     remedy = f"crm_resource -M -r {subject} -N {node}"
     return _Change("preference", f"{subject} prefers {node} by {score}", node, remedy, changes.prefer(subject, node, score), subject, score)
+
+
+# ---- proposed command lines ------------------------------------------------------------------------------------------
+# Command lines that people are told to type. They have names of the configuration, which a stranger may have written: with
+# `validate-with="none"`, an id can be any text, and who copies the line would have a shell run a part of it.
+
+
+_acts = lazy_pattern(r"[$`;|&<>(){}\\\x00-\x1f\x7f]")
+
+
+def can_be_typed(*texts: str) -> bool:
+    """Whether a shell takes them for what they seem."""
+    return not any(map(_acts.search, texts))

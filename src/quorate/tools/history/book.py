@@ -14,12 +14,27 @@ from pathlib import Path
 import msgspec
 from lxml import etree
 
+from quorate import atomic_file
 from quorate.core.replication.stored import carry_out
 from quorate.model import entries
 from quorate.model.cib import Cib, CibError
 from quorate.model.entries import Position
 from quorate.model.state import history
-from quorate.model.state.history import FILE_NAME, Step, Unreadable, Whole
+from quorate.model.state.history import (
+    DIRECTORY,
+    FILE_NAME,
+    FORK_NAME,
+    FORKS,
+    NOTE_SUFFIX,
+    Fork,
+    LossNote,
+    Step,
+    TakeFork,
+    Unreadable,
+    Whole,
+    note_text,
+    parse_note,
+)
 from quorate.model.update import STEP
 from quorate.model.words import in_words
 
@@ -142,7 +157,7 @@ class Book:
         )
 
 
-# ---- from records to entries ------------------------------------------------------------------------------------------
+# ---- from records to entries -----------------------------------------------------------------------------------------
 
 
 def _entries(found: Iterator[history.Record | Unreadable]) -> Iterator[Entry]:
@@ -229,7 +244,7 @@ def same(one: bytes, other: bytes) -> bool:
     ) == etree.tostring(second.configuration)
 
 
-# ---- across files -----------------------------------------------------------------------------------------------------
+# ---- across files ----------------------------------------------------------------------------------------------------
 
 
 def _join(last: Entry, following: list[Entry]) -> None:
@@ -255,3 +270,74 @@ def _number(found: list[Entry]) -> None:
             number += "~"
         taken.add(number)
         entry.number = number
+
+
+# ---- lost changes ----------------------------------------------------------------------------------------------------
+# What this node had in its configuration and the cluster did not choose; whoever looks at one settles its note.
+
+
+class Kept(msgspec.Struct, frozen=True, kw_only=True):
+    """`note` None: nothing that the cluster does not have, or kept by an earlier version."""
+
+    name: str
+    at: int
+    note: LossNote | None = None
+
+    @property
+    def is_unseen(self) -> bool:
+        return self.note is not None and not self.note.seen_by
+
+
+def directory_of(state: Path) -> Path:
+    return state / "cib" / FORKS
+
+
+def forks_here(state: Path) -> list[Kept]:
+    """The oldest first."""
+    found = []
+    try:
+        for path in directory_of(state).glob("*.xml"):
+            note = _note(path)
+            at = note.at if note is not None and note.at else int(path.stat().st_mtime)
+            found.append(Kept(name=path.stem, at=at, note=note))
+    except OSError as error:
+        raise CommandFailed(Exit.INSUFFICIENT_PRIV, f"{directory_of(state)}: {error.strerror}; run as root") from None
+    return sorted(found, key=lambda fork: (fork.at, fork.name))
+
+
+def take_fork(state: Path, wanted: TakeFork) -> Fork | None:
+    """Read a fork, with what is needed to bring it back; None: there is no such fork here. Its note is settled: somebody has looked."""
+    if not FORK_NAME.fullmatch(wanted.name):
+        return None
+    path = directory_of(state) / f"{wanted.name}.xml"
+    try:
+        document = path.read_bytes()
+        Cib.parse(document)
+    except FileNotFoundError:
+        return None
+    except (OSError, CibError) as error:
+        raise CommandFailed(Exit.NOINPUT, f"{path} cannot be read: {getattr(error, 'strerror', None) or error}") from None
+    note = _note(path)
+    if note is not None and not note.seen_by:
+        _settle(path, msgspec.structs.replace(note, seen_by=wanted.by or "root"))
+    base = _base(state / DIRECTORY, note)
+    return Fork(document=document, base=base.cib.serialize() if base is not None else b"")
+
+
+def _base(history: Path, note: LossNote | None) -> Entry | None:
+    return Book(history).at_position(note.base) if note is not None and note.base is not None else None
+
+
+def _note(path: Path) -> LossNote | None:
+    try:
+        return parse_note(path.with_name(path.stem + NOTE_SUFFIX).read_bytes())
+    except FileNotFoundError:
+        return None
+
+
+def _settle(path: Path, note: LossNote) -> None:
+    target = path.with_name(path.stem + NOTE_SUFFIX)
+    try:
+        atomic_file.write(target, note_text(note), 0o600)
+    except OSError as error:
+        raise CommandFailed(Exit.CANTCREAT, f"{target}: {error.strerror}; the loss goes on being told") from None

@@ -18,7 +18,7 @@ from quorate.model.state.history import DIRECTORY, FORK_NAME, LOST, Fork, TakeFo
 from quorate.model.update import Updates
 
 from ..backends import open_backend
-from ..drills import record
+from ..drills import read as read_drills
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation, from_process
 from ..peer_requests import run_errand
@@ -27,9 +27,8 @@ from ..staging import document, echo, is_agreed, show_change
 from ..when import parse_time
 from . import restore as restoring
 from . import text
-from .book import Book, Entry
+from .book import Book, Entry, forks_here, take_fork
 from .difference import difference
-from .lost_changes import forks_here, take
 
 SHOWN_DEFAULT = 20
 ERRAND_SECONDS = 15.0
@@ -95,7 +94,7 @@ class Place:
     def fork(self, name: str) -> Fork:
         """Fetch a fork from this node or another one. Each that has it hears that somebody has looked."""
         wanted = TakeFork(name=name, by=self.call.environ.get("SUDO_USER", "root"))
-        found = take(self.state, wanted)
+        found = take_fork(self.state, wanted)
         others = self._holders(name)
         problem = ""
         if others or found is None:
@@ -264,7 +263,7 @@ def restore(config: str | None, entry: tuple[str, ...], only: tuple[str, ...], w
 def drills(config: str | None) -> int:
     """List the takeovers that were tried with `quorate drill`."""
     try:
-        known = record.read(Place(config).state).drills
+        known = read_drills(Place(config).state).drills
     except CommandFailed as failure:
         return _end(failure)
     except OSError as error:

@@ -10,9 +10,8 @@ from quorate.model.time import in_calendar
 from quorate.model.update import Run
 from quorate.model.words import in_words, readable
 
-from .book import ITSELF, Book, Entry, unpacked
+from .book import ITSELF, Book, Entry, Kept, unpacked
 from .difference import difference
-from .lost_changes import Kept
 
 BRIEF_LINES = 6  # of a difference, in the list
 

@@ -1,13 +1,14 @@
-"""The list of resources as text, as crm_mon and crm_resource print it."""
+"""The list of resources as text, as crm_mon and crm_resource print it, and the sections about storage sets."""
 
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterator
 
 from quorate.core.scheduler.working_set import BundleReplica, Kind, Node, Resource, Role, WorkingSet
 from quorate.model.reports import exit_description
 
-from .lines import Lines
+from ..storage.state import SetState, Whereabouts, states
 from .options import Shown
 from .resources import (
     all_managed,
@@ -25,7 +26,8 @@ from .resources import (
     runs_on_any,
     single_location,
 )
-from .status import name_key
+from .status import ClusterStatus, name_key
+from .words import Lines
 
 Names = frozenset[str] | None  # None: no filter
 
@@ -281,3 +283,29 @@ def _clone_child_id(rsc: Resource) -> str:
 
 def _in_parentheses(words: list[str]) -> str:
     return f" ({', '.join(words)})" if words else ""
+
+
+# ---- storage sets ----------------------------------------------------------------------------------------------------
+# Which storage sets are not where they belong, and which need somebody: sections that only clusters with such sets ever have.
+
+
+def write_storage_sets(status: ClusterStatus, lines: Lines) -> None:
+    known = status.ws.resource_by_id
+    found = [each for each in states(status.ws) if status.shows_resource(known.get(each.each.resource), each.each.resource)]
+    away = [f"{each.each.name}: {each.sentence}" for each in found if each.whereabouts is Whereabouts.AWAY]
+    troubles = [line for each in found for line in _troubles(each)]
+    for title, items in (("Storage Sets Away From Home", away), ("Storage Sets With Problems", troubles)):
+        if items:
+            lines.section(title)
+            for item in items:
+                lines.item(item)
+            lines.end_section()
+
+
+def _troubles(state: SetState) -> Iterator[str]:
+    if state.worry:
+        yield state.worry
+    if state.node and not state.task:
+        for volume, missing in state.unserved.items():
+            if missing:
+                yield f"{state.each.name}: no client reaches the files of {volume}, because {missing[0]} does not run"

@@ -8,8 +8,7 @@ from quorate.model.harmless import one_line
 from quorate.model.messages import protocol
 
 from ..commands.fencing import newest_first, settled_later
-from . import storage_text
-from .lines import Lines
+from . import resource_text
 from .resource_text import ResourceText
 from .resources import display_id, is_bundle_connection, primitive_line
 from .status import (
@@ -30,7 +29,7 @@ from .status import (
     tickets,
 )
 from .summary import summarize
-from .words import calendar, interval, iso, plural, rc_text, status_text
+from .words import Lines, calendar, interval, iso, plural, rc_text, status_text
 
 BANNER_MARK = "!!"
 EXPLAINED_S = 24 * 3600  # for so long a fencing for a failed resource is shown without being asked for
@@ -48,7 +47,7 @@ def render(status: ClusterStatus) -> str:
         _nodes(status, lines)
     if shown.has("resources"):
         _resources(status, lines).write_list()
-        storage_text.write(status, lines)
+        resource_text.write_storage_sets(status, lines)
     if shown.has("attributes"):
         _attributes(status, lines)
     if shown.has("operations") or shown.has("failcounts"):

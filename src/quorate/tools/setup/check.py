@@ -30,7 +30,7 @@ from quorate.model.store.requests import ETCD_USER as ETCD
 
 from ..failure import Exit, fail
 from ..installation import accounts
-from . import console, corosync, networkd
+from . import corosync, networkd
 from .files import config_path, is_running, read_keys, read_settings
 
 TRIAL_SECONDS = 10.0  # for the arbiters to be tried in, beyond their own patience
@@ -79,7 +79,7 @@ def examine(settings: Settings) -> Iterator[Problem]:
 def examine_machine(settings: Settings) -> Iterator[Problem]:
     """The same without what follows from the file alone."""
     of_node = (_examine_rights, _examine_accounts, _examine_key, _examine_links, _examine_places, _examine_self_fence, _examine_watchdog)
-    for part in (*of_node, examine_arbiters, console.examine):
+    for part in (*of_node, examine_arbiters, examine_console):
         yield from part(settings)
     yield from networkd.examine()
     uname = os.uname().nodename
@@ -337,3 +337,35 @@ def faulty_arbiters(settings: Settings) -> dict[str, Said]:
     except (OSError, subprocess.TimeoutExpired, ValueError) as error:
         untried = with_remedy(say("machine.arbiter-untried", error=type(error).__name__), say("machine.try-arbiters"))
         return {arbiter.name: untried for arbiter in asked}
+
+
+# ---- the console -----------------------------------------------------------------------------------------------------
+# Whether this machine fits the table [console]. A node runs without its console, so nothing here is fatal.
+
+
+def examine_console(settings: Settings) -> Iterator[Problem]:
+    table = settings.console
+    for key, place in (("listen", table.listen), ("metrics_listen", table.metrics)):
+        if place is not None and (problem := _trouble(*place, is_own=is_running(settings))):
+            yield Problem(fatal=False, place=f"{settings.source}: console.{key}", said=problem)
+    for key, path in (("certificate", table.certificate), ("certificate_key", table.certificate_key)):
+        if path and not os.access(path, os.R_OK):
+            problem = with_remedy(say("machine.certificate-unread", path=path), say("machine.correct-certificate"))
+            yield Problem(fatal=False, place=f"{settings.source}: console.{key}", said=problem)
+
+
+def _trouble(address: str, port: int, *, is_own: bool) -> Said:
+    """Why the console cannot listen on an address and a port; "" if it can. `is_own`: who has the port may be this node."""
+    with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_STREAM) as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind((address, port))
+            probe.listen(1)  # two may bind the same port, and only one may listen
+        except OSError as error:
+            if error.errno == errno.EADDRNOTAVAIL:
+                return with_remedy(say("machine.strange-address", address=address), say("machine.write-any-address"))
+            if error.errno == errno.EADDRINUSE:
+                return "" if is_own else with_remedy(say("machine.console-port-in-use", port=port), say("machine.choose-another"))
+            problem = say("machine.port-unusable", address=address, port=port, error=error.strerror or "")
+            return with_remedy(problem, say("machine.choose-another"))
+    return ""

@@ -1,4 +1,4 @@
-"""The files of a node, quorate.toml and the key, read and written whole; and whether the node runs."""
+"""The files of a node, quorate.toml and the key, read and written whole; whether the node runs, and waiting until nodes have left."""
 
 from __future__ import annotations
 
@@ -6,6 +6,8 @@ import fcntl
 import os
 import socket
 import stat
+import time
+from collections.abc import Callable, Collection
 from pathlib import Path
 
 import msgspec
@@ -102,3 +104,22 @@ def running_status(settings: Settings) -> protocol.StatusReply | None:
             return connection.ask(asked, protocol.StatusReply)
     except CommandFailed:
         return None
+
+
+# ---- nodes that leave ------------------------------------------------------------------------------------------------
+# Waiting until nodes have left the cluster, whoever has asked them to.
+
+
+LEAVING_SECONDS = 300.0
+_POLL_SECONDS = 0.1
+
+
+def who_stays(leaving: Collection[str], present: Callable[[], Collection[str]], seconds: float = LEAVING_SECONDS) -> list[str]:
+    """Wait for nodes to leave. Returns as soon as none of them is `present` any more: nobody; or, when the time is over, those that still
+    are."""
+    until = time.clock_gettime(time.CLOCK_BOOTTIME) + seconds
+    while staying := sorted({*leaving} & {*present()}):
+        if time.clock_gettime(time.CLOCK_BOOTTIME) > until:
+            return staying
+        time.sleep(_POLL_SECONDS)
+    return []

@@ -29,9 +29,8 @@ from quorate.model.values import INFINITY, is_true
 from quorate.model.words import in_words
 
 from ..commands.retired import retired
-from .agent_checks import default_timeout, of_agent, taken_twice
+from .agent_checks import default_timeout, lacking_capabilities, of_agent, taken_twice
 from .agents import AgentBook
-from .capabilities import lacking
 from .language.constraints import ROLES
 from .language.kinds import CLONES, Element, Object, id_of, kind_of, objects
 from .language.others import PROPERTY_SET
@@ -270,7 +269,7 @@ def _object(
         yield from _meta(found)
         yield from _misplaced(found)
         yield from _shared_address(found)
-        for text in lacking(found, is_promotable(found.element) and found.element.tag != "bundle", lookup, book):
+        for text in lacking_capabilities(found, is_promotable(found.element) and found.element.tag != "bundle", lookup, book):
             yield Remark(error=False, text=text, is_note=True)
     elif found.kind.section == "constraints":
         yield from _changed_constraint(found, lookup, nodes)

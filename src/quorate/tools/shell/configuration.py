@@ -205,7 +205,7 @@ class Staged:
     # ---- showing ----------------------------------------------------------------------------------------------------
 
     def rendering(self, *, hide: tuple[str, ...] = (), checked: bool = True) -> Rendering:
-        from .language.style import style_for
+        from .language.render import style_for
 
         referenced = {e.get("id-ref") or "" for e in self.configuration.iter(etree.Element) if e.get("id-ref")}
         return Rendering(

@@ -22,7 +22,7 @@ from prompt_toolkit.history import FileHistory, History, InMemoryHistory
 from ..failure import CommandFailed
 from . import levels
 from .language.lexer import LanguageError, split, straighten
-from .level import Command, Level
+from .levels import Command, Level
 from .main import wait_if_wanted
 from .navigator import BUILTIN, Navigator
 from .session import Session

@@ -11,10 +11,9 @@ from collections.abc import Iterable
 
 from ..failure import CommandFailed
 from . import levels
-from .elsewhere import remedy
-from .help import command_help, level_help, overview
+from .help import command_help, level_help, overview, remedy
 from .language.lexer import LanguageError, split, straighten
-from .level import Command, Level
+from .levels import Command, Level
 from .session import Session
 from .structure import did_you_mean
 

@@ -27,7 +27,7 @@ from .language.kinds import (
     objects,
 )
 from .language.lexer import LanguageError
-from .language.words import did_you_mean as did_you_mean
+from .language.lexer import did_you_mean as did_you_mean
 
 _REFERENCES = ("rsc", "with-rsc", "first", "then")
 MERGED = ("node", "property", "rsc_defaults", "op_defaults")  # a further line adds to what is there

@@ -8,10 +8,10 @@ from lxml import etree
 
 from quorate.core.scheduler.working_set import Kind, Resource, Role, WorkingSet
 from quorate.tools.monitor import xml as monitor_xml
-from quorate.tools.monitor.lines import Lines
 from quorate.tools.monitor.options import Shown
 from quorate.tools.monitor.status import ClusterStatus
 from quorate.tools.monitor.text import _attributes, _histories, _nodes, _resources
+from quorate.tools.monitor.words import Lines
 
 
 def _shown(sections: set[str]) -> Shown:

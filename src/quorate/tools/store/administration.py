@@ -9,12 +9,13 @@ from pathlib import Path
 
 import click
 
+from quorate.model.settings import Settings
 from quorate.model.store import requests
 
-from ..failure import Exit
+from ..failure import CommandFailed, Exit
 from ..monitor.words import plural
-from ..setup.files import config_path, read_settings
-from . import backups, forgetting, patroni
+from ..setup.files import config_path, has_left, read_settings
+from . import backups, patroni
 from .client import Connection, failure, sentence
 from .saying import told
 
@@ -140,8 +141,30 @@ def forget(config: str | None) -> int:
     Do this before the first start of a node whose disk or virtual machine comes from an older image: it cannot know what has happened
     since.
     quorate must be stopped on this node."""
-    kept = forgetting.forget(read_settings(config_path(config)))
+    kept = _put_aside(read_settings(config_path(config)))
     click.echo(
         f"The store's files are in {kept} now. Delete them when the other node works" if kept else "This node has no values of a store"
     )
     return 0
+
+
+# ---- forgetting ------------------------------------------------------------------------------------------------------
+# Putting the store's files of a stopped node aside.
+
+
+DIRECTORY = "store"
+
+
+def _put_aside(settings: Settings) -> str:
+    """Where they are now; "": there were none. Raises CommandFailed while quorate runs: its store would write on."""
+    if not has_left(settings):
+        raise CommandFailed(Exit.UNSAFE, "quorate runs on this node. First: quorate stop")
+    place = Path(settings.state_dir) / DIRECTORY
+    aside = place.with_name(f"{DIRECTORY}.forgotten-{int(time.time())}")
+    try:
+        place.rename(aside)
+    except FileNotFoundError:
+        return ""
+    except OSError as error:
+        raise CommandFailed(Exit.CANTCREAT, f"{place}: {error.strerror}") from None
+    return str(aside)

@@ -25,7 +25,7 @@ from quorate.host import confinement, realtime
 from quorate.model.confinement import ROLES, TRIAL_NAME
 from quorate.model.words import in_words
 from quorate.third_party.lock_service import certificate
-from quorate.tools.confinement import denials, problems, processes
+from quorate.tools.confinement import problems, processes
 
 SHARED, ETC, NODE = Path("/mnt"), Path("/etc/quorate"), os.environ["node"]
 PATIENCE_SECONDS = 1800
@@ -142,9 +142,9 @@ def answers(what: str, text: str, url: str, body: str | None = None, token: str 
     until(what, is_right)
 
 
-def denied() -> list[denials.Denial]:
+def denied() -> list[problems.Denial]:
     """As the doctor reads them, from the kernel's log."""
-    return list(denials.parse(subprocess.check_output(["dmesg", "--syslog"], text=True, errors="replace").splitlines()))
+    return list(problems.parse_denials(subprocess.check_output(["dmesg", "--syslog"], text=True, errors="replace").splitlines()))
 
 
 def running() -> list[processes.Process]:
@@ -259,7 +259,7 @@ def other_place() -> None:
     assert str(ELSEWHERE) in tell([])
 
 
-def tell(found: list[denials.Denial]) -> str:
+def tell(found: list[problems.Denial]) -> str:
     said = " | ".join(" | ".join((in_words(each.said), *each.lines)) for each in problems.judged(processes.module(), running(), found))
     say(f"doctor: {said}")
     return said

@@ -21,7 +21,7 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages.protocol import FenceRecord, Loss, StatusReply
 from quorate.model.state.fencings import MANUAL
 
-from .causes import SETTLED
+from .account import SETTLED
 from .configured import Place, configured
 from .entries import CHANGES, Fact, Kind, facts_of
 

@@ -16,9 +16,9 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.values import boolean
 
 from .kinds import Element
+from .lexer import Words
 from .resources import set_id
 from .sets import Context, pair_of, rule, score_value
-from .words import Words
 
 ROLES = ("Started", "Stopped", "Promoted", "Unpromoted", "Master", "Slave")
 ACTIONS = ("start", "stop", "promote", "demote")

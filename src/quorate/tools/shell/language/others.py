@@ -11,9 +11,9 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.secrets import permission_xpath
 
 from .kinds import Element
+from .lexer import Words
 from .resources import bare_id, description, set_id
 from .sets import Context, attribute_set, nvpair, pair, pair_of, rule
-from .words import Words
 
 PROPERTY_SET, RSC_DEFAULTS_SET, OP_DEFAULTS_SET = "cib-bootstrap-options", "rsc-options", "op-options"
 NODE_TYPES = ("normal", "member", "ping", "remote")

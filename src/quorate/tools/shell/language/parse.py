@@ -15,9 +15,8 @@ from quorate.model.patterns import lazy_pattern
 from . import constraints, others, resources
 from .ids import REFERENCES
 from .kinds import BY_KEYWORD, Element, Kind
-from .lexer import LanguageError
+from .lexer import LanguageError, Words
 from .sets import Context
-from .words import Words
 
 _FOREIGN = lazy_pattern("[\udc80-\udcff]")  # bytes that could not be decoded
 Parser = Callable[[Words, Context], Element]

@@ -22,7 +22,34 @@ from .others import SHORTCUTS
 from .parse import kind_for, parse
 from .resources import CONTAINER_ENGINES, MEMBER
 from .sets import Context
-from .style import PLAIN, Style
+
+# ---- style -----------------------------------------------------------------------------------------------------------
+# How a listing is dressed: plain, in colours, keywords in capitals.
+
+
+_CODES = {"keyword": "36", "id": "1", "name": "34", "value": "32", "score": "35", "right": "33"}
+
+
+class Style(msgspec.Struct, frozen=True, kw_only=True):
+    color: bool = False
+    uppercase: bool = False
+
+    def dress(self, part: str, text: str) -> str:
+        """A text in the style of its part. `part`: keyword, id, name, value, score or right."""
+        if self.uppercase and part == "keyword":
+            text = text.upper()
+        return f"\x1b[{_CODES[part]}m{text}\x1b[0m" if self.color and text else text
+
+
+PLAIN = Style()
+
+
+def style_for(display: str) -> Style:
+    return Style(color="color" in display, uppercase="uppercase" in display)
+
+
+# ---- objects ---------------------------------------------------------------------------------------------------------
+
 
 HIDDEN_VALUE = "******"
 
@@ -86,7 +113,7 @@ def _described(element: Element) -> list[str]:
     return [] if text is None else [f"description={quoted(text)}"]
 
 
-# ---- resources ------------------------------------------------------------------------------------------------------
+# ---- resources -------------------------------------------------------------------------------------------------------
 
 
 def _primitive(element: Element, how: Rendering) -> tuple[str, list[str]]:
@@ -162,7 +189,7 @@ def _plain(element: Element, how: Rendering) -> list[str]:
     return [render_sets.pair_text(str(name), str(value), how) for name, value in element.attrib.items()]
 
 
-# ---- nodes and options ----------------------------------------------------------------------------------------------
+# ---- nodes and options -----------------------------------------------------------------------------------------------
 
 
 def _node(element: Element, how: Rendering) -> tuple[str, list[str]]:
@@ -198,7 +225,7 @@ def _topology(element: Element, how: Rendering) -> tuple[str, list[str]]:
     return "", [f"{word(key)} {devices}" for key, devices in rows.items()]
 
 
-# ---- tags, access, alerts -------------------------------------------------------------------------------------------
+# ---- tags, access, alerts --------------------------------------------------------------------------------------------
 
 
 def _tag(element: Element, how: Rendering) -> tuple[str, list[str]]:
@@ -304,7 +331,7 @@ _RENDERERS: dict[str, Callable[[Element, Rendering], tuple[str, list[str]]]] = {
 }
 
 
-# ---- does the text say all? -----------------------------------------------------------------------------------------
+# ---- does the text say all? ------------------------------------------------------------------------------------------
 
 
 def _says_all(found: Object, lines: list[str], nodes: Sequence[str]) -> bool:

@@ -9,9 +9,8 @@ from __future__ import annotations
 from lxml import etree
 
 from .kinds import Element
-from .lexer import LanguageError
+from .lexer import LanguageError, Words, did_you_mean
 from .sets import Context, attribute_set, nvpair, pair, pair_of, resolve
-from .words import Words, did_you_mean
 
 MEMBER = "member"  # tag of a placeholder in a parsed container
 CONTAINER_ENGINES = ("docker", "podman", "rkt")

@@ -16,8 +16,7 @@ from lxml import etree
 from quorate.model.patterns import lazy_pattern
 
 from .kinds import Element
-from .lexer import LanguageError
-from .words import Words
+from .lexer import LanguageError, Words
 
 _PAIR = lazy_pattern(r"([^=@$][^=]*)=(.*)", re.DOTALL)
 _PAIR_WITH_ID = lazy_pattern(r"\$([^:=]+)(?::([^=]+))?=(.*)", re.DOTALL)

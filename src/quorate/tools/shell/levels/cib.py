@@ -7,13 +7,12 @@ from collections.abc import Iterable
 
 from quorate.model.cib import Cib, CibError
 
-from ...backends import shadow_names, shadow_path
+from ...backends import shadow_names, shadow_path, write_private
 from ...failure import CommandFailed, Exit
-from ...private_file import write_private
 from .. import completions
-from ..level import Command, Level
 from ..session import Session
 from ..structure import did_you_mean
+from . import Command, Level
 
 LIVE = ("live", "")
 

@@ -19,17 +19,16 @@ from quorate.model.settings import CONFIG_FILE_DEFAULT, SettingsError
 from quorate.model.words import in_words
 
 from ... import overview
-from ...departure import LEAVING_SECONDS, who_stays
 from ...doctor.gathering import gather
 from ...doctor.text import verdict
 from ...failure import CommandFailed, Exit
 from ...service import UNIT, has_systemd
 from ...setup.check import faulty_arbiters
-from ...setup.files import has_left, is_running, read_settings
+from ...setup.files import LEAVING_SECONDS, has_left, is_running, read_settings, who_stays
 from .. import completions
-from ..level import Command, Level, Run
 from ..session import Session
 from ..structure import did_you_mean
+from . import Command, Level, Run
 
 STARTUP_SECONDS = 120
 STEP_SECONDS = 0.5

@@ -6,14 +6,12 @@ from collections.abc import Iterable
 from functools import partial
 
 from .. import advice, completions
-from ..language.lexer import LanguageError
+from ..language.lexer import LanguageError, Words
 from ..language.parse import keyword_of
 from ..language.resources import monitor
-from ..language.words import Words
-from ..level import Command, Level
 from ..session import Session
 from ..structure import delete, find, group_add, group_remove, rename, require
-from . import configure_changes, configure_commit, configure_load, configure_show
+from . import Command, Level, configure_changes, configure_commit, configure_load, configure_show
 
 
 def say_notes(session: Session, notes: Iterable[str]) -> None:

@@ -10,9 +10,9 @@ from ..agents import spec_of
 from ..language.ids import assign, taken_ids, unique
 from ..language.kinds import RESOURCE_TAGS, Element, Object
 from ..language.lexer import LanguageError
-from ..level import Command
 from ..session import Session
 from ..structure import did_you_mean, erase, erase_nodes, find, require
+from . import Command
 
 _OPERATION_ATTRIBUTES = ("interval", "timeout", "on-fail", "role", "enabled", "start-delay", "record-pending", "description")
 _ONCE = ("start", "stop", "promote", "demote", "migrate_to", "migrate_from")

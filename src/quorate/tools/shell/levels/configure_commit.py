@@ -16,10 +16,10 @@ from .. import completions
 from ..agents import spec_of
 from ..configuration import HIDDEN_DEFAULT
 from ..language.lexer import LanguageError
-from ..level import Command
 from ..remark import Remark
 from ..session import Session
 from ..structure import did_you_mean, find
+from . import Command
 from .configure_changes import refuse_active
 
 SCHEMAS = ("pacemaker-1.0", "pacemaker-1.2", "pacemaker-1.3", "pacemaker-2.0",

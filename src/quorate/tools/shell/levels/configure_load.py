@@ -22,10 +22,10 @@ from ..language.kinds import BY_KEYWORD, CONTAINERS, RESOURCE_TAGS, Element, Kin
 from ..language.lexer import LanguageError, check_length, lines_of, split, straighten
 from ..language.parse import keyword_of, kind_for, parse_xml
 from ..language.resources import bare_id
-from ..level import Command
 from ..putting import existing, insert, merge, named, replace
 from ..session import Session, text_from
 from ..structure import MERGED, detached, did_you_mean, erase, section
+from . import Command
 
 METHODS = ("replace", "update", "push")
 URL_BYTES_MAX = 16 * 1024 * 1024

@@ -8,9 +8,9 @@ from __future__ import annotations
 from ... import group_facts
 from .. import completions
 from ..language.lexer import LanguageError
-from ..level import Command, Level
 from ..session import Session
 from ..structure import did_you_mean
+from . import Command, Level
 
 CONFIGURATION = "/etc/corosync/corosync.conf"
 _VIEWS = {"ring": ("corosync-cfgtool", "-s"), "quorum": ("corosync-quorumtool", "-s"), "nodes": ("corosync-quorumtool", "-l")}

@@ -24,9 +24,9 @@ from ...client import CONFIG_DEFAULT, raw_settings
 from ...failure import CommandFailed, Exit
 from .. import completions
 from ..language.lexer import LanguageError
-from ..level import Command, Level
 from ..session import Session
 from ..structure import did_you_mean
+from . import Command, Level
 
 STATE_DEFAULT = "/var/lib/quorate"
 _INPUT = lazy_pattern(r"^pe-input-(\d+)\.(?:bz2|xml)$")

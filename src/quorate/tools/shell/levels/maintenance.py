@@ -10,8 +10,8 @@ from quorate.model.values import is_true
 from .. import completions
 from ..language.kinds import Element
 from ..language.lexer import LanguageError
-from ..level import Command, Level
 from ..session import Session
+from . import Command, Level
 from .resource import resource
 
 _ACTIONS = {"start": "force-start", "stop": "force-stop", "monitor": "force-check", "status": "force-check",

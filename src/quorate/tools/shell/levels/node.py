@@ -14,9 +14,9 @@ from ...failure import CommandFailed, Exit
 from .. import completions
 from ..language.kinds import Element, objects
 from ..language.lexer import LanguageError
-from ..level import Command, Level
 from ..session import Session
 from ..structure import did_you_mean
+from . import Command, Level
 
 _LIFETIMES = ("reboot", "forever")
 

@@ -9,9 +9,9 @@ import msgspec
 from quorate.model.values import FALSE_WORDS, TRUE_WORDS, is_true
 
 from ..language.lexer import LanguageError
-from ..level import Command, Level
 from ..session import DISPLAYS, Session
 from ..structure import did_you_mean
+from . import Command, Level
 
 
 class _Option(msgspec.Struct, frozen=True, kw_only=True):

@@ -16,9 +16,9 @@ from ...failure import CommandFailed
 from .. import completions
 from ..agents import AgentBook
 from ..language.lexer import LanguageError
-from ..level import Command, Level
 from ..session import Session
 from ..structure import did_you_mean
+from . import Command, Level
 
 CLASSES = ("lsb", "ocf", "service", "stonith", "systemd")
 VALIDATION_SECONDS = 20

@@ -17,9 +17,9 @@ from .. import completions
 from ..language.ids import assign, taken_ids
 from ..language.kinds import CLONES, RESOURCE_TAGS, Element, Object
 from ..language.lexer import LanguageError
-from ..level import Command, Level
 from ..session import Session
 from ..structure import did_you_mean, find
+from . import Command, Level
 
 META = "meta_attributes"
 _LIFETIME = lazy_pattern(r"P\S+", re.IGNORECASE)

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from .. import completions
 from ..language.lexer import LanguageError
-from ..level import Command, Level
 from ..session import Session
 from ..structure import did_you_mean
+from . import Command, Level
 
 _STATUS = {
     "bynode": "n", "inactive": "r", "ops": "o", "timing": "t", "failcounts": "f", "verbose": "V", "brief": "b", "tickets": "c",

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from ..language.lexer import LanguageError
-from ..level import Command, Level
 from ..session import Session
 from ..structure import did_you_mean
+from . import Command, Level
 
 _ACTIONS = {
     "grant": ("--grant",),

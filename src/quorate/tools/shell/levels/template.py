@@ -14,10 +14,9 @@ from quorate.model.patterns import lazy_pattern
 
 from ..completions import words as possible
 from ..language.lexer import LanguageError, quoted
-from ..level import Command, Level
 from ..session import Session
 from ..structure import did_you_mean
-from . import configure_load
+from . import Command, Level, configure_load
 
 _BLANK = lazy_pattern(r"%([a-z][a-z0-9_]*)")
 

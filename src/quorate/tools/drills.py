@@ -1,4 +1,4 @@
-"""This node's file of drills (`model/state/drills`), and how news reach the files of all nodes."""
+"""The record of drills: this node's file (`model/state/drills`), and how news reach the files of all nodes."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from pathlib import Path
 from quorate import atomic_file
 from quorate.model.state.drills import BYTES_MAX, NAME, KeepDrills, Record, parse, render
 
-from ..failure import CommandFailed
-from ..peer_requests import run_errand
+from .failure import CommandFailed
+from .peer_requests import run_errand
 
 _SECONDS = 20.0
 

@@ -1,11 +1,17 @@
-"""The metrics of votes and rings, under Corosync's names whichever engine carries the heartbeats."""
+"""The metrics of votes and rings, under Corosync's names whichever engine carries the heartbeats, and of quorum disks, under SBD's names.
+"""
 
 from __future__ import annotations
 
+from quorate.core.arbitration import disk_timing
+from quorate.model.arbiters import Verdict
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.settings import SerialLink, Settings
 
 from .sheet import Family, Sheet
+
+# ---- votes and rings -------------------------------------------------------------------------------------------------
+
 
 QUORATE = Family(name="ha_cluster_corosync_quorate", text="Whether this node has quorum")
 RINGS = Family(name="ha_cluster_corosync_rings", labels=("ring_id", "node_id", "number", "address"),
@@ -17,7 +23,7 @@ QUORUM_VOTES = Family(name="ha_cluster_corosync_quorum_votes", labels=("type",),
                       text="Votes that are expected, present and needed, including the votes of arbiters")  # fmt: skip
 
 
-def fill(sheet: Sheet, reply: StatusReply, settings: Settings | None) -> None:
+def fill_votes_and_rings(sheet: Sheet, reply: StatusReply, settings: Settings | None) -> None:
     sheet.put(QUORATE, reply.quorate)
     votes = {
         "expected_votes": reply.expected_votes,
@@ -67,3 +73,27 @@ def _addresses(reply: StatusReply, settings: Settings | None) -> dict[str, str]:
         link.name: (link.devices if isinstance(link, SerialLink) else link.addresses).get(settings.node, "")
         for link in settings.my_links
     }
+
+
+# ---- quorum disks ----------------------------------------------------------------------------------------------------
+
+
+DEVICES = Family(name="ha_cluster_sbd_devices", labels=("device", "status"),
+                 text="The device of a quorum disk. unhealthy means that it is missing or does not answer. Always 1")  # fmt: skip
+TIMEOUTS = Family(name="ha_cluster_sbd_timeouts", labels=("device", "type"),
+                  text="Seconds until the watchdog resets the node, and until a node that was ordered to end counts as off")  # fmt: skip
+
+
+def fill_disks(sheet: Sheet, settings: Settings, reply: StatusReply | None, missing: frozenset[str]) -> None:
+    told = reply.arbiters if reply is not None else ()
+    silent = {arbiter.name for arbiter in told if arbiter.last == Verdict.SILENT.value}
+    for arbiter in settings.arbiters:
+        if arbiter.kind != "disk":
+            continue
+        device = arbiter.options["device"]
+        is_healthy = device not in missing and arbiter.name not in silent
+        sheet.put(DEVICES, 1, device=device, status="healthy" if is_healthy else "unhealthy")
+        times = disk_timing.times_of(settings, arbiter)
+        if times.watchdog_ms:
+            sheet.put(TIMEOUTS, times.watchdog_ms / 1000, device=device, type="watchdog")
+            sheet.put(TIMEOUTS, disk_timing.death_ms(times) / 1000, device=device, type="msgwait")

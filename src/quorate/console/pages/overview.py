@@ -1,0 +1,363 @@
+"""The first page: how the cluster stands in one sentence, what a person has to decide, then all that it consists of."""
+
+from __future__ import annotations
+
+import unicodedata
+from collections.abc import Iterable, Sequence
+
+from ..reading.resources import is_service
+from ..values import Answer, Arbiter, Incident, Link, Maintenance, Node, Question, Resource, Status, Text
+from ..web.elements import Child, Element, element
+from . import paths
+from .document import View, button, document, row, section
+from .marks import OF_ARBITER, OF_NODE, Mark, of_resource, picture, shape, urgency
+from .standing import node_since, notes, of_arbiter, of_node
+from .standing import of_resource as standing
+
+ASKS = ("takeover now", "--confirm")  # in commands for which a question has a button
+
+
+def overview(view: View) -> Element:
+    words, status = view.words, view.status
+    verdict = element(
+        "section",
+        picture(status.verdict.level),
+        element("h1", words.text(status.verdict)),
+        element("p", element("code", status.verdict.command), class_="note") if _is_last(status.verdict, status.notes) else None,
+        [_note(view, note) for note in status.notes if not _asks(view, note)],
+        going_on(view),
+        class_=f"verdict {status.verdict.level}",
+        role="status",
+    )
+    return document(
+        view,
+        status.cluster,
+        verdict,
+        questions(view, status.questions),
+        [_note(view, note) for note in status.notes if _asks(view, note)],
+        element("div", services(view), element("div", nodes(view), arbiters(view), class_="column"), class_="columns"),
+        earlier(view),
+        fence_devices(view),
+        _whole(view),
+        level=status.verdict.level,
+    )
+
+
+def _asks(view: View, note: Text) -> bool:
+    """The same as a question, with commands: it stands below the buttons."""
+    return any(f"{command} {question.node}" in note.text for question in view.status.questions for command in ASKS)
+
+
+def _is_last(text: Text, notes: Sequence[Text]) -> bool:
+    """Whether its command stands with it: not where a later note has the same one, and says before it when it helps."""
+    later = notes[notes.index(text) + 1 :] if text in notes else notes
+    return bool(text.command) and not any(text.command == note.command or f"`{text.command}`" in note.text for note in later)
+
+
+def _note(view: View, note: Text) -> Element:
+    return element(
+        "p",
+        view.words.text(note),
+        [" ", element("code", note.command)] if _is_last(note, view.status.notes) else None,
+        class_=f"note {note.level}",
+    )
+
+
+def _whole(view: View) -> Element | None:
+    """What can be done to the cluster as a whole."""
+    if not view.may_act:
+        return None
+    on = not view.status.is_maintenance
+    text = view.words("pages.act-maintenance-all" if on else "pages.act-maintenance-all-off")
+    proof = button(view.words("pages.proof"), paths.proof())
+    return element("p", proof, button(text, paths.act(Maintenance(on=on))), class_="choices end")
+
+
+# ---- questions -------------------------------------------------------------------------------------------------------
+# What only a person can decide. Each answer leads to the page that shows what would follow from it.
+
+
+def questions(view: View, found: Iterable[Question]) -> list[Element]:
+    return [_question(view, question) for question in found]
+
+
+def _question(view: View, question: Question) -> Element:
+    words = view.words
+    may_answer = view.may_act or bool(view.who.incident)
+    choices: Child = [
+        button(
+            words.text(choice.text),
+            paths.act(Answer(question=question.id, word=choice.word)),
+            "main" if not number else "",
+        )
+        for number, choice in enumerate(question.choices)
+    ]
+    name = f"question-{question.id}"
+    return element(
+        "section",
+        element("h2", words.text(question.text), id=name),
+        _until(view, question.until) if question.until is not None else None,
+        element("p", choices, class_="choices")
+        if may_answer
+        else element("p", words("pages.may-not-answer"), class_="soft"),
+        aria_labelledby=name,
+        class_="question",
+    )
+
+
+def _until(view: View, until: int) -> Element:
+    words = view.words
+    left = words.span(max(until - words.now, 0))
+    return element("p", words("pages.time-left", left=left, until=words.moment(until)), class_="soft")
+
+
+# ---- services --------------------------------------------------------------------------------------------------------
+# What the cluster runs. What needs a person stands first; of many that are well only some are shown before somebody asks for all.
+
+
+SERVICES_SHOWN_MAX = 12
+
+
+def services(view: View) -> Element:
+    found = sorted((each for each in view.status.resources if is_service(each)), key=urgency)
+    content = _service_list(view, found) if found else element("p", view.words("pages.no-services"), class_="soft")
+    return section(view.words("pages.services"), content, name="services")
+
+
+def fence_devices(view: View) -> Element | None:
+    found = sorted((each for each in view.status.resources if not is_service(each)), key=urgency)
+    return (
+        section(view.words("pages.fence-devices"), _service_list(view, found), name="fence-devices", class_="quiet")
+        if found
+        else None
+    )
+
+
+def _service_list(view: View, found: Sequence[Resource]) -> Child:
+    """The list of services, whose end is folded away if it is long. Those that are not well are all shown."""
+    first = max(SERVICES_SHOWN_MAX, sum(of_resource(each) != "ok" for each in found))
+    if len(found) <= first + 1:
+        return element("ul", [service(view, each) for each in found], class_="rows")
+    return [
+        element("ul", [service(view, each) for each in found[:first]], class_="rows"),
+        element(
+            "details",
+            element("summary", view.words("pages.more-services", count=len(found) - first)),
+            element("ul", [service(view, each) for each in found[first:]], class_="rows"),
+        ),
+    ]
+
+
+def service(view: View, resource: Resource) -> Element:
+    """A group names what is inside it; a part that is not well says so itself."""
+    inside = (
+        "" if resource.kind == "clone" else view.words("pages.row", names=tuple(each.id for each in resource.children))
+    )
+    return row(
+        of_resource(resource),
+        resource.id,
+        standing(view.words, resource),
+        *notes(view.words, resource),
+        inside,
+        href=paths.resource(resource.id),
+    )
+
+
+# ---- nodes -----------------------------------------------------------------------------------------------------------
+# The nodes: a picture with their links where there is room for it, else a list. And the arbiters.
+
+
+NODES_SHOWN_MAX = 8
+
+
+def nodes(view: View) -> Element:
+    words, status = view.words, view.status
+    drawn = is_drawn(status)
+    found = sorted(status.nodes, key=lambda node: OF_NODE[node.state] != "error")
+    first = max(NODES_SHOWN_MAX, sum(node.state != "online" for node in found))
+    rest = found[first:] if len(found) > first + 1 else []
+    return section(
+        words("pages.nodes"),
+        _drawing(view) if drawn else None,
+        element(
+            "div",
+            element("ul", [_node(view, each) for each in found[: len(found) - len(rest)]], class_="rows"),
+            element(
+                "details",
+                element("summary", words("pages.more-nodes", count=len(rest))),
+                element("ul", [_node(view, each) for each in rest], class_="rows"),
+            ) if rest else None,
+            class_="narrow" if drawn else None,
+        ),
+        name="nodes",
+    )  # fmt: skip
+
+
+def mark_of(node: Node) -> Mark:
+    return "notice" if node.state == "online" and (node.is_standby or node.is_maintenance) else OF_NODE[node.state]
+
+
+def _node(view: View, node: Node) -> Element:
+    words = view.words
+    down = (
+        tuple(link.name for link in view.status.links if link.peer == node.name and not link.is_up)
+        if node.state == "online"
+        else ()
+    )
+    return row(
+        mark_of(node),
+        node.name,
+        node_since(words, node),
+        words("pages.links-down", names=down) if down else None,
+        href=paths.node(node.name),
+    )
+
+
+def _said_of(view: View, arbiter: Arbiter) -> Child:
+    return view.words.text(Text(text=arbiter.text, said=arbiter.said)) if arbiter.text else None
+
+
+def arbiters(view: View) -> Element | None:
+    found = view.status.arbiters
+    if not found:
+        return None
+    rows = [row(OF_ARBITER[each.state], each.name, of_arbiter(view.words, each), _said_of(view, each)) for each in found]
+    return section(view.words("pages.arbiters"), element("ul", rows, class_="rows"), name="arbiters")
+
+
+# ---- the drawing of the nodes ----------------------------------------------------------------------------------------
+# The nodes and the links from the one that answers: it stands on the left, the others on the right, a line for each link.
+
+
+PEERS_MAX = 6  # more would be a wall of boxes
+_WIDTH, _BOX, _HEIGHT, _ROW = 440, 150, 60, 84
+_LINES = 16  # between two links to the same node
+_LETTERS = 12
+
+
+def is_drawn(status: Status) -> bool:
+    return any(node.is_here for node in status.nodes) and 1 < len(status.nodes) <= PEERS_MAX + 1
+
+
+def _drawing(view: View) -> Element:
+    here = next(node for node in view.status.nodes if node.is_here)
+    peers = [node for node in view.status.nodes if not node.is_here]
+    height = len(peers) * _ROW
+    links = [
+        _links(peer, [link for link in view.status.links if link.peer == peer.name], height / 2, _middle(number))
+        for number, peer in enumerate(peers)
+    ]
+    return element(
+        "svg",
+        links,
+        _box(view, here, 1, height / 2),
+        [_box(view, peer, _WIDTH - _BOX - 1, _middle(number)) for number, peer in enumerate(peers)],
+        class_="picture wide",
+        viewBox=f"0 0 {_WIDTH} {height}",
+        width=_WIDTH,
+        height=height,
+        role="group",
+        aria_label=view.words("pages.picture"),
+    )
+
+
+def _middle(number: int) -> float:
+    return (number + 0.5) * _ROW
+
+
+def _box(view: View, node: Node, x: float, middle: float) -> Element:
+
+    top = middle - _HEIGHT / 2
+    state = of_node(view.words, node)
+    return element(
+        "a",
+        element("title", f"{node.name}: {state}"),
+        element("rect", x=x, y=top, width=_BOX, height=_HEIGHT, rx=10, class_="box"),
+        element("g", shape(mark_of(node)), transform=f"translate({x + 12} {top + 10}) scale(0.9)"),
+        element("text", cut(node.name, _LETTERS), x=x + 38, y=top + 25, class_="name"),
+        element("text", cut(state, _LETTERS + 4), x=x + 38, y=top + 45, class_="soft"),
+        href=paths.node(node.name),
+    )
+
+
+def _links(peer: Node, links: Sequence[Link], start: float, end: float) -> list[Element]:
+    """Curves that leave and arrive level, side by side."""
+    left, right = 1 + _BOX, _WIDTH - _BOX - 1
+    middle = (left + right) / 2
+    drawn = []
+    for number, link in enumerate(links):
+        aside = (number - (len(links) - 1) / 2) * _LINES
+        state = "up" if link.is_up else "off" if peer.state == "off" else "down"
+        path = f"M{left} {start + aside}C{middle} {start + aside} {middle} {end + aside} {right} {end + aside}"
+        name = cut(link.name, 10) + (" \u2715" if state == "down" else "")
+        drawn.append(
+            element(
+                "g",
+                element("title", f"{link.name}: {link.address}"),
+                element("path", d=path, class_="line"),
+                element("text", name, x=right - 3, y=end + aside + 4, text_anchor="end"),
+                class_=f"link {state}",
+            )
+        )
+    return drawn
+
+
+def cut(text: str, letters: int) -> str:
+    """As much of a text as there is room for. A Chinese sign takes the room of two letters."""
+    room = letters
+    for number, letter in enumerate(text):
+        room -= 2 if unicodedata.east_asian_width(letter) in "WF" else 1
+        if room < 0:
+            return text[: max(number - 1, 1)] + "\u2026"
+    return text
+
+
+# ---- incidents -------------------------------------------------------------------------------------------------------
+# What went wrong. As long as it is not over it stands in the verdict; afterwards it is history, at the end of the page.
+
+
+EARLIER_MAX = 5
+
+
+def going_on(view: View) -> list[Element]:
+    words = view.words
+    return [
+        element(
+            "a",
+            words("pages.going-on", what=words.plain(each.text), at=words.moment(each.began_at)),
+            href=paths.incident(each.id),
+            class_="follow",
+        )
+        for each in view.status.incidents
+        if each.ended_at is None
+    ]
+
+
+def earlier(view: View) -> Element | None:
+    found = [each for each in view.status.incidents if each.ended_at is not None]
+    if not found:
+        return None
+    rest = found[EARLIER_MAX:]
+    return section(
+        view.words("pages.earlier"),
+        _incident_list(view, found[:EARLIER_MAX]),
+        element("details", element("summary", view.words("pages.more", count=len(rest))), _incident_list(view, rest))
+        if rest
+        else None,
+        name="earlier",
+        class_="quiet",
+    )
+
+
+def _incident_list(view: View, found: list[Incident]) -> Element:
+    return element("ul", [_incident(view, each) for each in found], class_="rows")
+
+
+def _incident(view: View, incident: Incident) -> Element:
+    words = view.words
+    when = words(
+        "pages.lasted",
+        at=words.moment(incident.began_at),
+        span=words.span((incident.ended_at or words.now) - incident.began_at),
+    )
+    return row("off", words.text(incident.text), when, href=paths.incident(incident.id))

@@ -1,0 +1,355 @@
+"""The ports of this node that its firewall closes, each with the command that opens it.
+
+They are judged by the rules that the kernel has, whoever has written them. Only root can read the rules.
+"""
+
+from __future__ import annotations
+
+import ipaddress
+import json
+import os
+import shlex
+import shutil
+import subprocess
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import cache
+from typing import Any, Literal
+
+import msgspec
+
+from quorate.core.doctor import Card, Problem
+from quorate.model.sentences import Said, say, with_remedy
+from quorate.model.settings import SerialLink, Settings
+
+# ---- chains of rules -------------------------------------------------------------------------------------------------
+# What becomes of a packet in chains of rules. The readers of nftables and iptables say for each rule whether it matches.
+# A rule that cannot be judged may match or not, and both ways are followed. So a port counts as closed only if every way ends in a drop.
+
+
+Match = bool | None  # None: it cannot be said
+Verdict = Literal["accept", "drop", "return", "jump", "goto", "next"]
+_DEPTH_MAX = 16  # of jumps, as in the kernel
+
+
+class Packet(msgspec.Struct, frozen=True, kw_only=True):
+    """The first of a connection, from another machine. "": not known."""
+
+    version: int
+    protocol: str
+    port: int
+    source: str = ""
+    destination: str = ""
+    interface: str = ""
+
+
+class Rule(msgspec.Struct, frozen=True):
+    """A rule of a firewall, as it applies to one packet. `chain`: to which it jumps or goes."""
+
+    matches: Match
+    verdict: Verdict
+    chain: str = ""
+
+
+def every(matches: Iterable[Match]) -> Match:
+    found = set(matches)
+    return False if False in found else None if None in found else True
+
+
+def some(matches: Iterable[Match]) -> Match:
+    found = set(matches)
+    return True if True in found else None if None in found else False
+
+
+def unless(is_negated: bool, match: Match) -> Match:
+    return match if match is None else match != is_negated
+
+
+def is_within(address: str, network: str) -> Match:
+    try:
+        wanted = ipaddress.ip_network(network, strict=False)
+        return ipaddress.ip_address(address) in wanted if address else False if wanted.is_loopback else None
+    except ValueError:
+        return None
+
+
+def comes_by(packet: Packet, name: str, wildcard: str) -> Match:
+    if not packet.interface:
+        return False if name == "lo" else None
+    return packet.interface.startswith(name[:-1]) if name.endswith(wildcard) else packet.interface == name
+
+
+def drops(chains: Mapping[str, Sequence[Rule]], first: str, policy: str) -> bool:
+    """Whether the rules drop the packet for certain. `policy`: of the chain `first`."""
+    ends = _ends(chains, first, 0, {})
+    return "accept" not in ends and ("return" not in ends or policy.lower() == "drop")
+
+
+def _ends(chains: Mapping[str, Sequence[Rule]], name: str, depth: int, known: dict[str, set[str]]) -> set[str]:
+    if name in known:
+        return known[name]
+    if depth > _DEPTH_MAX:
+        return {"accept"}
+    ends: set[str] = set()
+    for rule in chains.get(name, ()):
+        if rule.matches is False or rule.verdict == "next":
+            continue
+        reached = _ends(chains, rule.chain, depth + 1, known) if rule.verdict in ("jump", "goto") else {rule.verdict}
+        comes_back = rule.verdict == "jump" and "return" in reached
+        ends |= reached - {"return"} if comes_back else reached
+        if rule.matches and not comes_back:
+            break
+    else:
+        ends.add("return")
+    known[name] = ends
+    return ends
+
+
+# ---- nftables --------------------------------------------------------------------------------------------------------
+# The rules of nftables, from `nft --json list ruleset`. firewalld writes such rules. Source: libnftables-json(5).
+
+
+Json = Any
+_FAMILIES = {4: ("inet", "ip"), 6: ("inet", "ip6")}
+_NUMBERS = {"tcp": 6, "udp": 17}
+_OTHER_PROTOCOLS = ("tcp", "udp", "icmp", "icmpv6", "igmp", "sctp", "dccp", "esp", "ah", "udplite")
+_WITHOUT_EFFECT = ("counter", "log", "mangle", "continue")
+
+
+def closing_nftables(ruleset: Sequence[Mapping[str, Json]], packet: Packet) -> tuple[str, str, str] | None:
+    """Family, table and name of a chain that drops the packet."""
+    for chain in (each["chain"] for each in ruleset if "chain" in each):
+        if chain.get("hook") != "input" or chain["family"] not in _FAMILIES[packet.version]:
+            continue
+        place = chain["family"], chain["table"]
+        if any("dormant" in each.get("flags", ()) for each in _all(ruleset, "table") if (each["family"], each["name"]) == place):
+            continue
+        sets = {f"@{each['name']}": each.get("elem", []) for each in _all(ruleset, "set") if (each["family"], each["table"]) == place}
+        chains: dict[str, list[Rule]] = {}
+        for rule in (each for each in _all(ruleset, "rule") if (each["family"], each["table"]) == place):
+            chains.setdefault(rule["chain"], []).extend(_rules(rule["expr"], packet, sets))
+        if drops(chains, chain["name"], chain.get("policy", "accept")):
+            return *place, chain["name"]
+    return None
+
+
+def _all(ruleset: Sequence[Mapping[str, Json]], kind: str) -> Iterator[Json]:
+    return (each[kind] for each in ruleset if kind in each)
+
+
+def _rules(statements: Sequence[Mapping[str, Json]], packet: Packet, sets: Mapping[str, Json]) -> Iterator[Rule]:
+    """The rules that the statements of one nftables rule come to. A map of verdicts is a rule for each entry."""
+    matches: list[Match] = []
+    for statement in statements:
+        ((kind, value),) = statement.items()
+        if kind == "match":
+            matches.append(_nftables_match(value["left"], value["right"], value["op"], packet, sets))
+        elif kind == "vmap" and isinstance(value["data"], dict):
+            for key, verdict in value["data"]["set"]:
+                yield _rule(every([*matches, _nftables_match(value["key"], key, "==", packet, sets)]), verdict)
+        elif kind == "limit":
+            matches.append(None)
+        elif kind not in _WITHOUT_EFFECT:
+            yield _rule(every(matches), statement)
+            matches.append(None)  # what is not known here may also be a condition
+
+
+def _rule(matches: Match, statement: Mapping[str, Json]) -> Rule:
+    ((kind, value),) = statement.items()
+    if kind in ("jump", "goto"):
+        return Rule(matches, "jump" if kind == "jump" else "goto", value["target"])
+    if kind in ("drop", "reject", "return"):
+        return Rule(matches, "return" if kind == "return" else "drop")
+    return Rule(matches if kind in ("accept", "continue") else matches and None, "next" if kind == "continue" else "accept")
+
+
+def _nftables_match(left: Json, right: Json, operator: str, packet: Packet, sets: Mapping[str, Json]) -> Match:
+    if not isinstance(left, dict):
+        return None
+    payload = left.get("payload", {})
+    header = payload.get("protocol")
+    if header in ("ip", "ip6") and header != _FAMILIES[packet.version][1] or header in _OTHER_PROTOCOLS and header != packet.protocol:
+        return False  # whatever the operator is
+    if operator not in ("==", "!=", "in"):
+        return None
+    field = payload.get("field") or next((f"{kind} {left[kind].get('key')}" for kind in ("meta", "ct") if kind in left), "")
+    if isinstance(right, str) and right.startswith("@"):
+        right = sets.get(right, [None])
+    values = right.get("set", [right]) if isinstance(right, dict) else right if isinstance(right, list) else [right]
+    return unless(operator == "!=", some(_is(field, value, packet) for value in values))
+
+
+def _is(field: str, value: Json, packet: Packet) -> Match:
+    if field == "dport" and isinstance(value, dict) and "range" in value:
+        return bool(value["range"][0] <= packet.port <= value["range"][1])
+    if isinstance(value, dict) and "prefix" in value:
+        value = f"{value['prefix']['addr']}/{value['prefix']['len']}"
+    if not isinstance(value, (str, int)):
+        return None
+    match field:
+        case "dport":
+            return value == packet.port if isinstance(value, int) else None
+        case "protocol" | "nexthdr" | "meta l4proto":
+            return value in (packet.protocol, _NUMBERS[packet.protocol])
+        case "meta nfproto":
+            return value == f"ipv{packet.version}"
+        case "saddr" | "daddr":
+            return is_within(packet.source if field == "saddr" else packet.destination, str(value))
+        case "meta iifname" | "meta iif":
+            return comes_by(packet, str(value), "*")
+        case "ct state":
+            return value == "new"
+        case "ct status":
+            return False if value in ("dnat", "snat") else None
+    return None
+
+
+# ---- iptables --------------------------------------------------------------------------------------------------------
+# The rules of iptables, from `iptables-save -t filter`. ufw writes such rules. Sources: iptables(8), iptables-extensions(8).
+
+
+_VERDICTS: Mapping[str, Verdict] = {
+    "ACCEPT": "accept", "DROP": "drop", "REJECT": "drop", "RETURN": "return", "LOG": "next", "NFLOG": "next", "": "next",
+}  # fmt: skip
+_PLAIN = ("tcp", "udp", "multiport", "conntrack", "state", "comment", "addrtype")  # extensions that their options say all about
+
+
+def is_closed_by_iptables(saved: str, packet: Packet) -> bool:
+    """Whether the saved rules drop a packet for certain. Raises ValueError for what iptables has not written."""
+    lines = saved.splitlines()
+    policies = {words[0][1:]: words[1] for words in (line.split() for line in lines if line.startswith(":"))}
+    chains: dict[str, list[Rule]] = {name: [] for name in policies}
+    for _, chain, *words in (shlex.split(line) for line in lines if line.startswith("-A ")):
+        at = next((at for at, word in enumerate(words) if word in ("-j", "-g")), len(words))
+        matches, target = every(_matches(words[:at], packet)), "".join(words[at + 1 : at + 2])
+        if target in policies:
+            chains[chain].append(Rule(matches, "jump" if words[at] == "-j" else "goto", target))
+        else:
+            chains[chain].append(Rule(matches, _VERDICTS[target]) if target in _VERDICTS else Rule(matches and None, "accept"))
+    return drops(chains, "INPUT", policies.get("INPUT", "ACCEPT"))
+
+
+def _matches(words: Sequence[str], packet: Packet) -> Iterator[Match]:
+    for at, word in enumerate(words):
+        if word.startswith("-") and (at == 0 or words[at - 1] != "--comment"):
+            yield unless(at > 0 and words[at - 1] == "!", _iptables_match(word, "".join(words[at + 1 : at + 2]), packet))
+
+
+def _iptables_match(option: str, value: str, packet: Packet) -> Match:
+    match option:
+        case "-p":
+            return value in (packet.protocol, "all")
+        case "-s" | "-d":
+            return is_within(packet.source if option == "-s" else packet.destination, value)
+        case "-i":
+            return comes_by(packet, value, "+")
+        case "--dport" | "--dports":
+            return some(int(each.split(":")[0]) <= packet.port <= int(each.split(":")[-1]) for each in value.split(","))
+        case "--ctstate" | "--state":
+            return "NEW" in value.split(",")
+        case "--dst-type":
+            return "LOCAL" in value.split(",")
+        case "--comment":
+            return True
+        case "-m":
+            return value in _PLAIN or None
+    return None
+
+
+# ---- closed ports ----------------------------------------------------------------------------------------------------
+
+
+CODE = "port-closed"
+SERVICES = {(5405, "udp"): "quorate", (7480, "tcp"): "quorate-console"}  # as in packages/firewall
+_FILES = {"firewalld": "/usr/lib/firewalld/services/quorate.xml", "ufw": "/etc/ufw/applications.d/quorate"}  # pip does not install them
+_PROGRAMS = "/usr/sbin:/sbin:/usr/bin:/bin"
+_SECONDS = 5
+
+Ask = Callable[..., str]
+
+
+def output(program: str, *words: str) -> str:
+    """The output of a program; "" where it is not installed, or fails."""
+    try:
+        argv = [shutil.which(program, path=_PROGRAMS) or program, *words]
+        return subprocess.run(argv, capture_output=True, text=True, errors="replace", timeout=_SECONDS, check=True).stdout
+    except (OSError, subprocess.SubprocessError):
+        return ""
+
+
+def problems(settings: Settings, cards: Mapping[str, Card], ask: Ask = output) -> Iterator[Problem]:
+    """The problems of ports that the firewall closes, one for each port. `ask` runs a program."""
+    ask, told = cache(ask), set()
+    for purpose, packet in _expected(settings, cards):
+        if (packet.protocol, packet.port) in told:
+            continue
+        try:
+            found = _opening(packet, ask)
+        except (ValueError, LookupError, TypeError, AttributeError):
+            continue  # rules in a form that is not known here: nothing is concluded from them
+        if found is not None:
+            told.add((packet.protocol, packet.port))
+            what = say("confinement.port-closed", protocol=packet.protocol.upper(), port=str(packet.port), purpose=purpose)
+            yield Problem(code=CODE, place=say("confinement.firewall"), said=with_remedy(what, found[0]), lines=found[1], fatal=False)
+
+
+def _expected(settings: Settings, cards: Mapping[str, Card]) -> Iterator[tuple[Said, Packet]]:
+    """What other machines send to this one."""
+
+    def packet(protocol: str, own: str, port: int, source: str = "") -> Packet:
+        address = ipaddress.ip_address(own)
+        card = cards.get(str(address))
+        return Packet(
+            version=address.version, protocol=protocol, port=port, source=source, destination="" if address.is_unspecified else own,
+            interface=card.interface if card else "",
+        )  # fmt: skip
+
+    def is_reachable(own: str) -> bool:
+        try:
+            return not ipaddress.ip_address(own).is_loopback
+        except ValueError:
+            return False  # a name
+
+    for link in settings.my_links:
+        if not isinstance(link, SerialLink) and is_reachable(own := link.addresses[settings.node]):
+            others = (address for node, address in link.addresses.items() if node != settings.node)
+            yield from ((say("confinement.for-link", name=link.name), packet("udp", own, link.port, other)) for other in others)
+    served = (
+        (say("confinement.for-console"), settings.console.listen), (say("confinement.for-metrics"), settings.console.metrics),
+        (say("confinement.for-answers"), settings.alerts.listen),
+    )  # fmt: skip
+    yield from ((purpose, packet("tcp", *place)) for purpose, place in served if place and is_reachable(place[0]))
+
+
+def _opening(packet: Packet, ask: Ask) -> tuple[Said, tuple[str, ...]] | None:
+    """The remedy and its commands; None: it is not closed."""
+    program = "iptables" if packet.version == 4 else "ip6tables"
+    saved = ask(f"{program}-save", "-t", "filter")
+    by_iptables = is_closed_by_iptables(saved, packet)
+    chain = closing_nftables(json.loads(ask("nft", "--json", "list", "ruleset") or "{}").get("nftables", ()), packet)
+    port, service = f"{packet.port}/{packet.protocol}", SERVICES.get((packet.port, packet.protocol))
+    if by_iptables and ":ufw" in saved:
+        return say("confinement.open-port"), (f"ufw allow {service if service and os.path.exists(_FILES['ufw']) else port}",)
+    if (chain is not None and chain[1] == "firewalld") or (by_iptables and ":INPUT_ZONES" in saved):
+        what = f"--add-service={service}" if service and os.path.exists(_FILES["firewalld"]) else f"--add-port={port}"
+        words = f"{_zone(packet, ask)}{what}"  # no --reload: it would take away the rules that are not permanent
+        return say("confinement.open-port"), (f"firewall-cmd {words}", f"firewall-cmd --permanent {words}")
+    if by_iptables:
+        return say("confinement.open-and-keep-port"), (f"{program} -I INPUT -p {packet.protocol} --dport {packet.port} -j ACCEPT",)
+    if chain is not None:
+        rule = f"{shlex.join(chain)} {packet.protocol} dport {packet.port} accept"
+        return say("confinement.open-and-keep-port"), (f"nft insert rule {rule}",)
+    return None
+
+
+def _zone(packet: Packet, ask: Ask) -> str:
+    """The option for the zone of firewalld that has this packet; "": its default zone."""
+    zone, by_source, by_interface = "", "", ""
+    for line in ask("firewall-cmd", "--get-active-zones").splitlines():
+        kind, *names = line.split() or [""]
+        if not line.startswith(" "):
+            zone = kind
+        elif kind == "interfaces:" and packet.interface in names:
+            by_interface = zone
+        elif kind == "sources:" and packet.source and any(is_within(packet.source, name) for name in names):
+            by_source = zone
+    return f"--zone={shlex.quote(found)} " if (found := by_source or by_interface) else ""
