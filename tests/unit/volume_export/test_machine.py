@@ -47,7 +47,7 @@ def test_while_both_hold_the_former_owner_logs_in_at_the_next_one() -> None:
     former.now += 300_000_000
     former.look()
     assert former.steps == ["TakeBack", "Put wait", "Find", "Find", "LogIn"] and former.reports == []
-    assert following.ask("promote") == 0 and following.steps[2:] == ["Put real", "Prefer"]
+    assert following.ask("promote") == 0 and following.steps[2:] == ["Put real", "Prefer", "LogOut"]
     assert former.notify("post", "promote", "n2") == 0 and former.steps[5:] == ["Put remote", "Prefer"]
 
 
@@ -55,7 +55,7 @@ def test_a_front_that_never_had_its_volume_is_not_lent() -> None:
     """The borrower would keep a disk of 1 MiB."""
     front = Driven(msgspec.structs.replace(REMOTE, is_sized=False))
     assert front.notify("pre", "demote", "n2", successor="n1") == 0 and front.steps == ["Put wait"]
-    assert front.ask("promote") == 0 and front.steps[1:] == ["Put real", "Prefer", "Lend"]
+    assert front.ask("promote") == 0 and front.steps[1:] == ["Put real", "Prefer", "Lend", "LogOut"]
 
 
 def test_a_successor_that_does_not_get_the_set_takes_its_lending_back() -> None:
@@ -70,7 +70,7 @@ def test_the_remote_side_holds_first_and_takes_over_without_closing_a_session() 
     assert front.notify("pre", "demote", "n2") == 0
     assert front.front.state is State.HELD
     assert front.ask("promote") == 0
-    assert front.steps == ["Put wait", "Put real", "Prefer", "Lend"]
+    assert front.steps == ["Put wait", "Put real", "Prefer", "Lend", "LogOut"]
 
 
 def test_the_owner_dies_and_what_waits_is_sent_to_the_volume_here() -> None:
@@ -79,23 +79,7 @@ def test_the_owner_dies_and_what_waits_is_sent_to_the_volume_here() -> None:
     front.look(flows=False)
     assert front.front.state is State.HELD
     assert front.ask("promote") == 0
-    assert front.steps == ["Find", "Put real", "Prefer", "Lend"]
-
-
-def test_the_old_session_ends_when_the_other_sets_of_a_takeover_had_their_time() -> None:
-    front = Driven(REMOTE)
-    assert front.ask("promote") == 0
-    front.wait(9)
-    assert "LogOut" not in front.steps
-    front.wait(2)
-    assert front.steps[-1] == "LogOut" and not front.front.facts.session
-
-
-def test_a_set_that_leaves_at_once_does_not_wait_for_the_old_session() -> None:
-    front = Driven(REMOTE)
-    assert front.ask("promote") == 0
-    assert front.ask("stop") == 0
-    assert front.steps[-2:] == ["LogOut", "Remove"]
+    assert front.steps == ["Find", "Put real", "Prefer", "Lend", "LogOut"]
 
 
 def test_a_hold_of_the_remote_side_that_comes_to_nothing_goes_back() -> None:

@@ -36,8 +36,7 @@ DOUBT_NS = 6 * SECOND  # after that: until the kernel has sent on all that had c
 RETRY_NS, RETRY_NS_MAX = SECOND, 10 * SECOND
 SOON_NS = SECOND // 4  # while the next owner begins to lend
 RETURN_NS = 4 * SECOND  # a move that goes on has taken back the lending by then
-LOG_OUT_NS = 10 * SECOND  # after a promotion: the other sets of a takeover are served by then
-RETURN, LIMIT, AGAIN, LOG_OUT = "return", "limit", "again", "log-out"
+RETURN, LIMIT, AGAIN = "return", "limit", "again"
 _ATTACHING = (Find, LogIn)
 _ENDING = ("stop", "demote")  # a stop that fails is a reason for fencing
 
@@ -60,7 +59,6 @@ class Front:
         self._former: Goal | None = None  # what a hold may go back to
         self._waiting: Waiting | None = None
         self._rests_until = 0
-        self._logs_out_at: int | None = None
         self._pause_ns = RETRY_NS
         self._is_spent = False  # the session's device has failed; a new one is needed
         self._out: list[Effect] = []
@@ -138,7 +136,7 @@ class Front:
         if goal.want is not Want.HOLD:
             self._former = None
         if goal != self.goal:
-            self.known.found, self._logs_out_at = False, None
+            self.known.found = False
         self.goal, self.fault = goal, ""
         self._rests_until, self._pause_ns = 0, RETRY_NS
 
@@ -249,19 +247,9 @@ class Front:
         if self._waiting is not None and is_reached(self._waiting.action, self.me, self.goal, self.facts):
             self._answer(ExitCode.OK)
         if self.step is None and now >= self._rests_until:
-            step = next_step(self.me, self.goal, self.facts, self.known) or self._seek(now)
-            if step is not None and not self._is_put_off(step, now):
-                self.step = step
-                self._out.append(step)
-
-    def _is_put_off(self, step: Step, now: int) -> bool:
-        """Whether a step has to wait: the logout of a front that serves. It would take the processor from sets whose clients wait."""
-        if not isinstance(step, LogOut) or self.goal.want is not Want.REAL:
-            return False
-        if self._logs_out_at is None:
-            self._logs_out_at = now + LOG_OUT_NS
-            self._out.append(SetTimer(name=LOG_OUT, at=self._logs_out_at))
-        return now < self._logs_out_at
+            self.step = next_step(self.me, self.goal, self.facts, self.known) or self._seek(now)
+            if self.step is not None:
+                self._out.append(self.step)
 
     def _seek(self, now: int) -> Step | None:
         """Nobody has said who owns the volume, or this keeper was not there to hear it. Who lends is the owner."""

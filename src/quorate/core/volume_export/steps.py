@@ -125,9 +125,9 @@ def _to_real(me: str, facts: Facts, known: Known) -> Step | None:
         return TakeBack()  # it may have stood still, and would send on what its clients have repeated by now
     if not facts.lends:
         return Lend()
-    if may_write_back and not facts.write_back:
-        return SetWriteBack(on=True)
-    return LogOut() if facts.session else None
+    if facts.session:
+        return LogOut()
+    return SetWriteBack(on=True) if may_write_back and not facts.write_back else None
 
 
 def _to_remote(owner: str, facts: Facts, known: Known) -> Step | None:
