@@ -22,6 +22,11 @@ class Trouble(Exception):
     """One sentence for people."""
 
 
+def other_than(controller: str) -> str:
+    (other,) = set(CONTROLLERS) - {controller}
+    return other
+
+
 def folder() -> Path:
     if given := os.environ.get("QUORATE_STORAGE_LAB"):
         return Path(given)

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from .cases import begin, chosen, volume
 from .disks import Disks
 from .exports import SHELF, Volume, place_of
-from .machines import CONTROLLERS, Trouble
+from .machines import CONTROLLERS, Trouble, other_than
 from .rounds import Event, Rounds
 from .stack import Stack, until
 from .takeovers import Takeovers
@@ -171,7 +171,7 @@ class Seldom:
 
     def reboot(self, controller: str) -> None:
         """As planned: nobody is fenced for it."""
-        (other,) = set(CONTROLLERS) - {controller}
+        other = other_than(controller)
         fencings = f"stonith_admin --history {controller}"
         before = self._machines.run(other, fencings)
         self._stack.was_off(controller)

@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from functools import partial
 
 from .exports import SET, Export
-from .machines import CONTROLLERS, Trouble
+from .machines import CONTROLLERS, Trouble, other_than
 from .stack import Stack, until
 
 ARRAY = f"/sys/block/{SET}"
@@ -73,11 +73,20 @@ class Takeovers:
 
     def power(self, victim: str = "c1") -> None:
         """D2: a controller's power is cut."""
-        (other,) = set(CONTROLLERS) - {victim}
+        other = other_than(victim)
         with self.unfenced(other):
             self._machines.order("off", victim)
             self.comes_to(other)
             until(f"{other} serves after the power of {victim} was cut", lambda: self._stack.serves(other, alone=True))
+
+    def standby(self) -> None:
+        """The controller of the first set goes into standby, and comes back."""
+        controller = self._stack.exports[0].node
+        with self.unfenced():
+            self._machines.run(controller, f"crm node standby {controller}; crm_resource --wait")
+            self.comes_to(other_than(controller))
+            self._machines.run(controller, f"crm node online {controller}")
+            self.back()
 
     def comes_to(self, controller: str) -> None:
         self._stack.wait(controller, f"{controller} has the volumes", " && ".join(each.served for each in self._stack.exports))
@@ -102,7 +111,7 @@ class Takeovers:
         self._machines.run(watcher, f"nohup bash -c '{cut}' > /dev/null 2>&1 < /dev/null &")
         self._machines.run("c1", f"crm_resource --resource {SET} --move --node c2 --lifetime PT10M")
         until(f"{victim} is off", lambda: self._stack.was_off(victim))
-        (other,) = set(CONTROLLERS) - {victim}
+        other = other_than(victim)
         self.comes_to(other)
         self.back()
         self._machines.run("c2", f"crm_resource --resource {SET} --clear")
@@ -134,7 +143,7 @@ class Takeovers:
 
     def both(self, first: str) -> None:
         """Both lose their power, and one is started alone. It waits for the other one until a person says that this is off."""
-        (other,) = set(CONTROLLERS) - {first}
+        other = other_than(first)
         for each in CONTROLLERS:
             self._machines.order("off", each)
         self._machines.order("on", first)

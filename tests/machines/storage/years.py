@@ -13,7 +13,7 @@ from .changes import Changes
 from .exports import Export
 from .files import Files
 from .install import archive, install
-from .machines import CONTROLLERS
+from .machines import CONTROLLERS, other_than
 from .rounds import Event, Rounds
 from .stack import Stack, until
 from .takeovers import Takeovers
@@ -57,6 +57,7 @@ def _faults(stack: Stack, takeovers: Takeovers) -> Iterator[tuple[str, Event]]:
     for each in CONTROLLERS:
         yield f"power of {each}", partial(power, each)
     yield "port", port
+    yield "standby", takeovers.standby
     yield "give back", takeovers.home
     yield "frozen for 10 s", partial(takeovers.freeze, 10)
     yield "heartbeat cable", takeovers.heartbeat
@@ -94,13 +95,18 @@ def released(rounds: Rounds, count: int, words: Sequence[str] = ()) -> None:
         rounds.watch("give back", takeovers.home)
         stack.machines.run("c1", _CLIENTS.format(name=files.name))
     files.begin()
-    events = [*three(takeovers), *[(f"parity log, {each.kind} set", partial(_add_log, stack, each)) for each in stack.exports]]
+    events = [*three(takeovers), ("standby", takeovers.standby), ("give back", takeovers.home)]
+    events += [(f"parity log, {each.kind} set", partial(_add_log, stack, each)) for each in stack.exports]
     for name, event in chosen([*events, *_changes(stack)], words):
         rounds.watch(name, event)
 
 
 def _upgrade(stack: Stack, takeovers: Takeovers, controller: str) -> None:
+    """As docs/storage.md says in "Update a controller"."""
     with takeovers.unfenced():
+        for export in stack.exports:
+            if export.node == controller:
+                takeovers.move(export, other_than(controller))
         stack.machines.run(controller, "systemctl stop quorate")
         install(stack.machines, controller, archive())
         stack.machines.run(controller, "systemctl start quorate")

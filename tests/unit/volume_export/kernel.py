@@ -79,13 +79,24 @@ class FakeSystem(System):
             assert record and command[4] in record.read_text()
             if command[4] not in lent:
                 raise StepFailed("no such target")
-            (session / "device/target3:0:0/3:0:0:0/block/sdz").mkdir(parents=True)
+            session.mkdir(parents=True)
+            self.make("/sys/class/scsi_host/host3/device/session1")
             (session / "targetname").write_text(command[4])
             (session / "state").write_text("LOGGED_IN")
-            self.add_block("sdz")
+            if "node.session.scan = manual" not in record.read_text():
+                self._scan()
         elif "--logout" in command:
             shutil.rmtree(session)
+        elif record and "update" in command:
+            pairs = zip(command[command.index("-n") + 1 :: 4], command[command.index("-v") + 1 :: 4], strict=True)
+            record.write_text(record.read_text() + "".join(f"{name} = {value}\n" for name, value in pairs))
         return ""
+
+    def _scan(self) -> None:
+        """The kernel finds the lent disk, and reads its partition table."""
+        self.log.append("read sdz")
+        self.make("/sys/class/iscsi_session/session1/device/target3:0:0/3:0:0:0/block/sdz")
+        self.add_block("sdz")
 
     def targets(self, address: str, port: int, initiator: str, reach_seconds: float, seconds: float) -> list[str] | None:
         return None if self.peer is None else self.peer.list("/sys/kernel/config/target/iscsi")
@@ -94,6 +105,8 @@ class FakeSystem(System):
         """The kernel has made the folders of an object."""
         self.make(name.rpartition("/")[0])
         super().write(name, value)
+        if name == "/sys/class/scsi_host/host3/scan":
+            self._scan()
 
     def remove(self, name: str) -> None:
         shutil.rmtree(self.path(name), ignore_errors=True)

@@ -87,6 +87,18 @@ def test_what_the_other_controller_lends_is_looked_at_again_when_it_has_its_volu
     assert other.read("/sys/class/block/sdz/device/rescan") == "1"
 
 
+def test_nothing_is_read_from_a_lender_before_requests_go_there(pair: tuple[FakeSystem, FakeSystem]) -> None:
+    """The next owner holds what it is sent until it is promoted. A read that waits there would block the logout, and so the stop of this
+    front, for which the promotion waits: a controller that goes into standby would be fenced."""
+    one, other = pair
+    first, second = Operations(one, VOLUME, "c1"), Operations(other, VOLUME, "c2")
+    take(first, effects.Create(), effects.Put(table=Table.WAIT), effects.Lend())
+    take(second, effects.Create(), effects.Find(owner="c1"), effects.LogIn(owner="c1"))
+    assert second.facts().session_works and "read sdz" not in other.log
+    take(second, effects.Put(table=Table.REMOTE), effects.Put(table=Table.REMOTE))
+    assert second.facts().table is Table.REMOTE and other.log.count("read sdz") == 1
+
+
 @pytest.mark.parametrize("more", ["../../../../evil", "1/../../evil", "1\nnode.startup = automatic", "", "1 -x"])
 def test_what_another_machine_calls_its_target_is_no_path(
     pair: tuple[FakeSystem, FakeSystem], monkeypatch: pytest.MonkeyPatch, more: str

@@ -26,7 +26,7 @@ class State(enum.Enum):
 class Facts(msgspec.Struct, frozen=True, kw_only=True):
     """The state of a front in the kernel. `flows`: the path behind the table works; else requests wait, whatever the table says. `is_open`:
     clients may log in. `lends`: the peer may use our volume through this front. `session`: the node at whose lending we are logged in, ""
-    none; `session_works`: with a device that can be used. `best`: the node that clients are told to prefer. `write_back`: the set's journal
+    none; `session_works`: it can be used. `best`: the node that clients are told to prefer. `write_back`: the set's journal
     answers before the data is on the disks. `is_sized`: the device has the size of its volume; else this node has not seen that yet, or it
     has changed."""
 

@@ -5,6 +5,9 @@ again by itself, but a lending that was taken back has no name any more.
 
 Clients may wait for a login, and each command of iscsiadm takes long on a busy controller. So a record is made before anybody waits, and
 what iscsiadm has written then is the pattern for those that are needed.
+
+A login does not look for the disk; `attach` does, when requests are to go there. The kernel reads each new disk, and the next owner holds
+this read until it is promoted. Meanwhile the session could not be ended, and a stop of this front, which comes first, would fail.
 """
 
 from __future__ import annotations
@@ -19,9 +22,11 @@ FIND_SECONDS = 4.0
 DISK_SECONDS = 5.0
 INTERFACE = "quorate-fronts"  # iscsiadm's record of the name under which this controller borrows; no network card
 SESSIONS = "/sys/class/iscsi_session"
+HOSTS = "/sys/class/scsi_host"
 RECORDS = ("/etc/iscsi/nodes", "/var/lib/iscsi/nodes")  # where distributions let iscsiadm keep its records
 SETTINGS = {
     "node.startup": "manual",  # some distributions log in to all that they know at boot, and this name is gone by then
+    "node.session.scan": "manual",
     "node.session.timeo.replacement_timeout": 1,
     "node.conn[0].timeo.noop_out_interval": 1,
     "node.conn[0].timeo.noop_out_timeout": 2,
@@ -88,11 +93,21 @@ class Borrowing:
         except StepFailed:
             self._patterns.pop(owner, None)  # perhaps it is no good
             raise
+
+    def attach(self) -> str:
+        """The lent disk, which the kernel looks for if it does not have it yet; "" without a session. Raises StepFailed."""
+        sessions = self._sessions()
+        if not sessions or self.disk():
+            return self.disk()
+        for host in self._system.list(HOSTS):
+            if any(self._system.exists(f"{HOSTS}/{host}/device/{session}") for session in sessions):
+                self._system.write(f"{HOSTS}/{host}/scan", "- - 0")
         deadline = time.clock_gettime_ns(time.CLOCK_BOOTTIME) + int(DISK_SECONDS * 1e9)
-        while not self.disk():
+        while not (disk := self.disk()):
             if time.clock_gettime_ns(time.CLOCK_BOOTTIME) > deadline:
-                raise StepFailed(f"{owner} lends {self._found}, and no disk of it appears here")
+                raise StepFailed(f"{', '.join(sessions.values())} is lent, and no disk of it appears here")
             time.sleep(0.02)
+        return disk
 
     def _note_pattern(self, owner: str, name: str) -> None:
         address, _, port = self._portal(owner).rpartition(":")
@@ -121,11 +136,10 @@ class Borrowing:
     # ---- as the kernel has it -----------------------------------------------------------------------------------------
 
     def session(self) -> tuple[str, bool]:
-        """The node whose lending is used, "" none, and whether its disk can be."""
+        """The node whose lending is used, "" none, and whether the session is up."""
         for session, name in self._sessions().items():
             owner = next((node for node in self._volume.nodes if name.startswith(self._volume.lending_of(node))), "")
-            works = self._system.read(f"{SESSIONS}/{session}/state") == "LOGGED_IN" and bool(self._disk_of(session))
-            return owner, works
+            return owner, self._system.read(f"{SESSIONS}/{session}/state") == "LOGGED_IN"
         return "", False
 
     def disk(self) -> str:

@@ -111,8 +111,8 @@ class Device:
         if table is Table.REMOTE:
             if not remote:
                 raise StepFailed("the other controller lends no disk")
-            # The kernel has asked for its size and cache at the login, perhaps before the other front had its volume. With a wrong answer,
-            # what clients flush would stay in the cache of the disks.
+            # The kernel has asked for its size and cache when it found the disk, perhaps before the other front had its volume. With a
+            # wrong answer, what clients flush would stay in the cache of the disks.
             self.look_again(remote)
             return table_of(f"/dev/{remote}", self._sectors(remote), waits=True)
         return table_of(None, self._sectors(kernel_name(self._system, self._name)), waits=table is Table.WAIT)

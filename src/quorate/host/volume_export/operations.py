@@ -82,7 +82,8 @@ class Operations:
     def carry_out(self, step: effects.Step, has_lost_client: Callable[[], bool]) -> bool:
         match step:
             case effects.Put(table=table, checked=checked):
-                return self._device.put(table, self._borrowing.disk(), lambda: not (checked and has_lost_client()))
+                remote = self._borrowing.attach() if table is Table.REMOTE else ""
+                return self._device.put(table, remote, lambda: not (checked and has_lost_client()))
             case effects.Create():
                 self._export.load()
                 try:
