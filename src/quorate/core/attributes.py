@@ -1,4 +1,11 @@
-"""Transient node attributes: dampening before they enter the log."""
+"""Dampening of transient node attributes: a value that changes often enters the log once.
+
+Decided here: when an attribute set on this node is put into the log. Not decided here: its value in the state
+(`replication/apply`). A delay is remembered for each name and node; the first set starts it, later ones replace the value but not
+the timer, and what comes due is logged. Who set it was answered long before: what is lost on its way is said again, and who asks this
+node gets the value that was set (`expected`), as from Pacemaker's attribute daemon.
+Source: attrd_updater(8), --delay. Bound: `NAMES_MAX` delayed at once; beyond it there is no delay. As many are remembered on their way.
+"""
 
 from __future__ import annotations
 
@@ -9,15 +16,6 @@ from quorate.core import events as ev
 from quorate.core.parts import Moment, Part
 from quorate.model import entries
 from quorate.model.ids import MILLISECOND
-
-# ---- machine ---------------------------------------------------------------------------------------------------------
-# Dampening of transient attributes: a value that changes often enters the log once.
-# Decided here: when an attribute set on this node is put into the log. Not decided here: its value in the state (`apply`). A delay is
-# remembered for each name and node; the first set starts it, later ones replace the value but not the timer, and what comes due is
-# logged. Who set it was answered long before: what is lost on its way is said again, and who asks this node gets the value that was set
-# (`expected`), as from Pacemaker's attribute daemon. Source: attrd_updater(8), --delay. Bound: `NAMES_MAX` delayed at once; beyond it
-# there is no delay. As many are remembered on their way.
-
 
 NAMES_MAX = 1_000
 TIMER = "attribute:"

@@ -313,10 +313,6 @@ class Effects(list[Effect]):
         return effects
 
 
-# ---- agent reports ---------------------------------------------------------------------------------------------------
-# The lines that agents write to standard error, as reports for the node's log.
-
-
 def said(errors: str, *, failed: bool, **about: str) -> list[Report]:
     """One report for each line. `about`: which agent, in the fields of a sentence of "agent-says"."""
     severity = "warning" if failed else "info"

@@ -1,6 +1,20 @@
-"""The lock service's decisions: `table` for leases with tokens, `plain` for the interface of small scripts. Pure.
+"""The lock service's decisions. Who has which lock: one request, one instant, one answer and the lock's new state. Pure.
 
-The service itself (sockets, disk, clients' tokens) is `quorate.third_party.lock_service`.
+Decided here: when a lease is granted, extended, refused, released or taken over; which token a grant bears; what an older
+configuration may not do any more; what holds after a restart. Not decided here: who may ask, and how it gets
+to the disk before the answer leaves. The service is `quorate.third_party.lock_service`.
+
+Rules:
+* A lease is out until its time has run from the instant of the decision; meanwhile only its owner may extend it. It is
+  never made shorter, whatever is asked for.
+* Who acquires gets a new token, higher than any before it, for any lock; an owner that acquires again, too: its release of the
+  former lease may still be on the way, and must not end this one.
+* (lineage, epoch) of a lock only grows; who comes with less is refused (`STALE`), before all else. None given is the least.
+* After a restart no stored instant means anything: every lease on the disk is taken for just granted, and nothing new is
+  granted until the longest of them has run out. Owners may renew meanwhile, and acquire again.
+* In doubt, which is while the disk may hold an old state, the recorded owner may have lost its lock since: it gets more time only
+  if it shows the token of the lease that it still has.
+* Time does not go back: an earlier instant than one seen counts as that one.
 """
 
 from __future__ import annotations
@@ -11,21 +25,6 @@ from collections.abc import Iterable
 import msgspec
 
 from quorate.model.arbiters import Operation
-
-# ---- table -----------------------------------------------------------------------------------------------------------
-# Who has which lock: one request, one instant, one answer and the lock's new state. Pure.
-# Decided here: when a lease is granted, extended, refused, released or taken over; which token a grant bears; what an older configuration
-# may not do any more; what holds after a restart. Not decided here: who may ask (`outside.access`), how it gets to the disk before the
-# answer leaves (`outside.service`).
-# Rules: * A lease is out until its time has run from the instant of the decision; meanwhile only its owner may extend it. It is   never
-# made shorter, whatever is asked for. * Who acquires gets a new token, higher than any before it, for any lock; an owner that acquires
-# again, too: its release of the   former lease may still be on the way, and must not end this one. * (lineage, epoch) of a lock only
-# grows; who comes with less is refused (`STALE`), before all else. None given is the least. * After a restart no stored instant means
-# anything: every lease on the disk is taken for just granted, and nothing new is   granted until the longest of them has run out. Owners
-# may renew meanwhile, and acquire again. * In doubt, which is while the disk may hold an old state, the recorded owner may have lost its
-# lock since: it gets more time only   if it shows the token of the lease that it still has. * Time does not go back: an earlier instant
-# than one seen counts as that one.
-
 
 NS_PER_MS = 1_000_000
 LOCKS_MAX_DEFAULT = 1_000
@@ -246,13 +245,12 @@ class LockTable:
         return len(self._locks)
 
 
-# ---- plain -----------------------------------------------------------------------------------------------------------
+# ---- the plain interface ---------------------------------------------------------------------------------------------
 # The plain interface's decisions: `/lock`, `/unlock`, `/updatelock` with the fixed answers that small scripts expect. Pure.
 # It has locks of its own (another table), whose owner is a client's address or configured name and whose lease has one length for all.
-# Differences to `table`: there is no token to show, so its owner may also update a lease that has run out, as long as nobody else has
+# Differences to the above: there is no token to show, so its owner may also update a lease that has run out, as long as nobody else has
 # taken it, and gets nothing while what is recorded is in doubt; and the taker of a lease that ran out is told so. It never arbitrates for
 # a cluster: there is no epoch by which an old side could be refused.
-
 
 LEASE_MS_DEFAULT = 8_000
 

@@ -11,9 +11,6 @@ from quorate.model.cib import Cib
 from quorate.model.cib.nvpairs import ordered_sets, pair_value
 from quorate.model.sentences import Field, Said, Sentence, say
 
-# ---- cause -----------------------------------------------------------------------------------------------------------
-# A cause: the sentence, with what is needed to compare it with others and to judge a service by it.
-
 
 def who(name: str, pid: int) -> Sentence:
     return say("slowness.process", name=name, pid=pid)
@@ -42,200 +39,11 @@ class Cause(msgspec.Struct, frozen=True):
         return Cause("full", ("full", *places), say("slowness.and-full", what=self.said, places=", ".join(places)))
 
 
-# ---- slowness --------------------------------------------------------------------------------------------------------
-
-
-# ---- storage ---------------------------------------------------------------------------------------------------------
-# Who waits for a disk, a file system or memory: by the file of its system call, and the functions of the kernel in which it stands.
-# Names of functions change with the kernel. So they only choose between sentences, or forbid one; none is made without a file, a device
-# or a mount that the kernel names, but for memory.
-
-
-_OWN_LIMIT = ("mem_cgroup_oom_synchronize", "mem_cgroup_handle_over_high", "__mem_cgroup_handle_over_high", "try_to_free_mem_cgroup_pages")
-_NO_MEMORY = ("throttle_direct_reclaim", "try_to_free_pages", "__alloc_pages_direct_compact", "oom_killer_disable")
-_SWAPPED = ("do_swap_page", "swap_readpage", "swap_read_folio")
-_READ_WHILE_RUNNING = ("filemap_fault", "__do_fault")
-# a lock in the kernel: not the disk itself
-_HELD_BY_OTHERS = ("rwsem_", "__mutex_lock", "mutex_lock", "percpu_rwsem_wait", "__percpu_down_read")
-_NO_WRITES = ("percpu_rwsem_wait", "__percpu_down_read")  # of a file system, while it is frozen
-_NETWORK = ("nfs", "nfs4", "cifs", "smb3", "ceph", "glusterfs", "lustre", "ocfs2", "gfs2", "9p")
-_FOR_FILES = ("fuse_", "request_wait_answer")
-_FILLING = ("wait_for_partner", "fifo_open")
-
-
-def _storage_cause(process: Process, look: Look) -> Cause | None:
-    """What a process in state D waits for, or None if no rule fits."""
-    if _stands_in(process, *_OWN_LIMIT):
-        return Cause.of("no-memory-in-group", process, "memory")
-    if _stands_in(process, *_SWAPPED):
-        return Cause.of("swapped", process, "memory")
-    if _stands_in(process, *_NO_MEMORY):
-        return Cause.of("no-memory", process, "memory")
-    if process.call in ("mount", "umount2"):
-        return _mounting(process)
-    if process.call == "sync":
-        return Cause.of("sync", process, "sync")
-    if process.place is None:
-        return Cause.of("page", process) if not process.call and _stands_in(process, *_READ_WHILE_RUNNING) else None
-    return _of_file_system(process) or _of_device(process, look)
-
-
-def asleep(process: Process) -> Cause | None:
-    """What file or file system a process in state S waits for, or None. Some file systems let it sleep in that state."""
-    if process.call in ("mount", "umount2"):
-        return _mounting(process)
-    if not process.file.startswith("/"):
-        return None
-    if _stands_in(process, *_FILLING):
-        return Cause.of("fifo", process, process.file, file=process.file)
-    if found := _of_file_system(process):
-        return found
-    is_terminal = process.file.startswith(("/dev/tty", "/dev/pts/", "/dev/console"))
-    return Cause.of("input", process, process.file, file=process.file) if is_terminal and process.call == "read" else None
-
-
-def _mounting(process: Process) -> Cause | None:
-    code = "mounts" if process.call == "mount" else "unmounts"
-    return Cause.of(code, process, process.file, file=process.file) if process.file else None
-
-
-def _of_file_system(process: Process) -> Cause | None:
-    place = process.place
-    if place is None:
-        return None
-    if place.type.startswith("fuse") and place.type != "fuseblk" or place.type in _NETWORK:
-        is_there = place.type in _NETWORK or _stands_in(process, *_FOR_FILES)
-        code = "server-of-files" if place.type in _NETWORK else "file-system"
-        return Cause.of(code, process, place.point, point=place.point, source=place.source, type=place.type) if is_there else None
-    if _stands_in(process, *_NO_WRITES) and (place.device or place.source.startswith("/dev/")):
-        return Cause.of("file-system-frozen", process, place.point, point=place.point)
-    return None
-
-
-def _of_device(process: Process, look: Look) -> Cause | None:
-    assert process.place is not None
-    device = look.devices.get(process.place.device)
-    if device is None or _stands_in(process, "fuse_", "nfs", "rpc_"):  # the path led elsewhere
-        return None
-    about = {"device": device.name, "file": process.file}
-    if device.is_suspended:
-        return Cause.of("disk-suspended", process, device.name, **about)
-    if not device.completed:
-        return Cause.of("disk-silent", process, device.name, time=f"{look.window_ms / 1000:.1f}s", **about)
-    return None if _stands_in(process, *_HELD_BY_OTHERS) else Cause.of("disk", process, device.name, **about)
-
-
-def _stands_in(process: Process, *names: str) -> bool:
-    return any(function.startswith(names) for function in process.functions)
-
-
-# ---- slowness --------------------------------------------------------------------------------------------------------
-
-
-# ---- network ---------------------------------------------------------------------------------------------------------
-# Who waits for another program: on another machine, or on this one.
-# That a peer is dead is never said: it is silent, or does not answer. Where a process waits for several peers, nothing is said.
-
-
-_SENDS = ("write", "writev", "sendto", "sendmsg", "sendfile")
-_NAMES = (":53", ":853")
-
-
-def alone(process: Process) -> Cause | None:
-    """What has no process of this machine at its other end."""
-    sockets = conversations(process)
-    return None if any(each.ends for each in sockets) else _network_cause(process, ())
-
-
-def _network_cause(process: Process, servers: Sequence[Process]) -> Cause | None:
-    """The peer that a process waits for, as a cause, or None. `servers` are the processes of this machine at the other end."""
-    sockets = conversations(process)
-    if any(each.state == "listening" for each in process.sockets):
-        return None  # it waits for its clients
-    asked = [each for each in sockets if each.kind in ("udp", "tcp") and each.peer.endswith(_NAMES)]
-    if asked and len(asked) == len(sockets):
-        peers = _peers(asked)
-        return Cause.of("name-server", process, peers, peer=peers)
-    calling = [each for each in sockets if each.state == "connecting" and each.peer]
-    if calling:
-        peers = _peers(calling)
-        return Cause.of("no-connection", process, peers, peer=peers) if len(calling) == len(sockets) else None
-    if len({(each.kind, each.peer) for each in sockets}) != 1:
-        return None
-    return _of_open(process, sockets[0], servers)
-
-
-def _of_open(process: Process, socket: Socket, servers: Sequence[Process]) -> Cause | None:
-    if socket.state == "closing":
-        return None
-    if socket.kind in ("icmp", "raw"):
-        return Cause.of("echo", process, socket.peer)
-    if servers or socket.peer:
-        peer: Said = who(servers[0].name, servers[0].pid) if len(servers) == 1 else socket.peer
-        if not peer:
-            return None
-        if socket.kind == "tcp" and socket.unsent and socket.repeats:
-            return Cause.of("not-confirmed", process, socket.peer, peer=peer)
-        code = "takes-nothing" if process.call in _SENDS else "no-answer"
-        return Cause.of(code, process, socket.peer, peer=peer)
-    return None
-
-
-def conversations(process: Process) -> list[Socket]:
-    """The sockets by which a process talks to others, without those that a program has with itself."""
-    others = [each for each in process.sockets if each.kind != "other" and each.state != "listening" and each.ends != (process.pid,)]
-    return [each for each in others if each.kind != "unix" or each.peer or each.ends]
-
-
-def _peers(sockets: Sequence[Socket]) -> str:
-    return ", ".join(dict.fromkeys(each.peer for each in sockets))
-
-
-# ---- slowness --------------------------------------------------------------------------------------------------------
-
-
-# ---- alive -----------------------------------------------------------------------------------------------------------
-# Whether a service is only slow: its clients have answers, and what its monitor waited for is no fault of the service.
-# A disk that has stopped is one, though the service may go on answering from its memory: another node can serve, this one cannot.
-
-
-ANSWERED_MS = 5_000  # not longer ago
-OPTION, TELL = "on-slow", "tell"
-_SLOW = frozenset(
-    {"no-processor", "busy", "no-memory", "no-memory-in-group", "swapped", "disk", "page", "sync", "lock", "database-lock", "name-server"}
-)
-_STOPPED_STORAGE = frozenset({"disk-silent", "disk-suspended", "file-system-frozen", "file-system", "server-of-files"})
-
-
-def is_alive(look: Look, found: Cause) -> bool:
-    if found.code not in _SLOW or not 0 <= look.answered_ms <= ANSWERED_MS:
-        return False
-    waiting = [_storage_cause(each, look) for each in look.processes if each.states.strip("-") and set(each.states) <= {"D", "-"}]
-    return not any(each is not None and each.code in _STOPPED_STORAGE for each in waiting)
-
-
-def only_tells(cib: Cib, resource: str) -> bool:
-    """Whether a resource has `on-slow=tell`: by its own configuration, its template, what it is in, or the defaults of all."""
-    primitive = found if (found := cib.configured(resource)) is not None else cib.configured(resource.rpartition(":")[0])
-    if primitive is None:
-        return False
-    around = [each for each in primitive.iterancestors() if each.tag in ("group", "clone", "master", "bundle")]
-    for holder in (primitive, cib.find_id(primitive.get("template", "")), *around, cib.section("rsc_defaults")):
-        value = pair_value(ordered_sets(holder, "meta_attributes"), OPTION) if holder is not None else None
-        if value is not None:
-            return value == TELL
-    return False
-
-
-# ---- slowness --------------------------------------------------------------------------------------------------------
-
-
-# ---- judging ---------------------------------------------------------------------------------------------------------
+# ---- following the processes -----------------------------------------------------------------------------------------
 # Follows an operation's processes from the first to the one whose wait explains the others, and finds what that one waits for.
 # A shell waits for its child, a reader for who writes into its pipe, a client for its server: these are followed. The last one is judged
-# by `storage`, `network` and the rules here. Decided here: only what lasted for the whole look counts, and where the processes wait for
-# different things, nothing is said. Source: `man 5 proc`, and trials of each cause.
-
+# by the rules for storage and network, and those here. Decided here: only what lasted for the whole look counts, and where the processes
+# wait for different things, nothing is said. Source: `man 5 proc`, and trials of each cause.
 
 BUSY = 70  # percent of the time on a processor
 _FOLLOWED_MAX = 50  # one after the other; each process is judged once, however many wait for it
@@ -372,7 +180,174 @@ def _named(process: Named) -> Said:
     return who(process.name, process.pid) if process.name else say("slowness.nameless", pid=process.pid)
 
 
-# ---- slowness --------------------------------------------------------------------------------------------------------
+# ---- storage ---------------------------------------------------------------------------------------------------------
+# Who waits for a disk, a file system or memory: by the file of its system call, and the functions of the kernel in which it stands.
+# Names of functions change with the kernel. So they only choose between sentences, or forbid one; none is made without a file, a device
+# or a mount that the kernel names, but for memory.
+
+_OWN_LIMIT = ("mem_cgroup_oom_synchronize", "mem_cgroup_handle_over_high", "__mem_cgroup_handle_over_high", "try_to_free_mem_cgroup_pages")
+_NO_MEMORY = ("throttle_direct_reclaim", "try_to_free_pages", "__alloc_pages_direct_compact", "oom_killer_disable")
+_SWAPPED = ("do_swap_page", "swap_readpage", "swap_read_folio")
+_READ_WHILE_RUNNING = ("filemap_fault", "__do_fault")
+# a lock in the kernel: not the disk itself
+_HELD_BY_OTHERS = ("rwsem_", "__mutex_lock", "mutex_lock", "percpu_rwsem_wait", "__percpu_down_read")
+_NO_WRITES = ("percpu_rwsem_wait", "__percpu_down_read")  # of a file system, while it is frozen
+_NETWORK = ("nfs", "nfs4", "cifs", "smb3", "ceph", "glusterfs", "lustre", "ocfs2", "gfs2", "9p")
+_FOR_FILES = ("fuse_", "request_wait_answer")
+_FILLING = ("wait_for_partner", "fifo_open")
 
 
-__all__ = ["Cause", "cause", "is_alive", "only_tells"]
+def _storage_cause(process: Process, look: Look) -> Cause | None:
+    """What a process in state D waits for, or None if no rule fits."""
+    if _stands_in(process, *_OWN_LIMIT):
+        return Cause.of("no-memory-in-group", process, "memory")
+    if _stands_in(process, *_SWAPPED):
+        return Cause.of("swapped", process, "memory")
+    if _stands_in(process, *_NO_MEMORY):
+        return Cause.of("no-memory", process, "memory")
+    if process.call in ("mount", "umount2"):
+        return _mounting(process)
+    if process.call == "sync":
+        return Cause.of("sync", process, "sync")
+    if process.place is None:
+        return Cause.of("page", process) if not process.call and _stands_in(process, *_READ_WHILE_RUNNING) else None
+    return _of_file_system(process) or _of_device(process, look)
+
+
+def asleep(process: Process) -> Cause | None:
+    """What file or file system a process in state S waits for, or None. Some file systems let it sleep in that state."""
+    if process.call in ("mount", "umount2"):
+        return _mounting(process)
+    if not process.file.startswith("/"):
+        return None
+    if _stands_in(process, *_FILLING):
+        return Cause.of("fifo", process, process.file, file=process.file)
+    if found := _of_file_system(process):
+        return found
+    is_terminal = process.file.startswith(("/dev/tty", "/dev/pts/", "/dev/console"))
+    return Cause.of("input", process, process.file, file=process.file) if is_terminal and process.call == "read" else None
+
+
+def _mounting(process: Process) -> Cause | None:
+    code = "mounts" if process.call == "mount" else "unmounts"
+    return Cause.of(code, process, process.file, file=process.file) if process.file else None
+
+
+def _of_file_system(process: Process) -> Cause | None:
+    place = process.place
+    if place is None:
+        return None
+    if place.type.startswith("fuse") and place.type != "fuseblk" or place.type in _NETWORK:
+        is_there = place.type in _NETWORK or _stands_in(process, *_FOR_FILES)
+        code = "server-of-files" if place.type in _NETWORK else "file-system"
+        return Cause.of(code, process, place.point, point=place.point, source=place.source, type=place.type) if is_there else None
+    if _stands_in(process, *_NO_WRITES) and (place.device or place.source.startswith("/dev/")):
+        return Cause.of("file-system-frozen", process, place.point, point=place.point)
+    return None
+
+
+def _of_device(process: Process, look: Look) -> Cause | None:
+    assert process.place is not None
+    device = look.devices.get(process.place.device)
+    if device is None or _stands_in(process, "fuse_", "nfs", "rpc_"):  # the path led elsewhere
+        return None
+    about = {"device": device.name, "file": process.file}
+    if device.is_suspended:
+        return Cause.of("disk-suspended", process, device.name, **about)
+    if not device.completed:
+        return Cause.of("disk-silent", process, device.name, time=f"{look.window_ms / 1000:.1f}s", **about)
+    return None if _stands_in(process, *_HELD_BY_OTHERS) else Cause.of("disk", process, device.name, **about)
+
+
+def _stands_in(process: Process, *names: str) -> bool:
+    return any(function.startswith(names) for function in process.functions)
+
+
+# ---- network ---------------------------------------------------------------------------------------------------------
+# Who waits for another program: on another machine, or on this one.
+# That a peer is dead is never said: it is silent, or does not answer. Where a process waits for several peers, nothing is said.
+
+_SENDS = ("write", "writev", "sendto", "sendmsg", "sendfile")
+_NAMES = (":53", ":853")
+
+
+def alone(process: Process) -> Cause | None:
+    """What has no process of this machine at its other end."""
+    sockets = conversations(process)
+    return None if any(each.ends for each in sockets) else _network_cause(process, ())
+
+
+def _network_cause(process: Process, servers: Sequence[Process]) -> Cause | None:
+    """The peer that a process waits for, as a cause, or None. `servers` are the processes of this machine at the other end."""
+    sockets = conversations(process)
+    if any(each.state == "listening" for each in process.sockets):
+        return None  # it waits for its clients
+    asked = [each for each in sockets if each.kind in ("udp", "tcp") and each.peer.endswith(_NAMES)]
+    if asked and len(asked) == len(sockets):
+        peers = _peers(asked)
+        return Cause.of("name-server", process, peers, peer=peers)
+    calling = [each for each in sockets if each.state == "connecting" and each.peer]
+    if calling:
+        peers = _peers(calling)
+        return Cause.of("no-connection", process, peers, peer=peers) if len(calling) == len(sockets) else None
+    if len({(each.kind, each.peer) for each in sockets}) != 1:
+        return None
+    return _of_open(process, sockets[0], servers)
+
+
+def _of_open(process: Process, socket: Socket, servers: Sequence[Process]) -> Cause | None:
+    if socket.state == "closing":
+        return None
+    if socket.kind in ("icmp", "raw"):
+        return Cause.of("echo", process, socket.peer)
+    if servers or socket.peer:
+        peer: Said = who(servers[0].name, servers[0].pid) if len(servers) == 1 else socket.peer
+        if not peer:
+            return None
+        if socket.kind == "tcp" and socket.unsent and socket.repeats:
+            return Cause.of("not-confirmed", process, socket.peer, peer=peer)
+        code = "takes-nothing" if process.call in _SENDS else "no-answer"
+        return Cause.of(code, process, socket.peer, peer=peer)
+    return None
+
+
+def conversations(process: Process) -> list[Socket]:
+    """The sockets by which a process talks to others, without those that a program has with itself."""
+    others = [each for each in process.sockets if each.kind != "other" and each.state != "listening" and each.ends != (process.pid,)]
+    return [each for each in others if each.kind != "unix" or each.peer or each.ends]
+
+
+def _peers(sockets: Sequence[Socket]) -> str:
+    return ", ".join(dict.fromkeys(each.peer for each in sockets))
+
+
+# ---- whether a service is only slow ----------------------------------------------------------------------------------
+# Whether a service is only slow: its clients have answers, and what its monitor waited for is no fault of the service.
+# A disk that has stopped is one, though the service may go on answering from its memory: another node can serve, this one cannot.
+
+ANSWERED_MS = 5_000  # not longer ago
+OPTION, TELL = "on-slow", "tell"
+_SLOW = frozenset(
+    {"no-processor", "busy", "no-memory", "no-memory-in-group", "swapped", "disk", "page", "sync", "lock", "database-lock", "name-server"}
+)
+_STOPPED_STORAGE = frozenset({"disk-silent", "disk-suspended", "file-system-frozen", "file-system", "server-of-files"})
+
+
+def is_alive(look: Look, found: Cause) -> bool:
+    if found.code not in _SLOW or not 0 <= look.answered_ms <= ANSWERED_MS:
+        return False
+    waiting = [_storage_cause(each, look) for each in look.processes if each.states.strip("-") and set(each.states) <= {"D", "-"}]
+    return not any(each is not None and each.code in _STOPPED_STORAGE for each in waiting)
+
+
+def only_tells(cib: Cib, resource: str) -> bool:
+    """Whether a resource has `on-slow=tell`: by its own configuration, its template, what it is in, or the defaults of all."""
+    primitive = found if (found := cib.configured(resource)) is not None else cib.configured(resource.rpartition(":")[0])
+    if primitive is None:
+        return False
+    around = [each for each in primitive.iterancestors() if each.tag in ("group", "clone", "master", "bundle")]
+    for holder in (primitive, cib.find_id(primitive.get("template", "")), *around, cib.section("rsc_defaults")):
+        value = pair_value(ordered_sets(holder, "meta_attributes"), OPTION) if holder is not None else None
+        if value is not None:
+            return value == TELL
+    return False

@@ -1,5 +1,21 @@
-"""The third-party witness's decisions: which side goes on, and whose power is cut. Pure; the grant itself is a lock of
-`core/locks`. The service is `quorate.third_party.witness`."""
+"""The witness's decisions for one cluster: which side goes on, and whose power is cut. Pure; the grant itself is a lock of `core/locks`.
+The service is `quorate.third_party.witness`.
+
+It knows of the cluster what its nodes wrote, who contends, whose power is to be cut.
+
+Rules:
+* A contest begins with the first side that asks while nobody holds the grant, and ends when every node that is heard is of a
+  side that has asked, or after `settle_ns`. Then the best side (`better`) may take the grant, and only that one, for another
+  `settle_ns`. A better side that is heard but does not ask is not waited for any longer.
+* The power of a loser is cut when the grant is given, or extended, to a side without it: a node that wrote, in this boot, that it
+  was in the cluster (with others, or serving), and did not leave cleanly. Not a node that was never heard: nothing is known of it.
+  One that has lately written that it is with the holder, and did not contend, may be joining that side: it is given until the next
+  extension. Once for each boot; a cut that failed is tried again while that side holds the grant.
+* A node may ask for another's power to be cut if its side holds the grant; while nobody does, if the witness has settled and
+  the node's side has the target in it (a member that misbehaves) or is more than half of the cluster. So of two sides that
+  shoot at each other one is refused.
+* A target cut just now, of which nobody has heard since, is not cut again.
+"""
 
 from __future__ import annotations
 
@@ -9,71 +25,6 @@ import msgspec
 
 from quorate.model.ids import SECOND
 from quorate.model.sentences import Said, say
-
-# ---- choice ----------------------------------------------------------------------------------------------------------
-# Which of several sides goes on, as a pure function of what the nodes have written.
-# A side is a DC and the members that it names. Better is, in this order: more nodes; more of its nodes' own cards with a carrier (a node
-# whose cables are out is ill); serving something; the one whose names come first. Only what was written lately counts: of a node that is
-# silent nothing is known.
-# Not decided here: exclusivity. That is the lock's (`core/locks`): whatever is preferred, only one side is granted.
-
-
-class NodeState(msgspec.Struct, frozen=True, kw_only=True):
-    """What a node writes of itself. `members`: the nodes of its view, itself among them. `serves`: how many resources run on it.
-    `faulty_links`: heartbeat paths whose own card has no carrier. `leaving`: it stops cleanly, and has emptied itself."""
-
-    node: str
-    boot_id: str
-    members: tuple[str, ...]
-    serves: int = 0
-    faulty_links: int = 0
-    leaving: bool = False
-
-
-class Side(msgspec.Struct, frozen=True, kw_only=True):
-    """`members` has `holder` among them."""
-
-    holder: str
-    members: tuple[str, ...]
-
-
-Rank = tuple[int, int, int, tuple[str, ...]]
-
-
-def better(sides: Iterable[Side], fresh: Mapping[str, NodeState]) -> list[Side]:
-    """The best first. `fresh`: the states that count, by node."""
-    return sorted(sides, key=lambda side: rank(side, fresh))
-
-
-def rank(side: Side, fresh: Mapping[str, NodeState]) -> Rank:
-    """The lowest is the best."""
-    known = [fresh[name] for name in side.members if name in fresh]
-    faulty = sum(state.faulty_links for state in known)
-    serves = any(state.serves for state in known)
-    return (-len(side.members), faulty, 0 if serves else 1, (side.holder, *sorted(side.members)))
-
-
-def rivals(side: Side, fresh: Mapping[str, NodeState]) -> frozenset[str]:
-    """Nodes that are heard, stay, and are not of this side: they may want to go on as well."""
-    return frozenset(name for name, state in fresh.items() if name not in side.members and not state.leaving)
-
-
-# ---- witness ---------------------------------------------------------------------------------------------------------
-
-
-# ---- machine ---------------------------------------------------------------------------------------------------------
-# One cluster as its witness knows it: what its nodes wrote, who contends, whose power is to be cut.
-# Rules: * A contest begins with the first side that asks while nobody holds the grant, and ends when every node that is heard is of a
-# side that has asked, or after `settle_ns`. Then the best side (`choice`) may take the grant, and only that one, for another
-# `settle_ns`. A better side that is heard but does not ask is not waited for any longer. * The power of a loser is cut when the grant is
-# given, or extended, to a side without it: a node that wrote, in this boot, that it   was in the cluster (with others, or serving), and
-# did not leave cleanly. Not a node that was never heard: nothing is known of it.   One that has lately written that it is with the
-# holder, and did not contend, may be joining that side: it is given until the next   extension. Once for each boot; a cut that failed is
-# tried again while that side holds the grant. * A node may ask for another's power to be cut if its side holds the grant; while nobody
-# does, if the witness has settled and   the node's side has the target in it (a member that misbehaves) or is more than half of the
-# cluster. So of two sides that   shoot at each other one is refused. * A target cut just now, of which nobody has heard since, is not cut
-# again.
-
 
 JUST_NS = 30 * SECOND
 
@@ -273,3 +224,51 @@ class Witness:
     def side(self) -> Side | None:
         """The side that was granted last."""
         return self._grant.side if self._grant else None
+
+
+# ---- the choice of a side --------------------------------------------------------------------------------------------
+# Which of several sides goes on, as a pure function of what the nodes have written.
+# A side is a DC and the members that it names. Better is, in this order: more nodes; more of its nodes' own cards with a carrier (a node
+# whose cables are out is ill); serving something; the one whose names come first. Only what was written lately counts: of a node that is
+# silent nothing is known.
+# Not decided here: exclusivity. That is the lock's (`core/locks`): whatever is preferred, only one side is granted.
+
+
+class NodeState(msgspec.Struct, frozen=True, kw_only=True):
+    """What a node writes of itself. `members`: the nodes of its view, itself among them. `serves`: how many resources run on it.
+    `faulty_links`: heartbeat paths whose own card has no carrier. `leaving`: it stops cleanly, and has emptied itself."""
+
+    node: str
+    boot_id: str
+    members: tuple[str, ...]
+    serves: int = 0
+    faulty_links: int = 0
+    leaving: bool = False
+
+
+class Side(msgspec.Struct, frozen=True, kw_only=True):
+    """`members` has `holder` among them."""
+
+    holder: str
+    members: tuple[str, ...]
+
+
+Rank = tuple[int, int, int, tuple[str, ...]]
+
+
+def better(sides: Iterable[Side], fresh: Mapping[str, NodeState]) -> list[Side]:
+    """The best first. `fresh`: the states that count, by node."""
+    return sorted(sides, key=lambda side: rank(side, fresh))
+
+
+def rank(side: Side, fresh: Mapping[str, NodeState]) -> Rank:
+    """The lowest is the best."""
+    known = [fresh[name] for name in side.members if name in fresh]
+    faulty = sum(state.faulty_links for state in known)
+    serves = any(state.serves for state in known)
+    return (-len(side.members), faulty, 0 if serves else 1, (side.holder, *sorted(side.members)))
+
+
+def rivals(side: Side, fresh: Mapping[str, NodeState]) -> frozenset[str]:
+    """Nodes that are heard, stay, and are not of this side: they may want to go on as well."""
+    return frozenset(name for name, state in fresh.items() if name not in side.members and not state.leaving)

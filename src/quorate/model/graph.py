@@ -1,7 +1,7 @@
-"""A transition graph: the actions that lead from the present state to the wanted one, and their order.
+"""A transition graph: the actions that lead from the present state to the wanted one, their order, and their XML.
 
-Made by `core/scheduler`, run by `core/controller`, shown by tools. Its XML (see the serialiser in `model/graph`) is
-that of Pacemaker's `transition_graph`, which agents' meta attributes and `crm_simulate --save-graph` need exactly.
+Made by `core/scheduler`, run by `core/controller`, shown by tools. The XML is that of Pacemaker's `transition_graph`, which agents' meta
+attributes and `crm_simulate --save-graph` need exactly.
 """
 
 from __future__ import annotations
@@ -76,9 +76,7 @@ class Graph(msgspec.Struct, frozen=True, kw_only=True):
     shutdown_lock_ms: int = 0
 
 
-# ---- xml -------------------------------------------------------------------------------------------------------------
-# A transition graph as Pacemaker's `transition_graph` XML, and back.
-
+# ---- as XML ----------------------------------------------------------------------------------------------------------
 
 FEATURE_SET = "3.20.0"
 _NAME = lazy_pattern(r"[A-Za-z_][A-Za-z0-9_.-]*")  # what may stand as an attribute's name; others become <param>

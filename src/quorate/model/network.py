@@ -1,4 +1,4 @@
-"""Packets of the network's own protocols, as bytes."""
+"""Packets by which a machine looks at its network, as bytes: ICMP echo, ARP and Neighbour Discovery."""
 
 from __future__ import annotations
 
@@ -6,12 +6,11 @@ from ipaddress import IPv4Address, IPv6Address
 
 import msgspec
 
-# ---- echo ------------------------------------------------------------------------------------------------------------
+# ---- ICMP echo -------------------------------------------------------------------------------------------------------
 # ICMP echo for IPv4 and IPv6: the request as bytes, and what counts as its answer.
 # An answer counts only if it is a well-formed echo reply; whether it is the one that was asked for (identifier, sequence, payload,
 # sender) is for who asked. ICMPv6's checksum covers addresses and is the kernel's business, on both ways.
 # Source: RFC 792, RFC 4443 section 4.
-
 
 PAYLOAD_BYTES = 24
 _HEADER = 8
@@ -71,11 +70,10 @@ def _without_ip_header(packet: bytes) -> bytes | None:
     return packet[length:]
 
 
-# ---- neighbours ------------------------------------------------------------------------------------------------------
+# ---- ARP and Neighbour Discovery -------------------------------------------------------------------------------------
 # Who holds an address on this network: ARP (IPv4) and Neighbour Discovery (IPv6) packets.
 # Frames are Ethernet's. An answer is told as (address, MAC); two MACs for one address are an address used twice.
 # Source: RFC 826, RFC 5227 (probes), RFC 4861 sections 4.3, 4.4.
-
 
 ETHERTYPE_ARP = 0x0806
 BROADCAST = b"\xff" * 6

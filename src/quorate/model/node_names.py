@@ -10,6 +10,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import TypeVar, overload
 
+from quorate.model.patterns import lazy_pattern
+
+NAME_PATTERN = lazy_pattern(r"[A-Za-z0-9](?:[A-Za-z0-9_.-]{0,62}[A-Za-z0-9])?")  # also of clusters, links and arbiters
 Value = TypeVar("Value")
 Default = TypeVar("Default")
 

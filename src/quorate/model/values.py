@@ -1,4 +1,4 @@
-"""What a word of the configuration means: true or false, a whole number, a score. Times are in `model.time`.
+"""What a word of the configuration means: true or false, a whole number, a score; and how scores add up. Times are in `model.time`.
 
 Every reader of options, meta attributes, constraints and agents' metadata asks here, so that a word means the same to all.
 Source: Pacemaker Explained, "Scores" and the types of its options.
@@ -26,7 +26,7 @@ def boolean(text: str | None) -> bool | None:
 
 
 def is_true(text: str | None, default: bool = False) -> bool:
-    """`default` when it is absent or neither true nor false."""
+    """The truth value of a word; `default` when it is absent or neither true nor false."""
     found = boolean(text)
     return default if found is None else found
 
@@ -51,7 +51,7 @@ def whole(digits: str) -> int:
 
 
 def clamp(value: int) -> int:
-    """Kept between -INFINITY and INFINITY."""
+    """The value, kept between -INFINITY and INFINITY."""
     return max(-INFINITY, min(INFINITY, value))
 
 
@@ -63,12 +63,12 @@ def parse_score(text: str | None, default: int = 0) -> int | None:
     return _SCORE_WORDS.get(text.strip().lower()) if value is None else clamp(value)
 
 
-# ---- scores ----------------------------------------------------------------------------------------------------------
-# Scores as the configuration writes them, and values that count up.
+# ---- the arithmetic of scores ----------------------------------------------------------------------------------------
 
 
 def expand_score(old: str | None, name: str, value: str) -> str:
-    """`name++` and `name+=N` add to the old value, within plus and minus INFINITY; all else is taken as it is."""
+    """The new value of an attribute that may count up. `name++` and `name+=N` add to the old value, within plus and minus INFINITY;
+    all else is taken as it is."""
     if not value.startswith(name):
         return value
     rest = value[len(name) :]
@@ -79,7 +79,7 @@ def expand_score(old: str | None, name: str, value: str) -> str:
     else:
         return value
     total = score(old or "0") + offset
-    return str(max(-INFINITY, min(INFINITY, total)))
+    return str(clamp(total))
 
 
 def score(text: str) -> int:
@@ -99,15 +99,11 @@ def score(text: str) -> int:
     if not number:
         return 0
     number = number.lstrip("0")[:8] or "0"  # more digits than INFINITY has say no more
-    return max(-INFINITY, min(INFINITY, -int(number) if text.strip().startswith("-") else int(number)))
-
-
-# ---- scores ----------------------------------------------------------------------------------------------------------
-# Score arithmetic: integers between -INFINITY and INFINITY, where minus infinity wins over everything.
+    return clamp(-int(number) if text.strip().startswith("-") else int(number))
 
 
 def add_scores(a: int, b: int) -> int:
-    """Sum with Pacemaker's rules for the infinities."""
+    """The sum of two scores, with Pacemaker's rules for the infinities: minus infinity wins over everything."""
     if a <= -INFINITY or b <= -INFINITY:
         return -INFINITY
     if a >= INFINITY or b >= INFINITY:

@@ -13,7 +13,8 @@ from typing import Any
 import msgspec
 
 from quorate.core.membership import conclusion, neighbourhood
-from quorate.core.membership.links import FailureDetector, Steadiness
+from quorate.core.membership.links import FailureDetector
+from quorate.core.membership.steadiness import Steadiness
 from quorate.core.messaging.changeover import Changeover
 from quorate.core.messaging.conversation import Conversation
 from quorate.core.messaging.order import OrderLog, Sequencer

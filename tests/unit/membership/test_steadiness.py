@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from quorate.core.membership.links import CALM_AFTER_TROUBLE_NS, CALM_NS, FailureDetector, LinkTurn, Steadiness
+from quorate.core.membership.links import FailureDetector, LinkTurn
+from quorate.core.membership.steadiness import CALM_AFTER_TROUBLE_NS, CALM_NS, Steadiness
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
 from quorate.simulation.group import engine_configuration
 

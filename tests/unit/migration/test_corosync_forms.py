@@ -6,8 +6,9 @@ from collections.abc import Mapping
 
 import pytest
 
+from quorate.model.migration import CannotImport
 from quorate.model.migration.corosync import Imported, imported
-from quorate.model.migration.members import CannotImport, Known
+from quorate.model.migration.members import Known
 from quorate.model.sentences import Sentence
 from quorate.model.settings import UdpLink
 from quorate.model.settings.corosync import parse

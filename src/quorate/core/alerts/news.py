@@ -168,10 +168,9 @@ REPORTS |= {
 }
 
 
-# ---- planned ---------------------------------------------------------------------------------------------------------
+# ---- losses that are no news -----------------------------------------------------------------------------------------
 # Losses that are no news: `quorate reload` replaces the engine of a node, and the node and its links are back within a moment.
 # Decided here: of which losses nobody is told, and for how long. What is not back by then is told of as lost.
-
 
 TIMER = "alerts-planned"
 BACK_NS = 5 * SECOND  # so long the others wait for an engine that has ended

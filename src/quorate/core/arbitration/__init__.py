@@ -1,1 +1,1 @@
-"""Which conditions make it safe to take over from an absent node, and which of them hold."""
+"""Arbiters and the quorum disk: who is asked, what the answers are worth, and how long they count."""

@@ -1,9 +1,4 @@
-"""What the manager asked to send, until its fate is known.
-
-Decided here: cutting into pieces, several small submissions in one message when they wait, how much is under way at
-once (so that little is in doubt at a change), what is sent again and what is lost. "Queued by Corosync" proves
-nothing: a submission ends when it comes back.
-"""
+"""Messages through Corosync's group: their packets, and what this node has sent until its fate is known."""
 
 from __future__ import annotations
 
@@ -18,7 +13,6 @@ from quorate.model.ids import ViewId
 # ---- packets ---------------------------------------------------------------------------------------------------------
 # What engines tell each other through Corosync's group, as msgpack.
 # Everything names the view or the ring it belongs to: Corosync may send in a new ring what was queued in the old one.
-
 
 FORMAT = 1
 
@@ -87,7 +81,11 @@ def decode(data: bytes) -> Packet:
 
 
 # ---- outgoing --------------------------------------------------------------------------------------------------------
-
+# What the manager asked to send, until its fate is known.
+#
+# Decided here: cutting into pieces, several small submissions in one message when they wait, how much is under way at
+# once (so that little is in doubt at a change), what is sent again and what is lost. "Queued by Corosync" proves
+# nothing: a submission ends when it comes back.
 
 MESSAGE_BYTES = 60_000  # Corosync takes up to 64 KiB well; larger ones block it
 FLIGHT_BYTES_MAX = 240_000

@@ -26,7 +26,7 @@ import msgspec
 
 from quorate.model.sentences import Said, say
 
-# ---- observations ----------------------------------------------------------------------------------------------------
+# ---- what was seen ---------------------------------------------------------------------------------------------------
 # What one look from outside has seen, as values. Unknown is a value of its own: a look that failed has seen nothing.
 
 
@@ -81,7 +81,7 @@ class Observation(msgspec.Struct, frozen=True, kw_only=True):
     failures: tuple[Failure, ...] = ()
 
 
-# ---- judgement -------------------------------------------------------------------------------------------------------
+# ---- what is wrong ---------------------------------------------------------------------------------------------------
 
 
 class State(enum.IntEnum):

@@ -1,4 +1,6 @@
-"""Findings about services that are bound to a fence device, or start before the file system with their data."""
+"""Findings about what services depend on: those bound to a fence device, those that start before the file system with their data, and
+databases whose data stays behind.
+"""
 
 from __future__ import annotations
 
@@ -160,7 +162,6 @@ def _later(after: Mapping[str, set[str]], first: str) -> set[str]:
 
 # ---- databases -------------------------------------------------------------------------------------------------------
 # Finding about databases whose data stays behind: each node has files of its own, so after a takeover other data is served.
-
 
 DATA_STAYS = "data-stays"
 _AGENTS = frozenset({"pgsql", "mysql", "mariadb", "redis", "oracle", "db2", "sybaseASE"})

@@ -1,4 +1,5 @@
-"""What it costs that nodes leave, or rest: quorum, and services that then run nowhere.
+"""What it costs that nodes leave, or rest: quorum, and services that then run nowhere. From that follow the objections to a reload and to
+an update.
 
 Nothing is guessed: the rights are asked for quorum, and the scheduler for the services, each with the cluster as it will be. A service
 that goes on elsewhere, or that is left running because it is not managed, costs nothing. Fencing devices are no services.
@@ -202,7 +203,7 @@ def _shown(names: tuple[str, ...]) -> tuple[Said, ...]:
     return names if len(names) <= NAMED_MAX else (*names[:NAMED_MAX], say("doctor.more", count=len(names) - NAMED_MAX))
 
 
-# ---- moment ----------------------------------------------------------------------------------------------------------
+# ---- a reload --------------------------------------------------------------------------------------------------------
 # Whether a node may be without its engine for a moment, as while it is reloaded: nothing else is under way, and the others do without it.
 # Not decided here: whether a transition runs (the DC says that), and which node goes first (they ask for it in the log).
 
@@ -225,7 +226,7 @@ def objection_to_reload(cib: Cib, status: protocol.StatusReply, settings: Settin
     return ""
 
 
-# ---- objections ------------------------------------------------------------------------------------------------------
+# ---- an update -------------------------------------------------------------------------------------------------------
 # Why the cluster cannot do without a node. The scheduler is asked, so this is for commands, never for the manager.
 
 

@@ -1,4 +1,6 @@
-"""Findings about what runs: nodes and paths that are missing, and why; nodes that differ; what each machine lacks."""
+"""Findings about the nodes that run: nodes and paths that are missing, and why; nodes that differ or are not healthy; what each machine
+lacks.
+"""
 
 from __future__ import annotations
 
@@ -280,7 +282,6 @@ def _differences(facts: Facts, running: Running) -> Iterator[Finding]:
 # ---- health ----------------------------------------------------------------------------------------------------------
 # Finding about nodes that are not healthy: what a health agent or the node itself has noticed, and whether anything follows from it.
 
-
 UNHEALTHY = "node-unhealthy"
 HEALTH = "#health"
 STRATEGY = "crm configure property node-health-strategy=migrate-on-red"
@@ -310,7 +311,7 @@ def red(cib: Cib, node: str) -> tuple[str, ...]:
     return tuple(dict.fromkeys(name for name in found if name.startswith(HEALTH)))
 
 
-# ---- zones -----------------------------------------------------------------------------------------------------------
+# ---- time zones ------------------------------------------------------------------------------------------------------
 # Findings about time zones: rules with dates mean the clock on the wall of the node that decides.
 
 
@@ -335,9 +336,8 @@ def time_zones(facts: Facts) -> Iterator[Finding]:
     )
 
 
-# ---- room ------------------------------------------------------------------------------------------------------------
+# ---- room on the disk ------------------------------------------------------------------------------------------------
 # Room on the disk that holds a node's state: told before it is full, while services and changes still go on.
-
 
 LOW_BYTES = 200_000_000
 FULL_PERCENT = 95

@@ -1,4 +1,6 @@
-"""Findings about the services of a running cluster: what is down, and what the next lost node would take down (`verdict`)."""
+"""Findings about the services of a running cluster: what is down, what the next lost node would take down (`verdict`), and what drills have
+found.
+"""
 
 from __future__ import annotations
 
@@ -170,7 +172,6 @@ def _lines(code: str, point: Point) -> tuple[str, ...]:
 
 # ---- drills ----------------------------------------------------------------------------------------------------------
 # Findings about takeovers: what the last `quorate drill --check` has found, and how long ago a takeover was really tried.
-
 
 DRILL_CODES = ("cannot-take-over", "drill-old")
 DRILL_DAYS_MAX = 400  # once a year, and some weeks to find an evening

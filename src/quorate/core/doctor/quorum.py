@@ -1,4 +1,6 @@
-"""Findings about who goes on when the nodes lose sight of each other: quorum, its policy, arbiters."""
+"""Findings about who goes on when the nodes lose sight of each other: quorum, its policy, arbiters, the store, and the paths that they
+share.
+"""
 
 from __future__ import annotations
 
@@ -93,9 +95,8 @@ def _arbiters(facts: Facts, stance: Stance) -> Iterator[Finding]:
     )  # fmt: skip
 
 
-# ---- store -----------------------------------------------------------------------------------------------------------
+# ---- the store -------------------------------------------------------------------------------------------------------
 # Findings about the store of two nodes: it goes on without a lost node only when that one's power is surely off.
-
 
 POWER, NO_WAIT = "store-no-power", "store-no-wait"
 STORE_CODES = (POWER, NO_WAIT, "store-impatient", "store-trouble")  # the last two: of the nodes' own reports (`tools/doctor/machine`)
@@ -119,11 +120,10 @@ def store_findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
     )
 
 
-# ---- paths -----------------------------------------------------------------------------------------------------------
+# ---- shared paths ----------------------------------------------------------------------------------------------------
 # Findings about what heartbeats and arbiters have in common: two paths over one switch are one path.
 # Which switch a cable ends in is not known. What is known: the networks of the addresses, and on this machine the interfaces and the
 # cards that carry them. Where this machine does not have the address, networks are taken to be /24 (IPv6: /64).
-
 
 _PREFIX = {4: 24, 6: 64}
 

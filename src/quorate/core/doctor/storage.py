@@ -218,9 +218,8 @@ def _port(cib: Cib, port: Port) -> Iterator[Finding]:
         )
 
 
-# ---- nfs -------------------------------------------------------------------------------------------------------------
+# ---- NFS -------------------------------------------------------------------------------------------------------------
 # Finding about files that a storage set serves by NFS: nothing lets go what the server keeps for its clients, so the set cannot leave.
-
 
 NFS_CLIENTS = "storage-nfs-clients"
 _EXPORT, _MOUNT, _CLIENTS = NFS_EXPORT, MOUNT, NFS_KEEPER

@@ -1,4 +1,6 @@
-"""Findings about times that do not add up. What is wrong with times within quorate.toml alone is `model/settings/advice`."""
+"""Findings about times that do not add up, and time-outs that do not fit the agents. What is wrong with times within quorate.toml alone is
+`model/settings/advice`.
+"""
 
 from __future__ import annotations
 
@@ -142,13 +144,15 @@ def _number(device: Device, name: str) -> int:
     return whole(text) if text.isdecimal() else 0
 
 
-# ---- durations -------------------------------------------------------------------------------------------------------
+# ---- time-outs of actions --------------------------------------------------------------------------------------------
 # Findings about time-outs that do not fit what the agents of this cluster really need.
-# Decided here, for each action with a time-out: - Too short: the longest run that ended well took more than half of it, and a busy disk
-# doubles such a time easily. Or none has ever ended   in time. - Absurdly long: a hundred times the longest run, and so long that people
-# would notice the outage: when the agent hangs, the cluster waits   for all of it. A start and a promotion may have to repair a database,
-# so they may take two hours. A monitor that was cut off although others took a moment has hung: its time-out is not too short.
-
+#
+# Decided here, for each action with a time-out:
+# - Too short: the longest run that ended well took more than half of it, and a busy disk doubles such a time easily. Or none has ever ended
+#   in time.
+# - Absurdly long: a hundred times the longest run, and so long that people would notice the outage: when the agent hangs, the cluster waits
+#   for all of it. A start and a promotion may have to repair a database, so they may take two hours.
+# A monitor that was cut off although others took a moment has hung: its time-out is not too short.
 
 SHORT, LONG = "timeout-short", "timeout-long"
 CODES = (SHORT, LONG)

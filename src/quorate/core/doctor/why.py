@@ -1,4 +1,4 @@
-"""Why a service is down, as far as the status shows it, and since when."""
+"""What is wrong with a service, as far as the status shows it: why it is down and since when, and whether it runs twice."""
 
 from __future__ import annotations
 
@@ -126,7 +126,7 @@ def _is_retried(rsc: Resource) -> bool:
     return any(1 < count < INFINITY for count in counts)
 
 
-# ---- twice -----------------------------------------------------------------------------------------------------------
+# ---- services that run twice -----------------------------------------------------------------------------------------
 # Services that run in two places at once, or may do so: what must run only once damages its data there.
 
 

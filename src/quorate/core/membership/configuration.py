@@ -229,11 +229,10 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
         return 3 * self.token_ns
 
 
-# ---- from settings ---------------------------------------------------------------------------------------------------
+# ---- from the agreed settings ----------------------------------------------------------------------------------------
 # What an embedded engine works by, made of what the cluster agreed on.
 # A node knows itself by its id: it may get another name while it runs, but no other id, and its cluster no other name, for every packet
 # carries both.
-
 
 _SERIAL_BYTES_PER_SECOND = 0.85  # of the line's bytes: room for framing and the last stop bits
 _SERIAL_MTU = 320

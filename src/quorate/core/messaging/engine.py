@@ -1,7 +1,7 @@
 """The embedded group layer `heartbeat`: one node's engine as one pure machine.
 
 Decided here: what each event means for the parts (failure detector, neighbourhood, view changes, conversation), the
-content of beats, our own stalls, the status. The contract upwards is model/engine/group.py; events.py says what the driver
+content of beats, our own stalls, the status. The contract upwards is model/engine/group.py; interface.py says what the driver
 owes downwards.
 
 Source of the design: view-synchronous group communication with a coordinator that numbers the messages of each view

@@ -1,1 +1,1 @@
-"""Who may act: the one authority on quorum, and the four rights."""
+"""Who may act: the one authority on quorum, the four rights, and the conditions for a takeover."""

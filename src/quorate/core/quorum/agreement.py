@@ -167,14 +167,13 @@ def proposed(xml: bytes | None) -> Agreed | None:
     return Agreed.parse(text) if text else None
 
 
-# ---- files -----------------------------------------------------------------------------------------------------------
+# ---- before anything is agreed ---------------------------------------------------------------------------------------
 # Who counts by the files, while the nodes have not agreed on settings yet.
 # Each node then counts by its own quorate.toml. Two that differ in the cluster's name, nodes, votes, quorum options or arbiters may both
 # find a majority, so together they have no right that rests on one. Links and times give no right, and may differ. Who has met such a
 # node remembers it, and tells whom it meets: the other may be acting by its own count, until it comes back with an equal file or is off.
 # Decided here: whether the files differ. Source of each node's word is its hello; a released version tells a digest only, and is not
 # judged.
-
 
 Counts = tuple[tuple[str, str], ...]  # (node, what it counts by), sorted
 

@@ -72,7 +72,6 @@ def writes_no_more(presence: Presence) -> bool:
 # without votes (no-quorum-policy ignore, freeze, demote; `two_node`). How long the whole wait is, and from when it counts, is in
 # `lost_node_waits`.
 
-
 STOP_MS_DEFAULT = 20_000  # Pacemaker's default for an operation without a timeout
 SOUND_POLICIES = ("stop", "suicide")
 

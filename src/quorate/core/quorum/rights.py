@@ -12,10 +12,10 @@ Decided here: may this partition *keep* what runs, *fence*, *write* the configur
   not promoted; stop and suicide keep nothing.
 * fence: quorum, or policy ignore where no arbiter votes.
 * write: quorum, and the partition's epoch is durable where the log demands it (told by replication).
-* take over: what fence needs, and every absent node settled (`core/arbitration`).
+* take over: what fence needs, and every absent node settled (`conditions`).
 * An objection by a vetoing arbiter takes all four and quorum, while a node is absent that is not settled; otherwise it is
   told and changes nothing. One that has not spoken yet takes all but keep.
-* Nodes whose files differ in who counts (`files`), while nothing was agreed, have none but keep: nothing is begun or ended.
+* Nodes whose files differ in who counts (`agreement`), while nothing was agreed, have none but keep: nothing is begun or ended.
 
 Invariant: two partitions of one cluster never both have `take_over` by majority; with `two_node` or policy ignore it is
 the settling of the other that excludes it, so at most one is left alive to use it.
@@ -33,7 +33,7 @@ import msgspec
 from quorate.core.events import Rights
 from quorate.core.quorum.conditions import Presence, blocks_takeover
 
-# ---- standing --------------------------------------------------------------------------------------------------------
+# ---- what arbiters have said -----------------------------------------------------------------------------------------
 # What arbiters have said to this side, as far as rights follow from it. A pure value: printed, compared, enumerated.
 
 
@@ -58,7 +58,6 @@ NOBODY_ASKED = Standing()
 
 
 # ---- rights ----------------------------------------------------------------------------------------------------------
-
 
 POLICIES = ("stop", "freeze", "ignore", "demote", "suicide", "fence")
 NO_RIGHTS = Rights(
@@ -254,12 +253,11 @@ def rights(electorate: Electorate, known: Known) -> Rights:
     )
 
 
-# ---- division --------------------------------------------------------------------------------------------------------
+# ---- two sides at once -----------------------------------------------------------------------------------------------
 # Whether two sides of a cut cluster may serve at the same time, were it not for fencing.
 # One rule for every number of nodes, policy and arbiter: it asks for the rights themselves. For each node that is cut off from the
 # others, and for the others that are cut off from it: may one side take over while the other may go on with what it runs? An arbiter that
 # grants does so to the side that takes over. Larger sides cannot do more than "all but one", so these divisions stand for all.
-
 
 LEAVES_SERVICES = "demote"  # without quorum this policy stops only what is promoted
 

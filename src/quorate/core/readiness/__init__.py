@@ -1,4 +1,12 @@
-"""Which nodes could start a service, from the facts that they tell (`model/readiness`): what differs and would matter. Pure."""
+"""Which nodes could start a service, from the facts that they tell (`model/readiness`): what differs and would matter. Pure.
+
+The node where it runs is the reference: there it works.
+
+Most facts must be equal, and a difference is a lack of the other node. Some are told only where something is wrong, such as a missing
+library. Others need a rule of their own (`special`): contents, numbers of users, ports, certificates.
+
+What a service makes for itself is not compared: its logs, its process numbers, its sockets.
+"""
 
 from __future__ import annotations
 
@@ -12,13 +20,6 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.state.drills import Lack
 
 from .special import SPECIAL, Pair, is_made
-
-# ---- comparison ------------------------------------------------------------------------------------------------------
-# Compares what the nodes tell of a service. The node where it runs is the reference: there it works.
-# Most facts must be equal, and a difference is a lack of the other node. Some are told only where something is wrong, such as a missing
-# library. Others need a rule of their own (`special`): contents, numbers of users, ports, certificates.
-# What a service makes for itself is not compared: its logs, its process numbers, its sockets.
-
 
 Severity = Literal["error", "warning"]
 Facts = dict[tuple[str, str], Fact]
@@ -171,9 +172,3 @@ def _compared(pair: Pair, rule: _Rule, fact: Fact, own: Fact | None) -> Iterator
 def _is_covered(pair: Pair, fact: Fact) -> bool:
     """Another sentence says it already, or the service makes it."""
     return fact.kind == "made" and (is_made(fact.name, "folder") or pair.theirs.get(("path", fact.name)) is not None)
-
-
-# ---- readiness -------------------------------------------------------------------------------------------------------
-
-
-__all__ = ["lacks", "questions"]

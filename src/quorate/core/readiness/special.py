@@ -11,25 +11,6 @@ import msgspec
 from quorate.model.readiness import Fact
 from quorate.model.sentences import Said, Sentence, say
 
-# ---- made ------------------------------------------------------------------------------------------------------------
-# What a service or the machine makes while it works: it is on one node and not on the other, and nothing is wrong.
-
-
-_AT_RUNTIME = ("/run/", "/var/run/", "/var/lock/", "/var/cache/", "/var/spool/", "/var/log/", "/tmp/", "/var/tmp/")
-_VOLATILE = ("/run/", "/var/run/", "/var/lock/", "/tmp/", "/var/tmp/")
-_ENDS = (".pid", ".sock", ".socket", ".log", ".lock", ".state", ".err", ".rdb", ".aof")
-
-
-def is_made(path: str, kind: str) -> bool:
-    """Whether a service or the machine makes this path while it works. Of folders, only those count that do not outlive a boot."""
-    if kind == "folder":
-        return path.startswith(_VOLATILE)
-    return kind in ("socket", "pipe") or path.startswith(_AT_RUNTIME) or path.endswith(_ENDS)
-
-
-# ---- special ---------------------------------------------------------------------------------------------------------
-
-
 Found = Iterator[tuple[Literal["error", "warning"], Sentence]]
 SOON_SECONDS = 21 * 86_400
 _ANY = ("0.0.0.0", "*", "::", "")  # noqa: S104 - read, not bound
@@ -281,3 +262,18 @@ def _between(pair: Pair) -> Found:
 
 
 SPECIAL: tuple[Callable[[Pair], Found], ...] = (_between, everywhere, certificates, room, checks)
+
+
+# ---- files that are made at run time ---------------------------------------------------------------------------------
+# What a service or the machine makes while it works: it is on one node and not on the other, and nothing is wrong.
+
+_AT_RUNTIME = ("/run/", "/var/run/", "/var/lock/", "/var/cache/", "/var/spool/", "/var/log/", "/tmp/", "/var/tmp/")
+_VOLATILE = ("/run/", "/var/run/", "/var/lock/", "/tmp/", "/var/tmp/")
+_ENDS = (".pid", ".sock", ".socket", ".log", ".lock", ".state", ".err", ".rdb", ".aof")
+
+
+def is_made(path: str, kind: str) -> bool:
+    """Whether a service or the machine makes this path while it works. Of folders, only those count that do not outlive a boot."""
+    if kind == "folder":
+        return path.startswith(_VOLATILE)
+    return kind in ("socket", "pipe") or path.startswith(_AT_RUNTIME) or path.endswith(_ENDS)

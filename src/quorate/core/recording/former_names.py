@@ -22,7 +22,6 @@ CLASSES: dict[str, str] = {
     "quorate.model.cib.acl_view.Access": "quorate.model.cib.acl.Access",
     "quorate.model.cib.acl_view._Aside": "quorate.model.cib.acl._Aside",
     "quorate.model.cib.acl_view._Plan": "quorate.model.cib.acl._Plan",
-    "quorate.model.cib.outcome.Outcome": "quorate.model.cib.edit.Outcome",
     "quorate.model.cib.secrets.Secret": "quorate.model.secrets.Secret",
     "quorate.model.fencing.proof.Lack": "quorate.model.fencing.agents.Lack",
     "quorate.model.fencing.record.Tried": "quorate.model.state.fencings.Tried",

@@ -1,4 +1,6 @@
-"""How far the entries of a view are: applied here, received and on disk at the other members, committed."""
+"""How far the entries of a view are: applied here, received and on disk at the other members, committed; and when this member acknowledges
+how far it is.
+"""
 
 from __future__ import annotations
 
@@ -78,8 +80,6 @@ class Commits:
 
 
 # ---- acknowledgements ------------------------------------------------------------------------------------------------
-# Decides when a member acknowledges how far it is with the view's entries.
-
 
 ACK_DELAY_NS = 20 * MILLISECOND  # what came is told after this, if the disk has not answered before
 ACK_RETRY_NS = 50 * MILLISECOND  # before one is said again that the engine lost

@@ -1,4 +1,4 @@
-"""The starting state of a view: what the hellos change in the source's state. Equal on every member.
+"""The starting state of a view: whose state is its source, and what the hellos change in it. Equal on every member.
 
 Decided here: the presence of every node, whose history is kept, replaced or erased, which undelivered or unexecuted
 requests are void (rules of the log 4, 5, 6, 8). Runs after the snapshot, before the first entry of the view.
@@ -32,7 +32,7 @@ from .remotes import doubt_served, look_again
 from .state import ReplicatedState, coded_by, result_by
 from .unseen import set_followed, still_followed
 
-# ---- plan ------------------------------------------------------------------------------------------------------------
+# ---- the plan --------------------------------------------------------------------------------------------------------
 # What the hellos of a view say together: whose state is the view's starting state, and its epoch.
 # Decided here, as pure functions of the hellos (equal on every member, because the hellos are equal): the source, the new epoch, whether
 # a snapshot is needed, the fate of each member's own history, and the DC. Source: the project's rules of the log, 2 (epoch), 3 (synced),
@@ -161,7 +161,7 @@ def pick_dc(synced: Mapping[str, Hello], previous: str | None) -> str | None:
     return min(synced.values(), key=lambda hello: (feature_key(hello.feature_set), hello.node_id)).node
 
 
-# ---- establish -------------------------------------------------------------------------------------------------------
+# ---- the starting state ----------------------------------------------------------------------------------------------
 
 
 def establish(

@@ -158,11 +158,10 @@ def brings_a_status(operation: Operation) -> bool:
     return operation.kind == "erase" or (operation.kind == "replace" and whole)
 
 
-# ---- status kept -----------------------------------------------------------------------------------------------------
+# ---- the status section, changed by hand -----------------------------------------------------------------------------
 # Changes of the status section by hand, as with `cibadmin --delete`: what runs is not forgotten by them.
 # Of a member's resources what may run is looked for again. A node that has left cannot be asked: what it holds stays as it was. Of all
 # other nodes anything may be taken away: nothing of theirs runs.
-
 
 _TAKING = frozenset({"delete", "delete-all", "replace", "patch"})
 _OF_STATUS = (b"status", b"lrm", b"node_state")

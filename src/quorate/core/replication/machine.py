@@ -1,7 +1,7 @@
 """The log of one node: from view to starting state, from entry to commit.
 
 Decided here: when this node holds the view's state (*synced*), and when a view goes on without a member. Not decided here: what an entry
-does (`apply`), whose state is taken (`plan`), rights (`core/quorum`).
+does (`apply`), whose state is taken (`establish`), rights (`core/quorum`).
 
 A view goes through phases: HELLO (every member says what it has), STATE (waiting for the source's snapshot, if this
 node needs it), SAVING (the starting state and the promised epoch go to disk), SYNCED. From the last hello on, entries

@@ -148,14 +148,16 @@ def _as_promoted(request: ActionRequest, instance: Instance) -> ActionRequest:
     return msgspec.structs.replace(request, node=node, executor=node, resource=resource, operation="promote", meta=request.meta | named)
 
 
-# ---- losses ----------------------------------------------------------------------------------------------------------
+# ---- changes without a result ----------------------------------------------------------------------------------------
 # What happens to a clone's instances without a result that says so, and yet the others are to be told.
+#
 # - They end with their node. While the fencing's own transition lasts, its graph tells the others. If the DC dies before that, or plans
-# anew, the next plan knows nothing of the lost instances. - Their node's manager dies while one is promoted or demoted, and the next
-# one's probe finds it done. - Their node counted as lost and returns, and nobody knows whom its instances follow.
+#   anew, the next plan knows nothing of the lost instances.
+# - Their node's manager dies while one is promoted or demoted, and the next one's probe finds it done.
+# - Their node counted as lost and returns, and nobody knows whom its instances follow.
+#
 # So the state keeps who lives of each clone with notify=true, and by which request that is known. What is then found to have happened is
-# owed to the others like something that was asked for (`notices`).
-
+# owed to the others like something that was asked for.
 
 RUNS, RUNS_PROMOTED, RUNS_NOT = 0, 8, 7  # as a probe answers
 _TELLING = TOLD | {"monitor"}

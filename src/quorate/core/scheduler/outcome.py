@@ -1,4 +1,7 @@
-"""What a decision comes to for a resource: read from a scheduled working set, for those who tell people."""
+"""What a decision comes to for a resource, for those who tell people: whether it will run, and whether it is left alone.
+
+What runs is left alone by is-managed, or by maintenance of its node or of the cluster.
+"""
 
 from __future__ import annotations
 
@@ -39,10 +42,6 @@ def will_run(rsc: Resource) -> bool:
     if rsc.assigned in rsc.running_on and not (starts and rsc.managed):
         return True
     return any(start.flags & RUNNABLE for start in starts)
-
-
-# ---- unmanaged -------------------------------------------------------------------------------------------------------
-# What runs and is left alone: by is-managed, by maintenance of its node or of the cluster.
 
 
 def unmanaged(cib: etree._Element, now: int) -> dict[str, tuple[str, ...]]:

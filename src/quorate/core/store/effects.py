@@ -6,7 +6,7 @@ from typing import Union
 
 import msgspec
 
-from quorate.model.store import entries as disk
+from quorate.model.store import entries
 from quorate.model.store.between import Message
 from quorate.model.store.entries import Event
 from quorate.model.store.requests import Reply
@@ -20,20 +20,20 @@ class Save(msgspec.Struct, frozen=True):
     """Append these records to the journal, durably. The answer is `Saved` or `NotSaved` with the number."""
 
     number: int
-    records: tuple[disk.Record, ...]
+    records: tuple[entries.Record, ...]
 
 
 class Replace(msgspec.Struct, frozen=True):
     """Write all into new files, and change over to them at one stroke. A write that still hangs can only land in the old ones."""
 
     number: int
-    image: disk.Image
+    image: entries.Image
 
 
 class SetMark(msgspec.Struct, frozen=True):
     """The effect that writes the mark in the run directory, at once, before the next effect. None deletes it."""
 
-    mark: disk.Mark | None
+    mark: entries.Mark | None
 
 
 class Rejoin(msgspec.Struct, frozen=True):
@@ -53,7 +53,7 @@ class StartedAnew(msgspec.Struct, frozen=True):
 class KeepValues(msgspec.Struct, frozen=True):
     """The values of this disk do not count any more, by a person's word or because a device lied: somebody may miss them."""
 
-    image: disk.Image
+    image: entries.Image
 
 
 class Note(msgspec.Struct, frozen=True):

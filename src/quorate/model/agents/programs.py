@@ -1,4 +1,4 @@
-"""The program of an agent: the one place where the name of an agent becomes a path.
+"""The program of an agent: the one place where its name becomes a path or a systemd unit, and the variables that it must not be given.
 
 A name has a class, a provider (of ocf only) and a type. It may come from anybody: from a configuration that a stranger has sent, or from a
 user who may do nothing. So a type is one plain name, never a path, and it counts only in the agents' own folders. In the folders where
@@ -85,9 +85,8 @@ def plugin(name: str) -> str | None:
     return f"{PLUGIN_DIRECTORY}/{name}" if len(parts) <= 2 and all(is_name("ocf", part) for part in parts) else None
 
 
-# ---- units -----------------------------------------------------------------------------------------------------------
+# ---- units of systemd ------------------------------------------------------------------------------------------------
 # Names and places of systemd's unit files, for units that are resources.
-
 
 DIRECTORIES = (  # systemd.unit(5), "Unit File Load Path": the first file of a name counts
     "/etc/systemd/system.control", "/run/systemd/system.control", "/run/systemd/transient", "/run/systemd/generator.early",
@@ -111,14 +110,13 @@ def file_names(agent: str) -> tuple[str, ...]:
     return (name, f"{stem}@.{rest.rpartition('.')[2]}") if at else (name,)
 
 
-# ---- variables -------------------------------------------------------------------------------------------------------
+# ---- variables that choose code --------------------------------------------------------------------------------------
 # Variables of a program's environment that nobody may name who only writes values into the configuration.
 # They decide which code runs before a program's own first line: libraries that the dynamic loader takes along, files that a shell or an
 # interpreter reads first, the places where it looks for modules and programs. Whoever sets one needs no other right. What has a prefix of
 # the cluster's own (OCF_RESKEY_, CRM_alert_) cannot be one of them.
 # Sources: glibc's list for set-user-ID programs (sysdeps/generic/unsecvars.h), without TMPDIR, TZDIR and where names are looked up, which
 # choose no code; sudo's list of what it removes (env_reset, env_delete); the manuals of the interpreters.
-
 
 _BEGINNINGS = (
     "LD_", "GLIBC_TUNABLES", "MALLOC_",  # the loader, and what it hands to the C library

@@ -9,9 +9,10 @@ from __future__ import annotations
 
 from .digests import operation_digest, parameters_digest, restart_digest, secure_digest
 from .document import Cib, CibError, CibVersion, parse_fragment
-from .edit import Edit, Outcome
+from .edit import Edit
 from .operations import Operation, apply, query, query_paths
 from .options import option_name, options_at, reading_at
+from .outcome import Outcome
 from .patchset import diff, patch
 from .schema import validate
 

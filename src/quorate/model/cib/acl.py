@@ -14,7 +14,6 @@ from __future__ import annotations
 import enum
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
-from typing import Protocol
 
 import msgspec
 from lxml import etree
@@ -26,11 +25,8 @@ from . import searches
 from .document import Cib, CibError, Element, attributes_of, parse_fragment
 from .options import options_at
 
-# ---- acl view --------------------------------------------------------------------------------------------------------
-# A document without what a user may not read: that is taken out, and put back when the view ends.
-# Only elements of which the access lists speak, and those above them, are looked at one by one. Below all others everything has one
-# right, and stays or goes as a whole. Nothing is copied: a copy of a large document takes longer than everything else that an answer
-# needs.
+CODE = "acl-denied"
+UNRESTRICTED = frozenset({"root", "hacluster"})
 
 
 class Access(enum.IntEnum):
@@ -45,15 +41,198 @@ class Access(enum.IntEnum):
 READABLE = (Access.READ, Access.WRITE)
 
 
-class Laid(Protocol):
-    """What the lists say of single elements, and of their attributes."""
+class Rule(msgspec.Struct, frozen=True, kw_only=True):
+    """A permission as it was written: what it says stays, whatever a change does to its element."""
 
-    elements: dict[Element, Access]
-    attributes: dict[Element, dict[str, Access]]
+    kind: Access
+    xpath: str | None = None
+    reference: str | None = None
+    tag: str | None = None
+    attribute: str | None = None
+
+
+_KINDS = {"read": Access.READ, "write": Access.WRITE, "deny": Access.DENY}
+
+
+class Permissions:
+    """Rules laid over one document as it stands; what they cover is remembered when the document changes. `is_other`: of elements to
+    which a grant by id alone does not extend (`acl_changes`)."""
+
+    __slots__ = ("attributes", "elements")
+
+    def __init__(self, cib: Cib, rules: Iterable[Rule], is_other: Callable[[Element], bool] | None = None) -> None:
+        self.elements: dict[Element, Access] = {}
+        self.attributes: dict[Element, dict[str, Access]] = {}
+        for rule in rules:
+            targets = _targets(cib, rule)
+            if targets is None and rule.kind is Access.DENY:  # what was to be hidden is not known: no grant counts, wherever it stands
+                self.elements, self.attributes = {cib.root: Access.DENY}, {}
+                return
+            by_id = rule.xpath is None and rule.tag is None and rule.kind is not Access.DENY
+            for element in targets or ():
+                if not (by_id and is_other is not None and is_other(element)):
+                    self._lay(rule, element)
+
+    def _lay(self, rule: Rule, element: Element) -> None:
+        if rule.attribute is None:
+            self.elements[element] = max(rule.kind, self.elements.get(element, Access.NOTHING))
+        else:
+            known = self.attributes.setdefault(element, {})
+            known[rule.attribute] = max(rule.kind, known.get(rule.attribute, Access.NOTHING))
+
+    def access(self, element: Element, attribute: str | None = None, former: Mapping[Element, Element] | None = None) -> Access:
+        """What is allowed for an element, or for one of its attributes: the nearest word above it counts. `former`: the parents of
+        elements that were taken out since."""
+        if attribute is not None and (own := self.attributes.get(element, {}).get(attribute)) is not None:
+            return own
+        current: Element | None = element
+        while current is not None:
+            if (found := self.elements.get(current)) is not None:
+                return found
+            above = current.getparent()
+            current = former.get(current) if above is None and former else above
+        return Access.NOTHING
+
+    def may_read(self, element: Element, attribute: str | None = None) -> bool:
+        return self.access(element, attribute) in READABLE
+
+    def may_write(self, element: Element, attribute: str | None = None, former: Mapping[Element, Element] | None = None) -> bool:
+        return self.access(element, attribute, former) is Access.WRITE
+
+
+def is_restricted(cib: Cib, user: str | None, now: int = 0) -> bool:
+    """Whether access lists apply to the user, as of wall second `now`."""
+    return bool(user) and user not in UNRESTRICTED and options_at(cib, now).enable_acl
 
 
 @contextmanager
-def reduced(root: Element, laid: Laid) -> Iterator[Element | None]:
+def shown(cib: Cib, user: str | None, groups: Collection[str] = (), now: int = 0) -> Iterator[Cib | None]:
+    """The document as the user may see it; None when nothing of it may be seen. The given one for the unrestricted.
+
+    An element that may not be read but holds one that may is shown without attributes other than its id; comments are not shown.
+    Meanwhile the rest is missing in `cib`, which nobody else may use: a copy of a large document takes longer than all else here.
+    """
+    if not is_restricted(cib, user, now):
+        yield cib
+        return
+    assert user is not None
+    with reduced(cib.root, Permissions(cib, permissions_of(cib, user, groups))) as top:
+        yield None if top is None else Cib(top)  # another one: nothing derived from the view is remembered of the document
+
+
+def readable(cib: Cib, user: str | None, groups: Collection[str] = (), now: int = 0) -> Cib | None:
+    """What is `shown`, as a document of its own for the restricted."""
+    with shown(cib, user, groups, now) as seen:
+        return seen if seen is None or seen is cib else seen.copy()
+
+
+def permissions_of(cib: Cib, user: str, groups: Collection[str] = ()) -> list[Rule]:
+    """What the lists say about a user, in document order: by acl_permission, and by read, write and deny of old documents."""
+    acls = cib.section("acls")
+    if acls is None:
+        return []
+    roles = {role.get("id"): role for role in acls.iterchildren("acl_role")}
+    found: list[Element] = []
+    for holder in acls.iterchildren("acl_target", "acl_group", "acl_user"):
+        names = groups if holder.tag == "acl_group" else (user,)
+        if holder.get("name", holder.get("id")) not in names:
+            continue
+        found += holder.iterchildren("read", "write", "deny")
+        for reference in holder.iterchildren("role", "role_ref"):
+            role = roles.get(reference.get("id"))
+            if role is not None:
+                found += role.iterchildren("acl_permission", "read", "write", "deny")
+    return [rule for permission in found if (rule := _rule(permission)) is not None]
+
+
+def _rule(permission: Element) -> Rule | None:
+    kind = _KINDS.get(permission.get("kind", str(permission.tag)))
+    if kind is None:
+        return None
+    return Rule(
+        kind=kind,
+        xpath=permission.get("xpath"),
+        reference=permission.get("reference", permission.get("ref")),
+        tag=permission.get("object-type", permission.get("tag")),
+        attribute=permission.get("attribute"),
+    )
+
+
+def _targets(cib: Cib, rule: Rule) -> Iterable[Element] | None:
+    """The elements that a permission names; None: its XPath is not evaluated."""
+    if rule.xpath is not None:
+        return found(cib.root, rule.xpath)
+    if rule.reference is not None:
+        element = cib.find_id(rule.reference)
+        return [] if element is None or (rule.tag is not None and element.tag != rule.tag) else [element]
+    return [] if rule.tag is None else list(cib.root.iter(rule.tag))
+
+
+# ---- the XPaths of permissions ---------------------------------------------------------------------------------------
+# The XPaths of access lists: every node evaluates them for each request and each change of a restricted user.
+# Decided here: which of them are evaluated. Their time must grow with the document and no faster, and every node must come to the same
+# result, so that a time limit is no way out. These are the quick searches of `searches`, whose tests may also have `not`, `!=`,
+# `contains` and `starts-with`, and up to BRANCHES_MAX of them with `|` between.
+
+BRANCHES_MAX = 8
+PERMISSIONS = ("acl_permission", "read", "write", "deny")
+_BRANCH = lazy_pattern(r"""(?:[^|'"]|'[^']*'|"[^"]*")+""")
+
+
+def found(root: Element, xpath: str) -> list[Element] | None:
+    """The elements that an XPath names; an attribute stands for the element that has it, as in Pacemaker. None: it is not evaluated."""
+    if xpath.strip() == "/":
+        return [root]
+    elements: list[Element] = []
+    for each in _branches(xpath):
+        here = searches.quick(root, each, searches.TESTS_OF_LISTS)
+        if here is None:
+            return None
+        elements += here
+    return elements
+
+
+def is_evaluated(xpath: str) -> bool:
+    return xpath.strip() == "/" or all(searches.is_quick(each, searches.TESTS_OF_LISTS) for each in _branches(xpath))
+
+
+def _branches(xpath: str) -> list[str]:
+    """The searches that an XPath joins with `|`. Where they cannot be told apart, the result is one text that is no search."""
+    branches = _BRANCH.findall(xpath)
+    return [each.strip() for each in branches] if "|".join(branches) == xpath and 0 < len(branches) <= BRANCHES_MAX else [""]
+
+
+def not_evaluated(top: Element) -> Iterator[tuple[str, Sentence]]:
+    """(id of the permission, what is wrong) for each XPath at or below `top` that counts for nothing. `top`: also a patch set."""
+    for element in top.iter(*PERMISSIONS, "change-attr"):
+        is_patch = element.tag == "change-attr"
+        xpath = element.get("value" if is_patch else "xpath")
+        if xpath is not None and not (is_patch and element.get("name") != "xpath") and not is_evaluated(xpath):
+            yield element.get("id", "xpath"), say("configuration.slow-list", xpath=xpath[:200])
+
+
+def objection(cib: Cib, xml: bytes | None) -> Said:
+    """Why a change must not bring this in; "" when it may. What the lists have already is no news."""
+    if xml is None or b"xpath" not in xml:
+        return ""
+    try:
+        top = parse_fragment(xml)
+    except CibError:
+        return ""  # who applies it says what is wrong with it
+    lists = cib.section("acls")
+    known = {text for _, text in not_evaluated(lists)} if lists is not None else set()
+    return next((say("flaws.at", place=id, problem=text) for id, text in not_evaluated(top) if text not in known), "")
+
+
+# ---- what a user sees ------------------------------------------------------------------------------------------------
+# A document without what a user may not read: that is taken out, and put back when the view ends.
+# Only elements of which the access lists speak, and those above them, are looked at one by one. Below all others everything has one
+# right, and stays or goes as a whole. Nothing is copied: a copy of a large document takes longer than everything else that an answer
+# needs.
+
+
+@contextmanager
+def reduced(root: Element, laid: Permissions) -> Iterator[Element | None]:
     """What may be read of the document, without comments; None: nothing. The document lacks the rest, or all, as long as it lasts."""
     plan = _Plan(laid)
     if not plan.look(root, Access.NOTHING):
@@ -78,7 +257,7 @@ class _Plan:
 
     __slots__ = ("_inner", "_laid", "steps")
 
-    def __init__(self, laid: Laid) -> None:
+    def __init__(self, laid: Permissions) -> None:
         self._laid = laid
         self._inner = _ways_down((*laid.elements, *laid.attributes))
         self.steps: list[tuple[Element, list[str] | None]] = []
@@ -172,197 +351,3 @@ class _Aside:
                 parent.append(element)
             else:
                 following.addprevious(element)
-
-
-# ---- acl -------------------------------------------------------------------------------------------------------------
-
-
-# ---- acl searches ----------------------------------------------------------------------------------------------------
-# The XPaths of access lists: every node evaluates them for each request and each change of a restricted user.
-# Decided here: which of them are evaluated. Their time must grow with the document and no faster, and every node must come to the same
-# result, so that a time limit is no way out. These are the quick searches of `searches`, whose tests may also have `not`, `!=`,
-# `contains` and `starts-with`, and up to BRANCHES_MAX of them with `|` between.
-
-
-BRANCHES_MAX = 8
-PERMISSIONS = ("acl_permission", "read", "write", "deny")
-_BRANCH = lazy_pattern(r"""(?:[^|'"]|'[^']*'|"[^"]*")+""")
-
-
-def found(root: Element, xpath: str) -> list[Element] | None:
-    """The elements that an XPath names; an attribute stands for the element that has it, as in Pacemaker. None: it is not evaluated."""
-    if xpath.strip() == "/":
-        return [root]
-    elements: list[Element] = []
-    for each in _branches(xpath):
-        here = searches.quick(root, each, searches.TESTS_OF_LISTS)
-        if here is None:
-            return None
-        elements += here
-    return elements
-
-
-def is_evaluated(xpath: str) -> bool:
-    return xpath.strip() == "/" or all(searches.is_quick(each, searches.TESTS_OF_LISTS) for each in _branches(xpath))
-
-
-def _branches(xpath: str) -> list[str]:
-    """The searches that an XPath joins with `|`. Where they cannot be told apart, the result is one text that is no search."""
-    branches = _BRANCH.findall(xpath)
-    return [each.strip() for each in branches] if "|".join(branches) == xpath and 0 < len(branches) <= BRANCHES_MAX else [""]
-
-
-def not_evaluated(top: Element) -> Iterator[tuple[str, Sentence]]:
-    """(id of the permission, what is wrong) for each XPath at or below `top` that counts for nothing. `top`: also a patch set."""
-    for element in top.iter(*PERMISSIONS, "change-attr"):
-        is_patch = element.tag == "change-attr"
-        xpath = element.get("value" if is_patch else "xpath")
-        if xpath is not None and not (is_patch and element.get("name") != "xpath") and not is_evaluated(xpath):
-            yield element.get("id", "xpath"), say("configuration.slow-list", xpath=xpath[:200])
-
-
-def objection(cib: Cib, xml: bytes | None) -> Said:
-    """Why a change must not bring this in; "" when it may. What the lists have already is no news."""
-    if xml is None or b"xpath" not in xml:
-        return ""
-    try:
-        top = parse_fragment(xml)
-    except CibError:
-        return ""  # who applies it says what is wrong with it
-    lists = cib.section("acls")
-    known = {text for _, text in not_evaluated(lists)} if lists is not None else set()
-    return next((say("flaws.at", place=id, problem=text) for id, text in not_evaluated(top) if text not in known), "")
-
-
-# ---- acl -------------------------------------------------------------------------------------------------------------
-
-
-CODE = "acl-denied"
-UNRESTRICTED = frozenset({"root", "hacluster"})
-
-
-class Rule(msgspec.Struct, frozen=True, kw_only=True):
-    """A permission as it was written: what it says stays, whatever a change does to its element."""
-
-    kind: Access
-    xpath: str | None = None
-    reference: str | None = None
-    tag: str | None = None
-    attribute: str | None = None
-
-
-_KINDS = {"read": Access.READ, "write": Access.WRITE, "deny": Access.DENY}
-
-
-class Permissions:
-    """Rules laid over one document as it stands; what they cover is remembered when the document changes. `is_other`: of elements to
-    which a grant by id alone does not extend (`acl_changes`)."""
-
-    __slots__ = ("attributes", "elements")
-
-    def __init__(self, cib: Cib, rules: Iterable[Rule], is_other: Callable[[Element], bool] | None = None) -> None:
-        self.elements: dict[Element, Access] = {}
-        self.attributes: dict[Element, dict[str, Access]] = {}
-        for rule in rules:
-            targets = _targets(cib, rule)
-            if targets is None and rule.kind is Access.DENY:  # what was to be hidden is not known: no grant counts, wherever it stands
-                self.elements, self.attributes = {cib.root: Access.DENY}, {}
-                return
-            by_id = rule.xpath is None and rule.tag is None and rule.kind is not Access.DENY
-            for element in targets or ():
-                if not (by_id and is_other is not None and is_other(element)):
-                    self._lay(rule, element)
-
-    def _lay(self, rule: Rule, element: Element) -> None:
-        if rule.attribute is None:
-            self.elements[element] = max(rule.kind, self.elements.get(element, Access.NOTHING))
-        else:
-            known = self.attributes.setdefault(element, {})
-            known[rule.attribute] = max(rule.kind, known.get(rule.attribute, Access.NOTHING))
-
-    def access(self, element: Element, attribute: str | None = None, former: Mapping[Element, Element] | None = None) -> Access:
-        """What is allowed for an element, or for one of its attributes: the nearest word above it counts. `former`: the parents of
-        elements that were taken out since."""
-        if attribute is not None and (own := self.attributes.get(element, {}).get(attribute)) is not None:
-            return own
-        current: Element | None = element
-        while current is not None:
-            if (found := self.elements.get(current)) is not None:
-                return found
-            above = current.getparent()
-            current = former.get(current) if above is None and former else above
-        return Access.NOTHING
-
-    def may_read(self, element: Element, attribute: str | None = None) -> bool:
-        return self.access(element, attribute) in (Access.READ, Access.WRITE)
-
-    def may_write(self, element: Element, attribute: str | None = None, former: Mapping[Element, Element] | None = None) -> bool:
-        return self.access(element, attribute, former) is Access.WRITE
-
-
-def is_restricted(cib: Cib, user: str | None, now: int = 0) -> bool:
-    """Whether access lists apply to the user, as of wall second `now`."""
-    return bool(user) and user not in UNRESTRICTED and options_at(cib, now).enable_acl
-
-
-@contextmanager
-def shown(cib: Cib, user: str | None, groups: Collection[str] = (), now: int = 0) -> Iterator[Cib | None]:
-    """The document as the user may see it; None when nothing of it may be seen. The given one for the unrestricted.
-
-    An element that may not be read but holds one that may is shown without attributes other than its id; comments are not shown.
-    Meanwhile the rest is missing in `cib`, which nobody else may use: a copy of a large document takes longer than all else here.
-    """
-    if not is_restricted(cib, user, now):
-        yield cib
-        return
-    assert user is not None
-    with reduced(cib.root, Permissions(cib, permissions_of(cib, user, groups))) as top:
-        yield None if top is None else Cib(top)  # another one: nothing derived from the view is remembered of the document
-
-
-def readable(cib: Cib, user: str | None, groups: Collection[str] = (), now: int = 0) -> Cib | None:
-    """What is `shown`, as a document of its own for the restricted."""
-    with shown(cib, user, groups, now) as seen:
-        return seen if seen is None or seen is cib else seen.copy()
-
-
-def permissions_of(cib: Cib, user: str, groups: Collection[str] = ()) -> list[Rule]:
-    """What the lists say about a user, in document order: by acl_permission, and by read, write and deny of old documents."""
-    acls = cib.section("acls")
-    if acls is None:
-        return []
-    roles = {role.get("id"): role for role in acls.iterchildren("acl_role")}
-    found: list[Element] = []
-    for holder in acls.iterchildren("acl_target", "acl_group", "acl_user"):
-        names = groups if holder.tag == "acl_group" else (user,)
-        if holder.get("name", holder.get("id")) not in names:
-            continue
-        found += holder.iterchildren("read", "write", "deny")
-        for reference in holder.iterchildren("role", "role_ref"):
-            role = roles.get(reference.get("id"))
-            if role is not None:
-                found += role.iterchildren("acl_permission", "read", "write", "deny")
-    return [rule for permission in found if (rule := _rule(permission)) is not None]
-
-
-def _rule(permission: Element) -> Rule | None:
-    kind = _KINDS.get(permission.get("kind", str(permission.tag)))
-    if kind is None:
-        return None
-    return Rule(
-        kind=kind,
-        xpath=permission.get("xpath"),
-        reference=permission.get("reference", permission.get("ref")),
-        tag=permission.get("object-type", permission.get("tag")),
-        attribute=permission.get("attribute"),
-    )
-
-
-def _targets(cib: Cib, rule: Rule) -> Iterable[Element] | None:
-    """The elements that a permission names; None: its XPath is not evaluated."""
-    if rule.xpath is not None:
-        return found(cib.root, rule.xpath)
-    if rule.reference is not None:
-        element = cib.find_id(rule.reference)
-        return [] if element is None or (rule.tag is not None and element.tag != rule.tag) else [element]
-    return [] if rule.tag is None else list(cib.root.iter(rule.tag))

@@ -11,12 +11,11 @@ import math
 from collections.abc import Callable, Collection
 from functools import partial
 
-import msgspec
 from lxml import etree
 
 from quorate.model.reports import ExitCode, Flaw, Place
-from quorate.model.sentences import Said, say
-from quorate.model.words import SaidError, in_words
+from quorate.model.sentences import say
+from quorate.model.words import SaidError
 
 from .document import REFERENCE_ATTRIBUTES, Cib, CibError, CibVersion, Element, attributes_of, is_comment
 
@@ -381,32 +380,3 @@ def _describe_placing(diff: Element, operation: str, element: Element, parent: E
 
 
 _plain_parser = etree.XMLParser(resolve_entities=False, no_network=True, huge_tree=True)
-
-
-# ---- outcome ---------------------------------------------------------------------------------------------------------
-# What became of an operation.
-
-
-class Outcome(msgspec.Struct, frozen=True, kw_only=True):
-    """The result of an operation on the CIB. `rc` is the exit code of Pacemaker's tools (0 is OK); on any other value the document is
-    unchanged.
-
-    `patch` is the version 2 patch set of what changed, None where nothing did. `config_changed` also covers the epochs
-    and the schema: it tells what must be on disk before it is acknowledged.
-    """
-
-    rc: int
-    said: Said = ""
-    patch: bytes | None = None
-    config_changed: bool = False
-    changed: bool = False
-    reports: tuple[Flaw, ...] = ()
-
-    @property
-    def message(self) -> str:
-        """`said` in English."""
-        return in_words(self.said)
-
-
-def failure(rc: int, said: Said, *reports: Flaw) -> Outcome:
-    return Outcome(rc=int(rc), said=said, reports=reports)

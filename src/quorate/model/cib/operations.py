@@ -35,7 +35,8 @@ from .document import (
     is_comment,
     parse_fragment,
 )
-from .edit import Edit, Outcome, element_path, failure
+from .edit import Edit, element_path
+from .outcome import Outcome, failure
 from .patchset import patch_edit, reconcile
 from .schema import upgrade
 

@@ -19,7 +19,8 @@ from quorate.model.sentences import say
 from quorate.model.values import whole
 
 from .document import Cib, CibError, CibVersion, Element, attributes_of, is_comment, line_of, parse_fragment
-from .edit import Edit, Outcome, failure, new_patchset
+from .edit import Edit, new_patchset
+from .outcome import Outcome, failure
 from .paths import Finder, displaced, displaced_attributes, keys_of
 
 _VERSION_PARTS = ("admin_epoch", "epoch", "num_updates")

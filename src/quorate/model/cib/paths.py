@@ -1,4 +1,4 @@
-"""What the paths of a patch set name.
+"""Where elements stand for a patch set: what its paths name, and which siblings have changed their places.
 
 A patch set may have thousands of changes, each with a path from the top. XPath would go through all siblings for each of them. So the
 children of an element that many paths lead through are sorted by tag and id once, and looked up after that. What is found is what XPath
@@ -142,9 +142,8 @@ def _by_xpath(root: Element, path: str) -> Element | None:
     return matches[0]
 
 
-# ---- places ----------------------------------------------------------------------------------------------------------
+# ---- siblings that have moved ----------------------------------------------------------------------------------------
 # Which of some siblings changed their places, as Pacemaker's patch sets count it.
-
 
 T = TypeVar("T", bound=Hashable)
 

@@ -1,5 +1,5 @@
-"""Checking a document, or what an edit touched, against the grammar; also that ids are unique and references lead
-somewhere.
+"""The schema of a document: checking the document or an edit against it, and upgrading to the newest one. Ids must be unique, and
+references must lead somewhere.
 
 Every complaint names element, id and line and says what to do. The status section is free. A document whose
 `validate-with` is "none" is not checked.
@@ -215,7 +215,6 @@ _LOOSE = frozenset({"obj_ref"})
 # Old spellings that the grammar still accepts (master, roles Master and Slave) stay: they mean the same. Changed is what newer schemas
 # refuse: access control lists of the first kind, old names of cluster options, `requires` on operations. Source: Pacemaker Explained,
 # "Upgrading the configuration", and what `cibadmin --upgrade` makes of such documents.
-
 
 _GENERATION = lazy_pattern(r"pacemaker-(\d+)\.(\d+)")
 

@@ -30,7 +30,7 @@ _VALUE = r"""(?:'[^']*'|"[^"]*")\s*"""
 _NEXT = r"(and\b|or\b|\])"
 TESTS = lazy_pattern(rf"\s*@{_NAME}\s*(?:=\s*{_VALUE})?{_NEXT}", re.ASCII)
 _CONDITION = rf"(?:@{_NAME}\s*(?:!?=\s*{_VALUE})?|(?:contains|starts-with)\(\s*@{_NAME}\s*,\s*{_VALUE}\)\s*)"
-TESTS_OF_LISTS = lazy_pattern(rf"\s*(?:{_CONDITION}|not\(\s*{_CONDITION}\)\s*){_NEXT}", re.ASCII)  # of `acl_searches`
+TESTS_OF_LISTS = lazy_pattern(rf"\s*(?:{_CONDITION}|not\(\s*{_CONDITION}\)\s*){_NEXT}", re.ASCII)  # of `acl`
 _PLACE = lazy_pattern(r"\[\s*\d{1,6}\s*\]", re.ASCII)
 _ATTRIBUTE = lazy_pattern(rf"/@({_NAME})", re.ASCII)
 _TESTED = lazy_pattern(rf"@({_NAME})", re.ASCII)

@@ -1,10 +1,4 @@
-"""What was never seen to run on a node: the probe after its boot failed, and perhaps the stop after that.
-
-An agent may need something that starts later than the cluster: a daemon, a mount. That it fails is then no reason to think that the
-resource runs there, least of all while it runs on another node. The records of such a probe and such a stop say so. They can, because the
-node's state says that the log has all that the cluster has done there since the node's boot (`FOLLOWED`).
-
-Who writes it: `core/replication/unseen`. What follows from it: `core/scheduler/facts/unseen`.
+"""The marks that quorate adds to Pacemaker's status section: what is under way, was never seen or is sought, and why an operation failed.
 """
 
 from __future__ import annotations
@@ -16,6 +10,21 @@ from quorate.model.sentences import Said, Sentence
 from quorate.model.words import readable
 
 from .document import Element
+
+# ---- under way -------------------------------------------------------------------------------------------------------
+# How the status section marks an operation that its own cluster has asked for and that has not ended.
+# Pacemaker writes such entries, too, but from an executor that may have lost them; ours stands in the log and has exactly one end. The
+# scheduler counts on that, so it must be able to tell them apart.
+
+ORIGIN = "quorate"  # the value of crm-debug-origin, which is free text for people in Pacemaker's format
+
+
+# ---- never seen ------------------------------------------------------------------------------------------------------
+# What was never seen to run on a node: the probe after its boot failed, and perhaps the stop after that.
+# An agent may need something that starts later than the cluster: a daemon, a mount. That it fails is then no reason to think that the
+# resource runs there, least of all while it runs on another node. The records of such a probe and such a stop say so. They can, because
+# the node's state says that the log has all that the cluster has done there since the node's boot (`FOLLOWED`).
+# Who writes it: `core/replication/unseen`. What follows from it: `core/scheduler/facts/unseen`.
 
 FOLLOWED = "followed-since-boot"  # attribute of a node_state
 UNSEEN = "never-seen"  # attribute of a record
@@ -38,13 +47,12 @@ def served_elsewhere(history: Element) -> bool:
     return never_seen(history) and any(record.get(UNSEEN) == ELSEWHERE for record in history.iterchildren("lrm_rsc_op"))
 
 
-# ---- seeking ---------------------------------------------------------------------------------------------------------
+# ---- sought ----------------------------------------------------------------------------------------------------------
 # What has been forgotten of a resource on a node, although it may run there.
 # What is configured is looked for wherever nothing is known of it. What was deleted or renamed while it ran is looked for by nobody, and
 # the record that is taken away may have been the last word of it. So its history stays as an empty `lrm_resource` with a mark, until the
 # next operation of the resource there is recorded. The scheduler has it looked for as what it was when it ran
 # (`core/scheduler/actions/probes`).
-
 
 SOUGHT = "sought"  # attribute of an `lrm_resource`: it may run there, and nothing else is known
 _WHAT_IT_IS = frozenset({"id", "class", "provider", "type", "container"})
@@ -79,7 +87,6 @@ def note_record(resource: Element) -> None:
 # code, so that it can be told in other languages.
 # What an agent has written itself has no code. Nor has what members of earlier releases, or Pacemaker, have written.
 
-
 REASON = "exit-reason"
 SAID = "exit-reason-said"  # a `Sentence` as JSON
 
@@ -99,12 +106,3 @@ def exit_reason(record: Element) -> Said:
         return readable(decoded(_decoder, said.encode()), text)
     except (msgspec.MsgspecError, ValueError):
         return text
-
-
-# ---- under way -------------------------------------------------------------------------------------------------------
-# How the status section marks an operation that its own cluster has asked for and that has not ended.
-# Pacemaker writes such entries, too, but from an executor that may have lost them; ours stands in the log and has exactly one end. The
-# scheduler counts on that, so it must be able to tell them apart.
-
-
-ORIGIN = "quorate"  # the value of crm-debug-origin, which is free text for people in Pacemaker's format

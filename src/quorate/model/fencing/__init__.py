@@ -1,1 +1,1 @@
-"""Fencing as the configuration describes it: devices, what is wrong with them, and what is kept of it."""
+"""Fencing as the configuration describes it: devices, their agents, and what is wrong with them."""

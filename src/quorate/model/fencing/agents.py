@@ -1,4 +1,5 @@
-"""What the word of a fence agent is worth: some say "off", and nothing has ended the node.
+"""What is known of fence agents by their names: which there are, and what their word is worth. Some say "off", and nothing has ended the
+node.
 
 Decided here: which agents need a partner that is not there or only look whether fencing makes sense, and whether a way to fence is one
 in spite of it. `Lack` is the reason, as a code of `model/words`. An agent of no row switches the power or ends the machine itself.
@@ -86,9 +87,8 @@ def said_of(agent: str, lack: Lack) -> Sentence:
     return say(lack.value, agent=agent)
 
 
-# ---- known -----------------------------------------------------------------------------------------------------------
+# ---- names -----------------------------------------------------------------------------------------------------------
 # Names of fence agents, to tell a misspelt one from one whose package is not here. Source: the fence-agents project, and quorate's own.
-
 
 PREFIX = "fence_"
 AGENTS = tuple(

@@ -8,8 +8,8 @@ from typing import Annotated, Literal
 
 import msgspec
 
+from quorate.model.node_names import NAME_PATTERN
 from quorate.model.sentences import say
-from quorate.model.settings import NAME_PATTERN
 
 from . import mistakes
 from . import toml as toml_file

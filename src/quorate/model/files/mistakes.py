@@ -1,18 +1,57 @@
-"""The line of each key in a TOML file, for messages about mistakes: tomllib does not tell it.
+"""Mistakes in a TOML file: where each is, what is wrong, and what to do.
 
-Lines are found by their shape. A mistake whose line is not found is told without one.
+tomllib does not tell the line of a key, so lines are found by their shape. A mistake whose line is not found is told without one.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+
+import msgspec
 
 from quorate.model.patterns import lazy_pattern
+from quorate.model.sentences import Said, Sentence, say, with_remedy
+from quorate.model.words import in_words
 
 Path = tuple[str | int, ...]  # of a key, as in ("nodes", 0, "address")
 
 _HEADER = lazy_pattern(r"\s*(\[\[?)\s*([A-Za-z0-9_.\" -]+?)\s*\]")
 _ENTRY = lazy_pattern(r"\s*\"?([A-Za-z0-9_-]+)\"?\s*=")
+
+
+class Mistake(msgspec.Struct, frozen=True, kw_only=True):
+    """One thing that is wrong with the file: where, what, and what to do. `line` 0: not known."""
+
+    source: str
+    line: int
+    key: str
+    what: Said
+    remedy: Said
+
+    def __str__(self) -> str:
+        return in_words(self.said)
+
+    @property
+    def said(self) -> Sentence:
+        """The whole sentence."""
+        place = say("flaws.line-of", element=self.source, line=self.line) if self.line else self.source
+        return say("flaws.at", place=place, problem=say("flaws.at", place=self.key, problem=self.advice) if self.key else self.advice)
+
+    @property
+    def advice(self) -> Said:
+        """What is wrong and what to do, without the place."""
+        return with_remedy(self.what, self.remedy)
+
+
+class SettingsError(Exception):
+    """The file cannot be used. `mistakes` holds all that was found, in the order of the file."""
+
+    def __init__(self, mistakes: Sequence[Mistake]) -> None:
+        self.mistakes = tuple(mistakes)
+        super().__init__(self.mistakes)
+
+    def __str__(self) -> str:
+        return "\n".join(map(str, self.mistakes))
 
 
 def lines_of(text: str) -> dict[Path, int]:

@@ -16,9 +16,9 @@ from typing import Any, TypeVar
 import msgspec
 from msgspec import inspect
 
+from quorate.model.files.mistakes import Mistake, SettingsError
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Said, Sentence, say
-from quorate.model.settings.parts import Mistake, SettingsError
 
 from . import saved_text
 from .mistakes import Path, key_text, line_of, lines_of

@@ -1,4 +1,4 @@
-"""What the courier of a node is asked, and what it answers: secrets and what a report is made of.
+"""What the courier of a node is asked, and what it answers: secrets, what a report is made of, and whether other settings fit the node.
 
 Two ways carry these values. On the local socket (root only) a program asks its own node's courier, `Errand` and `Outcome`.
 Between nodes they ride as messages of the group `quorate.courier` on the cluster's own channel, `Ask`, `Piece` and `Offer`.
@@ -21,49 +21,6 @@ from quorate.model.state.durations import Took
 from quorate.model.state.fencings import Tried
 from quorate.model.state.history import TakeFork
 from quorate.model.words import in_words
-
-# ---- fitness ---------------------------------------------------------------------------------------------------------
-# Whether a node could live by other settings: what its courier is asked before a change, and what it answers.
-
-
-class Fit(msgspec.Struct, frozen=True, kw_only=True, tag="fit"):
-    """Ask whether a node could live by these settings. Answer: `Fitness`."""
-
-    agreed: Agreed
-
-
-class Fitness(msgspec.Struct, frozen=True, kw_only=True):
-    """A node's answer to `Fit`, in sentences without the node's name. `objections`: the change would cost this node its place. `keys`:
-    fingerprints of the cluster's keys that it has. `file`: what its quorate.toml says, None when that cannot be used. `is_behind`: nobody
-    has edited that file, it is written anew in a moment. `arbiters`: what is wrong with those that would be of no use to it; it stands in
-    `warnings`, too, for a node of an earlier release. `wall_ms`: its clock at the end of the look, which has taken `took_ms`."""
-
-    objections: tuple[str, ...] = ()
-    warnings: tuple[str, ...] = ()
-    arbiters: Mapping[str, str] = {}
-    keys: tuple[str, ...] = ()
-    file: Agreed | None = None
-    is_behind: bool = False
-    wall_ms: int = 0
-    took_ms: int = 0
-
-
-class Follow(msgspec.Struct, frozen=True, kw_only=True, tag="follow"):
-    """Write quorate.toml anew from these settings. Answer: whether it had to change."""
-
-    agreed: Agreed
-
-
-class SeeOut(msgspec.Struct, frozen=True, kw_only=True, tag="see-out"):
-    """Empty and stop this node, and take it out of the settings. Answer: what is against it, "" when it is done. It is
-    this very node that asks, so that word does not arrive."""
-
-    node: str
-    force: bool = False
-
-
-# ---- courier ---------------------------------------------------------------------------------------------------------
-
 
 GROUP: Final = "quorate.courier"
 PIECE_BYTES: Final = 48 * 1024  # of an answer, in one message of the group
@@ -163,6 +120,42 @@ class Examined(msgspec.Struct, frozen=True, kw_only=True):
     zone: str = ""
     offsets: tuple[int, ...] = ()
     took: dict[str, Took] = {}
+
+
+class Fit(msgspec.Struct, frozen=True, kw_only=True, tag="fit"):
+    """Ask whether a node could live by these settings. Answer: `Fitness`."""
+
+    agreed: Agreed
+
+
+class Fitness(msgspec.Struct, frozen=True, kw_only=True):
+    """A node's answer to `Fit`, in sentences without the node's name. `objections`: the change would cost this node its place. `keys`:
+    fingerprints of the cluster's keys that it has. `file`: what its quorate.toml says, None when that cannot be used. `is_behind`: nobody
+    has edited that file, it is written anew in a moment. `arbiters`: what is wrong with those that would be of no use to it; it stands in
+    `warnings`, too, for a node of an earlier release. `wall_ms`: its clock at the end of the look, which has taken `took_ms`."""
+
+    objections: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+    arbiters: Mapping[str, str] = {}
+    keys: tuple[str, ...] = ()
+    file: Agreed | None = None
+    is_behind: bool = False
+    wall_ms: int = 0
+    took_ms: int = 0
+
+
+class Follow(msgspec.Struct, frozen=True, kw_only=True, tag="follow"):
+    """Write quorate.toml anew from these settings. Answer: whether it had to change."""
+
+    agreed: Agreed
+
+
+class SeeOut(msgspec.Struct, frozen=True, kw_only=True, tag="see-out"):
+    """Empty and stop this node, and take it out of the settings. Answer: what is against it, "" when it is done. It is
+    this very node that asks, so that word does not arrive."""
+
+    node: str
+    force: bool = False
 
 
 Work = Union[KeepSecrets, ReadSecret, AllSecrets, Collect, Examine, Fit, Follow, SeeOut, TakeFork, CouldStart, KeepDrills]

@@ -29,7 +29,8 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
 from quorate.model.time import other_day
 
-from .members import Difference, Member
+from . import Difference
+from .members import Member
 from .old_defaults import NEW_PLACES, moved
 
 _OWN = ("dc-version", "cluster-infrastructure", "have-watchdog")  # the cluster says them of itself

@@ -16,7 +16,8 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.corosync import Section
 
-from .members import CannotImport, Difference, Known, Member, cannot, members_of
+from . import CannotImport, Difference, cannot
+from .members import Known, Member, members_of
 
 TOKEN_MS_DEFAULT, TOKEN_MS_MIN, TOKEN_MS_MAX = 1000, 200, 30_000
 PORT_DEFAULT = 5405

@@ -12,37 +12,11 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 import msgspec
 
 from quorate.model.node_names import as_known
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.sentences import say
 from quorate.model.settings import NODE_ID_MAX
 from quorate.model.settings.corosync import Section
-from quorate.model.words import SaidError, in_words
 
-# ---- difference ------------------------------------------------------------------------------------------------------
-# What is not here as it was there, and why a cluster cannot be taken over.
-
-
-class Difference(msgspec.Struct, frozen=True, kw_only=True):
-    """Something that is not here as it was under Corosync and Pacemaker. `what`: what follows, and what to do if there is something to
-    do."""
-
-    place: Said
-    what: Said
-
-    def __str__(self) -> str:
-        return in_words(say("flaws.at", place=self.place, problem=self.what))
-
-
-class CannotImport(SaidError):
-    """One sentence with the place and the remedy. Nothing was changed."""
-
-
-def cannot(file: str, problem: Sentence) -> CannotImport:
-    """The error for a problem that stops the import. `file`: where it is to be corrected."""
-    return CannotImport(say("flaws.at", place=file, problem=problem))
-
-
-# ---- members ---------------------------------------------------------------------------------------------------------
-
+from . import CannotImport, Difference, cannot
 
 RINGS_MAX = 8
 AUTOMATIC_ID_MIN = 1 << 24  # below it no address has its number

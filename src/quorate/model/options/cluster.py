@@ -313,10 +313,9 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
 )
 
 
-# ---- without effect --------------------------------------------------------------------------------------------------
+# ---- options without effect ------------------------------------------------------------------------------------------
 # Cluster options of Pacemaker that do nothing here, and what is done instead. Whoever sets one is told so.
 # They are accepted, because scripts and old configurations set them.
-
 
 _DEFAULTS = "it counts only with a schema before pacemaker-3.0"
 

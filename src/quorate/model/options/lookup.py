@@ -1,4 +1,4 @@
-"""Finding options by name, typed values of single pairs, and what is wrong with the cluster options that somebody wrote."""
+"""Finding options by name, typed values of single pairs, and what is wrong with the options that somebody wrote."""
 
 from __future__ import annotations
 
@@ -176,9 +176,8 @@ def _without_place(report: Flaw) -> Said:
     return msgspec.structs.replace(report, place=NOWHERE).said
 
 
-# ---- half read -------------------------------------------------------------------------------------------------------
+# ---- numbers that are half read --------------------------------------------------------------------------------------
 # Numbers of which only the beginning is read, as in Pacemaker: 1.000 and 1,000 count as 1, and 1.5s is one second.
-
 
 _NUMBER = lazy_pattern(r"\s*([+-]?\d+)(?:\.0{0,2})?\s*(.*?)\s*")  # 5.0 is 5, whoever reads it
 _TIME = lazy_pattern(r"\s*(\d+)[.,](?!0{0,2}(?:\D|$))\d+\s*([a-z]*)\s*", re.IGNORECASE)

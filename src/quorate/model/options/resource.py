@@ -1,4 +1,4 @@
-"""Meta options of resources and options of operations. Names and defaults are Pacemaker's (2.1 and 3)."""
+"""Options of resources, operations and fence devices. Names and defaults are Pacemaker's (2.1 and 3)."""
 
 from __future__ import annotations
 
@@ -238,7 +238,7 @@ OPERATION_OPTIONS: tuple[Option, ...] = (
 )
 
 
-# ---- fencing ---------------------------------------------------------------------------------------------------------
+# ---- fence devices ---------------------------------------------------------------------------------------------------
 # Options that every fence device takes beside those of its agent. Names are Pacemaker's (2.1 and 3), and so are the defaults, but for
 # those of list, status and monitor.
 

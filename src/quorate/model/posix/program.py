@@ -1,7 +1,7 @@
 """A pattern's tree as numbered states, from which a name's characters lead on.
 
 Beside what the groups hold, states mark where each part of a sequence ends: POSIX wants the parts as long as possible, from left to right,
-and `groups` decides by these marks. Bounds: STATES_MAX states, so that no character of a name costs more than so many steps; PARTS_MAX
+and the groups are found by these marks. Bounds: STATES_MAX states, so that no character of a name costs more than so many steps; PARTS_MAX
 such marks and GROUPS_MAX groups: beyond them the first way that fits counts.
 """
 

@@ -271,7 +271,7 @@ def _date_holds(condition: etree._Element, given: RuleInput) -> bool:
     return True
 
 
-# ---- unreadable ------------------------------------------------------------------------------------------------------
+# ---- what cannot be read ---------------------------------------------------------------------------------------------
 # What of a rule cannot be read, whatever node and moment it is for: told to whoever writes it, before it counts for anything.
 
 

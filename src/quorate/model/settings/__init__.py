@@ -19,6 +19,9 @@ import msgspec
 
 from quorate.model.arbiters import Arbiter
 from quorate.model.files import saved_text
+from quorate.model.files.mistakes import Mistake as Mistake
+from quorate.model.files.mistakes import SettingsError as SettingsError
+from quorate.model.node_names import NAME_PATTERN as NAME_PATTERN
 from quorate.model.sentences import say
 
 from .advice import Advice, advice
@@ -30,17 +33,14 @@ from .options import Kind as Kind
 from .options import SettingsKey as SettingsKey
 from .options import not_at_default
 from .parts import LINKS_MAX as LINKS_MAX
-from .parts import NAME_PATTERN as NAME_PATTERN
 from .parts import NODES_MAX as NODES_MAX
 from .parts import BroadcastLink as BroadcastLink
 from .parts import Link as Link
-from .parts import Mistake as Mistake
 from .parts import MulticastLink as MulticastLink
 from .parts import NetworkLink as NetworkLink
 from .parts import Node as Node
 from .parts import Quorum as Quorum
 from .parts import SerialLink as SerialLink
-from .parts import SettingsError as SettingsError
 from .parts import UdpLink as UdpLink
 from .parts import Watchdog as Watchdog
 from .tables import AlertsTable, ConsoleTable, StoreTable

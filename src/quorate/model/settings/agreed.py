@@ -189,11 +189,10 @@ def text_in(cib: Cib) -> str:
     return ""
 
 
-# ---- stored ----------------------------------------------------------------------------------------------------------
+# ---- on the disk -----------------------------------------------------------------------------------------------------
 # The form of `STATE_DIR/settings`: what the cluster agreed on last, for the start of a node.
 # One line with the number of the format and a checksum, then the settings as they stand in the CIB. The CIB is the truth; this copy lets
 # the engine begin by the right nodes and links, and tells to which cluster the directory belongs.
-
 
 FORMAT = 1
 _HEAD = lazy_pattern(rb"quorate-settings (\d+)(?: sha256=([0-9a-f]{64}))?.*\n")

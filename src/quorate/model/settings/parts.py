@@ -1,4 +1,4 @@
-"""What the settings of a node are made of, and the mistakes that reading them finds."""
+"""What the settings of a node are made of."""
 
 from __future__ import annotations
 
@@ -8,13 +8,8 @@ from typing import ClassVar
 
 import msgspec
 
-from quorate.model.patterns import lazy_pattern
-from quorate.model.sentences import Said, Sentence, say, with_remedy
-from quorate.model.words import in_words
-
 NODES_MAX = 32
 LINKS_MAX = 8
-NAME_PATTERN = lazy_pattern(r"[A-Za-z0-9](?:[A-Za-z0-9_.-]{0,62}[A-Za-z0-9])?")
 
 
 def host_and_port(text: str) -> tuple[str, int] | None:
@@ -25,47 +20,6 @@ def host_and_port(text: str) -> tuple[str, int] | None:
     except ValueError:
         return None
     return found if 1 <= found[1] <= 65_535 else None
-
-
-# ---- mistakes -------------------------------------------------------------------------------------------------------
-
-
-class Mistake(msgspec.Struct, frozen=True, kw_only=True):
-    """One thing that is wrong with the file: where, what, and what to do. `line` 0: not known."""
-
-    source: str
-    line: int
-    key: str
-    what: Said
-    remedy: Said
-
-    def __str__(self) -> str:
-        return in_words(self.said)
-
-    @property
-    def said(self) -> Sentence:
-        """The whole sentence."""
-        place = say("flaws.line-of", element=self.source, line=self.line) if self.line else self.source
-        return say("flaws.at", place=place, problem=say("flaws.at", place=self.key, problem=self.advice) if self.key else self.advice)
-
-    @property
-    def advice(self) -> Said:
-        """What is wrong and what to do, without the place."""
-        return with_remedy(self.what, self.remedy)
-
-
-class SettingsError(Exception):
-    """The file cannot be used. `mistakes` holds all that was found, in the order of the file."""
-
-    def __init__(self, mistakes: Sequence[Mistake]) -> None:
-        self.mistakes = tuple(mistakes)
-        super().__init__(self.mistakes)
-
-    def __str__(self) -> str:
-        return "\n".join(map(str, self.mistakes))
-
-
-# ---- parts ----------------------------------------------------------------------------------------------------------
 
 
 class Node(msgspec.Struct, frozen=True, kw_only=True):

@@ -13,31 +13,27 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from quorate.model.files.mistakes import Path, key_text, line_of, lines_of
+from quorate.model.files.mistakes import Mistake, Path, SettingsError, key_text, line_of, lines_of
 from quorate.model.files.toml import NotToml, values_of
+from quorate.model.node_names import NAME_PATTERN
 from quorate.model.sentences import Said, Sentence, say
 
-from . import tables as settings_alerts
-from . import tables as settings_console
-from . import tables as settings_store
 from .arbiters import ArbiterRules
 from .options import NODE_ID_MAX, OPTIONS, TABLES, TOKEN_MS_MIN, Kind, SettingsKey
 from .parts import (
     LINKS_MAX,
-    NAME_PATTERN,
     NODES_MAX,
     BroadcastLink,
     Link,
-    Mistake,
     MulticastLink,
     NetworkLink,
     Node,
     Quorum,
     SerialLink,
-    SettingsError,
     UdpLink,
     Watchdog,
 )
+from .tables import alerts_table, console_table, store_table
 
 _LINK_KEYS = {
     "udp": ("name", "kind", "number", "port", "addresses"),
@@ -83,8 +79,8 @@ class Reader(ArbiterRules):
         top = self._table("", (), raw)
         quorum = self._table("quorum", ("quorum",), self._subtable(raw, "quorum"))
         watchdog = self._table("watchdog", ("watchdog",), self._subtable(raw, "watchdog"))
-        alerts = settings_alerts.alerts_table(self._table("alerts", ("alerts",), self._subtable(raw, "alerts")), self._mistake)
-        console = settings_console.console_table(self._table("console", ("console",), self._subtable(raw, "console")), self._mistake)
+        alerts = alerts_table(self._table("alerts", ("alerts",), self._subtable(raw, "alerts")), self._mistake)
+        console = console_table(self._table("console", ("console",), self._subtable(raw, "console")), self._mistake)
         doctor = self._table("doctor", ("doctor",), self._subtable(raw, "doctor"))
         node_rows = self._rows("nodes", raw)
         link_rows = self._rows("links", raw)
@@ -92,7 +88,7 @@ class Reader(ArbiterRules):
         links = [self._table("links", ("links", number), row) for number, row in enumerate(link_rows)]
         names = [str(node["name"]) for node in nodes if node["name"]]
         self._check_names(top, names)
-        store = settings_store.store_table(self._table("store", ("store",), self._subtable(raw, "store")), self._mistake)
+        store = store_table(self._table("store", ("store",), self._subtable(raw, "store")), self._mistake)
         built_links = [self._link(number, link, link_rows[number], names) for number, link in enumerate(links)]
         usable = [
             msgspec.structs.replace(link, number=number)

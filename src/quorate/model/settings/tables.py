@@ -1,6 +1,9 @@
-"""The table [alerts] of quorate.toml: as whom agents run, and where answers to alerts are received.
+"""The tables of quorate.toml for a node's services: [alerts], [console] and [store].
 
-What is told to whom stands in the CIB; here stands what a writer of the CIB may not choose. Nodes may differ in it.
+[alerts] says as whom agents run, and where answers to alerts are received. What is told to whom stands in the CIB; here stands what a
+writer of the CIB may not choose. [console] says where this node shows the cluster to browsers and programs. Nodes may differ in both.
+
+[store] names the two nodes that keep the cluster's small store of values, and where clients of etcd find it (docs/store.md).
 """
 
 from __future__ import annotations
@@ -15,6 +18,10 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Said, say
 
 from .parts import host_and_port
+
+Tell = Callable[[tuple[str | int, ...], Said, Said], None]  # takes a mistake: its key, what is wrong, the remedy
+
+# ---- [alerts] --------------------------------------------------------------------------------------------------------
 
 _URL = lazy_pattern(r"https?://[^\s?#]+")
 
@@ -38,7 +45,7 @@ class AlertsTable(msgspec.Struct, frozen=True, kw_only=True):
         return f"{scheme}://{f'[{address}]' if ':' in address else address}:{port}"
 
 
-def alerts_table(table: Mapping[str, Any], mistake: Callable[[tuple[str | int, ...], Said, Said], None]) -> AlertsTable:
+def alerts_table(table: Mapping[str, Any], mistake: Tell) -> AlertsTable:
     """Build [alerts] from the table's values; each mistake is told with its key, what is wrong and the remedy."""
     listen = None
     if table["answer_listen"]:
@@ -79,14 +86,11 @@ def alerts_table(table: Mapping[str, Any], mistake: Callable[[tuple[str | int, .
     )
 
 
-# ---- console ---------------------------------------------------------------------------------------------------------
-# The table [console] of quorate.toml: where this node shows the cluster to browsers and programs. Nodes may differ in it.
-
+# ---- [console] -------------------------------------------------------------------------------------------------------
 
 PRIVILEGED_PORTS = 1024
 NAMES_MAX = 16
 _NAME = lazy_pattern(r"[A-Za-z0-9](?:[A-Za-z0-9.-]{0,251}[A-Za-z0-9])?")
-Tell = Callable[[tuple[str | int, ...], Said, Said], None]
 
 
 class ConsoleTable(msgspec.Struct, frozen=True, kw_only=True):
@@ -152,10 +156,7 @@ def _is_host(name: str) -> bool:
     return True
 
 
-# ---- store -----------------------------------------------------------------------------------------------------------
-# The table [store] of quorate.toml: the two nodes that keep the cluster's small store of values, and where clients of etcd find it
-# (docs/store.md).
-
+# ---- [store] ---------------------------------------------------------------------------------------------------------
 
 ETCD_PORT = 2379
 PATRONI = {"postgres": "/service/"}  # its user and its keys, as Patroni and its packages have them

@@ -1,4 +1,4 @@
-"""The entries of the store's log, and the requests from which they are made.
+"""The entries of the store's log, the requests from which they are made, and the image that a node's disk has of both log and values.
 
 The words are etcd's: a key has the revision of its creation and of its last change, and a transaction does `then` if all of `compare`
 holds, else `otherwise`. Both nodes apply the same entries in the same order, so this format is also the format on disk: a change of it
@@ -123,7 +123,7 @@ def is_within(key: bytes, start: bytes, end: bytes) -> bool:
     return key == start if not end else key >= start and (end == b"\0" or key < end)
 
 
-# ---- image -----------------------------------------------------------------------------------------------------------
+# ---- on the disk -----------------------------------------------------------------------------------------------------
 # What a node's disk has of the store: the values, the log behind them, and the crew.
 # The *crew* are the disks that must have every acknowledged change. A disk has an identity of its own: a renamed node keeps it, and a
 # replaced disk is another one.

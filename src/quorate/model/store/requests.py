@@ -232,7 +232,7 @@ def decode_answer(data: bytes) -> Answered:
     return _answer_decoder.decode(data)
 
 
-# ---- keys ------------------------------------------------------------------------------------------------------------
+# ---- the keys of a request -------------------------------------------------------------------------------------------
 # Which keys of the store a request touches: so that a program gets only those that are its own.
 
 
@@ -268,10 +268,10 @@ def end_of(prefix: bytes) -> bytes:
 
 
 # ---- refusals --------------------------------------------------------------------------------------------------------
-# The sentence that says why the store cannot do something now.
 
 
 def why_not(answer: Unavailable) -> Sentence:
+    """The sentence that says why the store cannot do something now."""
     why = say(f"store.{answer.code}", node=answer.about)
     if answer.because is not None and answer.code == "not-off":
         why = say("store.not-off-because", node=answer.about, because=answer.because)

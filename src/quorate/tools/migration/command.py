@@ -13,9 +13,10 @@ import msgspec
 from quorate import __version__
 from quorate.core.doctor import Facts, Severity, examine
 from quorate.model.cib import Cib
+from quorate.model.migration import CannotImport, Difference
 from quorate.model.migration.configuration import differences, first_cib
 from quorate.model.migration.corosync import Imported, imported
-from quorate.model.migration.members import CannotImport, Difference, Known
+from quorate.model.migration.members import Known
 from quorate.model.sentences import say
 from quorate.model.settings import corosync as corosync_conf
 from quorate.model.words import in_words

@@ -199,7 +199,7 @@ def bundle_flags(bundle: Resource, action: Action, node: Node | None) -> int:
     return collective_flags(containers_of(bundle), action, node)
 
 
-# ---- interleave ------------------------------------------------------------------------------------------------------
+# ---- interleaving ----------------------------------------------------------------------------------------------------
 # Interleaved ordering of two clones: each instance waits only for its neighbour on the same node.
 
 

@@ -17,25 +17,6 @@ from ..working_set.terms import FIRST_IMPLIES_THEN, ORDERED, RESCHEDULE, THEN_CA
 from .fencing import trigger_unfencing
 from .recurring import make_cancel
 
-# ---- cleanup ---------------------------------------------------------------------------------------------------------
-# Forgetting: history entries of removed resources.
-
-
-def schedule_cleanup(ws: WorkingSet, rsc: Resource, node: Node, optional: bool) -> bool:
-    """Remove the resource's history from the node."""
-    if rsc.failed:
-        return False
-    if node is None or node.unclean or not node.online:
-        return False
-    delete_action(ws, rsc, node, optional)
-    flags = FIRST_IMPLIES_THEN if optional else ORDERED
-    order_tasks(ws, rsc, "stop", rsc, "delete", flags)
-    order_tasks(ws, rsc, "delete", rsc, "start", flags)
-    return True
-
-
-# ---- parameter changes -----------------------------------------------------------------------------------------------
-
 
 def check_history(ws: WorkingSet) -> None:
     status = ws.cib.find("status")
@@ -181,3 +162,20 @@ def clear_removed_fail_counts(ws: WorkingSet) -> None:
             if node.online and fail_count(ws, node, rsc, Count.EFFECTIVE).count:
                 action = clear_fail_count(ws, rsc, node, "it is orphaned")
                 add_ordering(ws, rsc, None, action, rsc, op_key(rsc.id, "stop"), None, ORDERED)
+
+
+# ---- cleanup ---------------------------------------------------------------------------------------------------------
+# Forgetting: history entries of removed resources.
+
+
+def schedule_cleanup(ws: WorkingSet, rsc: Resource, node: Node, optional: bool) -> bool:
+    """Remove the resource's history from the node."""
+    if rsc.failed:
+        return False
+    if node is None or node.unclean or not node.online:
+        return False
+    delete_action(ws, rsc, node, optional)
+    flags = FIRST_IMPLIES_THEN if optional else ORDERED
+    order_tasks(ws, rsc, "stop", rsc, "delete", flags)
+    order_tasks(ws, rsc, "delete", rsc, "start", flags)
+    return True

@@ -253,11 +253,10 @@ def _connection(ws: WorkingSet, bundle: Resource, info: BundleInfo, replica: Bun
     ws.have_remote_nodes = True
 
 
-# ---- resting ---------------------------------------------------------------------------------------------------------
+# ---- bundles that rest -----------------------------------------------------------------------------------------------
 # Services inside bundles that cannot run in a cluster of ours: while a member of an older release is there, and with rkt.
 # They load and are shown, and nothing is done with them: the connection into a container is never probed, started or stopped, its node is
 # simply away, and the container is a service like any other.
-
 
 WHY = "services inside this bundle cannot run"
 

@@ -151,10 +151,9 @@ def _add_implied(ws: WorkingSet, connection: etree._Element) -> None:
         node.remote_resource = implied
 
 
-# ---- values ----------------------------------------------------------------------------------------------------------
+# ---- values that are none --------------------------------------------------------------------------------------------
 # Values that the grammar lets through and that are none: times and amounts. They are told; what they count as stands elsewhere.
 # Not here: options of the cluster, scores, dates, roles and the like, which are told where they are read.
-
 
 _OPERATION_TIMES = {
     "interval": "warnings.interval-counts",

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from quorate.model.cib import status_marks as seeking
+from quorate.model.cib import status_marks
 from quorate.model.cib.holdings import FIRST, NEVER_BEGUN
 
 from ..working_set import Kind, Node, OnFail, Operation, Resource, Role, WorkingSet
@@ -141,7 +141,7 @@ def _unpack_resource_history(
 ) -> Resource | None:
     lock_time = parse_score_integer(element.get("shutdown-lock") or "0") if ws.shutdown_lock else 0
     if not operations and lock_time <= 0:
-        if seeking.is_sought(element):
+        if status_marks.is_sought(element):
             ws.extra.setdefault("doubted", set()).add((node.index, identifier))
             seek_removed(ws, node, element)
             if node.index in ws.extra.get("holding", ()):

@@ -78,9 +78,8 @@ def unpack_nodes(ws: WorkingSet, nodes: etree._Element | None) -> None:
         sets_of(ws, element, "utilization").merge(node.utilization, given, ws)
 
 
-# ---- connections -----------------------------------------------------------------------------------------------------
+# ---- connections to guests -------------------------------------------------------------------------------------------
 # Where a cluster of ours differs in its connections to guests. Files of Pacemaker's clusters are planned as Pacemaker does.
-
 
 OURS = "quorate-"  # how the option dc-version begins
 

@@ -1,4 +1,4 @@
-"""Words with few values, as the configuration and the status section use them: kinds, roles, policies."""
+"""Words with few values, as the configuration and the status section use them: kinds, roles, policies; and the flags of actions."""
 
 from __future__ import annotations
 
@@ -84,7 +84,6 @@ class MultipleActive(enum.Enum):
 
 # ---- flags -----------------------------------------------------------------------------------------------------------
 # What an action is like, and how two of them are related: one bit for each.
-
 
 # action flags
 PSEUDO: Final = 1
