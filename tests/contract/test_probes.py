@@ -117,7 +117,7 @@ def test_replies_that_nobody_asked_for_are_not_believed(network: Network, tmp_pa
                 asking = asyncio.create_task(one.ask(look()))
                 await asyncio.sleep(0.02)
             for number in range(300):
-                forged = bytearray(packets.request(4, number * 211, number, b"\0" * packets.PAYLOAD_BYTES))
+                forged = bytearray(packets.echo_request(4, number * 211, number, b"\0" * packets.PAYLOAD_BYTES))
                 forged[0], forged[2:4] = 0, b"\0\0"
                 forged[2:4] = packets.checksum(bytes(forged)).to_bytes(2, "big")
                 liar.sendto(bytes(forged), (address(NODE), 0))

@@ -23,30 +23,30 @@ def as_reply(version: int, request: bytes) -> bytes:
 
 @given(versions, numbers, numbers, st.binary(max_size=64), st.booleans())
 def test_an_honest_reply_is_read_whole(version: int, identifier: int, sequence: int, payload: bytes, raw: bool) -> None:
-    packet = as_reply(version, network.request(version, identifier, sequence, payload))
+    packet = as_reply(version, network.echo_request(version, identifier, sequence, payload))
     has_header = raw and version == 4
     if has_header:
         packet = bytes((0x46,)) + bytes(8) + b"\x01" + bytes(14) + packet  # with an option of four bytes
-    read = network.parse_reply(version, packet, has_ip_header=has_header)
+    read = network.parse_echo_reply(version, packet, has_ip_header=has_header)
     assert read == network.Reply(identifier=identifier, sequence=sequence, payload=payload)
 
 
 @given(versions, st.binary(max_size=200), st.booleans())
 def test_any_bytes_are_a_reply_or_none(version: int, packet: bytes, raw: bool) -> None:
-    read = network.parse_reply(version, packet, has_ip_header=raw)
+    read = network.parse_echo_reply(version, packet, has_ip_header=raw)
     assert read is None or read.payload == packet[-len(read.payload) :] or not read.payload
 
 
 @given(numbers, numbers, st.binary(min_size=8, max_size=8), st.integers(0, 127), st.integers(1, 255))
 def test_a_damaged_ipv4_reply_is_refused(identifier: int, sequence: int, payload: bytes, place: int, by: int) -> None:
-    packet = bytearray(as_reply(4, network.request(4, identifier, sequence, payload)))
+    packet = bytearray(as_reply(4, network.echo_request(4, identifier, sequence, payload)))
     packet[place % len(packet)] ^= by
-    assert network.parse_reply(4, bytes(packet)) is None
+    assert network.parse_echo_reply(4, bytes(packet)) is None
 
 
 def test_our_own_requests_are_no_replies() -> None:
-    assert network.parse_reply(4, network.request(4, 1, 1, b"x")) is None
-    assert network.parse_reply(6, network.request(6, 1, 1, b"x")) is None
+    assert network.parse_echo_reply(4, network.echo_request(4, 1, 1, b"x")) is None
+    assert network.parse_echo_reply(6, network.echo_request(6, 1, 1, b"x")) is None
 
 
 @given(macs, st.ip_addresses(v=4), st.ip_addresses(v=4), st.binary(max_size=20))

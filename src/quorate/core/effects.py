@@ -313,7 +313,7 @@ class Effects(list[Effect]):
         return effects
 
 
-def said(errors: str, *, failed: bool, **about: str) -> list[Report]:
+def agent_reports(errors: str, *, failed: bool, **about: str) -> list[Report]:
     """One report for each line. `about`: which agent, in the fields of a sentence of "agent-says"."""
     severity = "warning" if failed else "info"
     return [Report(severity=severity, code="agent-says", fields={**about, "text": line}) for line in for_log(errors)]

@@ -277,7 +277,7 @@ NOT_HELD = Word(status=403, text="lock is not held")
 NO_ROOM = Word(status=503, text="no room for another lock")
 
 
-def decide_plain(lock: Lock, wish: Wish, client: str, lease_ms: int, at: Moment) -> tuple[Word, Lock]:
+def _decide_plain(lock: Lock, wish: Wish, client: str, lease_ms: int, at: Moment) -> tuple[Word, Lock]:
     """The word and the lock's new state (the same object when nothing changed)."""
     is_recorded = lock.lease_ms > 0  # not released
     is_mine = is_recorded and lock.owner == client
@@ -295,7 +295,7 @@ def decide_plain(lock: Lock, wish: Wish, client: str, lease_ms: int, at: Moment)
     return (GRABBED if is_recorded else OK), granted(lock, ask, at, anew=True)
 
 
-def handle(table: LockTable, name: str, wish: Wish, client: str, lease_ms: int, now: int) -> Word:
+def handle_plain(table: LockTable, name: str, wish: Wish, client: str, lease_ms: int, now: int) -> Word:
     """One request on a table."""
-    word, lock = decide_plain(table.lock(name), wish, client, lease_ms, table.moment(now))
+    word, lock = _decide_plain(table.lock(name), wish, client, lease_ms, table.moment(now))
     return word if table.put(lock) else NO_ROOM

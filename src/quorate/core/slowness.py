@@ -12,7 +12,7 @@ from quorate.model.cib.nvpairs import ordered_sets, pair_value
 from quorate.model.sentences import Field, Said, Sentence, say
 
 
-def who(name: str, pid: int) -> Sentence:
+def _who(name: str, pid: int) -> Sentence:
     return say("slowness.process", name=name, pid=pid)
 
 
@@ -27,7 +27,7 @@ class Cause(msgspec.Struct, frozen=True):
     @classmethod
     def of(cls, code: str, process: Process, subject: str = "", /, **fields: Field) -> Cause:
         """Make the cause with this code for a process. `subject` is what is waited for, or "" if it is about the process alone."""
-        said = say(f"slowness.{code}", process=who(process.name, process.pid), **fields)
+        said = say(f"slowness.{code}", process=_who(process.name, process.pid), **fields)
         return cls(code, (code, subject or str(process.pid)), said)
 
     def behind(self, other: Cause | None) -> Cause:
@@ -125,7 +125,7 @@ class _Judge:
             return Cause.of("lock" if holders else "lock-of-unknown", process, process.file, file=process.file, holders=holders)
         if process.sleeps_s >= self._look.window_ms / 1000:
             return Cause.of("sleeps", process, time=f"{process.sleeps_s:g}s")
-        return asleep(process) or alone(process)
+        return _asleep(process) or alone(process)
 
     def _awaited(self, process: Process) -> Iterator[Process]:
         if process.ends:
@@ -135,7 +135,7 @@ class _Judge:
 
     def _served(self, process: Process, depth: int) -> Cause | None:
         """The cause if a process waits to be served by another process of this machine, or by another machine."""
-        servers = [self._known[end] for socket in conversations(process) for end in socket.ends if end in self._known]
+        servers = [self._known[end] for socket in _conversations(process) for end in socket.ends if end in self._known]
         behind = _only([found for each in servers if (found := self._follow(each, depth)) is not None])
         answer = _network_cause(process, servers)
         return answer if behind is None or answer is None else behind.behind(answer)
@@ -172,12 +172,12 @@ def _idle(process: Process, awaited: Process) -> Cause | None:
     if awaited.states.strip("S"):
         return None
     if process.call not in _WAITS and process.ends:
-        return Cause.of("output", process, str(awaited.pid), of=who(awaited.name, awaited.pid))
+        return Cause.of("output", process, str(awaited.pid), of=_who(awaited.name, awaited.pid))
     return Cause.of("serves", awaited) if any(each.state == "listening" for each in awaited.sockets) else None
 
 
 def _named(process: Named) -> Said:
-    return who(process.name, process.pid) if process.name else say("slowness.nameless", pid=process.pid)
+    return _who(process.name, process.pid) if process.name else say("slowness.nameless", pid=process.pid)
 
 
 # ---- storage ---------------------------------------------------------------------------------------------------------
@@ -214,7 +214,7 @@ def _storage_cause(process: Process, look: Look) -> Cause | None:
     return _of_file_system(process) or _of_device(process, look)
 
 
-def asleep(process: Process) -> Cause | None:
+def _asleep(process: Process) -> Cause | None:
     """What file or file system a process in state S waits for, or None. Some file systems let it sleep in that state."""
     if process.call in ("mount", "umount2"):
         return _mounting(process)
@@ -273,13 +273,13 @@ _NAMES = (":53", ":853")
 
 def alone(process: Process) -> Cause | None:
     """What has no process of this machine at its other end."""
-    sockets = conversations(process)
+    sockets = _conversations(process)
     return None if any(each.ends for each in sockets) else _network_cause(process, ())
 
 
 def _network_cause(process: Process, servers: Sequence[Process]) -> Cause | None:
     """The peer that a process waits for, as a cause, or None. `servers` are the processes of this machine at the other end."""
-    sockets = conversations(process)
+    sockets = _conversations(process)
     if any(each.state == "listening" for each in process.sockets):
         return None  # it waits for its clients
     asked = [each for each in sockets if each.kind in ("udp", "tcp") and each.peer.endswith(_NAMES)]
@@ -301,7 +301,7 @@ def _of_open(process: Process, socket: Socket, servers: Sequence[Process]) -> Ca
     if socket.kind in ("icmp", "raw"):
         return Cause.of("echo", process, socket.peer)
     if servers or socket.peer:
-        peer: Said = who(servers[0].name, servers[0].pid) if len(servers) == 1 else socket.peer
+        peer: Said = _who(servers[0].name, servers[0].pid) if len(servers) == 1 else socket.peer
         if not peer:
             return None
         if socket.kind == "tcp" and socket.unsent and socket.repeats:
@@ -311,7 +311,7 @@ def _of_open(process: Process, socket: Socket, servers: Sequence[Process]) -> Ca
     return None
 
 
-def conversations(process: Process) -> list[Socket]:
+def _conversations(process: Process) -> list[Socket]:
     """The sockets by which a process talks to others, without those that a program has with itself."""
     others = [each for each in process.sockets if each.kind != "other" and each.state != "listening" and each.ends != (process.pid,)]
     return [each for each in others if each.kind != "unix" or each.peer or each.ends]

@@ -258,10 +258,10 @@ Rank = tuple[int, int, int, tuple[str, ...]]
 
 def better(sides: Iterable[Side], fresh: Mapping[str, NodeState]) -> list[Side]:
     """The best first. `fresh`: the states that count, by node."""
-    return sorted(sides, key=lambda side: rank(side, fresh))
+    return sorted(sides, key=lambda side: _rank(side, fresh))
 
 
-def rank(side: Side, fresh: Mapping[str, NodeState]) -> Rank:
+def _rank(side: Side, fresh: Mapping[str, NodeState]) -> Rank:
     """The lowest is the best."""
     known = [fresh[name] for name in side.members if name in fresh]
     faulty = sum(state.faulty_links for state in known)

@@ -26,7 +26,7 @@ class Reply(msgspec.Struct, frozen=True, kw_only=True):
     payload: bytes
 
 
-def request(version: int, identifier: int, sequence: int, payload: bytes) -> bytes:
+def echo_request(version: int, identifier: int, sequence: int, payload: bytes) -> bytes:
     """The bytes of an echo request. `version` of IP: 4 or 6. The numbers are taken modulo 65,536."""
     head = bytes((_REQUEST[version], 0))
     rest = (identifier & 0xFFFF).to_bytes(2, "big") + (sequence & 0xFFFF).to_bytes(2, "big") + payload
@@ -34,7 +34,7 @@ def request(version: int, identifier: int, sequence: int, payload: bytes) -> byt
     return head + check.to_bytes(2, "big") + rest
 
 
-def parse_reply(version: int, packet: bytes, *, has_ip_header: bool = False) -> Reply | None:
+def parse_echo_reply(version: int, packet: bytes, *, has_ip_header: bool = False) -> Reply | None:
     """The echo reply in a packet; None for anything else. `has_ip_header`: as a raw IPv4 socket gives it."""
     if has_ip_header:
         stripped = _without_ip_header(packet)

@@ -19,7 +19,7 @@ def system(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         (packaged / name).touch()
     generated.mkdir()
     (generated / r"srv-data\x2d1.mount").touch()  # of /etc/fstab
-    monkeypatch.setattr(programs, "DIRECTORIES", (str(generated), str(packaged), str(tmp_path / "none")))
+    monkeypatch.setattr(programs, "UNIT_DIRECTORIES", (str(generated), str(packaged), str(tmp_path / "none")))
     monkeypatch.setattr(agents, "SYSTEMD_RUNS", str(tmp_path))
 
 

@@ -20,7 +20,7 @@ from quorate.console.values import Fault, Proof, TimeLine, Why
 from quorate.core.events import AgentExited
 from quorate.core.executor.results import outcome
 from quorate.model import entries
-from quorate.model.cib.status_marks import attribute
+from quorate.model.cib.status_marks import said_attribute
 from quorate.model.messages.protocol import ArbiterState, FenceRecord, Loss, StatusReply
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.words import fields_of, in_words, table
@@ -79,7 +79,7 @@ def read_all(cluster: Seen) -> list[str]:
 def failed(said: Said, rc: int = 1, op_status: int = 0) -> str:
     """The start of `server`, as the status section has it."""
     record = recorded("server", "start", AT, rc=rc, status=op_status, reason=escape(in_words(said)))
-    more = "".join(f'{name}="{escape(value)}" ' for name, value in attribute(entries.coded(said)).items())
+    more = "".join(f'{name}="{escape(value)}" ' for name, value in said_attribute(entries.coded(said)).items())
     record = record.replace("exit-reason", f"{more}exit-reason")
     return node(1, POWER, history("ip", recorded("ip", "start", AT - 300)), history("server", record))
 

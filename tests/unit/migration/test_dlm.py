@@ -31,7 +31,7 @@ def resource(agent: str, **values: str) -> bytes:
     ],
 )
 def test_what_is_named(xml: bytes, begins: str) -> None:
-    told = [in_words(said) for _, said in unsupported.all_in(parse_fragment(xml))]
+    told = [in_words(said) for _, said in unsupported.dlm_resources(parse_fragment(xml))]
     assert [text[: len(begins)] for text in told] == ([begins] if begins else [])
 
 

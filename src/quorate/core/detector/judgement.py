@@ -135,10 +135,10 @@ def judge(seen: Observation) -> tuple[Judgement, ...]:
         )
         for failure in seen.failures
     ]
-    return worst_first(findings)
+    return _worst_first(findings)
 
 
-def worst_first(findings: Iterable[Judgement]) -> tuple[Judgement, ...]:
+def _worst_first(findings: Iterable[Judgement]) -> tuple[Judgement, ...]:
     return tuple(sorted(findings, key=lambda finding: -_WEIGHT[finding.state]))
 
 
@@ -334,11 +334,11 @@ class Confirmation:
 
     @property
     def told(self) -> tuple[Judgement, ...]:
-        return worst_first(known.finding for known in self._known.values() if known.seen >= self._looks)
+        return _worst_first(known.finding for known in self._known.values() if known.seen >= self._looks)
 
     @property
     def unconfirmed(self) -> tuple[Judgement, ...]:
-        return worst_first(known.finding for known in self._known.values() if known.seen < self._looks)
+        return _worst_first(known.finding for known in self._known.values() if known.seen < self._looks)
 
     @property
     def is_waiting(self) -> bool:

@@ -72,7 +72,7 @@ def bonds_to_devices(cib: Cib) -> tuple[Bond, ...]:
     if not devices:
         return ()
     found = []
-    for by, depends, needed in dependences(cib):
+    for by, depends, needed in _dependences(cib):
         service = next((name for top in depends for name in primitives_in(cib, top) if name not in devices), None)
         device = next((name for top in needed for name in primitives_in(cib, top) if name in devices), None)
         if service is not None and device is not None:
@@ -80,7 +80,7 @@ def bonds_to_devices(cib: Cib) -> tuple[Bond, ...]:
     return tuple({bond.by: bond for bond in reversed(found)}.values())[::-1]
 
 
-def dependences(cib: Cib) -> Iterator[tuple[str, Iterable[str], Iterable[str]]]:
+def _dependences(cib: Cib) -> Iterator[tuple[str, Iterable[str], Iterable[str]]]:
     """(constraint or group, who depends, on whom): what must run together, or one after the other. Within sets it goes either way."""
     resources = cib.section("resources")
     for group in resources.iter("group") if resources is not None else ():
@@ -206,7 +206,7 @@ def _needed(cib: Cib, name: str) -> set[str]:
     found = {name, *primitives_in(cib, top_of(cib, name))}
     waiting = list(found)
     bonds = [({each for top in depends for each in primitives_in(cib, top)}, {each for top in needed for each in primitives_in(cib, top)})
-             for _, depends, needed in dependences(cib)]  # fmt: skip
+             for _, depends, needed in _dependences(cib)]  # fmt: skip
     while waiting:
         here = waiting.pop()
         more = {each for depends, needed in bonds if here in depends for each in needed} - found

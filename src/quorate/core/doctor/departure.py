@@ -107,11 +107,11 @@ def quorum_without(
     left = [node.name for node in status.nodes if node.manager and node.name not in leaving]
     if not status.quorate or not left:
         return False, ()
-    if keeps_quorum(cib, status, settings, left, now):
+    if _keeps_quorum(cib, status, settings, left, now):
         return True, ()
     asked = _to_be_asked(status, settings, silent)
     with_them = msgspec.structs.replace(status, votes=status.votes + sum(asked.values()))
-    return (True, tuple(asked)) if asked and keeps_quorum(cib, with_them, settings, left, now) else (False, ())
+    return (True, tuple(asked)) if asked and _keeps_quorum(cib, with_them, settings, left, now) else (False, ())
 
 
 def _to_be_asked(status: protocol.StatusReply, settings: Settings | None, silent: Collection[str]) -> dict[str, int]:
@@ -124,7 +124,7 @@ def _to_be_asked(status: protocol.StatusReply, settings: Settings | None, silent
     }
 
 
-def keeps_quorum(
+def _keeps_quorum(
     cib: Cib, status: protocol.StatusReply, settings: Settings | None, left: Collection[str], now: int
 ) -> bool:
     """Whether these nodes have it when the others have left."""
@@ -221,7 +221,7 @@ def objection_to_reload(cib: Cib, status: protocol.StatusReply, settings: Settin
     left = [node.name for node in members if node.name != status.node]
     arbiters = 0 if settings is None else sum(arbiter.weight for arbiter in settings.arbiters)
     hoped = msgspec.structs.replace(status, votes=sum(node.votes for node in members) + arbiters)  # those who are left ask them at once
-    if status.quorate and left and not keeps_quorum(cib, hoped, settings, left, now):
+    if status.quorate and left and not _keeps_quorum(cib, hoped, settings, left, now):
         return say("doctor.reload-costs-quorum", node=status.node)
     return ""
 

@@ -48,7 +48,7 @@ def _odd_values(cib: Cib) -> Iterator[Finding]:
 
 
 def _dlm(cib: Cib) -> Iterator[Finding]:
-    for severity, find in ((Severity.UNSAFE, unsupported.daemons), (Severity.WARNING, unsupported.users)):
+    for severity, find in ((Severity.UNSAFE, unsupported.dlm_daemons), (Severity.WARNING, unsupported.dlm_users)):
         for name, said in find(cib.configuration):
             yield Finding(
                 code="needs-dlm", severity=severity, what=say("flaws.at", place=name, problem=said), where=in_configuration(name),

@@ -497,7 +497,7 @@ class Executor(Part):
             monitor.said = said
         failed = has_failed(ended[0], ended[1], job.request.key)
         about = {"resource": job.request.resource, "operation": job.request.operation}
-        self._effects += effects.said(event.errors, failed=failed, **about)
+        self._effects += effects.agent_reports(event.errors, failed=failed, **about)
 
     def _device_checked(self, name: Name, request: ActionRequest, ended: results.Outcome) -> results.Outcome:
         rc, status, reason = ended

@@ -267,7 +267,7 @@ class Execution:
             return []
         fine = event.rc == 0 and not event.timed_out
         about = {"device": job.device, "step": job.action, "target": job.request.target}
-        self._effects += fx.said(event.errors, failed=not fine, **about)
+        self._effects += fx.agent_reports(event.errors, failed=not fine, **about)
         job.agent_key = job.device = ""
         device, job.check = job.check, None
         if device is not None:

@@ -251,7 +251,7 @@ def configuration_of(agreed: Agreed, node: NodeId) -> EngineConfiguration:
         agreed=agreed,
         node=node,
         nodes=tuple(NodeConfiguration(id=NodeId(each.id), name=each.name) for each in agreed.nodes),
-        links=tuple(_link(agreed, link, own_name) for link in agreed.links if ends_at(link, own_name)),
+        links=tuple(_link(agreed, link, own_name) for link in agreed.links if _ends_at(link, own_name)),
         fragment_large_bytes=0 if any(isinstance(link, settings.SerialLink) for link in agreed.links) else LARGE_BYTES,
     )
 
@@ -271,7 +271,7 @@ def changed(present: EngineConfiguration, agreed: Agreed) -> EngineConfiguration
     return present if is_same else msgspec.structs.replace(here, agreed=agreed)
 
 
-def ends_at(link: settings.Link, name: str) -> bool:
+def _ends_at(link: settings.Link, name: str) -> bool:
     """Every link over a network ends at every node; a serial one at those with a device."""
     return not isinstance(link, settings.SerialLink) or name in link.devices
 

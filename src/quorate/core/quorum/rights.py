@@ -198,7 +198,7 @@ def _as_before(known: Known) -> Known:
     return msgspec.structs.replace(known, standing=msgspec.structs.replace(standing, granted=standing.granted - standing.coming, coming=0))
 
 
-def is_deliberating(electorate: Electorate, known: Known, contested: bool) -> bool:
+def _is_deliberating(electorate: Electorate, known: Known, contested: bool) -> bool:
     """Whether an arbiter's word that is still to come may decide for this side, and the moment for it is not over."""
     standing = known.standing
     if not standing.grace or (contested and standing.objections):
@@ -220,7 +220,7 @@ def rights(electorate: Electorate, known: Known) -> Rights:
     quorate, reason = is_quorate(electorate, known)
     ignored = policy == "ignore" and not electorate.arbiter_votes and (known.seen_all or not electorate.wait_for_all)
     ignored = ignored and not known.seeks_engine
-    deliberating = is_deliberating(electorate, known, bool(unsettled)) or (known.awaits_engine and not (quorate or ignored))
+    deliberating = _is_deliberating(electorate, known, bool(unsettled)) or (known.awaits_engine and not (quorate or ignored))
     objected = bool(unsettled and standing.objections)
     if objected or (unsettled and standing.unheard):
         quorate = ignored = False

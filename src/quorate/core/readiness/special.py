@@ -49,7 +49,7 @@ def _named_by(fact: Fact) -> Said:
     return say("drill.named-by", by=fact.by) if fact.by and fact.by != fact.name else ""
 
 
-def paths(pair: Pair) -> Found:
+def _paths(pair: Pair) -> Found:
     """A folder that is missing speaks for all below it, and a package that is missing for its files."""
     missing: list[str] = []
     for fact in sorted(pair.of("path"), key=lambda each: each.name):
@@ -85,7 +85,7 @@ def patterns(pair: Pair) -> Found:
                 yield "warning", say("drill.one-more", path=path, pattern=fact.name, reference=pair.reference)
 
 
-def rights(pair: Pair) -> Found:
+def _rights(pair: Pair) -> Found:
     for kind, code in (("mode", "drill.mode"), ("owner", "drill.owner")):
         for fact in pair.of(kind):
             own = pair.value(kind, fact.name)
@@ -94,7 +94,7 @@ def rights(pair: Pair) -> Found:
                 yield "error", say(code, path=fact.name, value=own, other=fact.value, reference=pair.reference)
 
 
-def contents(pair: Pair) -> Found:
+def _contents(pair: Pair) -> Found:
     for fact in pair.of("content"):
         own = pair.value("content", fact.name)
         if own and own != fact.value:
@@ -133,7 +133,7 @@ def packages(pair: Pair) -> Found:
         yield "warning", say("drill.other-versions", names=tuple(sorted(below)), reference=pair.reference)
 
 
-def people(pair: Pair) -> Found:
+def _people(pair: Pair) -> Found:
     """Numbers of users count only where files move with the service: these keep the number."""
     moves = [fact.name for fact in pair.of("on-disk")]
     for kind, code in (("user-number", "drill.user-number"), ("group-number", "drill.group-number")):
@@ -155,7 +155,7 @@ def people(pair: Pair) -> Found:
             yield "error", say("drill.not-in-group", name=fact.name, groups=absent, reference=pair.reference)
 
 
-def ports(pair: Pair) -> Found:
+def _ports(pair: Pair) -> Found:
     """What the service listens on where it runs must be free here."""
     if pair.is_active:
         return
@@ -178,7 +178,7 @@ def _day(value: str) -> str:
     return f"{datetime.fromtimestamp(int(value), UTC):%F}"
 
 
-def guards(pair: Pair) -> Found:
+def _guards(pair: Pair) -> Found:
     """What keeps it from working here alone. A firewall is told by the first rule that only one of the two has."""
     for fact in pair.own_of("confined"):
         there = pair.theirs.get(("confined", fact.name))
@@ -194,7 +194,7 @@ def guards(pair: Pair) -> Found:
             yield "warning", say(code, rule=only or missing, reference=pair.reference)
 
 
-def certificates(pair: Pair) -> Found:
+def _certificates(pair: Pair) -> Found:
     """Wherever they are; clients notice first."""
     for fact in pair.own_of("certificate"):
         if not fact.value.isdigit():
@@ -212,7 +212,7 @@ def certificates(pair: Pair) -> Found:
             yield "warning", say("drill.certificate-names", path=fact.name, names=absent, reference=pair.reference)
 
 
-def everywhere(pair: Pair) -> Found:
+def _everywhere(pair: Pair) -> Found:
     """What is wrong on a node whether the other has it too: the most common defects are on both."""
     for fact in pair.own_of("in-fstab"):
         yield "error", say("drill.in-fstab", name=fact.name)
@@ -232,7 +232,7 @@ def room(pair: Pair) -> Found:
             yield "error", say(_ROOM[fact.value], path=fact.name)
 
 
-def checks(pair: Pair) -> Found:
+def _checks(pair: Pair) -> Found:
     """An agent that refuses on the reference too refuses by nature: the service runs there. The service's own test is right everywhere."""
     for (kind, name), fact in pair.own.items():
         if kind == "agent" and not fact.value:
@@ -253,7 +253,7 @@ def _reason(value: str) -> Said:
     return text or say("drill.exit-code", code=code)
 
 
-_OF_A_PAIR = (paths, patterns, rights, contents, packages, people, ports, guards)
+_OF_A_PAIR = (_paths, patterns, _rights, _contents, packages, _people, _ports, _guards)
 
 
 def _between(pair: Pair) -> Found:
@@ -261,7 +261,7 @@ def _between(pair: Pair) -> Found:
         yield from rule(pair)
 
 
-SPECIAL: tuple[Callable[[Pair], Found], ...] = (_between, everywhere, certificates, room, checks)
+SPECIAL: tuple[Callable[[Pair], Found], ...] = (_between, _everywhere, _certificates, room, _checks)
 
 
 # ---- files that are made at run time ---------------------------------------------------------------------------------

@@ -39,7 +39,7 @@ from .unseen import set_followed, still_followed
 # 6 (merge).
 
 
-def feature_key(feature_set: str) -> tuple[int, ...]:
+def _feature_key(feature_set: str) -> tuple[int, ...]:
     """Feature sets compare by their numbers; what is no number counts as 0."""
     return tuple(int(part) if part.isdecimal() else 0 for part in feature_set.split("."))
 
@@ -130,7 +130,7 @@ def make_plan(hellos: Mapping[str, Hello], shut_out: Collection[Hello] = ()) -> 
         needs=needs,
         own_history=own,
         fresh=fresh,
-        feature_set=min((hello.feature_set for hello in ordered), key=feature_key),
+        feature_set=min((hello.feature_set for hello in ordered), key=_feature_key),
         previous_dc=_previous_dc(ordered, source),
         rules=min(hello.rules for hello in ordered),
     )
@@ -158,7 +158,7 @@ def pick_dc(synced: Mapping[str, Hello], previous: str | None) -> str | None:
         return previous
     if not synced:
         return None
-    return min(synced.values(), key=lambda hello: (feature_key(hello.feature_set), hello.node_id)).node
+    return min(synced.values(), key=lambda hello: (_feature_key(hello.feature_set), hello.node_id)).node
 
 
 # ---- the starting state ----------------------------------------------------------------------------------------------

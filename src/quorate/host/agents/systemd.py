@@ -19,7 +19,7 @@ from typing import Any
 
 import msgspec
 
-from quorate.model.agents.programs import DIRECTORIES, SERVICE, file_names, unit_name
+from quorate.model.agents.programs import SERVICE, UNIT_DIRECTORIES, unit_file_names, unit_name
 
 from .plans import OCF_ERROR, OCF_NOT_INSTALLED, OCF_NOT_RUNNING, OCF_OK, OCF_UNIMPLEMENTED, service_metadata
 from .settings import AgentSettings
@@ -57,7 +57,7 @@ def has_systemd() -> bool:
 
 def unit_exists(agent: str) -> bool:
     """Whether there is a unit file."""
-    return any(Path(directory, each).exists() for directory in DIRECTORIES for each in file_names(agent))
+    return any(Path(directory, each).exists() for directory in UNIT_DIRECTORIES for each in unit_file_names(agent))
 
 
 class UnitState(msgspec.Struct, frozen=True, kw_only=True):

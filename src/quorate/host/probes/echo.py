@@ -122,7 +122,7 @@ class _Look(msgspec.Struct):
             if self.outcomes[address].answered_us is not None:
                 continue
             self._sequence = (self._sequence + 1) & 0xFFFF
-            packet = network.request(self.version, self._identifier, self._sequence, self._payload)
+            packet = network.echo_request(self.version, self._identifier, self._sequence, self._payload)
             self._sent[self._sequence] = (address, clock.now())
             try:
                 self._socket.sendto(packet, (address, 0))
@@ -148,7 +148,7 @@ class _Look(msgspec.Struct):
             self._take(packet, str(source[0]))
 
     def _take(self, packet: bytes, source: str) -> None:
-        reply = network.parse_reply(self.version, packet, has_ip_header=self._raw and self.version == 4)
+        reply = network.parse_echo_reply(self.version, packet, has_ip_header=self._raw and self.version == 4)
         if reply is None or reply.identifier != self._identifier or reply.payload != self._payload:
             return
         address, sent_at = self._sent.get(reply.sequence, ("", 0))

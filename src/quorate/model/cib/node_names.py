@@ -106,7 +106,7 @@ def _rename_pair(cib: Cib, pair: Element, former: str, name: str) -> None:
         return
     if (key != _LIST and key not in _MAPS) or former not in names(text, is_map=key != _LIST):
         return
-    pair.set("value", rename(text, former, name, is_map=key != _LIST))
+    pair.set("value", _rename(text, former, name, is_map=key != _LIST))
     if key == _LIST:
         _keep_alias(cib, pair, former, name)
 
@@ -162,7 +162,7 @@ def names(text: str, *, is_map: bool) -> list[str]:
     return [re.split("[:=]", found[0])[0] for found in (MAP_WORD if is_map else LIST_WORD).finditer(text)]
 
 
-def rename(text: str, former: str, name: str, *, is_map: bool) -> str:
+def _rename(text: str, former: str, name: str, *, is_map: bool) -> str:
     """A host list or map with a node's new name; all else stays as it was written."""
     own = re.compile(rf"\A{re.escape(former)}(?=[:=]|\Z)")
     return (MAP_WORD if is_map else LIST_WORD).sub(lambda found: own.sub(lambda _: name, found[0]), text)

@@ -256,7 +256,7 @@ def record_result(cib: Cib, result: ActionResult, feature_set: str = FEATURE_SET
     if result.restart_digest is not None:
         values |= {"op-force-restart": result.restart_parameters or "", "op-restart-digest": result.restart_digest}
     if failed:
-        values |= {name: xml_text(value) for name, value in status_marks.attribute(result.said).items()}
+        values |= {name: xml_text(value) for name, value in status_marks.said_attribute(result.said).items()}
     if result.secure_digest is not None:
         values |= {"op-secure-params": result.secure_parameters or "", "op-secure-digest": result.secure_digest}
     resource = _resource(cib, result.node, result.resource, result.agent_class, result.provider, result.agent)

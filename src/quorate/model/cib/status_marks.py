@@ -93,7 +93,7 @@ SAID = "exit-reason-said"  # a `Sentence` as JSON
 _decoder: msgspec.json.Decoder[Sentence] = msgspec.json.Decoder(Sentence)
 
 
-def attribute(said: Sentence | msgspec.UnsetType) -> dict[str, str]:
+def said_attribute(said: Sentence | msgspec.UnsetType) -> dict[str, str]:
     return {SAID: msgspec.json.encode(said).decode()} if isinstance(said, Sentence) else {}
 
 

@@ -26,8 +26,8 @@ def objection(cib: Cib, xml: bytes | None) -> tuple[Sentence, bool] | None:
         top = parse_fragment(xml)
     except CibError:
         return None  # who applies it says what is wrong with it
-    known = {id for id, _ in (*_found(cib.configuration), *daemons(cib.configuration))}
-    found = [*((id, what, True) for id, what in _found(top)), *((id, what, False) for id, what in daemons(top))]
+    known = {id for id, _ in (*_found(cib.configuration), *dlm_daemons(cib.configuration))}
+    found = [*((id, what, True) for id, what in _found(top)), *((id, what, False) for id, what in dlm_daemons(top))]
     return next(((say("flaws.at", place=id, problem=what), rests) for id, what, rests in found if id not in known), None)
 
 
@@ -49,14 +49,14 @@ def _found(top: Element) -> Iterator[tuple[str, Sentence]]:
 # for ever, and so does each file system that uses them, on all nodes.
 
 
-def daemons(top: Element) -> Iterator[tuple[str, Sentence]]:
+def dlm_daemons(top: Element) -> Iterator[tuple[str, Sentence]]:
     """(id, what to say) of the resources that run it, or a daemon on top of it. `top`: a resource, or anything above."""
     for resource in top.iter("primitive", "template"):
         if resource.get("class") == "ocf" and resource.get("type") in DAEMONS:
             yield resource.get("id", ""), say("configuration.dlm", agent=resource.get("type", ""))
 
 
-def users(top: Element) -> Iterator[tuple[str, Sentence]]:
+def dlm_users(top: Element) -> Iterator[tuple[str, Sentence]]:
     """(id, what to say) of the resources that need the DLM as a rule. Each can be set up in a way that does not, and the configuration does
     not tell."""
     for resource in top.iter("primitive", "template"):
@@ -64,8 +64,8 @@ def users(top: Element) -> Iterator[tuple[str, Sentence]]:
             yield resource.get("id", ""), say("configuration.needs-dlm", what=what)
 
 
-def all_in(top: Element) -> list[tuple[str, Sentence]]:
-    return [*daemons(top), *users(top)]
+def dlm_resources(top: Element) -> list[tuple[str, Sentence]]:
+    return [*dlm_daemons(top), *dlm_users(top)]
 
 
 def _need(resource: Element) -> str:

@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from quorate.model.cib import Cib, apply, bundles
-from quorate.model.cib import unsupported as dlm
 from quorate.model.cib.acl import not_evaluated
 from quorate.model.cib.document import Element
 from quorate.model.cib.holdings import HOLDING, UNKNOWN_BOOT, held
@@ -18,7 +17,7 @@ from quorate.model.cib.nvpairs import cluster_options_place, set_pair
 from quorate.model.cib.options import options_at
 from quorate.model.cib.remotes import names_in
 from quorate.model.cib.status import find_node_state
-from quorate.model.cib.unsupported import unsupported
+from quorate.model.cib.unsupported import dlm_resources, unsupported
 from quorate.model.fencing.advice import ending_nobody
 from quorate.model.fencing.agents import said_of
 from quorate.model.fencing.devices import read_devices
@@ -113,7 +112,7 @@ def differences(former: Cib, members: Sequence[Member], now: int) -> Iterator[Di
     """What the configuration says in vain here, or is left out."""
     for name, what in unsupported(former):
         yield Difference(place=name, what=say("migration.rests", problem=what))
-    for name, what in dlm.all_in(former.configuration):
+    for name, what in dlm_resources(former.configuration):
         yield Difference(place=name, what=what)
     inside = bundles.nodes_in(former.configuration)
     for name in [name for name in names_in(former.configuration) if name not in inside]:

@@ -124,7 +124,7 @@ def _version_key(text: str) -> list[int]:
     return [whole(part) for part in re.findall(r"\d+", text)]
 
 
-def compare_values(left: str | None, right: str | None, kind: str) -> int:
+def _compare_values(left: str | None, right: str | None, kind: str) -> int:
     """-1, 0 or 1. A value that is not of its kind makes the comparison one of strings."""
     if left is None or right is None:
         return (left is not None) - (right is not None)
@@ -169,7 +169,7 @@ def _evaluate_expression(condition: etree._Element, given: RuleInput) -> bool:
         kind = "string"
         if operation in ("lt", "lte", "gt", "gte"):
             kind = "number" if "." in (actual or "") or "." in (wanted or "") else "integer"
-    order = compare_values(actual, wanted, kind)
+    order = _compare_values(actual, wanted, kind)
     if operation == "eq":
         return order == 0
     if operation == "ne":
@@ -191,7 +191,7 @@ def _evaluate_expression(condition: etree._Element, given: RuleInput) -> bool:
 # ---- dates ------------------------------------------------------------------------------------------------------
 
 
-def duration_of(element: etree._Element) -> Duration:
+def _duration_of(element: etree._Element) -> Duration:
     """The <duration> element as a span. Raises ValueError."""
 
     def number(name: str) -> int:
@@ -226,7 +226,7 @@ def date_limits(condition: etree._Element, now: int, zone: Zone = UTC) -> tuple[
         end = parse_moment(end_text, now, zone)
     duration = condition.find("duration")
     if end is None and start is not None and duration is not None:  # by the clock on the wall: a day is a day when it is changed, too
-        end = written.moment(add_duration(start + written.offset(start), duration_of(duration)))
+        end = written.moment(add_duration(start + written.offset(start), _duration_of(duration)))
     return start, end
 
 

@@ -158,7 +158,7 @@ def agreed_in(cib: Cib) -> Agreed | None:
     each state of the configuration."""
     known = cib.derived.get(SET)
     if known is None or known[0] != cib.configuration_changes:
-        text = text_in(cib)
+        text = _text_in(cib)
         former = known[1] if known is not None and isinstance(known[1], _Read) else _Read("")
         read = former if former.text == text else _Read(text, Agreed.parse(text) if text else None)
         known = cib.derived[SET] = (cib.configuration_changes, read)
@@ -178,7 +178,7 @@ def has_place(cib: Cib, name: str) -> bool:
     return agreed is None or any(name in each.names for each in (agreed, agreed.former) if each is not None)
 
 
-def text_in(cib: Cib) -> str:
+def _text_in(cib: Cib) -> str:
     """The line itself; empty: there is none."""
     from quorate.model.cib.nvpairs import pair_value
 

@@ -96,13 +96,13 @@ def _systemd_units() -> list[str]:
     """The units of a machine that runs systemd, as Pacemaker names them: a service without its suffix."""
     if not os.path.isdir(SYSTEMD_RUNS):
         return []
-    found = {name for directory in programs.DIRECTORIES for name in _listing(directory) if name.endswith(programs.LISTED)}
+    found = {name for directory in programs.UNIT_DIRECTORIES for name in _listing(directory) if name.endswith(programs.LISTED_UNITS)}
     return sorted(name.removesuffix(programs.SERVICE) for name in found)
 
 
 def _is_unit(kind: str) -> bool:
-    files = programs.file_names(kind)
-    return os.path.isdir(SYSTEMD_RUNS) and any(os.path.exists(f"{place}/{name}") for place in programs.DIRECTORIES for name in files)
+    files = programs.unit_file_names(kind)
+    return os.path.isdir(SYSTEMD_RUNS) and any(os.path.exists(f"{place}/{name}") for place in programs.UNIT_DIRECTORIES for name in files)
 
 
 def metadata(environ: Mapping[str, str], agent: str) -> str:

@@ -260,7 +260,7 @@ def _object(
             yield warning(f"{found.id}: {pair.get('name')} is {HIDDEN_VALUE}, as `show` writes a secret; give the value itself")
     if found.keyword in ("primitive", "rsc_template"):
         yield from of_agent(found, lookup, book, default)
-        yield from (warning(f"{id}: {in_words(said)}") for id, said in unsupported.users(found.element))
+        yield from (warning(f"{id}: {in_words(said)}") for id, said in unsupported.dlm_users(found.element))
         if calls_program(found.element):
             yield warning(f"{found.id}: {in_words(say('migration.calls-program'))}")
     if found.keyword == "bundle":

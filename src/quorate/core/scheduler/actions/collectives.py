@@ -34,13 +34,13 @@ def primitive_flags(rsc: Resource, action: Action, node: Node | None) -> int:
 
 
 def clone_flags(clone: Resource, action: Action, node: Node | None) -> int:
-    return collective_flags(clone.children, action, node)
+    return _collective_flags(clone.children, action, node)
 
 
 _STARTED_TASK = {"running": "start", "stopped": "stop", "promoted": "promote", "demoted": "demote"}
 
 
-def original_task(action: Action) -> str:
+def _original_task(action: Action) -> str:
     """The members' task that a collective's action stands for; notifications stand for what they announce."""
     task = _announced(action)
     return _STARTED_TASK.get(task, task)
@@ -54,7 +54,7 @@ def _announced(action: Action) -> str:
 
 def group_flags(group_rsc: Resource, action: Action, node: Node | None) -> int:
     flags = OPTIONAL | RUNNABLE | PSEUDO
-    task = original_task(action)
+    task = _original_task(action)
     for member in group_rsc.children:
         found = find_action(member, None, task, node)
         if found is not None:
@@ -70,10 +70,10 @@ def group_flags(group_rsc: Resource, action: Action, node: Node | None) -> int:
     return flags
 
 
-def collective_flags(instances: list[Resource], action: Action, node: Node | None) -> int:
+def _collective_flags(instances: list[Resource], action: Action, node: Node | None) -> int:
     flags = OPTIONAL | RUNNABLE | PSEUDO
     # groups say themselves when all of them is done, primitives are done with what they do
-    task = original_task(action) if not instances or instances[0].kind is Kind.PRIMITIVE else _announced(action)
+    task = _original_task(action) if not instances or instances[0].kind is Kind.PRIMITIVE else _announced(action)
     any_runnable = False
     for instance in instances:
         found = find_action(instance, None, task, node if instance.kind is Kind.PRIMITIVE else None)
@@ -104,12 +104,12 @@ def create_group_actions(ws: WorkingSet, group: Resource) -> None:
 
 
 def create_clone_actions(ws: WorkingSet, clone: Resource) -> None:
-    create_instance_actions(ws, clone, clone.children)
+    _create_instance_actions(ws, clone, clone.children)
     if clone.promotable:
-        create_promotions(ws, clone)
+        _create_promotions(ws, clone)
 
 
-def create_instance_actions(
+def _create_instance_actions(
     ws: WorkingSet, collective: Resource, instances: list[Resource], created: bool = False,
 ) -> None:
     state = 0
@@ -156,7 +156,7 @@ def _changes(rsc: Resource, task: str, flags: int) -> bool:
         _changes(child, task, flags) for child in rsc.children)
 
 
-def create_promotions(ws: WorkingSet, clone: Resource) -> None:
+def _create_promotions(ws: WorkingSet, clone: Resource) -> None:
     for instance in clone.children:
         create_actions(ws, instance)
     gates = []
@@ -177,7 +177,7 @@ def create_bundle_actions(ws: WorkingSet, bundle: Resource) -> None:
         for part in (replica.ip, replica.container, replica.remote):
             if part is not None:
                 create_actions(ws, part)
-    create_instance_actions(ws, bundle, containers_of(bundle), created=True)
+    _create_instance_actions(ws, bundle, containers_of(bundle), created=True)
     clone = info.child
     if clone is None:
         return
@@ -193,10 +193,10 @@ def bundle_flags(bundle: Resource, action: Action, node: Node | None) -> int:
     info = bundle.bundle
     assert info is not None
     if info.child is not None and (
-        original_task(action) in ("promote", "demote") or action.task in ("notify", "notified")
+        _original_task(action) in ("promote", "demote") or action.task in ("notify", "notified")
     ):
-        return collective_flags(info.child.children, action, node)
-    return collective_flags(containers_of(bundle), action, node)
+        return _collective_flags(info.child.children, action, node)
+    return _collective_flags(containers_of(bundle), action, node)
 
 
 # ---- interleaving ----------------------------------------------------------------------------------------------------
@@ -258,7 +258,7 @@ def update_interleaved(
 
 def _instance_action(action: Action, instance: Resource, node: Node | None, is_first: bool) -> Action | None:
     """The instance's part of a collective's action; for bundles that of the container or of what runs inside."""
-    task = original_task(action)
+    task = _original_task(action)
     rsc = instance
     if instance.parent is not None and instance.parent.kind is Kind.BUNDLE:
         inner = inside(instance)

@@ -35,12 +35,12 @@ def schedule_fencing_and_shutdowns(ws: WorkingSet) -> None:
     for node in ws.ordered_nodes:
         if node.is_guest:
             if node.remote_requires_reset and managed and can_fence(ws, node):
-                fence_guest(ws, node)
+                _fence_guest(ws, node)
             continue
         fencing: Action | None = None
         if managed and node.unclean and can_fence(ws, node):
             fencing = fence_action(ws, node, None, False, say("reasons.node-unclean"))
-            order_vs_fence(ws, fencing)
+            _order_vs_fence(ws, fencing)
             if node.is_dc:
                 dc_down = fencing
             else:
@@ -48,7 +48,7 @@ def schedule_fencing_and_shutdowns(ws: WorkingSet) -> None:
                     order(fencings[-1], fencing, ORDERED)
                 fencings.append(fencing)
         elif node.shutdown and not node.is_remote_or_guest and node.online:
-            down = shutdown_action(ws, node)
+            down = _shutdown_action(ws, node)
             if node.is_dc:
                 dc_down = down
             else:
@@ -79,15 +79,15 @@ def _any_managed(ws: WorkingSet, rsc: Resource) -> bool:
     return rsc.managed or is_spared or any(_any_managed(ws, child) for child in rsc.children)
 
 
-def shutdown_action(ws: WorkingSet, node: Node) -> Action:
+def _shutdown_action(ws: WorkingSet, node: Node) -> Action:
     key = f"do_shutdown-{node.name}"
     action = cluster_action(ws, key, "do_shutdown", node, False)
     action.meta["op_no_wait"] = "true"
-    order_stops_before_shutdown(ws, node, action)
+    _order_stops_before_shutdown(ws, node, action)
     return action
 
 
-def order_stops_before_shutdown(ws: WorkingSet, node: Node, shutdown: Action) -> None:
+def _order_stops_before_shutdown(ws: WorkingSet, node: Node, shutdown: Action) -> None:
     for action in ws.actions:
         rsc = action.rsc
         if rsc is None or action.node is not node or action.task != "stop":
@@ -101,7 +101,7 @@ def order_stops_before_shutdown(ws: WorkingSet, node: Node, shutdown: Action) ->
 # ---- resources and fencing --------------------------------------------------------------------------------------
 
 
-def order_vs_fence(ws: WorkingSet, fencing: Action) -> None:
+def _order_vs_fence(ws: WorkingSet, fencing: Action) -> None:
     for rsc in ws.resources:
         _order_resource(ws, rsc, fencing)
 
@@ -163,7 +163,7 @@ def _stops(ws: WorkingSet, rsc: Resource, fencing: Action, target: Node) -> None
 # ---- unfencing --------------------------------------------------------------------------------------------------
 
 
-def is_unfenced(node: Node) -> bool:
+def _is_unfenced(node: Node) -> bool:
     text = node.attributes.get("#node-unfenced")
     return text is not None and parse_score_integer(text) != 0
 
@@ -194,11 +194,11 @@ def order_vs_unfence(ws: WorkingSet, rsc: Resource, node: Node, action: Action, 
         return
     unfence = fence_action(ws, node, "on", True, None)
     order(unfence, action, flags)
-    if not is_unfenced(node):
+    if not _is_unfenced(node):
         trigger_unfencing(ws, None, node, f"required by {rsc.id} {action.task}", None)
 
 
-def fence_guest(ws: WorkingSet, node: Node) -> None:
+def _fence_guest(ws: WorkingSet, node: Node) -> None:
     """A guest is fenced by stopping its container: a point in the order that stands for it."""
     assert node.remote_resource is not None
     container = node.remote_resource.container
@@ -220,7 +220,7 @@ def fence_guest(ws: WorkingSet, node: Node) -> None:
         stop = find_action(node.remote_resource, None, "stop", None)
         if stop is not None:
             order(stop, fencing, ORDERED)
-    order_vs_fence(ws, fencing)
+    _order_vs_fence(ws, fencing)
 
 
 # ---- restarts in place -----------------------------------------------------------------------------------------------

@@ -58,13 +58,13 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
         set_next_role(rsc, Role.STOPPED if rsc.assigned is None else Role.STARTED, "default")
     current, active, clean = active_node(rsc)
     for node in rsc.dangling:
-        abort_dangling(ws, rsc, node)
+        _abort_dangling(ws, rsc, node)
     moving = migrates = need_stop = need_promote = False
     if current is not None and rsc.assigned is not None and current is not rsc.assigned and (
         rsc.next_role >= Role.STARTED
     ):
         moving = True
-        migrates = can_migrate(ws, rsc, current)
+        migrates = _can_migrate(ws, rsc, current)
         need_stop = True
     multiply = False
     if (
@@ -113,7 +113,7 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
     recurring.create_recurring(ws, rsc)
     if migrates:
         assert current is not None
-        create_migration(ws, rsc, current)
+        _create_migration(ws, rsc, current)
 
 
 def _restart(ws: WorkingSet, rsc: Resource, current: Node | None, need_stop: bool, need_promote: bool) -> None:
@@ -203,13 +203,13 @@ def _demote(ws: WorkingSet, rsc: Resource, node: Node | None, optional: bool) ->
 # Live migration: stop and start give way to migrate_to and migrate_from.
 
 
-def can_migrate(ws: WorkingSet, rsc: Resource, current: Node) -> bool:
+def _can_migrate(ws: WorkingSet, rsc: Resource, current: Node) -> bool:
     if not rsc.migratable or not rsc.managed or rsc.failed or rsc.start_pending:
         return False
     return not current.unclean and rsc.assigned is not None and not rsc.assigned.unclean
 
 
-def abort_dangling(ws: WorkingSet, rsc: Resource, node: Node) -> None:
+def _abort_dangling(ws: WorkingSet, rsc: Resource, node: Node) -> None:
     """A migration that completed leaves its source to be stopped; that stop starts nothing."""
     stop = stop_action(ws, rsc, node, False)
     stop.flags |= MIGRATION_ABORT
@@ -222,7 +222,7 @@ def _describe(action: Action, source: Node, target: Node) -> None:
     action.meta["migrate_target"] = target.name
 
 
-def create_migration(ws: WorkingSet, rsc: Resource, current: Node) -> None:
+def _create_migration(ws: WorkingSet, rsc: Resource, current: Node) -> None:
     target = rsc.assigned
     assert target is not None
     start = start_action(ws, rsc, target, True)

@@ -106,7 +106,7 @@ def _unpack_resources(ws: WorkingSet, resources: etree._Element) -> None:
     for connection in implied:
         _add_implied(ws, connection)
     for rsc in ws.all_resources:
-        link_container(ws, rsc)
+        _link_container(ws, rsc)
     ws.resources.sort(key=lambda rsc: -rsc.priority)
     for node in ws.nodes:
         if node.kind is NodeKind.REMOTE and node.remote_resource is None:
@@ -130,7 +130,7 @@ def _add_parts(ws: WorkingSet, bundle: Resource) -> None:
         bundle.discovery.clear()
 
 
-def link_container(ws: WorkingSet, rsc: Resource) -> None:
+def _link_container(ws: WorkingSet, rsc: Resource) -> None:
     """Tie a guest's connection to the resource that hosts it."""
     name = rsc.meta.get("container")
     if name and rsc.container is None and rsc.kind is Kind.PRIMITIVE:

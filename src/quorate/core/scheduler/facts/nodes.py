@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from lxml import etree
 
 
-def node_order(node: Node) -> list[tuple[int, int, str]]:
+def _node_order(node: Node) -> list[tuple[int, int, str]]:
     """Names in the order people expect: numbers in them count as numbers."""
     return [(0, whole(part), "") if part.isdecimal() else (1, 0, part) for part in re.findall(r"\d+|\D+", node.name.lower())]
 
@@ -27,7 +27,7 @@ def node_order(node: Node) -> list[tuple[int, int, str]]:
 def add_node(ws: WorkingSet, node_id: str, name: str, kind: NodeKind, score: int = 0) -> Node:
     node = Node(index=len(ws.nodes), id=node_id, name=name, kind=kind, base_score=score)
     ws.nodes.append(node)
-    bisect.insort(ws.ordered_nodes, node, key=node_order)
+    bisect.insort(ws.ordered_nodes, node, key=_node_order)
     ws.node_by_name[name] = node
     ws.node_by_id.setdefault(node_id, node)
     node.unclean = ws.startup_fencing and ws.fencing_enabled if kind is NodeKind.CLUSTER else False
@@ -46,7 +46,7 @@ def add_node(ws: WorkingSet, node_id: str, name: str, kind: NodeKind, score: int
     return node
 
 
-def set_site_name(ws: WorkingSet, node: Node) -> None:
+def _set_site_name(ws: WorkingSet, node: Node) -> None:
     name = node.attributes.get("site-name") or ws.options.cluster_name
     if name:
         node.attributes["#site-name"] = name
@@ -55,7 +55,7 @@ def set_site_name(ws: WorkingSet, node: Node) -> None:
 def read_node_attributes(ws: WorkingSet, node: Node, element: etree._Element, overwrite: bool) -> None:
     given = RuleInput(now=ws.now, node_attributes=node.attributes)
     sets_of(ws, element, "instance_attributes").merge(node.attributes, given, ws, overwrite)
-    set_site_name(ws, node)
+    _set_site_name(ws, node)
 
 
 def unpack_nodes(ws: WorkingSet, nodes: etree._Element | None) -> None:

@@ -29,7 +29,7 @@ def decode(ws: WorkingSet) -> None:
     """Fill the working set's options from the configuration, as of its time."""
     reading = read_options(ws.cib, ws.now)
     ws.recheck(reading.next_change)
-    tell_problems(ws, reading.problems)
+    _tell_problems(ws, reading.problems)
     for doubt in reading.doubts:
         if doubt.default is None:
             said = say("warnings.option", problem=doubt.text)
@@ -62,7 +62,7 @@ def decode(ws: WorkingSet) -> None:
     ws.quorum_policy = QuorumPolicy("fence" if options.policy == "suicide" else options.policy)
 
 
-def health_score(ws: WorkingSet, text: str) -> int:
+def _health_score(ws: WorkingSet, text: str) -> int:
     """Score of a health attribute's value (a colour or a number)."""
     options = ws.options
     if text in ("red", "yellow", "green"):
@@ -82,7 +82,7 @@ def health_scores(ws: WorkingSet) -> None:
         total = base
         for name, value in node.attributes.items():
             if name.startswith("#health"):
-                part = health_score(ws, value)
+                part = _health_score(ws, value)
                 if part <= -INFINITY or total <= -INFINITY:
                     total = -INFINITY
                 else:
@@ -119,10 +119,10 @@ class AttributeSets(PairSets):
         self.apply(into, given, overwrite)
         if self.has_rules and given is not None:
             ws.recheck(given.next_change)
-            tell_problems(ws, given.problems)
+            _tell_problems(ws, given.problems)
 
 
-def tell_problems(ws: WorkingSet, problems: Iterable[Said]) -> None:
+def _tell_problems(ws: WorkingSet, problems: Iterable[Said]) -> None:
     """Conditions that cannot be understood count as not met; each is told once however often it is asked."""
     told: set[Said] = ws.extra.setdefault("rule_problems", set())
     for problem in problems:

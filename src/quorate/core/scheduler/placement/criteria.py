@@ -22,22 +22,22 @@ from .colocations import node_available
 
 def apply_locations(ws: WorkingSet) -> None:
     for location in ws.locations:
-        apply_location(location.rsc, location, location.scores)
+        _apply_location(location.rsc, location, location.scores)
 
 
-def apply_location(rsc: Resource, location: Location, scores: dict[int, int]) -> None:
+def _apply_location(rsc: Resource, location: Location, scores: dict[int, int]) -> None:
     """Applies to the resource itself and to what it contains, as its variant wants it."""
     _apply_here(rsc, location, scores)
     if rsc.kind is Kind.GROUP:
         # the first member's scores stand for the later ones' when they follow it
         later = {index: 0 for index in scores} if is_colocated(rsc) else scores
         for position, member in enumerate(rsc.children):
-            apply_location(member, location, later if position else scores)
+            _apply_location(member, location, later if position else scores)
     elif rsc.kind is Kind.CLONE:
         for child in rsc.children:
-            apply_location(child, location, scores)
+            _apply_location(child, location, scores)
     elif rsc.kind is Kind.BUNDLE:
-        apply_location_to_bundle(rsc, location, scores)
+        _apply_location_to_bundle(rsc, location, scores)
 
 
 def _apply_here(rsc: Resource, location: Location, scores: dict[int, int]) -> None:
@@ -84,14 +84,14 @@ def apply_exclusive_discovery(ws: WorkingSet, rsc: Resource) -> None:
             rsc.allowed[index] = -INFINITY
 
 
-def apply_location_to_bundle(bundle: Resource, location: Location, scores: dict[int, int]) -> None:
+def _apply_location_to_bundle(bundle: Resource, location: Location, scores: dict[int, int]) -> None:
     for replica in replicas_of(bundle):
-        apply_location(replica.container, location, scores)
+        _apply_location(replica.container, location, scores)
         if replica.ip is not None:
-            apply_location(replica.ip, location, scores)
+            _apply_location(replica.ip, location, scores)
     child = bundle.bundle.child if bundle.bundle is not None else None
     if child is not None and location.role in (Role.PROMOTED, Role.UNPROMOTED):
-        apply_location(child, location, scores)
+        _apply_location(child, location, scores)
         child.locations.insert(0, location)
 
 
@@ -119,14 +119,14 @@ def keep_off_remotes(ws: WorkingSet) -> None:
 def apply_shutdown_locks(ws: WorkingSet) -> None:
     """What ran on a node that was shut down cleanly waits for that node."""
     for rsc, node in ws.extra.get("expired_locks", ()):
-        clear_history(ws, rsc, node)
+        _clear_history(ws, rsc, node)
     if not ws.shutdown_lock:
         return
     for rsc in ws.resources:
         _lock(ws, rsc)
 
 
-def clear_history(ws: WorkingSet, rsc: Resource, node: Node) -> None:
+def _clear_history(ws: WorkingSet, rsc: Resource, node: Node) -> None:
     """The lock stands in the resource's history on the node."""
     action = new_action(ws, rsc, op_key(rsc.id, "lrm_delete"), "lrm_delete", node, False)
     action.flags |= ON_DC | RUNNABLE
@@ -141,7 +141,7 @@ def _lock(ws: WorkingSet, rsc: Resource) -> None:
         return
     if rsc.lock_node is not None:
         if rsc.running_on:
-            clear_history(ws, rsc, rsc.lock_node)
+            _clear_history(ws, rsc, rsc.lock_node)
             rsc.lock_node = None
             rsc.lock_time = 0
     elif len(rsc.running_on) == 1 and rsc.running_on[0].shutdown:
