@@ -11,15 +11,15 @@ from unittest import mock
 
 import msgspec
 
-from quorate.core.controller import Controller, recheck, telling
+from quorate.core.controller import Controller, firing, scheduler_runs
 from quorate.core.controller import requests as asking
 from quorate.core.controller.absence import Absence
+from quorate.core.controller.backoff import Backoff
 from quorate.core.controller.firing import Firing
-from quorate.core.controller.pauses import Pauses
 from quorate.core.controller.transition import Transition
-from quorate.core.executor import activity, metadata, results, withheld
-from quorate.core.fencing import plan, race, serving
-from quorate.core.manager.returning import Returning
+from quorate.core.executor import activity, awaiting_metadata, results
+from quorate.core.fencing import last_owners, plan, race
+from quorate.core.manager.engine_restarts import EngineRestarts
 from quorate.core.manager.updating import Updating
 from quorate.core.remotes import Absent, Hosts
 from quorate.core.replication import apply as log
@@ -114,7 +114,7 @@ def unreadable_date_bans() -> list[Any]:
 
 @bug("the DC does not look again when the time of a rule comes", "left-drill", "plain")
 def dates_not_awaited() -> list[Any]:
-    return [mock.patch.object(recheck.Recheck, "is_due", lambda self, now, wall: bool(self.end and now >= self.end))]
+    return [mock.patch.object(scheduler_runs.Recheck, "is_due", lambda self, now, wall: bool(self.end and now >= self.end))]
 
 
 @bug("a drill has a way there, and none back", "left-drill", "plain")
@@ -265,7 +265,7 @@ def notifications_say_nothing() -> list[Any]:
 
 @bug("what a former DC did not tell is told by nobody", "turmoil-while-promoting", "database")
 def nobody_tells_it() -> list[Any]:
-    return [mock.patch.object(telling, "belated", lambda *known: iter(()))]
+    return [mock.patch.object(firing, "belated", lambda *known: iter(()))]
 
 
 # ---- options and commands -----------------------------------------------------------------------------------------------
@@ -295,7 +295,7 @@ def cleanup_leaves_it_failing() -> list[Any]:
 
 @bug("an agent that cannot take over parameters is asked to, and its refusal counts as done", "set-parameter")
 def reload_of_what_cannot() -> list[Any]:
-    facts, outcome = metadata.read_facts, results.outcome
+    facts, outcome = results.read_facts, results.outcome
 
     def read_facts(xml: bytes) -> Any:
         found = facts(xml)
@@ -304,7 +304,7 @@ def reload_of_what_cannot() -> list[Any]:
     def told(event: Any, request: Any) -> results.Outcome:
         return (0, 0, "") if request.operation in ("reload", "reload-agent") else outcome(event, request)
 
-    return [mock.patch.object(withheld, "read_facts", read_facts), mock.patch.object(results, "outcome", told)]
+    return [mock.patch.object(awaiting_metadata, "read_facts", read_facts), mock.patch.object(results, "outcome", told)]
 
 
 # ---- time ---------------------------------------------------------------------------------------------------------------
@@ -323,12 +323,12 @@ def waits_for_the_slow() -> list[Any]:
 
 @bug("what fails again and again is tried at full speed", "endless")
 def no_pause() -> list[Any]:
-    return [mock.patch.object(Pauses, "until", lambda self, action, now: 0)]
+    return [mock.patch.object(Backoff, "until", lambda self, action, now: 0)]
 
 
 @bug("the node of a killed engine is fenced at once", "restart-engine")
 def engine_not_awaited() -> list[Any]:
-    return [mock.patch.object(Returning, "look", lambda self, presences, patience_ns, now: None)]
+    return [mock.patch.object(EngineRestarts, "look", lambda self, presences, patience_ns, now: None)]
 
 
 @bug("what is ordered behind a lost node's services is stopped while its fencing is held back", "restart-engine", "chain")
@@ -348,7 +348,7 @@ def each_failure_is_new() -> list[Any]:
     def count(self: Controller, event: Any, now: int, state: Any) -> None:
         original(self, event, now, state)
         if isinstance(event.entry, ActionResult) and event.entry.rc:
-            self._pauses.forget(HistoryCleared(request="", node=None, resource=None))
+            self._backoff.forget(HistoryCleared(request="", node=None, resource=None))
 
     return [mock.patch.object(Controller, "_count", count)]
 
@@ -389,7 +389,7 @@ def remote_needs_no_fencing() -> list[Any]:
 
 @bug("of two nodes that lose each other, what runs on a remote node or in a guest counts for none", "remote-decides", "remote plain")
 def guests_do_not_count() -> list[Any]:
-    return [mock.patch.object(serving, "remote_names", lambda cib: ())]
+    return [mock.patch.object(last_owners, "remote_names", lambda cib: ())]
 
 
 @bug("when quorate remote was started again, nobody looks what runs there", "remote-restart-and-death", "remote")

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.parts import Moment, Part
+from quorate.core.parts import ManagerPart, Moment
 from quorate.model import entries
 from quorate.model.ids import MILLISECOND
 
@@ -22,7 +22,7 @@ TIMER = "attribute:"
 RETRY_MS = 50  # before the engine is given again what it had no room for
 
 
-class Attributes(Part):
+class Attributes(ManagerPart):
     """Holds back the updates of attributes that have a delay, and sends lost ones again."""
 
     TIMERS = (TIMER,)

@@ -32,7 +32,7 @@ class ClusterMoment(Moment, frozen=True):
     name_of: Callable[[int], str]
 
 
-class Part(ABC):
+class ManagerPart(ABC):
     """A part of the manager. `EVENTS`: the classes of the events that it hears. `TIMERS`: how the names of its timers begin; it hears
     `TimerFired` for these, and no other part does."""
 

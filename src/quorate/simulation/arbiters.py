@@ -198,7 +198,7 @@ class Arbiters(Outside):
             if name == holder or not _acts(node, now) or self._view_of(name) == mine:
                 continue
             assert node.manager is not None
-            for line in node.manager.judge.arbitration.lines:
+            for line in node.manager.arbitration_inputs.arbitration.lines:
                 counted = line.heard is not None and line.heard.counts(now)
                 if line.arbiter.name == model.arbiter.name and line.votes and counted:
                     raise Violation(
@@ -264,7 +264,7 @@ class Arbiters(Outside):
             self._thinking.pop(name, None)
             return
         since = self._thinking.setdefault(name, now)
-        if now - since > manager.judge.arbitration.moment_ms * MILLISECOND + 2 * SECOND:
+        if now - since > manager.arbitration_inputs.arbitration.moment_ms * MILLISECOND + 2 * SECOND:
             raise Violation(
                 "thinks-too-long", f"{name} has kept what it runs for {(now - since) // SECOND} s without an arbiter"
             )
@@ -272,7 +272,7 @@ class Arbiters(Outside):
     def _may_fence(self, node: SimulatedNode, now: int) -> bool:
         if not _acts(node, now) or node.manager is None:
             return False
-        situation, judge = node.manager.situation, node.manager.judge
+        situation, judge = node.manager.situation, node.manager.arbitration_inputs
         if not (situation.synced and situation.rights.fence and situation.absent):
             return False
         facts = judge.arbitration.facts
@@ -281,14 +281,15 @@ class Arbiters(Outside):
     def _check_kept(self, name: str, node: SimulatedNode, now: int) -> None:
         manager = node.manager
         exclusive = [each for each in sorted(node.machine.services) if each in self._cluster.ground.exclusive]
-        if manager is None or not manager.judge.is_bound or not _acts(node, now) or not exclusive:
+        if manager is None or not manager.arbitration_inputs.is_bound or not _acts(node, now) or not exclusive:
             self._keepless.pop(name, None)
             return
         if manager.situation.rights.keep or manager.situation.rights.policy not in ("stop", "suicide"):
             self._keepless.pop(name, None)
             return
         since = self._keepless.setdefault(name, now)
-        limit = (manager.judge.longest_stop_ms() + manager.judge.arbitration.moment_ms) * MILLISECOND + KEEP_SLACK_NS
+        inputs = manager.arbitration_inputs
+        limit = (inputs.longest_stop_ms() + inputs.arbitration.moment_ms) * MILLISECOND + KEEP_SLACK_NS
         if now > since + limit:
             raise Violation(
                 "kept-without-right", f"{name} has {' '.join(exclusive)} {(now - since) // SECOND} s after its right"
@@ -326,7 +327,7 @@ class Arbiters(Outside):
         now = self._cluster.world.now
         if target in self.words:
             return
-        lost = [at for (name, _), at in manager.judge.arbitration.lost_at.items() if name == target]
+        lost = [at for (name, _), at in manager.arbitration_inputs.arbitration.lost_at.items() if name == target]
         for arbiter in self._cluster.plan.defence.arbiters:
             waits = arbiter.number("takeover_ms") * MILLISECOND if arbiter.kind == "delay" else 1 << 60
             if arbiter.nature is Nature.POSTPONE and lost and now < min(lost) + waits:

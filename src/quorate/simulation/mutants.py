@@ -284,9 +284,9 @@ def no_grace() -> list[Any]:
 
 @mutant("a node whose engine alone has ended is fenced at once, though its machine answers", sizes=(3,), kinds="kill-engine")
 def engine_not_awaited() -> list[Any]:
-    from quorate.core.manager.returning import Returning
+    from quorate.core.manager.engine_restarts import EngineRestarts
 
-    return [mock.patch.object(Returning, "sign", lambda self, node, now: None)]
+    return [mock.patch.object(EngineRestarts, "sign", lambda self, node, now: None)]
 
 
 @mutant("what the members of the former view acknowledged counts in the next one", kinds="upheaval")

@@ -9,8 +9,8 @@ import msgspec
 
 from quorate.core.arbitration import lost_node_waits
 from quorate.core.arbitration.machine import Arbitration
-from quorate.core.fencing.virtual import SelfFence
-from quorate.core.manager import judging, situation
+from quorate.core.fencing.watchdog_fencing import SelfFence
+from quorate.core.manager import arbitration_inputs, situation
 from quorate.core.quorum import rights as quorum
 from quorate.core.quorum.conditions import Presence
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Verdict
@@ -147,7 +147,7 @@ def tie_to_both() -> list[Any]:
     recipes="lock-lapse disk-lapse",
 )
 def right_gone_and_stays() -> list[Any]:
-    return [mock.patch.object(judging.Judge, "_keep_ends", lambda self, now: [])]
+    return [mock.patch.object(arbitration_inputs.ArbitrationInputs, "_keep_ends", lambda self, now: [])]
 
 
 @mutant("arbiters have no votes, and one of two nodes is enough", kinds="partition", recipes=_VOTING)

@@ -8,7 +8,7 @@ from typing import Any
 
 from quorate.core import events as ev
 from quorate.core.executor import Executor, news
-from quorate.core.executor.queue import Job, Recurring
+from quorate.core.executor.queue import AgentJob, Recurring
 from quorate.model.ids import SECOND
 
 
@@ -19,7 +19,7 @@ def _event_is_the_judge(self: Executor, event: ev.ServiceNews, now: int) -> None
             if instance.current is None and monitor.reported != (7, 0, ""):
                 monitor.reported = (7, 0, "")
                 self._calls += 1
-                self._finish(Job(request=monitor.request, call_id=self._calls, queued_at=now), (7, 0, ""), now)
+                self._finish(AgentJob(request=monitor.request, call_id=self._calls, queued_at=now), (7, 0, ""), now)
 
 
 def _counts_at_shutdown(monitor: Recurring, has_failed: bool, system_stops: bool) -> bool:

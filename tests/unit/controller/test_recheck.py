@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.core.controller.recheck import LOOK_NS, Recheck
+from quorate.core.controller.scheduler_runs import LOOK_NS, Recheck
 from quorate.model.ids import SECOND
 
 WALL = 1_700_000_000

@@ -19,7 +19,7 @@ from quorate.model.messages import protocol
 from quorate.model.sentences import say
 from quorate.model.words import in_words
 from quorate.model.zones import UTC, LocalTime
-from tests.unit.manager.test_judging import GATE, LOCK, PERSON
+from tests.unit.manager.test_arbitration_inputs import GATE, LOCK, PERSON
 
 from .states import (
     APP,

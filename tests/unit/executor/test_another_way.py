@@ -5,8 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.events import AgentExited
-from quorate.core.executor.metadata import read_facts
-from quorate.core.executor.results import outcome
+from quorate.core.executor.results import outcome, read_facts
 from quorate.model.cib.status import COMPLETE, ERROR
 from quorate.model.entries import ActionRequest
 from quorate.model.words import in_words

@@ -7,7 +7,7 @@ import pytest
 from quorate.core.quorum.conditions import Presence
 
 from .test_fencer import requests, want
-from .test_virtual import WATCHDOG, rig_with
+from .test_watchdog_fencing import WATCHDOG, rig_with
 
 LETTERS = '<primitive id="letters" class="stonith" type="fence_quorate_disk"/>'
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from quorate.core.fencing.lead import NOTICE_TOKENS, UNMEASURED_MS, is_measured, lead_ms
+from quorate.core.fencing.race import NOTICE_TOKENS, UNMEASURED_MS, is_measured, lead_ms
 from quorate.core.replication.state import FenceState, ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import status

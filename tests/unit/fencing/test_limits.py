@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.core import events as ev
-from quorate.core.fencing.wants import just_done
+from quorate.core.fencing.due_requests import just_done
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.outbox import FULL
 from quorate.core.replication.state import FenceState

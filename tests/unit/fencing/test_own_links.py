@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.core import effects as fx
-from quorate.core.fencing.links import AGAIN_NS, FAULT_NS, TOLD, has_told
+from quorate.core.fencing.race import AGAIN_NS, FAULT_NS, TOLD, has_told
 from quorate.model import entries
 from quorate.model.cib.private import set_private
 from quorate.model.engine import group

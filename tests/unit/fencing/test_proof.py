@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.manager.clients.devices import untrusted_devices
+from quorate.core.manager.clients.status_page import untrusted_devices
 from quorate.model.cib import status
 from quorate.model.fencing.advice import fencing_findings, unfenceable_nodes
 from quorate.model.fencing.agents import UNGUARDED

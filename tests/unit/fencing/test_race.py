@@ -7,8 +7,8 @@ import pytest
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.fencing import race
-from quorate.core.fencing.lead import NOTICE_TOKENS, UNMEASURED_MS
-from quorate.core.fencing.serving import Serving
+from quorate.core.fencing.last_owners import LastOwners
+from quorate.core.fencing.race import NOTICE_TOKENS, UNMEASURED_MS
 from quorate.core.replication.apply import bump_status
 from quorate.model.cib import options_at, status
 from quorate.model.cib.private import set_private
@@ -49,7 +49,7 @@ def half(
     rig.exclusive = False
     rig.presence(n1="online", n2="online")
     if not has_just_begun:
-        rig.fencer.serving.enter_view([rig.state.record(each).id for each in ("n1", "n2")])
+        rig.fencer.last_owners.enter_view([rig.state.record(each).id for each in ("n1", "n2")])
     if serves:
         started(rig, serves, "web")
     rig.situation()
@@ -58,9 +58,9 @@ def half(
     return rig
 
 
-def just_parted(rig: ControllerRig, node: str, other: str) -> Serving:
+def just_parted(rig: ControllerRig, node: str, other: str) -> LastOwners:
     """What a node knows that has lost the other one."""
-    serving = Serving()
+    serving = LastOwners()
     serving.enter_view([rig.state.record(each).id for each in (node, other)])
     serving.enter_view([rig.state.record(node).id])
     return serving
@@ -161,7 +161,7 @@ def test_what_one_side_did_before_it_noticed_the_loss_does_not_count() -> None:
     for node in ("n1", "n2"):
         rig = half(node, "n1")
         rig.presence(n1="online", n2="online")
-        serving = rig.fencer.serving
+        serving = rig.fencer.last_owners
         serving.enter_view((1, 2))
         serving.note(10, rig.state)
         if node == "n1":
@@ -183,7 +183,7 @@ def test_the_node_of_a_primary_in_the_store_is_first_if_both_know_of_it(is_new: 
     for node in ("n1", "n2"):
         rig = half(node, "n1")
         rig.presence(n1="online", n2="online")
-        serving = rig.fencer.serving
+        serving = rig.fencer.last_owners
         serving.enter_view((1, 2))
         set_private(rig.state.cib, "n2", won.ATTRIBUTE, won.text_of(won.Won(keys=1)))
         bump_status(rig.state)
@@ -198,7 +198,7 @@ def test_the_node_of_a_primary_in_the_store_is_first_if_both_know_of_it(is_new: 
 
 def test_what_all_have_confirmed_counts_until_a_node_comes() -> None:
     rig = half("n1", serves="")
-    serving = rig.fencer.serving
+    serving = rig.fencer.last_owners
     serving.enter_view((1, 2))
     serving.note(10, rig.state)
     started(rig, "n1", "web")
@@ -335,14 +335,14 @@ def test_what_was_done_while_the_graph_was_made_is_not_done_twice() -> None:
 def test_one_entry_has_one_resource_counted_anew(monkeypatch: pytest.MonkeyPatch) -> None:
     """With hundreds of resources the count of all, for each result of an action, held the manager up. The sum is the same."""
     rig = half("n1", serves="")
-    serving = rig.fencer.serving
+    serving = rig.fencer.last_owners
     serving.enter_view((1, 2))
     for number in range(20):
         started(rig, "n1", f"d{number}")
     bump_status(rig.state)
     serving.note(10, rig.state)
     looked: list[str] = []
-    monkeypatch.setattr("quorate.core.fencing.serving.resource_priority", lambda cib, resource: looked.append(resource) or 0)
+    monkeypatch.setattr("quorate.core.fencing.last_owners.resource_priority", lambda cib, resource: looked.append(resource) or 0)
     result = started(rig, "n2", "web")
     bump_status(rig.state)
     serving.applied(result)
@@ -369,7 +369,7 @@ def test_what_runs_in_a_guest_counts_for_the_node_that_has_the_guest(connected: 
         del rig.state.nodes["n3"]
         rig.exclusive = False
         rig.presence(n1="online", n2="online")
-        rig.fencer.serving.enter_view([rig.state.record(each).id for each in ("n1", "n2")])
+        rig.fencer.last_owners.enter_view([rig.state.record(each).id for each in ("n1", "n2")])
         for each in ("n1", "n2"):
             started(rig, each, f"vm{each}")
             started(rig, each, f"g{each}")  # the connection

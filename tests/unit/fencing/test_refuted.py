@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.core.manager.clients.devices import untrusted_devices
-from quorate.core.manager.clients.status_page import fence_records
+from quorate.core.manager.clients.status_page import fence_records, untrusted_devices
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.refuted import RAN_ON, liars, refute
 from quorate.model.engine.group import View

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Collection
 
 from quorate.core import events as ev
-from quorate.core.manager.returning import REFUSED
+from quorate.core.manager.engine_restarts import REFUSED
 from quorate.core.manager.signs import ATTRIBUTE, Sign, read
 from quorate.host.manager.absent_nodes import AGAIN_NS, PACKETS_NS, STEADY_NS, LifeLook
 from quorate.model.engine import group

@@ -20,13 +20,13 @@ def test_a_node_that_boots_while_it_is_being_fenced_is_no_news() -> None:
     both.views((1,))
     state = both.managers["n1"].state
     fence = state.fences["r1"] = FenceState(request=request_for("n1", "n2", boot_id=state.boot_ids["n2"]))
-    judge = both.managers["n1"].judge
+    judge = both.managers["n1"].arbitration_inputs
 
     def told() -> list[str]:
         return [effect.code for effect in judge._machine_lives("n2", both.now) if hasattr(effect, "code")]
 
     assert told() == []
-    assert judge.returning.names == ("n2",)
+    assert judge.engine_restarts.names == ("n2",)
     fence.request = request_for("n1", "n2", boot_id="a former boot")
     assert told() == ["engine-awaited"]
     assert told() == []
@@ -41,5 +41,5 @@ def test_what_follows_is_told_as_it_is_configured(enabled: str, end: str) -> Non
     change = protocol.CibChange(serial=1, request="r1", kind="modify", xml=xml, section="crm_config", allow_create=True)
     assert both.ask("n1", change).rc == 0
     both.views((1,))
-    (told,) = [effect for effect in both.managers["n1"].judge._machine_lives("n2", both.now) if isinstance(effect, fx.Report)]
+    (told,) = [effect for effect in both.managers["n1"].arbitration_inputs._machine_lives("n2", both.now) if isinstance(effect, fx.Report)]
     assert sentence(told.code, told.fields).endswith(end)

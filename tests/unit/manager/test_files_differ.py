@@ -44,7 +44,7 @@ class Edited(Cluster):
         return manager
 
     def told(self, name: str) -> str:
-        return " ".join(each.told.text for each in self.manager(name).standstill.waiting(self.world.now))
+        return " ".join(each.told.text for each in self.manager(name).waiting_for.waiting(self.world.now))
 
     def restart(self, name: str) -> None:
         self.stage.nodes[name].ask_to_stop()

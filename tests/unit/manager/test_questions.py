@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.manager.clients.moments import Moments
-from quorate.core.manager.standstill import TIMER, TOLD_NS
+from quorate.core.manager.clients.questions import WallTimes
+from quorate.core.manager.waiting_for import TIMER, TOLD_NS
 from quorate.model.arbiters import Verdict
 from quorate.model.engine import group
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 
+from .test_arbitration_inputs import DELAY, LOCK, PERSON, WithArbiters
 from .test_fates import Several
-from .test_judging import DELAY, LOCK, PERSON, WithArbiters
 
 
 def status(nodes: Several, name: str = "n1") -> protocol.StatusReply:
@@ -120,7 +120,7 @@ def test_who_follows_the_cluster_hears_of_what_no_version_counts() -> None:
 
 
 def test_a_moment_keeps_its_second() -> None:
-    moments = Moments()
+    moments = WallTimes()
     assert moments.wall_of(5 * SECOND, 7 * SECOND, 100) == 98
     assert moments.wall_of(5 * SECOND, 8 * SECOND, 100) == 98
     for at in range(300):

@@ -10,7 +10,7 @@ import quorate.core
 from quorate.core import events as ev
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.manager.router import PARTS, receivers
-from quorate.core.parts import Part
+from quorate.core.parts import ManagerPart
 
 CORE = Path(quorate.core.__file__).parent
 PACKAGES = ("alerts", "attributes", "controller", "executor", "fencing", "manager", "remotes", "replication")
@@ -18,7 +18,7 @@ PACKAGES = ("alerts", "attributes", "controller", "executor", "fencing", "manage
 
 def test_the_table_has_all_parts_of_a_manager() -> None:
     manager = Manager(ManagerConfiguration(cluster="c", node="n1", nodes=(("n1", 1, 1),)))
-    assert {name: type(part) for name, part in vars(manager).items() if isinstance(part, Part)} == PARTS
+    assert {name: type(part) for name, part in vars(manager).items() if isinstance(part, ManagerPart)} == PARTS
 
 
 def test_every_event_is_heard_by_a_part() -> None:

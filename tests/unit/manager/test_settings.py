@@ -9,7 +9,7 @@ import pytest
 from lxml import etree
 
 from quorate.core.manager import Manager, ManagerConfiguration
-from quorate.core.manager.settings.objections import still_in_ring
+from quorate.core.manager.settings.steps import still_in_ring
 from quorate.core.quorum import agreement
 from quorate.model.arbiters import Arbiter
 from quorate.model.ids import SECOND

@@ -10,14 +10,14 @@ import pytest
 from quorate.core import events as ev
 from quorate.core.manager.clients.doubts import HELD_MAX, MOMENT_NS
 from quorate.core.manager.signs import ATTRIBUTE, KINDS, Sign, kind_of, read, written
-from quorate.core.manager.standstill import TIMER, TOLD_NS
+from quorate.core.manager.waiting_for import TIMER, TOLD_NS
 from quorate.core.quorum.conditions import Presence
 from quorate.model.arbiters import Verdict
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 
+from .test_arbitration_inputs import LOCK, PERSON, WithArbiters
 from .test_fates import Several
-from .test_judging import LOCK, PERSON, WithArbiters
 
 ANSWERS = Sign(kind="answers", node="n3", link="net0", address="10.0.0.3")
 KEY = Sign(kind="key", node="n3", link="net0", address="10.0.0.3")

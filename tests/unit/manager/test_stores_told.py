@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.core.manager import stores_told
+from quorate.core.manager.clients import status_page
 from quorate.core.quorum.conditions import Presence
 from quorate.model.cib import Cib
 from quorate.model.cib.private import set_private
@@ -14,7 +14,7 @@ def test_a_closed_store_names_the_way_out_and_a_waiting_one_is_silent() -> None:
     cib = Cib.parse(b"<cib><configuration/><status/></cib>")
     set_private(cib, "n1", won.ATTRIBUTE, won.text_of(won.Won(why="may-be-old", other="n2")))
     set_private(cib, "n2", won.ATTRIBUTE, won.text_of(won.Won(keys=1, why="not-off", other="n1")))
-    said = [in_words(each) for each in stores_told.banners(cib, ("n1", "n2", "n3"))]
+    said = [in_words(each) for each in status_page.store_banners(cib, ("n1", "n2", "n3"))]
     assert len(said) == 1 and "The store of n1" in said[0] and "quorate store accept-loss n2" in said[0]
 
 
@@ -28,4 +28,4 @@ def test_what_a_lost_node_has_won_is_told_until_it_is_off() -> None:
     for name in ("n1", "n2"):
         set_private(cib, name, won.ATTRIBUTE, won.text_of(won.Won(keys=1)))
     presences = {"n1": Presence.LOST, "n2": Presence.DOWN, "n3": Presence.ONLINE}
-    assert [*stores_told.won_by(cib, presences)] == [("n1", won.Won(keys=1))]
+    assert [*status_page.won_by(cib, presences)] == [("n1", won.Won(keys=1))]

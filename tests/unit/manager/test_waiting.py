@@ -6,7 +6,7 @@ from typing import Any
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.fencing.virtual import HadQuorum
+from quorate.core.fencing.watchdog_fencing import HadQuorum
 from quorate.core.quorum.conditions import Presence
 from quorate.model.engine import group
 from quorate.model.graph import Graph

@@ -7,7 +7,7 @@ import pickle
 import pytest
 
 from quorate.core.recording import former_names, restoring
-from quorate.core.recording.reading import CheckpointError, Reader
+from quorate.core.recording.reading import CheckpointError, PickleReader
 from quorate.model.entries import Position
 
 
@@ -18,9 +18,9 @@ def naming(former: str) -> bytes:
 
 
 def test_every_former_name_leads_to_a_class_that_the_reader_has_loaded() -> None:
-    assert restoring.Reader is Reader  # `restoring` loads the manager with its classes
+    assert restoring.PickleReader is PickleReader  # `restoring` loads the manager with its classes
     for former in former_names.CLASSES:
-        Reader(naming(former) + pickle.STOP, {}).read()
+        PickleReader(naming(former) + pickle.STOP, {}).read()
 
 
 def test_the_table_is_sorted_and_has_no_chains() -> None:
@@ -31,6 +31,6 @@ def test_the_table_is_sorted_and_has_no_chains() -> None:
 def test_a_value_is_made_of_the_class_that_has_the_name_today(monkeypatch: pytest.MonkeyPatch) -> None:
     data = naming("quorate.model.gone.Place") + b"K\x01K\x02" + pickle.TUPLE2 + pickle.REDUCE + pickle.STOP
     with pytest.raises(CheckpointError):
-        Reader(data, {}).read()
+        PickleReader(data, {}).read()
     monkeypatch.setitem(former_names.CLASSES, "quorate.model.gone.Place", f"{Position.__module__}.{Position.__name__}")
-    assert Reader(data, {}).read() == Position(1, 2)
+    assert PickleReader(data, {}).read() == Position(1, 2)

@@ -12,11 +12,11 @@ import pytest
 
 from quorate.core import events as ev
 from quorate.core.manager import Manager, ManagerConfiguration
-from quorate.core.manager.memory import Memory
-from quorate.core.manager.patience import Patience
+from quorate.core.manager.effective_token import EffectiveToken
+from quorate.core.manager.restart_facts import RestartFacts
 from quorate.core.quorum.conditions import Presence
 from quorate.core.recording import checkpoint
-from quorate.core.recording.reading import CheckpointError, Reader
+from quorate.core.recording.reading import CheckpointError, PickleReader
 from quorate.core.recording.restoring import restore
 from quorate.model.entries import FenceResult, Position
 from quorate.model.sentences import say
@@ -41,7 +41,7 @@ class Call:
 
 
 def read(value: object) -> object:
-    return Reader(pickle.dumps(value, 5), {}).read()
+    return PickleReader(pickle.dumps(value, 5), {}).read()
 
 
 def test_a_manager_comes_back_with_its_configuration_and_its_wires():
@@ -91,13 +91,13 @@ def test_plain_values_come_back():
     [
         Call(os.system, "true"),
         Call(eval, "1"),
-        Call(getattr, Patience(1), "pass_time"),
+        Call(getattr, EffectiveToken(1), "pass_time"),
         Call(open, "/dev/null"),
         Call(type, "x", (), {}),
         Call(__import__, "os"),
-        Call(Memory.recall, 1),
+        Call(RestartFacts.recall, 1),
         os.path.join,
-        Patience(1).pass_time,
+        EffectiveToken(1).pass_time,
         ValueError("x"),
         msgspec.msgpack.Encoder,
         Call(Presence, "Made", "up"),
@@ -110,14 +110,14 @@ def test_no_function_can_be_named_or_called(value: object):
 
 def test_no_class_is_changed():
     """A pickle may give any object a state, a class too."""
-    before = Patience.pass_time
-    named = pickle.dumps(Patience, 5)[2:-1].partition(b"\x8c")[2]
+    before = EffectiveToken.pass_time
+    named = pickle.dumps(EffectiveToken, 5)[2:-1].partition(b"\x8c")[2]
     attack = b"\x80\x05\x8c" + named + b"N}\x8c\x09pass_timeK\x01s\x86b."
-    assert pickle.loads(attack) is Patience and Patience.pass_time == 1  # so it would be
-    Patience.pass_time = before  # type: ignore[method-assign]
+    assert pickle.loads(attack) is EffectiveToken and EffectiveToken.pass_time == 1  # so it would be
+    EffectiveToken.pass_time = before  # type: ignore[method-assign]
     with pytest.raises(CheckpointError):
-        Reader(attack, {}).read()
-    assert Patience.pass_time is before
+        PickleReader(attack, {}).read()
+    assert EffectiveToken.pass_time is before
 
 
 @pytest.mark.parametrize("length", [0, 1, 50, 2_000, -1])
@@ -134,5 +134,5 @@ def test_what_is_no_manager_is_refused():
 
 def test_a_method_needs_its_owner():
     with pytest.raises(CheckpointError) as refused:
-        restore(msgspec.msgpack.encode((pickle.dumps(Call(checkpoint.Wire, "Manager._serves", 3), 5), ())))
+        restore(msgspec.msgpack.encode((pickle.dumps(Call(checkpoint.BoundMethod, "Manager._serves", 3), 5), ())))
     assert refused.value.said == say("recordings.method", name="Manager._serves")

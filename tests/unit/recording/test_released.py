@@ -24,7 +24,7 @@ IN_WAITS = msgspec.msgpack.decode(
 
 
 def test_a_released_manager_with_an_arbiter_is_built_again_and_goes_on() -> None:
-    arbitration = restore(gzip.decompress(WITH_ARBITER.read_bytes())).judge.arbitration
+    arbitration = restore(gzip.decompress(WITH_ARBITER.read_bytes())).arbitration_inputs.arbitration
     (line,) = arbitration.lines
     assert line.last is not None and line.last.verdict is Verdict.GRANTED
     assert arbitration.timer(line.next_at + 1)

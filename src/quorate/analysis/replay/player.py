@@ -65,7 +65,7 @@ class Player:
             why = f"{type(error).__name__}: {str(error)[:200]}"
             self.problem = f"this release cannot play {self.film.name} from here on ({why}): use the one that has recorded it"
 
-    def _moments(self) -> Iterator[moments.Moment]:
+    def _moments(self) -> Iterator[moments.RecordedEvent]:
         _, frames = opened(self.film.data)
         for frame in frames:
             yield from moments.decode(frame)

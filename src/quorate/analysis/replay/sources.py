@@ -115,7 +115,7 @@ def covering(films: Sequence[Film], at_ns: int) -> Film | None:
     return next((film for film in reversed(films) if film.opening.wall_ns <= at_ns), None)
 
 
-def moments_of(film: Film) -> Iterator[tuple[int, moments.Moment]]:
+def moments_of(film: Film) -> Iterator[tuple[int, moments.RecordedEvent]]:
     """The events of a file, each with its time by the node's clock. What stands behind a damage does not count."""
     start = film.opening
     try:

@@ -22,7 +22,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.parts import ClusterMoment, Part
+from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import alerts as model
@@ -47,7 +47,7 @@ _OF_THE_DC = ("takeover:", "owed:", "arbiter:", "waiting:")
 _OF_A_BOOT = ("node:", "link:", "rsc:", "quorum", "takeover:", "owed:", "arbiter:", "waiting:", "fence:")
 
 
-class Alerts(Part):
+class Alerts(ManagerPart):
     """Finds the news on one node, and sends them to the recipients. Besides its events, the manager shows it each `result` of an operation
     and each `report`. The effects of `result` must stand before what gives the result to the log."""
 

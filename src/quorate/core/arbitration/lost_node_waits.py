@@ -28,7 +28,8 @@ Each wait has a section below, in the order of the table. A function named `..._
 BOOTTIME ns. The module in the section's heading keeps the times, sets the timer and tells people. The last section says which step waits.
 
 Not decided here: whether this side may act at all (`core/quorum`), and the delays within a fencing that was asked for: the head start in a
-fence race (`fencing/race`), the time of a watchdog (`fencing/virtual`) and the pause after a failed attempt (`fencing/wants`).
+fence race (`fencing/race`), the time of a watchdog (`fencing/watchdog_fencing`) and the pause after a failed attempt
+(`fencing/due_requests`).
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ from quorate.model.ids import MILLISECOND, SECOND
 
 NEVER = 1 << 62  # the end of a wait that no time ends
 
-# ---- manager grace (controller/grace) --------------------------------------------------------------------------------
+# ---- manager grace (controller/absence) ------------------------------------------------------------------------------
 
 
 def manager_grace_until(gone_at: int, grace_ms: int) -> int:
@@ -119,7 +120,7 @@ def quorum_regained_until(regained_at: int, token_ms: int) -> int:
     return regained_at + REGAINED_TOKENS * token_ms * MILLISECOND
 
 
-# ---- rejoin (controller/returning) -----------------------------------------------------------------------------------
+# ---- rejoin (controller/absence) -------------------------------------------------------------------------------------
 
 
 def rejoin_until(planned_at: int, dc_deadtime_ms: int) -> int:
@@ -178,7 +179,7 @@ def lapse_until(lost_at: int, granted_at: int, wait_ms: int) -> int:
     return max(lost_at, granted_at) + wait_ms * MILLISECOND
 
 
-# ---- which step waits for what --------------------------------------------------------------------------------------
+# ---- which step waits for what ---------------------------------------------------------------------------------------
 
 
 def postponed(takeover_delayed: Iterable[str], engine_awaited: Iterable[str]) -> tuple[str, ...]:

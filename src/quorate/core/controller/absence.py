@@ -1,11 +1,13 @@
 """Absent nodes: until when the DC does nothing against them, and when they are taken for off without fencing.
 
-Decided here: when two waits of `arbitration/lost_node_waits` begin, for nodes never seen and after a regained quorum; which lost nodes are
-spared for now. Without fencing an absent node is taken for off when its right has lapsed, where it is known to obey; else the operator's
-standing word is all there is, and it is said aloud each time it is used.
+Decided here: when four waits of `arbitration/lost_node_waits` begin: for nodes never seen, after a regained quorum, for a manager that is
+gone, and for a node that left with services; which lost nodes are spared for now. Without fencing an absent node is taken for off when its
+right has lapsed, where it is known to obey; else the operator's standing word is all there is, and it is said aloud each time it is used.
 """
 
 from __future__ import annotations
+
+from collections.abc import Collection
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
@@ -13,7 +15,12 @@ from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
+from quorate.model.cib import Cib
+from quorate.model.cib.holdings import mark_awaited
+from quorate.model.graph import Graph
 from quorate.model.options import ClusterOptions
+
+from .transition import is_fencing
 
 LAPSE_TIMER = "controller-lapse"
 PATIENCE_TIMER = "controller-patience"
@@ -133,3 +140,99 @@ class Absence:
     def told(self, entry: entries.PeerLapsed) -> None:
         """The log has it, or has lost it."""
         self._lapsing.discard((entry.node, entry.boot_id))
+
+
+# ---- the grace of a manager that is gone -----------------------------------------------------------------------------
+# Nodes whose manager is gone while they are up: how long nothing is done about them.
+# Every node counts this grace, so that a change of DC does not prolong it.
+
+
+GRACE_TIMER = "controller-grace:"
+
+
+class ManagerGrace:
+    def __init__(self, grace_ms: int, out: fx.Effects) -> None:
+        self._grace_ms = grace_ms
+        self._out = out
+        self._since: dict[str, int] = {}
+        self._lapsed: set[tuple[str, int]] = set()  # (node, incarnation) whose ManagerLapsed is on its way
+
+    def situation_changed(self, situation: ev.Situation, now: int) -> None:
+        if not situation.synced:
+            return
+        for name in sorted(set(self._since) - set(situation.graced)):
+            del self._since[name]
+            self._out.cancel_timer(GRACE_TIMER + name)
+        for name in situation.graced:
+            if name not in self._since:
+                self._since[name] = now
+                self._out.set_timer(GRACE_TIMER + name, waits.manager_grace_until(now, self._grace_ms))
+                self._out.report("warning", "manager-gone", node=name, grace_ms=str(self._grace_ms))
+
+    def lapse(self, now: int, state: ReplicatedState) -> None:
+        """Log which managers have been gone for longer than their grace. The DC does this."""
+        for name, since in sorted(self._since.items()):
+            if now < waits.manager_grace_until(since, self._grace_ms):
+                continue
+            record = state.nodes.get(name)
+            if record is None or record.presence is not Presence.GRACED or (name, record.incarnation) in self._lapsed:
+                continue
+            self._lapsed.add((name, record.incarnation))
+            self._out.report("error", "manager-lapsed", node=name, grace_ms=str(self._grace_ms))
+            self._out.log(entries.ManagerLapsed(node=name, incarnation=record.incarnation))
+
+    def lost(self, entry: entries.ManagerLapsed) -> None:
+        self._lapsed.discard((entry.node, entry.incarnation))
+
+    def begin(self) -> None:
+        """Forget which lapses were logged, because this node has become DC."""
+        self._lapsed.clear()
+
+
+# ---- the wait for a node that left with services ---------------------------------------------------------------------
+# Who left the cluster while services ran there is given `dc-deadtime` to come back before it is fenced for them.
+# The services are managed again, and the node is still away: somebody gives it up, or its new software is just starting and the command
+# came a little early. Nothing is urgent: what ran there runs on. Meanwhile it is left alone, and everything else goes on. Whoever wants
+# the node to be fenced at once asks for that.
+
+
+class RejoinWait:
+    """Keeps the deadlines by which nodes that left with running services must be back. They belong to this DC: another one counts anew."""
+
+    def __init__(self) -> None:
+        self._until: dict[str, int] = {}  # ns, by node; what is over stays while the node should be fenced
+
+    def begin(self, graph: Graph, now: int, state: ReplicatedState, dc_deadtime_ms: int) -> tuple[str, ...]:
+        """Nodes that the graph would fence, and whose time begins now: it is to be made anew without that."""
+        away = {name for name, presence in state.presences.items() if presence is Presence.HOLDING}
+        if not away:
+            self._until.clear()
+            return ()
+        fenced = {action.node or "" for synapse in graph.synapses for action in synapse.actions if is_fencing(action)}
+        wanted = fenced & away
+        new = tuple(sorted(wanted - self._until.keys()))
+        self._until = {node: at for node, at in self._until.items() if node in away and (now < at or node in wanted)}
+        self._until |= {node: waits.rejoin_until(now, dc_deadtime_ms) for node in new}
+        return new
+
+    def awaits(self, now: int) -> bool:
+        return any(now < at for at in self._until.values())
+
+    def is_due(self, now: int) -> bool:
+        return any(now >= at for at in self._until.values())
+
+    def next_end(self, now: int) -> int:
+        return min(at for at in self._until.values() if now < at)
+
+    def shown(self, cib: Cib, now: int, lost: Collection[str] = ()) -> Cib:
+        """What the scheduler is to see. `lost`: nodes that were lost, and whose fencing is held back."""
+        awaited = {node for node, at in self._until.items() if now < at} | {*lost}
+        if not awaited:
+            return cib
+        marked = cib.copy()
+        for node in sorted(awaited):
+            mark_awaited(marked, node)
+        return marked
+
+    def forget(self) -> None:
+        self._until.clear()

@@ -6,7 +6,7 @@ with the same resource; and what is adopted instead of asked for again. The orde
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Iterator, Mapping
 
 import msgspec
 
@@ -15,16 +15,107 @@ from quorate.core import events as ev
 from quorate.core.fencing import Fencer
 from quorate.core.fencing.plan import may_end_itself
 from quorate.core.quorum.conditions import Method, settled_by
+from quorate.core.replication.notices import Instance, Notice, is_about
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib.holdings import host_of
 from quorate.model.cib.remotes import remote_names
+from quorate.model.entries import ActionRequest
 from quorate.model.graph import Action, ActionKind
 
-from . import adoption, requests, telling
+from . import requests
 from .absence import Absence
-from .pauses import Pauses, place_of
+from .backoff import Backoff, place_of
+from .requests import action_request, operation_identity
 from .transition import Flight, Transition, executor_of, fence_action, is_fencing
+
+# ---- late notifications ----------------------------------------------------------------------------------------------
+# Notifications that no graph has any more: of what ended under a former DC, or in a transition that was given up.
+# They are asked for before anything else of the new transition, so each instance hears of the past before it is told to act.
+
+
+FIRST_ACTION = 1_000_000  # the number in the key: graphs stay below
+
+
+def belated(
+    owed: Mapping[Instance, Notice],
+    pending: Mapping[str, ActionRequest],
+    told_by_graph: Collection[str],
+    serves: Callable[[str], str],
+    tail: str,
+) -> Iterator[ActionRequest]:
+    """The requests for notifications that are owed and that no graph has. `told_by_graph` has the keys of operations whose news the graph
+    carries itself. `serves` says which manager executes what is for a node; "" if it is out of reach. `tail` is the end of a transition
+    key."""
+    number = FIRST_ACTION
+    for _, notice in sorted(owed.items()):
+        about = notice.request
+        if about.key in told_by_graph:
+            continue
+        for node, resource in notice.to:
+            under_way = any(
+                (one.operation, one.node, one.resource) == ("notify", node, resource) and is_about(one, about)
+                for one in pending.values()
+            )
+            if under_way or not (executor := serves(node)):
+                continue
+            number += 1
+            meta = about.meta | {"notify_type": "post", "notify_operation": about.operation, "on_node": node}
+            yield msgspec.structs.replace(
+                about, key=f"{number}:{tail}", node=node, executor=executor, resource=resource, operation="notify", meta=meta,
+                target_rc=0, start_delay_ms=0,
+            )  # fmt: skip
+
+
+# ---- adoption of what is under way -----------------------------------------------------------------------------------
+# What was under way when a graph was made, and what becomes of it in the new transition.
+# Decided here: which request of before an action of the graph is. The scheduler has marked what it has seen under way in the status; what
+# the status does not show (notifications, monitors, what is not to be shown) is recognised by what it does.
+
+
+_ENDS = ("migrate_source", "migrate_target")
+Identity = tuple[object, ...]
+
+
+def identity(request: ActionRequest) -> Identity:
+    """What makes two requests the same operation: of a migration also where to, of a notification also what it tells."""
+    meta = request.meta
+    if request.operation == "notify":
+        told = tuple(sorted(item for item in meta.items() if item[0].startswith("notify_")))
+    else:
+        told = tuple((name, meta[name]) for name in _ENDS if name in meta)
+    return (*operation_identity(request), told)
+
+
+def adoptable(pending: Mapping[str, ActionRequest]) -> dict[Identity, ActionRequest]:
+    return {identity(request): request for _, request in sorted(pending.items())}
+
+
+def take_over(transition: Transition, pending: Mapping[str, ActionRequest], ended: frozenset[str]) -> bool:
+    """Begin a transition with what is under way. `ended`: keys of what has come to its expected end since the graph was asked
+    for. Returns whether the graph knows of all that has ended so."""
+    known: set[str] = set()
+    for action in transition.in_flight():
+        key = action.under_way
+        known.add(key)
+        request = pending.get(key)
+        if request is not None:
+            outdated = request.parameters != action_request(action, key).parameters
+            transition.adopt(Flight(action=action, key=key, adopted=True, outdated=outdated))
+            continue
+        transition.adopt(Flight(action=action, key=key, adopted=True))
+        if key in ended:
+            transition.confirm(action)
+        else:
+            transition.fail(action, f"{action.key} on {action.node} has ended otherwise meanwhile")
+    transition.stand_beside(
+        {key: request for key, request in sorted(pending.items()) if not request.interval_ms and key not in known}
+    )
+    return ended <= known
+
+
+# ---- beginning actions -----------------------------------------------------------------------------------------------
+
 
 PAUSE_TIMER = "controller-pause"
 
@@ -33,15 +124,15 @@ class Firing:
     """Begins the actions of a transition as soon as they may begin. `in_transit` has the keys of actions that were given to the log and
     have no place in it yet."""
 
-    def __init__(self, fencer: Fencer, absence: Absence, pauses: Pauses, out: fx.Effects) -> None:
+    def __init__(self, fencer: Fencer, absence: Absence, backoff: Backoff, out: fx.Effects) -> None:
         self._fencer = fencer
         self._absence = absence
-        self._pauses = pauses
+        self._backoff = backoff
         self._out = out
         self.in_transit: set[str] = set()
         self.pause_at = 0  # ns for which the pauses' timer is set, 0: not set
         self.cleared_at = -1  # epoch of the configuration when somebody last cleared a history; -1: not known
-        self._adoptable: dict[adoption.Identity, entries.ActionRequest] = {}
+        self._adoptable: dict[Identity, entries.ActionRequest] = {}
 
     def forget(self) -> None:
         self.in_transit.clear()
@@ -50,11 +141,11 @@ class Firing:
     def begin(self, transition: Transition, situation: ev.Situation, state: ReplicatedState, ended: frozenset[str]) -> bool:
         """Take over what is under way, and tell what is owed. `ended`: keys of what has come to its expected end since the graph was
         asked for. Whether the graph knows of all that."""
-        self._adoptable = adoption.adoptable(state.pending)
-        knows_all = adoption.take_over(transition, state.pending, ended)
+        self._adoptable = adoptable(state.pending)
+        knows_all = take_over(transition, state.pending, ended)
         told = {action.under_way for action in transition.in_flight()}
         tail = f"{transition.number}:0:{transition.uuid}"
-        for request in telling.belated(state.owed, state.pending, told, serving(situation, state), tail):
+        for request in belated(state.owed, state.pending, told, serving(situation, state), tail):
             self.in_transit.add(request.key)
             self._out.log(request)
         self._out += self._fencer.want_only(transition.fencing_targets())
@@ -84,7 +175,7 @@ class Firing:
             self._fire_one(transition, action, now, state)
 
     def _pauses_now(self, action: Action, now: int) -> bool:
-        until = self._pauses.until(action, now)
+        until = self._backoff.until(action, now)
         if until and (not self.pause_at or until < self.pause_at):
             self.pause_at = until
             self._out.set_timer(PAUSE_TIMER, until)
@@ -94,7 +185,7 @@ class Firing:
         """Nothing else is under way with its resource there; when it is this very operation, it is adopted."""
         if not transition.is_occupied(action):
             return True
-        return adoption.identity(requests.action_request(action, "")) in self._adoptable
+        return identity(requests.action_request(action, "")) in self._adoptable
 
     def _fire_one(self, transition: Transition, action: Action, now: int, state: ReplicatedState) -> None:
         key = transition.key(action)
@@ -106,7 +197,7 @@ class Firing:
             self._fence(transition, action, now, state)
         elif requests.is_delete(action) or action.operation == "clear_failcount":
             transition.begin(Flight(action=action, key=key))
-            self._pauses.begins(place_of(action), now)
+            self._backoff.begins(place_of(action), now)
             self._out.log(requests.history_request(action, key))
         elif action.operation == "do_shutdown":
             transition.begin(Flight(action=action, key=f"left:{action.node}"))
@@ -134,7 +225,7 @@ class Firing:
         if request.operation == "monitor" and not request.interval_ms and 0 <= self.cleared_at < state.cib.version.epoch:
             request = msgspec.structs.replace(request, meta={**request.meta, entries.AS_STARTED: "true"})
         is_later = request.interval_ms > 0 and request.start_delay_ms > 0  # by interval-origin perhaps in a day
-        pending = self._adoptable.pop(adoption.identity(request), None)
+        pending = self._adoptable.pop(identity(request), None)
         outdated = pending is not None and pending.parameters != request.parameters
         if pending is not None and pending.key in state.pending and not (is_later and outdated):
             transition.leave(pending.key)

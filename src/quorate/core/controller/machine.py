@@ -2,12 +2,12 @@
 
 Decided here: when to schedule (at once when something relevant has changed and nothing is under way; else as soon as
 the run or the transition under way allows it), what becomes of a transition when the world changes, when there is nothing
-left to do. How long patience lasts is decided beside: with a manager that is gone (`grace`), with absent nodes (`absence`), with an
-answer that does not come (`guard`); which actions of a transition may begin in `firing`. Not decided here: what should run where
-(`core/scheduler`), how a node is fenced (`core/fencing`), what is allowed (`core/quorum`; the executor asks for the right itself).
+left to do. How long the DC waits for absent nodes and managers is in `absence`, for an answer in `requests`; which actions of a
+transition may begin in `firing`. Not decided here: what should run where (`core/scheduler`), how a node is fenced (`core/fencing`), what
+is allowed (`core/quorum`; the executor asks for the right itself).
 
 Aborts. Whatever changes, a transition is not held up by what takes long: operations that have not ended are pending in the
-status, the new graph meets them and waits for their own end instead of asking again (`adoption`). So does a new DC with what
+status, the new graph meets them and waits for their own end instead of asking again (`firing`). So does a new DC with what
 the former one has begun. Only what ends in a moment is awaited before all is computed anew, and not even that when the members
 change.
 
@@ -25,7 +25,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.fencing import Fencer
 from quorate.core.fencing.wall import WallTime
-from quorate.core.parts import ClusterMoment, Part
+from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.quorum.conditions import Presence, settled_by
 from quorate.core.replication.remotes import meets, parts
 from quorate.core.replication.state import ReplicatedState
@@ -38,17 +38,13 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.options import ClusterOptions
 from quorate.model.sentences import Sentence
 
-from . import requests, telling
-from .absence import PATIENCE_TIMER, Absence
-from .failing import Failing
+from . import firing, requests
+from .absence import PATIENCE_TIMER, Absence, ManagerGrace, RejoinWait
+from .backoff import Backoff
 from .firing import PAUSE_TIMER, Firing, fence_key, lapse_key, serving
-from .grace import Grace
-from .guard import GUARD_TIMER, Guard
-from .options import actions_at_once
-from .pauses import Pauses
-from .recheck import Recheck
-from .returning import Returning
-from .transition import INFINITY, Transition
+from .requests import GUARD_TIMER, ActionTimeouts
+from .scheduler_runs import Failing, Recheck
+from .transition import INFINITY, Transition, actions_at_once
 
 DISCARDS_MAX = 5  # answers of the scheduler thrown away in a row because the world had moved on; then one is used
 MOMENT_NS = 250 * MILLISECOND  # an abort waits so long for what is under way: most of it ends within
@@ -69,7 +65,7 @@ AWAIT = "await"  # abort, wait a moment for what is under way
 AT_ONCE = "at-once"  # abort, wait for nothing
 
 
-class Controller(Part):
+class Controller(ManagerPart):
     """Runs the scheduler and carries out its graphs, while this node is the DC."""
 
     EVENTS = (ev.Started, ev.WallClock, ev.Situation, ev.Applied, ev.EntryLost, ev.Scheduled)
@@ -83,13 +79,13 @@ class Controller(Part):
         self._effects = fx.Effects()
         self._wall = WallTime()
         self._recheck = Recheck()
-        self._returning = Returning()
+        self._rejoin_wait = RejoinWait()
         self._failing = Failing(node)
-        self._grace = Grace(grace_ms, self._effects)
-        self._guard = Guard(self._effects)
+        self._grace = ManagerGrace(grace_ms, self._effects)
+        self._timeouts = ActionTimeouts(self._effects)
         self._absence = Absence(token_ms, self._effects)
-        self._pauses = Pauses(self._tell_habit)
-        self._firing = Firing(fencer, self._absence, self._pauses, self._effects)
+        self._backoff = Backoff(self._tell_habit)
+        self._firing = Firing(fencer, self._absence, self._backoff, self._effects)
         self._incarnation = 0
         self._active = False
         self._dirty = ""  # why a run of the scheduler is wanted
@@ -131,7 +127,7 @@ class Controller(Part):
             return "S_POLICY_ENGINE"
         if self.transition is not None:
             return "S_TRANSITION_ENGINE"
-        if self._dirty or self._absence.is_lapsing or self._returning.awaits(self._now):
+        if self._dirty or self._absence.is_lapsing or self._rejoin_wait.awaits(self._now):
             return "S_INTEGRATION"
         return "S_IDLE"
 
@@ -188,10 +184,10 @@ class Controller(Part):
             return
         if before is None or before.rights != situation.rights:
             self._not_before = 0
-            self._pauses.forget_refusals()  # what was refused may be allowed now
+            self._backoff.forget_refusals()  # what was refused may be allowed now
         if before is None or self._differs(before, situation):
             self._not_before = 0
-            self._pauses.forget_refusals()
+            self._backoff.forget_refusals()
             self._want("the members or their rights have changed", AT_ONCE)
 
     @staticmethod
@@ -211,15 +207,15 @@ class Controller(Part):
     def _take_office(self, situation: ev.Situation, now: int, state: ReplicatedState) -> None:
         self._active = True
         self._absence.begin()
-        self._guard.forget()
+        self._timeouts.forget()
         self._firing.forget()
         self._grace.begin()
         self._discards = 0
         self._warned = ()
         self._not_before = 0
-        self._pauses.forget_refusals()
+        self._backoff.forget_refusals()
         for key in sorted(state.pending):
-            self._guard.watch(state.pending[key], now, self.options(state).cluster_delay_ms)
+            self._timeouts.watch(state.pending[key], now, self.options(state).cluster_delay_ms)
         self._want("this node has become DC", AT_ONCE)
         self._effects.report("notice", "dc-active", transition_uuid=self._uuid(), members=" ".join(situation.online))
 
@@ -230,8 +226,8 @@ class Controller(Part):
         self._running = False
         self._dirty = ""
         self._absence.retire()
-        self._guard.forget()
-        self._returning.forget()
+        self._timeouts.forget()
+        self._rejoin_wait.forget()
         self.fencer.release()
         for name in (RECHECK_TIMER, RETRY_TIMER, PATIENCE_TIMER, GUARD_TIMER, MOMENT_TIMER, PAUSE_TIMER, AWAY_TIMER):
             self._effects.cancel_timer(name)
@@ -252,7 +248,7 @@ class Controller(Part):
                     self._want(f"attribute {entry.name} of {entry.node}", AWAIT)
             case entries.ActionRequest():
                 self._firing.in_transit.discard(entry.key)
-                self._guard.watch(entry, now, self.options(state).cluster_delay_ms)
+                self._timeouts.watch(entry, now, self.options(state).cluster_delay_ms)
             case entries.ActionResult():
                 self._result(entry, now)
                 self._tell_copies(entry, state)
@@ -287,24 +283,24 @@ class Controller(Part):
         """What comes again and again, for the DC of today and of tomorrow."""
         match event.entry:
             case entries.ActionRequest():
-                self._pauses.asked(event.entry, now)
+                self._backoff.asked(event.entry, now)
             case entries.ActionResult(rc=status.RC_REFUSED):
-                self._pauses.refuse(event.entry, now)
+                self._backoff.refuse(event.entry, now)
             case entries.Change() if event.rc == 0 and event.changed:
                 writers = {request.resource for request in state.pending.values() if request.executor == event.entry.origin}
-                self._pauses.spare(own=writers)  # somebody may have mended it
+                self._backoff.spare(own=writers)  # somebody may have mended it
             case entries.HistoryCleared(failcounts=True, history=True, fences=False) if not requests.is_forgotten(event.entry):
-                self._pauses.forget(event.entry)  # somebody wants to see it tried
+                self._backoff.forget(event.entry)  # somebody wants to see it tried
                 self._firing.cleared_at = state.cib.version.epoch
             case _:
                 pass
 
     def slowed_down(self) -> list[Sentence]:
         """What is held up because it comes again and again."""
-        return self._pauses.slowed_down(self._now)
+        return self._backoff.slowed_down(self._now)
 
     def _result(self, entry: entries.ActionResult, now: int) -> None:
-        self._guard.ended(entry.key)
+        self._timeouts.ended(entry.key)
         expected = status.transition_target(entry.key) or 0
         fine = entry.status == status.COMPLETE and status.effective_rc(entry.rc) == expected
         flight = self.transition.flight_of(entry.key) if self.transition is not None else None
@@ -446,9 +442,9 @@ class Controller(Part):
             self._firing.pause_at = 0
         elif name == GUARD_TIMER:
             online = self.situation.online if self.situation is not None else ()
-            self._guard.look(now, state, online, self.options(state).cluster_delay_ms, self._wall.seconds(now))
+            self._timeouts.look(now, state, online, self.options(state).cluster_delay_ms, self._wall.seconds(now))
         elif name == AWAY_TIMER:
-            if self._returning.is_due(now):
+            if self._rejoin_wait.is_due(now):
                 self._want("a node that left with services has had its time to come back", AWAIT)
             self._await_return(now)
         # the others only make `_advance` look again
@@ -492,7 +488,7 @@ class Controller(Part):
                 self._end_transition()
                 if unwatched:  # Pacemaker's graphs count on the monitors of before, which a demotion has ended
                     self._want("a resource in a new role has no monitor yet", AWAIT)
-                elif not self._firing.in_transit and any(telling.belated(state.owed, state.pending, (), serving(situation, state), "")):
+                elif not self._firing.in_transit and any(firing.belated(state.owed, state.pending, (), serving(situation, state), "")):
                     self._want("instances are to be told what has become of others", AWAIT)
         if not self._dirty or self._running or self.transition is not None or not moving or now < self._not_before:
             return
@@ -513,7 +509,7 @@ class Controller(Part):
         self._effects.report("debug", "scheduling", reason=self._dirty, run=str(self._run_key))
         self._dirty = ""
         spared = self._absence.spare(situation, now, state)
-        self._effects.append(fx.RunScheduler(key=self._run_key, cib=self._returning.shown(state.cib, now, spared)))
+        self._effects.append(fx.RunScheduler(key=self._run_key, cib=self._rejoin_wait.shown(state.cib, now, spared)))
 
     def _gathers(self, now: int, state: ReplicatedState) -> bool:
         """More events are waited for (transition-delay), counted from the first that asked for a new plan."""
@@ -567,7 +563,7 @@ class Controller(Part):
             return
         self._discards = 0
         patience_ms = self.options(state).dc_deadtime_ms
-        if away := self._returning.begin(event.graph, now, state, patience_ms):
+        if away := self._rejoin_wait.begin(event.graph, now, state, patience_ms):
             for name in away:
                 self._effects.report("notice", "return-awaited", node=name, patience_ms=str(patience_ms))
             self._await_return(now)
@@ -576,8 +572,8 @@ class Controller(Part):
         self._begin(event.graph, event.input_name, now, state)
 
     def _await_return(self, now: int) -> None:
-        if self._returning.awaits(now):
-            self._effects.set_timer(AWAY_TIMER, self._returning.next_end(now))
+        if self._rejoin_wait.awaits(now):
+            self._effects.set_timer(AWAY_TIMER, self._rejoin_wait.next_end(now))
 
     def _begin(self, graph: Graph, input_name: str, now: int, state: ReplicatedState) -> None:
         situation = self.situation

@@ -17,10 +17,11 @@ from collections.abc import Callable, Iterator, Mapping
 
 import msgspec
 
-from quorate.core.executor.ending import ENDING
+from quorate.core.executor.activity import ENDING
 from quorate.core.executor.machine import PARALLEL_MAX
 from quorate.model.entries import ActionRequest
 from quorate.model.graph import Action, ActionKind, Graph
+from quorate.model.options import ClusterOptions
 
 INFINITY = 1_000_000
 MIGRATIONS = ("migrate_to", "migrate_from")
@@ -315,3 +316,11 @@ def integer(text: str | None, default: int) -> int:
         return int(text) if text else default
     except ValueError:
         return default
+
+
+# ---- how many actions run at once ------------------------------------------------------------------------------------
+
+
+def actions_at_once(options: ClusterOptions) -> int:
+    """How many actions may run at once on one node: node-action-limit, within what an executor runs at once."""
+    return min(max(0, options.node_action_limit), PARALLEL_MAX) or PARALLEL_MAX

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import combinations
 
+from quorate.core.fencing.last_owners import resource_priority
 from quorate.core.fencing.race import head_start_ms
-from quorate.core.fencing.serving import resource_priority
-from quorate.core.fencing.virtual import WATCHDOG
+from quorate.core.fencing.watchdog_fencing import WATCHDOG
 from quorate.core.replication.apply import LAPSE
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.scheduler.constraints.defence import ACCEPTED, OPTION, REFUSED

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 import msgspec
 
 from quorate.core.arbitration import disk_timing
-from quorate.core.fencing.virtual import DISK_AGENT
+from quorate.core.fencing.watchdog_fencing import DISK_AGENT
 from quorate.core.quorum.conditions import STOP_MS_DEFAULT, operations_of
 from quorate.model.arbiters import Nature
 from quorate.model.cib import Cib, option_name

@@ -17,7 +17,7 @@ _CONTROL = ("pcmk_", "CRM_meta_")
 _NOT_PASSED = frozenset({"crm_feature_set", "action", "provides", "priority"})
 
 
-class Devices:
+class RegisteredDevices:
     def __init__(self) -> None:
         self._registered: dict[Name, ActionRequest] = {}
 

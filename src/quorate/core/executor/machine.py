@@ -2,8 +2,8 @@
 
 Decided here: when each action begins (one at a time for each resource, different ones side by side), whether
 this node still has the right to it, when a monitor comes back and whether its result is news, and that each result is
-in the log exactly once. What may be running here is kept in `activity`; results that wait for metadata are in `withheld`. Not decided
-here: which actions there are (scheduler, controller), how an agent is run (host), what runs on remote nodes (`core/remotes`).
+in the log exactly once. What may be running here is kept in `activity`; results that wait for metadata are in `awaiting_metadata`.
+Not decided here: which actions there are (scheduler, controller), how an agent is run (host), what runs on remote nodes (`core/remotes`).
 
 Source: Pacemaker's executor, as its users see it: a state change cancels the resource's monitors, and monitors report
 changes.
@@ -17,7 +17,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from quorate.core import effects
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.parts import Moment, Part
+from quorate.core.parts import ManagerPart, Moment
 from quorate.core.replication.outbox import NO_ROOM
 from quorate.model.cib.remotes import is_connection
 from quorate.model.cib.status import CANCELLED, TIMEOUT, effective_rc, has_failed
@@ -34,11 +34,10 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
 
 from . import devices, news, results, slow
-from .activity import Activity
-from .ending import ENDING, stop_request
-from .queue import Instance, Job, Name, Recurring
+from .activity import ENDING, Activity, stop_request
+from .awaiting_metadata import METADATA_TIMER, AwaitingMetadata
+from .queue import AgentJob, Name, Recurring, ResourceQueue
 from .rights import GRANTING, STARTING
-from .withheld import METADATA_TIMER, Withheld
 
 PARALLEL_MAX = 64  # agents at once; what stops or demotes is not counted
 SEEN_MAX = 8192  # transition keys remembered, so that a request runs once
@@ -48,7 +47,7 @@ AGAIN_NS = 200 * MILLISECOND
 STOPS_ALL = "this node stops all its resources"
 
 
-class Executor(Part):
+class Executor(ManagerPart):
     """Runs the actions of one node. The keys of its agents' runs begin with "run-"; it passes over the ends of other agents.
 
     `stop_ms`: how long a resource's stop may take by the configuration, for the stops that no graph asks for. `outdated`: members that
@@ -74,13 +73,13 @@ class Executor(Part):
         self._outdated = outdated
         self._effects = fx.Effects()
         self._activity = Activity()
-        self._withheld = Withheld(self._log, self._effects)
-        self._instances: dict[Name, Instance] = {}
-        self._runs: dict[str, Instance] = {}
+        self._awaiting_metadata = AwaitingMetadata(self._log, self._effects)
+        self._instances: dict[Name, ResourceQueue] = {}
+        self._runs: dict[str, ResourceQueue] = {}
         self._counted: dict[str, None] = {}  # runs that PARALLEL_MAX limits
         self._ready: OrderedDict[Name, None] = OrderedDict()  # held up by PARALLEL_MAX
         self._timers: dict[str, tuple[Name, Recurring | None]] = {}  # None: the first in the queue was to begin later
-        self._devices = devices.Devices()
+        self._devices = devices.RegisteredDevices()
         self._news = news.News()
         self._seen: OrderedDict[str, None] = OrderedDict()
         self._unapplied: dict[ActionResult, None] = {}
@@ -110,7 +109,7 @@ class Executor(Part):
             case ev.AgentSlow():
                 self._looked_at(event, now)
             case ev.MetadataLoaded():
-                self._withheld.loaded(event)
+                self._awaiting_metadata.loaded(event)
             case ev.TimerFired():
                 self._timer(event.name, now)
             case ev.Situation():
@@ -124,7 +123,7 @@ class Executor(Part):
     def running(self) -> tuple[str, ...]:
         """Transition keys of requests that were accepted here and whose result is not in the log yet, sorted."""
         keys = {result.key for result in self._unapplied}
-        keys |= {*self._withheld.keys()}
+        keys |= {*self._awaiting_metadata.keys()}
         for instance in self._instances.values():
             jobs = [*instance.jobs, *([instance.current] if instance.current else [])]
             keys |= {job.request.key for job in jobs if not job.given_up and not job.local}
@@ -251,10 +250,10 @@ class Executor(Part):
         if len(self._seen) > SEEN_MAX:
             self._seen.popitem(last=False)
         self._calls += 1
-        self._withheld.want(request, now)
+        self._awaiting_metadata.want(request, now)
         instance = self._instance((request.node, request.resource))
         if self._stopping is not None and request.operation not in ENDING:
-            job = Job(request=request, call_id=self._calls, queued_at=now)
+            job = AgentJob(request=request, call_id=self._calls, queued_at=now)
             self._finish(job, results.refused(STOPS_ALL), now)
         elif request.interval_ms:
             self._begin_recurring(instance, request, now)
@@ -265,7 +264,7 @@ class Executor(Part):
                 instance.jobs.remove(job)
                 self._ended(instance, job, results.refused(say("reasons.delayed-stop")), now)
             not_before = now + request.start_delay_ms * MILLISECOND
-            instance.jobs.append(Job(request=request, call_id=self._calls, queued_at=now, not_before=not_before))
+            instance.jobs.append(AgentJob(request=request, call_id=self._calls, queued_at=now, not_before=not_before))
             self._advance(instance, now)
 
     def _history_cleared(self, cleared: HistoryCleared) -> None:
@@ -291,7 +290,7 @@ class Executor(Part):
 
     # ---- recurring actions -----------------------------------------------------------------------------------------
 
-    def _begin_recurring(self, instance: Instance, request: ActionRequest, now: int) -> None:
+    def _begin_recurring(self, instance: ResourceQueue, request: ActionRequest, now: int) -> None:
         monitor = Recurring(request=request, call_id=self._calls)
         former = instance.recurring.get(monitor.slot)
         if former is not None:
@@ -302,18 +301,18 @@ class Executor(Part):
         else:
             self._enqueue(instance, monitor, now)
 
-    def _rearm(self, instance: Instance, monitor: Recurring, at: int) -> None:
+    def _rearm(self, instance: ResourceQueue, monitor: Recurring, at: int) -> None:
         name = _monitor_timer(instance.name, monitor)
         self._timers[name] = (instance.name, monitor)
         self._effects.set_timer(name, at)
 
-    def _enqueue(self, instance: Instance, monitor: Recurring, now: int) -> None:
+    def _enqueue(self, instance: ResourceQueue, monitor: Recurring, now: int) -> None:
         monitor.waiting = True
-        job = Job(request=monitor.request, call_id=monitor.call_id, queued_at=now, recurring=monitor)
+        job = AgentJob(request=monitor.request, call_id=monitor.call_id, queued_at=now, recurring=monitor)
         instance.jobs.append(job)
         self._advance(instance, now)
 
-    def _drop_recurring(self, instance: Instance, monitor: Recurring) -> None:
+    def _drop_recurring(self, instance: ResourceQueue, monitor: Recurring) -> None:
         instance.recurring.pop(monitor.slot, None)
         self._drop_timer(_monitor_timer(instance.name, monitor))
         instance.jobs = deque(job for job in instance.jobs if job.recurring is not monitor)
@@ -322,7 +321,7 @@ class Executor(Part):
             current.given_up = True
             self._effects.append(fx.KillAgent(key=current.run))
 
-    def _cancel_all_recurring(self, instance: Instance) -> None:
+    def _cancel_all_recurring(self, instance: ResourceQueue) -> None:
         for monitor in list(instance.recurring.values()):
             self._drop_recurring(instance, monitor)
 
@@ -359,17 +358,17 @@ class Executor(Part):
 
     # ---- running ---------------------------------------------------------------------------------------------------
 
-    def _instance(self, name: Name) -> Instance:
+    def _instance(self, name: Name) -> ResourceQueue:
         found = self._instances.get(name)
         if found is None:
-            found = self._instances[name] = Instance(name=name)
+            found = self._instances[name] = ResourceQueue(name=name)
         return found
 
-    def _forget_if_idle(self, instance: Instance) -> None:
+    def _forget_if_idle(self, instance: ResourceQueue) -> None:
         if instance.is_idle:
             self._instances.pop(instance.name, None)
 
-    def _advance(self, instance: Instance, now: int) -> None:
+    def _advance(self, instance: ResourceQueue, now: int) -> None:
         """Begin the next of the resource's actions, if none runs and there is room for one."""
         if instance.current is not None and instance.current.survives:
             self._pass_over(instance, now)
@@ -394,7 +393,7 @@ class Executor(Part):
             self._begin(instance, job, counted, now)
         self._forget_if_idle(instance)
 
-    def _pass_over(self, instance: Instance, now: int) -> None:
+    def _pass_over(self, instance: ResourceQueue, now: int) -> None:
         """`stop_all` goes on with the others. This one is stopped when what could not be ended is gone. Notifications are passed
         over: the stop that the DC wants next must be asked for, so that it can fail."""
         for job in [job for job in instance.jobs if job.request.operation == "notify"]:
@@ -404,14 +403,14 @@ class Executor(Part):
             job.local = False
             self._stopped_locally(instance.name, (results.OCF_ERROR, TIMEOUT, "what ran before could not be ended"), now)
 
-    def _refusal(self, job: Job, name: Name) -> str:
+    def _refusal(self, job: AgentJob, name: Name) -> str:
         if job.request.operation in GRANTING and self._stopping is not None:
             return STOPS_ALL
         if job.request.operation in STARTING and is_connection(job.request) and (old := self._outdated()):
             return f"{' '.join(old)} runs an older version, which does not know remote nodes; upgrade it first"
         return self._activity.refusal(job.request, name)
 
-    def _begin(self, instance: Instance, job: Job, counted: bool, now: int) -> None:
+    def _begin(self, instance: ResourceQueue, job: AgentJob, counted: bool, now: int) -> None:
         name = instance.name
         job.request = request = self._activity.begins(job.request, name)
         self._run_number += 1
@@ -441,7 +440,7 @@ class Executor(Part):
         if counted:
             self._counted[job.run] = None
 
-    def _begin_device(self, instance: Instance, job: Job, now: int) -> None:
+    def _begin_device(self, instance: ResourceQueue, job: AgentJob, now: int) -> None:
         """A fence device: most of it is done at once; to check the device its agent is run."""
         request = job.request
         registered = self._devices.is_registered(instance.name)
@@ -488,7 +487,7 @@ class Executor(Part):
         self._advance(instance, now)
         self._room_for_more(now)
 
-    def _tell_errors(self, job: Job, event: ev.AgentExited, ended: results.Outcome) -> None:
+    def _tell_errors(self, job: AgentJob, event: ev.AgentExited, ended: results.Outcome) -> None:
         """What the agent wrote to standard error, into this node's log. A monitor that says the same again is not repeated."""
         monitor, said = job.recurring, hash(event.errors) if event.errors else 0
         if monitor is not None:
@@ -515,7 +514,7 @@ class Executor(Part):
     # ---- what came of it -------------------------------------------------------------------------------------------
 
     def _ended(
-        self, instance: Instance, job: Job, ended: results.Outcome, now: int, event: ev.AgentExited | None = None
+        self, instance: ResourceQueue, job: AgentJob, ended: results.Outcome, now: int, event: ev.AgentExited | None = None
     ) -> None:
         monitor = job.recurring
         if monitor is not None and event is not None:
@@ -537,7 +536,9 @@ class Executor(Part):
         if job.local:
             self._stopped_locally(instance.name, results.with_last_words(ended, event, job.request), now)
 
-    def _only_slow(self, instance: Instance, job: Job, monitor: Recurring, event: ev.AgentExited, now: int) -> results.Outcome | None:
+    def _only_slow(
+        self, instance: ResourceQueue, job: AgentJob, monitor: Recurring, event: ev.AgentExited, now: int
+    ) -> results.Outcome | None:
         """The outcome to record in place of a failure if the service is only slow and answers its clients; else None."""
         since, monitor.told_since = monitor.told_since, 0
         is_late = event.timed_out and not event.alive and monitor.last is not None and monitor.last[0] in results.ACTIVE_CODES
@@ -551,8 +552,8 @@ class Executor(Part):
 
     def _monitored(
         self,
-        instance: Instance,
-        job: Job,
+        instance: ResourceQueue,
+        job: AgentJob,
         monitor: Recurring,
         ended: results.Outcome,
         now: int,
@@ -567,20 +568,20 @@ class Executor(Part):
             self._finish(job, ended, now, event, changed_at=monitor.changed_at)
         self._await_next(instance, monitor, now)
 
-    def _await_next(self, instance: Instance, monitor: Recurring, now: int) -> None:
+    def _await_next(self, instance: ResourceQueue, monitor: Recurring, now: int) -> None:
         if instance.recurring.get(monitor.slot) is monitor:
             self._rearm(instance, monitor, news.next_at(monitor, now))
 
     def _finish(
         self,
-        job: Job,
+        job: AgentJob,
         outcome: results.Outcome,
         now: int,
         event: ev.AgentExited | None = None,
         changed_at: int = 0,
     ) -> None:
         started_at = (event.started_at if event else 0) or self._wall_seconds(now)
-        ended = results.Ended(
+        ended = results.EndedAction(
             request=job.request,
             call_id=job.call_id,
             queue_ms=results.queue_ms(job),
@@ -590,7 +591,7 @@ class Executor(Part):
             execution_ms=event.execution_ms if event else 0,
             output=event.output if event else "",
         )
-        self._withheld.add(ended, now)
+        self._awaiting_metadata.add(ended, now)
 
     def _log(self, result: ActionResult) -> None:
         self._unapplied[result] = None
@@ -604,7 +605,7 @@ class Executor(Part):
 
     def _timer(self, name: str, now: int) -> None:
         if name.startswith(METADATA_TIMER):
-            self._withheld.release(name.removeprefix(METADATA_TIMER))
+            self._awaiting_metadata.release(name.removeprefix(METADATA_TIMER))
             return
         if name == AGAIN_TIMER:
             self._effects += [fx.Log(entry=result) for result in self._refused]
@@ -643,7 +644,7 @@ class Executor(Part):
         self._calls += 1
         request = stop_request(self._activity.active[name], self._calls, self._stop_ms(name[1]))
         instance = self._instance(name)
-        instance.jobs.append(Job(request=request, call_id=self._calls, queued_at=now, local=True))
+        instance.jobs.append(AgentJob(request=request, call_id=self._calls, queued_at=now, local=True))
         self._advance(instance, now)
 
     def _stopped_locally(self, name: Name, ended: results.Outcome, now: int) -> None:

@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator
 from quorate.core import events as ev
 from quorate.model.ids import MILLISECOND, SECOND
 
-from .queue import Heard, Instance, Name, Recurring
+from .queue import EarlyCheck, Name, Recurring, ResourceQueue
 
 SETTLES_NS = 3 * SECOND  # after a start: addresses are still being announced, daemons fork
 EVERY_NS = SECOND  # between two monitors of a service that events begin
@@ -41,7 +41,7 @@ class News:
         if event.is_polled:
             self.polled[name] = None
 
-    def heard(self, event: ev.ServiceNews, instance: Instance, now: int) -> Recurring | None:
+    def heard(self, event: ev.ServiceNews, instance: ResourceQueue, now: int) -> Recurring | None:
         """The monitor that is to begin at `heard.at`. None: the event is passed over, and the next monitor finds what there is to find; or
         the monitor is on its way already."""
         monitors = [each for each in instance.recurring.values() if each.request.operation == "monitor"]
@@ -57,7 +57,7 @@ class News:
         is_running = current is not None and current.recurring is monitor
         if (monitor.late if is_running else monitor.heard) is not None or (at := self._next_turn(instance.name, now)) is None:
             return None
-        heard = Heard(at=at, is_supervised=event.is_supervised)
+        heard = EarlyCheck(at=at, is_supervised=event.is_supervised)
         if is_running:
             monitor.late = heard  # it may have looked before
             return None
@@ -100,7 +100,7 @@ def next_at(monitor: Recurring, now: int) -> int:
     return min(max(now, monitor.heard.at), monitor.due)
 
 
-def concerned(event: ev.ServiceNews, instances: Iterable[Instance]) -> Iterator[Instance]:
+def concerned(event: ev.ServiceNews, instances: Iterable[ResourceQueue]) -> Iterator[ResourceQueue]:
     """The services that an event is about. For an address or a mount, these are the services that have it among their parameters."""
     if event.about == "service":
         yield from (each for each in instances if each.name[1] == event.name)

@@ -18,7 +18,7 @@ from .slow import Slow
 Name = tuple[str, str]  # target node, resource
 
 
-class Heard(msgspec.Struct, kw_only=True):
+class EarlyCheck(msgspec.Struct, kw_only=True):
     """Why a monitor runs before its time (`news`). `at`: ns, not earlier. `is_supervised`: somebody may be starting the service again.
     `answers`: bad ones that did not count."""
 
@@ -40,8 +40,8 @@ class Recurring(msgspec.Struct, kw_only=True):
     waiting: bool = False  # a job of it stands in the queue or runs
     said: int = 0
     due: int = 0
-    heard: Heard | None = None
-    late: Heard | None = None
+    heard: EarlyCheck | None = None
+    late: EarlyCheck | None = None
     told_since: int = 0
 
     @property
@@ -49,7 +49,7 @@ class Recurring(msgspec.Struct, kw_only=True):
         return (self.request.operation, self.request.interval_ms)
 
 
-class Job(msgspec.Struct, kw_only=True):
+class AgentJob(msgspec.Struct, kw_only=True):
     """One run. `local`: asked for by this executor itself, not by the log."""
 
     request: ActionRequest
@@ -65,10 +65,10 @@ class Job(msgspec.Struct, kw_only=True):
     slow: Slow | None = None  # since somebody has looked why it takes so long
 
 
-class Instance(msgspec.Struct, kw_only=True):
+class ResourceQueue(msgspec.Struct, kw_only=True):
     name: Name
-    jobs: deque[Job] = msgspec.field(default_factory=deque)
-    current: Job | None = None
+    jobs: deque[AgentJob] = msgspec.field(default_factory=deque)
+    current: AgentJob | None = None
     recurring: dict[tuple[str, int], Recurring] = msgspec.field(default_factory=dict)
 
     @property

@@ -8,6 +8,7 @@ from __future__ import annotations
 import msgspec
 
 from quorate.core.events import AgentExited
+from quorate.model.agents import AgentError, parse_metadata
 from quorate.model.agents.words import in_full
 from quorate.model.cib.digests import restart_digest
 from quorate.model.cib.status import (
@@ -27,8 +28,41 @@ from quorate.model.sentences import Said, say
 from quorate.model.words import in_words
 
 from .devices import monitor_timeout_ms
-from .metadata import NO_FACTS, AgentFacts, spaced
-from .queue import Job
+from .queue import AgentJob
+
+# ---- the agent's metadata --------------------------------------------------------------------------------------------
+# What the executor needs of an agent's metadata: which parameters cannot be reloaded, which are secret.
+# They stand in the history as `op-force-restart` and `op-secure-params`. Source: Pacemaker Administration, "Agents"; OCF resource agent
+# API 1.0 and 1.1.
+
+
+class ParameterFacts(msgspec.Struct, frozen=True, kw_only=True):
+    """What the executor needs of an agent's metadata. `restart` has the parameters whose change needs a restart, and is None if the agent
+    cannot reload. `private` has the secret ones."""
+
+    restart: tuple[str, ...] | None = None
+    private: tuple[str, ...] = ()
+
+
+NO_FACTS = ParameterFacts()
+
+
+def read_facts(xml: bytes) -> ParameterFacts | None:
+    """Read the facts from an agent's metadata. Returns None for what is no metadata."""
+    try:
+        metadata = parse_metadata(xml)
+    except AgentError:
+        return None
+    return ParameterFacts(restart=metadata.restart_parameters, private=metadata.private_parameters)
+
+
+def spaced(names: tuple[str, ...]) -> str:
+    """The names with spaces around them, as Pacemaker keeps such a list, so that " name " can be searched in it; empty for none."""
+    return f"  {' '.join(names)}  " if names else ""
+
+
+# ---- results ---------------------------------------------------------------------------------------------------------
+
 
 OUTPUT_CHARACTERS_MAX = 4000
 REASON_CHARACTERS_MAX = 500
@@ -127,7 +161,7 @@ def unsupported(request: ActionRequest) -> Outcome:
     return 3, NOT_SUPPORTED, say("reasons.no-action", agent=agent_name(request), operation=request.operation)
 
 
-class Ended(msgspec.Struct, frozen=True, kw_only=True):
+class EndedAction(msgspec.Struct, frozen=True, kw_only=True):
     """A job that is over. Times in wall seconds."""
 
     request: ActionRequest
@@ -140,11 +174,11 @@ class Ended(msgspec.Struct, frozen=True, kw_only=True):
     output: str = ""
 
 
-def queue_ms(job: Job) -> int:
+def queue_ms(job: AgentJob) -> int:
     return max(0, (job.begun_at - job.queued_at) // MILLISECOND) if job.begun_at else 0
 
 
-def action_result(ended: Ended, facts: AgentFacts | None) -> ActionResult:
+def action_result(ended: EndedAction, facts: ParameterFacts | None) -> ActionResult:
     """`facts` None: the agent's metadata is not known."""
     request = ended.request
     rc, status, reason = ended.outcome

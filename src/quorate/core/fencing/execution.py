@@ -6,7 +6,7 @@ before each agent is run, also after a delay. While this node is between views a
 never cut short: half a reboot is worse than a whole one.
 
 A device takes as many actions at once as it may (`pcmk_action_limit`); what comes beyond that waits here. The device's own
-monitor is not counted: a check that hangs must not hold up a fencing. Virtual devices (`virtual`) only let time pass.
+monitor is not counted: a check that hangs must not hold up a fencing. Virtual devices (`watchdog_fencing`) only let time pass.
 """
 
 from __future__ import annotations
@@ -36,9 +36,9 @@ from quorate.model.sentences import Said, say
 from quorate.model.words import in_words
 
 from .failures import REASON_CHARS_MAX, bounded, reason_of, together, why_nobody
-from .plan import Level, Step, levels_for, may_end_itself, questions, steps_of
-from .virtual import WATCHDOG_AGENT, Ways, ways
+from .plan import FenceLevel, FenceStep, levels_for, may_end_itself, questions, steps_of
 from .wall import WallTime
+from .watchdog_fencing import WATCHDOG_AGENT, Ways, ways
 
 CONTROLLER = "quorate-controller"  # the client of the DC's own requests
 STATUS_OFF = 2  # exit code of a fence agent's `status`
@@ -50,15 +50,15 @@ LEAVES_TOKENS, LEAVES_NS = 5, 5 * SECOND  # a member that is off has left the vi
 RETRY_SHARE = 0.7  # an action that has used more of its timeout is not tried again, as Pacemaker
 
 
-class Job(msgspec.Struct):
+class FenceJob(msgspec.Struct):
     """One request under way. `level`, `step`: where it stands. `agent_key`: of the agent that runs now, "" if none."""
 
     request: entries.FenceRequest
     deadline: int
     acts_at: int  # when its delay is over
-    levels: tuple[Level, ...] = ()
+    levels: tuple[FenceLevel, ...] = ()
     level: int = -1
-    steps: list[Step] = msgspec.field(default_factory=list)
+    steps: list[FenceStep] = msgspec.field(default_factory=list)
     step: int = 0
     tries: int = 0
     runs: int = 0
@@ -89,13 +89,13 @@ class Job(msgspec.Struct):
         return not self.told and (bool(self.agent_key) and self.check is None or bool(self.off_by))
 
 
-class Execution:
+class FenceExecution:
     """`results` are what this node has said and the log has not yet taken: said again when lost."""
 
     def __init__(self, node: str, facts: Mapping[str, AgentFacts], wall: WallTime, token_ms: int) -> None:
         self.node = node
         self._leaves_ns = LEAVES_NS + LEAVES_TOKENS * token_ms * MILLISECOND
-        self.jobs: dict[str, Job] = {}
+        self.jobs: dict[str, FenceJob] = {}
         self.results: dict[str, entries.FenceResult] = {}
         self._facts = facts
         self._wall = wall
@@ -116,7 +116,7 @@ class Execution:
         if request.id in self.jobs or fence is None or not fence.is_open:
             return []
         delay_ms = max(0, request.delay_ms)
-        job = Job(
+        job = FenceJob(
             request=request,
             deadline=now + (request.timeout_ms + delay_ms) * MILLISECOND,
             acts_at=now + delay_ms * MILLISECOND,
@@ -143,7 +143,7 @@ class Execution:
             self._be_delayed(job, now, state)
         return self._take()
 
-    def _be_delayed(self, job: Job, now: int, state: ReplicatedState) -> None:
+    def _be_delayed(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
         """The agents' metadata is here, or was waited for long enough."""
         job.waits_for.clear()
         if now < job.acts_at:
@@ -152,7 +152,7 @@ class Execution:
         else:
             self._next_level(job, now, state)
 
-    def _look(self, job: Job, now: int, state: ReplicatedState) -> None:
+    def _look(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
         """The target of a race has a head start. If its power is off, it shoots at nobody: then there is nothing to wait for. A delay
         that somebody has chosen is kept."""
         is_chosen = options_at(state.cib, self._wall.local).priority_fencing_delay_ms is not None
@@ -170,7 +170,7 @@ class Execution:
             timeout_ms = min(device.action_timeout_ms("status", CHECK_TIMEOUT_MS), (job.acts_at - now) // MILLISECOND)
             self._effects.append(self._run_of(key, device, "status", max(1, timeout_ms), job, state))
 
-    def _looked(self, job: Job, event: ev.AgentExited, now: int, state: ReplicatedState) -> None:
+    def _looked(self, job: FenceJob, event: ev.AgentExited, now: int, state: ReplicatedState) -> None:
         job.looks.discard(event.key)
         if event.rc != STATUS_OFF or event.timed_out:
             job.looks.clear()  # what the others say does not matter any more
@@ -217,7 +217,7 @@ class Execution:
         return self._take()
 
     @staticmethod
-    def _counts_anew(job: Job) -> bool:
+    def _counts_anew(job: FenceJob) -> bool:
         """The wait of a virtual device was broken off by a change of view."""
         return (
             0 <= job.level
@@ -279,7 +279,7 @@ class Execution:
 
     # ---- the way of a job -------------------------------------------------------------------------------------------
 
-    def _go_on(self, job: Job, now: int, state: ReplicatedState) -> None:
+    def _go_on(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
         if job.off_by:
             self._believe(job, now, state)
         elif job.queued is not None:
@@ -290,7 +290,7 @@ class Execution:
         else:
             self._run(job, now, state)
 
-    def _next_level(self, job: Job, now: int, state: ReplicatedState) -> None:
+    def _next_level(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
         if self._stopped(job, now, state):
             return
         if job.level < 0:
@@ -308,7 +308,7 @@ class Execution:
     def _ways(self, target: str, state: ReplicatedState) -> Ways:
         return ways(state.cib, options_at(state.cib, self._wall.local), self._situation, state.presence(target), target)
 
-    def _levels(self, request: entries.FenceRequest, state: ReplicatedState) -> tuple[Level, ...]:
+    def _levels(self, request: entries.FenceRequest, state: ReplicatedState) -> tuple[FenceLevel, ...]:
         usable = self._ways(request.target, state)
         doubted = doubted_for(state, request.target)
         levels = levels_for(state.cib, request.target, self._facts, usable, action=request.action, doubted=doubted)
@@ -321,7 +321,7 @@ class Execution:
     def _step_timeout_ms(self, state: ReplicatedState, request: entries.FenceRequest) -> int:
         return min(options_at(state.cib, self._wall.local).stonith_timeout_ms, request.timeout_ms)
 
-    def _run(self, job: Job, now: int, state: ReplicatedState) -> None:
+    def _run(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
         """Run the present step: first its device may have to be asked, then its delay must have passed."""
         if self._stopped(job, now, state):
             return
@@ -340,10 +340,10 @@ class Execution:
         self._start_agent(job, step.device, step.action, self._time_left(job, step.timeout_ms, now), now, state)
 
     @staticmethod
-    def _time_left(job: Job, timeout_ms: int, now: int) -> int:
+    def _time_left(job: FenceJob, timeout_ms: int, now: int) -> int:
         return max(1, timeout_ms - (now - job.began) // MILLISECOND) if job.began else timeout_ms
 
-    def _let_pass(self, job: Job, step: Step, now: int, state: ReplicatedState) -> None:
+    def _let_pass(self, job: FenceJob, step: FenceStep, now: int, state: ReplicatedState) -> None:
         """A virtual device: the target ends itself, or has lost its right, within so long."""
         if state.presence(job.request.target) is Presence.JOINING:  # in a moment it is back, and spared
             job.passes_at = 0
@@ -364,7 +364,7 @@ class Execution:
         else:
             self._wait(job, job.passes_at + more_ms * MILLISECOND)
 
-    def _knows(self, job: Job, device: Device, now: int, state: ReplicatedState) -> bool:
+    def _knows(self, job: FenceJob, device: Device, now: int, state: ReplicatedState) -> bool:
         """Whether the device can fence the target; if it must be asked, the answer continues the job."""
         question = self._question(device)
         target = job.request.target
@@ -392,7 +392,7 @@ class Execution:
         known = self._lists.get(device.id)
         return known if known is not None and known[2] == device else None
 
-    def _without_list(self, job: Job, device: Device, event: ev.AgentExited) -> bool | None:
+    def _without_list(self, job: FenceJob, device: Device, event: ev.AgentExited) -> bool | None:
         """Whether a device whose list has failed knows the target, by its last list. None: it has never given one, and may be asked for the
         status."""
         last = self._last_list(device)
@@ -406,7 +406,7 @@ class Execution:
             return None
         return False
 
-    def _checked(self, job: Job, device: Device, event: ev.AgentExited, now: int, state: ReplicatedState) -> None:
+    def _checked(self, job: FenceJob, device: Device, event: ev.AgentExited, now: int, state: ReplicatedState) -> None:
         target = job.request.target
         question = job.action
         if not self._question(device):  # its metadata came meanwhile: there was nothing to ask
@@ -441,7 +441,7 @@ class Execution:
             self._level_failed(job, reason, now, state)
 
     def _start_agent(
-        self, job: Job, device: Device, action: str, timeout_ms: int, now: int, state: ReplicatedState
+        self, job: FenceJob, device: Device, action: str, timeout_ms: int, now: int, state: ReplicatedState
     ) -> None:
         if not self._has_room(device):
             job.queued = (device, action, timeout_ms)
@@ -454,7 +454,7 @@ class Execution:
         self._effects.append(self._run_of(job.agent_key, device, action, timeout_ms, job, state))
 
     def _run_of(
-        self, key: str, device: Device, action: str, timeout_ms: int, job: Job, state: ReplicatedState
+        self, key: str, device: Device, action: str, timeout_ms: int, job: FenceJob, state: ReplicatedState
     ) -> fx.RunFenceAgent:
         facts = self._facts.get(device.agent, UNKNOWN_AGENT)
         target = None if action == "list" else job.request.target
@@ -484,7 +484,7 @@ class Execution:
             (device, action, timeout_ms), job.queued = job.queued, None
             self._start_agent(job, device, action, timeout_ms, now, state)
 
-    def _stepped(self, job: Job, event: ev.AgentExited, now: int, state: ReplicatedState) -> None:
+    def _stepped(self, job: FenceJob, event: ev.AgentExited, now: int, state: ReplicatedState) -> None:
         step = job.steps[job.step]
         if event.rc == 0 and not event.timed_out and not event.alive:
             job.acted = True
@@ -508,12 +508,12 @@ class Execution:
         self._level_failed(job, reason, now, state)
 
     @staticmethod
-    def _has_time(job: Job, timeout_ms: int, event: ev.AgentExited, now: int) -> bool:
+    def _has_time(job: FenceJob, timeout_ms: int, event: ev.AgentExited, now: int) -> bool:
         """Whether there is time for another try of what has failed."""
         used = (now - job.began) / MILLISECOND / max(1, timeout_ms)
         return used < RETRY_SHARE and not event.missing and not event.alive
 
-    def _step_done(self, job: Job, now: int, state: ReplicatedState) -> None:
+    def _step_done(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
         device = job.steps[job.step].device.id
         job.step += 1
         job.tries = job.began = 0
@@ -527,7 +527,7 @@ class Execution:
             return
         self._run(job, now, state)
 
-    def _believe(self, job: Job, now: int, state: ReplicatedState) -> None:
+    def _believe(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
         """The device says that the target is off. A node that is off leaves the view; one that stays proves the device wrong. A member
         hears that with the result, and ends itself; who does not hear it is not fenced."""
         fence = state.fences.get(job.request.id)
@@ -554,13 +554,13 @@ class Execution:
             self._drop(job)
 
     @staticmethod
-    def _is_forgotten(job: Job, state: ReplicatedState) -> bool:
+    def _is_forgotten(job: FenceJob, state: ReplicatedState) -> bool:
         """Whether the state does not know of the job's request. This node has met others then, perhaps the target itself, and goes on with
         their state. The target will be switched off all the same, and who does not know why would have it fenced again."""
         request = job.request
         return request.id not in state.fences and state.boot_ids.get(request.target, "") == request.boot_id
 
-    def _is_heard(self, job: Job, state: ReplicatedState) -> bool:
+    def _is_heard(self, job: FenceJob, state: ReplicatedState) -> bool:
         """Whether the boot that should be over still sends: its manager, or its engine alone. A virtual device has waited for its end, and
         what takes the disks away leaves it to the node."""
         request, situation = job.request, self._situation
@@ -572,13 +572,13 @@ class Execution:
         view = situation.view if situation is not None else None
         return record.presence is Presence.ONLINE or (view is not None and record.id in view.nodes)
 
-    def _level_failed(self, job: Job, reason: Said, now: int, state: ReplicatedState) -> None:
+    def _level_failed(self, job: FenceJob, reason: Said, now: int, state: ReplicatedState) -> None:
         job.reasons.append(reason)
         self._next_level(job, now, state)
 
     # ---- whether it may go on ---------------------------------------------------------------------------------------
 
-    def _obstacle(self, job: Job, now: int, state: ReplicatedState) -> str:
+    def _obstacle(self, job: FenceJob, now: int, state: ReplicatedState) -> str:
         """Why nothing more may be done for this request; "" if there is nothing in the way."""
         situation = self._situation
         fence = state.fences.get(job.request.id)
@@ -596,7 +596,7 @@ class Execution:
                 return "back"
         return "timeout" if now > job.deadline else ""
 
-    def _stopped(self, job: Job, now: int, state: ReplicatedState) -> bool:
+    def _stopped(self, job: FenceJob, now: int, state: ReplicatedState) -> bool:
         """Stop or hold the job if it must not go on now."""
         if job.told:  # only what follows a fencing that is done: power on again
             return False
@@ -623,12 +623,12 @@ class Execution:
 
     # ---- the end ----------------------------------------------------------------------------------------------------
 
-    def _finish(self, job: Job, now: int, *, reason: Said, void: bool = False) -> None:
+    def _finish(self, job: FenceJob, now: int, *, reason: Said, void: bool = False) -> None:
         self._tell(job, now, confirmed=False, device="", reason=reason, void=void)
         self._drop(job)
 
     def _tell(
-        self, job: Job, now: int, *, confirmed: bool, device: str, reason: Said = "", void: bool = False, took_ms: int = 0
+        self, job: FenceJob, now: int, *, confirmed: bool, device: str, reason: Said = "", void: bool = False, took_ms: int = 0
     ) -> None:
         request = job.request
         result = entries.FenceResult(
@@ -649,14 +649,14 @@ class Execution:
         self.results[request.id] = result
         self._effects.append(fx.Log(entry=result))
 
-    def _drop(self, job: Job) -> None:
+    def _drop(self, job: FenceJob) -> None:
         self.jobs.pop(job.request.id, None)
 
-    def _wait(self, job: Job, until: int) -> None:
+    def _wait(self, job: FenceJob, until: int) -> None:
         job.waits_until = until
         self._effects.append(fx.SetTimer(name=JOB_TIMER + job.request.id, at=until))
 
-    def _report(self, severity: str, code: str, job: Job, **fields: Said) -> None:
+    def _report(self, severity: str, code: str, job: FenceJob, **fields: Said) -> None:
         request = job.request
         about = {"target": request.target, "action": request.action, "request": request.id}
         told = {name: in_words(field) for name, field in fields.items()}

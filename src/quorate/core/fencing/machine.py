@@ -6,7 +6,7 @@ the next attempt, when a request whose executor is gone counts as of unknown out
 by the scheduler and the operator; devices and steps are in `plan`, their execution in `execution`.
 
 An order to a power switch cannot be called back. It may strike a target that has booted meanwhile: that one boots again, and need not be
-fenced for it (`late`).
+fenced for it (`late_orders`).
 
 What is owed is never given up: each failure doubles the pause (1 s to 60 s), and only success, a newer boot of the
 target or the operator's word ends it. A request names the target's boot id, so that a node that has booted since is
@@ -23,7 +23,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration import lost_node_waits as waits
-from quorate.core.parts import ClusterMoment, Part
+from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.apply import LAPSE
 from quorate.core.replication.outbox import NO_ROOM
@@ -42,16 +42,16 @@ from quorate.model.sentences import Said, say
 from quorate.model.words import in_words
 
 from . import race
-from .execution import CONTROLLER, JOB_TIMER, Execution
-from .late import LateOrders, occupied, struck_by
-from .links import TIMER as LINKS_TIMER
-from .links import OwnLinks
-from .plan import Level, choose_executor, levels_for, may_end_itself, total_timeout_ms
-from .serving import Serving
+from .due_requests import DueRequest, Need, confirmation, need_of, pause_ns, serves
+from .execution import CONTROLLER, JOB_TIMER, FenceExecution
+from .last_owners import LastOwners
+from .late_orders import LateOrders, occupied, struck_by
+from .plan import FenceLevel, choose_executor, levels_for, may_end_itself, total_timeout_ms
+from .race import TIMER as LINKS_TIMER
+from .race import OwnLinks
 from .takeover import Takeovers
-from .virtual import SELF_TIMER, SelfFence, counts_on_target, ways
 from .wall import WallTime
-from .wants import Need, Want, confirmation, need_of, pause_ns, serves
+from .watchdog_fencing import SELF_TIMER, SelfFence, counts_on_target, ways
 
 LOST_RETRY_NS = 200 * MILLISECOND
 GUARD_MARGIN_NS = 30 * SECOND  # beyond a request's own time, before its outcome counts as unknown
@@ -63,7 +63,7 @@ GUARD_TIMER = "fencing-guard"
 WORD_TIMER = "fencing-word"
 
 
-class Fencer(Part):
+class Fencer(ManagerPart):
     """Asks for fencings and carries them out, on every node. `want`, `want_only` and `release` are for the controller of the DC, `asked`
     for an operator's request on any node. The keys of its agents' runs begin with "fence:"; it passes over the ends of other agents."""
 
@@ -76,17 +76,17 @@ class Fencer(Part):
     def __init__(self, node: str, *, token_ms: int = 1_000) -> None:
         self.node = node
         self.token_ms = token_ms
-        self.serving = Serving()
+        self.last_owners = LastOwners()
         self._facts: dict[str, AgentFacts] = {}  # by agent
         self._metadata_asked: set[str] = set()
         self._wall = WallTime()
-        self._execution = Execution(node, self._facts, self._wall, token_ms)
+        self._execution = FenceExecution(node, self._facts, self._wall, token_ms)
         self._situation: ev.Situation | None = None
         self._incarnation = 0
         self._number = 0
-        self._wants: dict[Need, Want] = {}
-        self._sent: dict[str, Want] = {}  # request id -> want, given to the log and not yet applied
-        self._asked: dict[str, Want] = {}  # what operators asked for, by the request that serves it, until answered
+        self._wants: dict[Need, DueRequest] = {}
+        self._sent: dict[str, DueRequest] = {}  # request id -> want, given to the log and not yet applied
+        self._asked: dict[str, DueRequest] = {}  # what operators asked for, by the request that serves it, until answered
         self._absent: tuple[str, ...] = ()  # as the last synchronised situation told
         self._failures: dict[tuple[str, str, bool], tuple[int, int]] = {}  # target, boot id, is `on` -> failures, ns of the last
         self._open_since: dict[str, int] = {}
@@ -141,7 +141,7 @@ class Fencer(Part):
     def _options(self, state: ReplicatedState) -> ClusterOptions:
         return options_at(state.cib, self._wall.local)
 
-    def _levels(self, target: str, state: ReplicatedState, action: str = "off") -> tuple[Level, ...]:
+    def _levels(self, target: str, state: ReplicatedState, action: str = "off") -> tuple[FenceLevel, ...]:
         usable = ways(state.cib, self._options(state), self._situation, state.presence(target), target)
         return levels_for(state.cib, target, self._facts, usable, action=action, doubted=doubted_for(state, target))
 
@@ -372,7 +372,7 @@ class Fencer(Part):
         request for the same need is open. Its end is an `Applied(FenceResult)` for the target."""
         boot_id = state.boot_ids.get(target, "")
         count, last = self._failures.get((target, boot_id, action == "on"), (0, 0))
-        want = Want(
+        want = DueRequest(
             target=target,
             action=action,
             boot_id=boot_id,
@@ -414,7 +414,7 @@ class Fencer(Part):
             word = confirmation(request, client, self.node, self._wall.seconds(now), state, key)
             self._words[word.id] = (word, now + WORD_NS)
             return [fx.Log(entry=word)]
-        want = Want(
+        want = DueRequest(
             target=request.target,
             action=request.action,
             boot_id=state.boot_ids.get(request.target, ""),
@@ -435,7 +435,7 @@ class Fencer(Part):
         effects, self._effects = self._effects, []
         return effects
 
-    def _keep(self, want: Want, not_before: int) -> None:
+    def _keep(self, want: DueRequest, not_before: int) -> None:
         if len(self._wants) < WANTS_MAX:
             self._wants[want.need] = msgspec.structs.replace(want, not_before=not_before)
             self._effects.append(fx.SetTimer(name=WANT_TIMER, at=not_before))
@@ -479,12 +479,12 @@ class Fencer(Part):
         if later:
             self._effects.append(fx.SetTimer(name=WANT_TIMER, at=min(later)))
 
-    def _tell_postponed(self, want: Want) -> None:
+    def _tell_postponed(self, want: DueRequest) -> None:
         if (want.target, want.boot_id) not in self._postponed:
             self._postponed.add((want.target, want.boot_id))
             self._report("warning", "fencing-postponed", target=want.target, cause=want.cause)
 
-    def _request(self, want: Want, now: int, state: ReplicatedState, situation: ev.Situation) -> None:
+    def _request(self, want: DueRequest, now: int, state: ReplicatedState, situation: ev.Situation) -> None:
         levels = self._levels(want.target, state, want.action)
         owed = (want.target, want.boot_id, want.action == "on")
         attempt = self._failures.get(owed, (0, 0))[0] + 1
@@ -514,7 +514,7 @@ class Fencer(Part):
         want = self._with_head_start(want, attempt, now, state, situation)
         self._put(want, executor, levels, attempt, now)
 
-    def _with_head_start(self, want: Want, attempt: int, now: int, state: ReplicatedState, situation: ev.Situation) -> Want:
+    def _with_head_start(self, want: DueRequest, attempt: int, now: int, state: ReplicatedState, situation: ev.Situation) -> DueRequest:
         """Where the other side may be about to fence us, the one that should not win waits. This alone decides then: a graph gives
         `priority-fencing-delay` by another sum, so both might wait, and both shoot."""
         if want.by_operator or want.action == "on" or want.target in remote_names(state.cib):  # those shoot at nobody
@@ -525,14 +525,16 @@ class Fencer(Part):
             self._races[want.target] = (want.boot_id, now)
         boot_id, began = self._races.get(want.target, (None, now))
         since_ms = (now - began) // MILLISECOND if boot_id == want.boot_id else None
-        delay_ms = race.delay_ms(state, situation, want.target, devices, faulty, options, self.token_ms, self.serving, attempt, since_ms)
+        delay_ms = race.delay_ms(
+            state, situation, want.target, devices, faulty, options, self.token_ms, self.last_owners, attempt, since_ms
+        )
         if delay_ms is None or delay_ms == want.delay_ms:
             return want
         if delay_ms:
             self._report("notice", "fencing-head-start", target=want.target, delay_ms=str(delay_ms))
         return msgspec.structs.replace(want, delay_ms=delay_ms)
 
-    def _put(self, want: Want, executor: str, levels: Sequence[Level], attempt: int, now: int) -> None:
+    def _put(self, want: DueRequest, executor: str, levels: Sequence[FenceLevel], attempt: int, now: int) -> None:
         del self._wants[want.need]
         self._number += 1
         request = entries.FenceRequest(

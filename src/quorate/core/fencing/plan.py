@@ -28,13 +28,13 @@ from quorate.model.fencing.devices import (
     topology,
 )
 
-from .virtual import NO_WAYS, WATCHDOG, WATCHDOG_AGENT, Ways, with_watchdogs
+from .watchdog_fencing import NO_WAYS, WATCHDOG, WATCHDOG_AGENT, Ways, with_watchdogs
 
 WAIT_MARGIN_MS = 1_000  # for the timer of a virtual device
 _QUESTIONS = {HostCheck.DYNAMIC: ("list",), HostCheck.STATUS: ("status",)}
 
 
-class Step(msgspec.Struct, frozen=True, kw_only=True):
+class FenceStep(msgspec.Struct, frozen=True, kw_only=True):
     """One run of one agent. `essential`: the level fails without it (`on` after `off` is not)."""
 
     device: Device
@@ -45,7 +45,7 @@ class Step(msgspec.Struct, frozen=True, kw_only=True):
     essential: bool = True
 
 
-class Level(msgspec.Struct, frozen=True, kw_only=True):
+class FenceLevel(msgspec.Struct, frozen=True, kw_only=True):
     """Devices of which all must succeed."""
 
     devices: tuple[Device, ...]
@@ -59,7 +59,7 @@ def levels_for(
     *,
     action: str = "off",
     doubted: Collection[str] = (),
-) -> tuple[Level, ...]:
+) -> tuple[FenceLevel, ...]:
     """Levels in the order in which they are tried; without a topology each fitting device is a level of its own.
 
     A device whose host list is static must have the target in it, also in a level of the topology; of the others it is known
@@ -72,7 +72,7 @@ def levels_for(
     lapse, watchdog = ways.lapse(), ways.watchdog()
     if any(device.agent == WATCHDOG_AGENT for device in configured_devices):
         watchdog = None  # who has one is said there
-    last = (Level(devices=(lapse,)),) if lapse is not None else ()
+    last = (FenceLevel(devices=(lapse,)),) if lapse is not None else ()
     if watchdog is not None:
         devices.setdefault(WATCHDOG, watchdog)
     configured = topology(cib, target, node_attributes(cib, target))
@@ -87,35 +87,35 @@ def levels_for(
 
     unfencing = tuple(device for device in fitting.values() if facts.get(device.agent, UNKNOWN_AGENT).automatic)
     if action == "on" and unfencing:
-        return (Level(devices=unfencing),)
+        return (FenceLevel(devices=unfencing),)
     if configured:
         levels = (tuple(fitting[name] for name in names if name in fitting) for names in configured)
         whole = zip(levels, configured, strict=True)
         usable = (level for level, names in whole if len(level) == len(names) and counts(level))
-        return (*(Level(devices=level) for level in usable if level), *last)
-    certain: list[Level] = []
-    perhaps: list[Level] = []
+        return (*(FenceLevel(devices=level) for level in usable if level), *last)
+    certain: list[FenceLevel] = []
+    perhaps: list[FenceLevel] = []
     for device in fitting.values():
         if device.id == WATCHDOG and device.wait_ms and not device.hosts:
             continue  # the one without a resource: only where there is no other way
         if not counts((device,)):
             continue
         check = device.host_check(facts.get(device.agent, UNKNOWN_AGENT))
-        (certain if check in (HostCheck.STATIC, HostCheck.NONE) else perhaps).append(Level(devices=(device,)))
+        (certain if check in (HostCheck.STATIC, HostCheck.NONE) else perhaps).append(FenceLevel(devices=(device,)))
     if not certain and not perhaps and watchdog is not None:
-        certain.append(Level(devices=(watchdog,)))
+        certain.append(FenceLevel(devices=(watchdog,)))
     return (*certain, *perhaps, *last)
 
 
 def steps_of(
-    level: Level, action: str, target: str, request: str, timeout_ms: int, facts: Mapping[str, AgentFacts]
-) -> list[Step]:
+    level: FenceLevel, action: str, target: str, request: str, timeout_ms: int, facts: Mapping[str, AgentFacts]
+) -> list[FenceStep]:
     """The steps of one level. A reboot by several devices, or by one that cannot, is off (all), then on (all)."""
     delays = {device.id: delay_ms(device, target, request) for device in level.devices}
 
-    def step(device: Device, what: str, *, delayed: bool, essential: bool = True) -> Step:
+    def step(device: Device, what: str, *, delayed: bool, essential: bool = True) -> FenceStep:
         own_ms = device.wait_ms + WAIT_MARGIN_MS if device.wait_ms else device.action_timeout_ms(what, timeout_ms)
-        return Step(
+        return FenceStep(
             device=device,
             action=what,
             timeout_ms=own_ms,
@@ -153,7 +153,7 @@ def delay_ms(device: Device, target: str, request: str) -> int:
 
 
 def total_timeout_ms(
-    levels: Sequence[Level], action: str, target: str, request: str, timeout_ms: int, facts: Mapping[str, AgentFacts]
+    levels: Sequence[FenceLevel], action: str, target: str, request: str, timeout_ms: int, facts: Mapping[str, AgentFacts]
 ) -> int:
     """How long all levels may take one after another, with what it takes to ask devices whom they know."""
     total = 0
@@ -177,7 +177,7 @@ def choose_executor(
     online: Sequence[str],
     target: str,
     action: str,
-    levels: Sequence[Level],
+    levels: Sequence[FenceLevel],
     facts: Mapping[str, AgentFacts],
     attempt: int,
     node: str,

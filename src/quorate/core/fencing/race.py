@@ -2,10 +2,10 @@
 
 Decided here: the head start where nobody else excludes that both shoot (two nodes without an arbiter, policy ignore). The
 side that serves is the right one, unless it knows itself to be ill. Both sides hold the same record of the last moment
-they shared (`serving`), so both come to the same order; of its own links each knows alone, which is why illness costs more than not
+they shared (`last_owners`), so both come to the same order; of its own links each knows alone, which is why illness costs more than not
 serving does.
 
-The head start is as long as the first shot needs (`lead`). It is added to the outage when the serving one of two nodes has died,
+The head start is as long as the first shot needs. It is added to the outage when the serving one of two nodes has died,
 unless the device says that its power is off (`execution`). `priority-fencing-delay` sets another one, also where no resource has
 a priority, or none (0). `pcmk_delay_base` or `pcmk_delay_max` on any device counts instead.
 Source: the project's scenario S3; Pacemaker Explained, priority-fencing-delay.
@@ -15,16 +15,148 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 
+from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.quorum.conditions import is_present
+from quorate.core.quorum.conditions import blocks_takeover, is_present
+from quorate.core.replication.refuted import is_refuted
 from quorate.core.replication.state import ReplicatedState
+from quorate.model import entries
 from quorate.model.cib import Cib
+from quorate.model.cib.private import known_attribute
 from quorate.model.fencing.devices import Device, node_attributes
+from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.options import ClusterOptions
+from quorate.model.time import INTERVAL_MS_MAX, parse_interval_ms
+from quorate.model.values import whole
 
-from .lead import lead_ms
-from .links import has_told
-from .serving import Load, Serving, load
+from .last_owners import LastOwners, Load, load
+
+# ---- this node's own links -------------------------------------------------------------------------------------------
+# What a node knows of its own links, and lets the others know while a path is left.
+# A node whose card has no carrier may be the one that is cut off. Of two that may fence each other it waits longer. Where it has
+# told that in time, the other one need not wait at all: as a rule somebody pulls one cable after the other.
+# Decided here: when a fault is told and taken back. The other one may have missed that it was taken back, so this node counts as faulty
+# for longer than that can last, and takes nothing back while the two do not hear each other.
+
+
+TOLD = "#faulty-links"  # private attribute of the node that has them
+TIMER = "fencing-links"
+FAULT_NS = 15 * SECOND  # for so long a link that could not send counts as faulty (the engine tells it every 10 s)
+AGAIN_NS = 2 * SECOND  # before something is said again that the log may have lost
+DOUBT_TOKENS = 5
+
+
+def has_told(cib: Cib, node: str) -> bool:
+    return known_attribute(cib, node, TOLD) is not None
+
+
+class OwnLinks:
+    def __init__(self, node: str, token_ms: int) -> None:
+        self._node = node
+        self._doubt_ns = max(FAULT_NS, DOUBT_TOKENS * token_ms * MILLISECOND)
+        self._faults: dict[str, int] = {}  # link -> ns when it last could not send
+        self._doubted_until = 0
+        self._said_at = -AGAIN_NS
+        self._number = 0
+
+    def could_not_send(self, link: str, now: int) -> None:
+        self._faults[link] = now
+
+    def works(self, link: str) -> None:
+        self._faults.pop(link, None)
+
+    def faulty(self, now: int, state: ReplicatedState) -> int:
+        """How many could not send a moment ago; at least one while the others may believe so."""
+        found = sum(now - at <= FAULT_NS for at in self._faults.values())
+        return found or int(now < self._doubted_until or has_told(state.cib, self._node))
+
+    def applied(self, entry: entries.AttributeUpdate, now: int) -> None:
+        if (entry.node, entry.name, entry.value) == (self._node, TOLD, None):
+            self._doubted_until = now + self._doubt_ns
+
+    def settle(self, situation: ev.Situation | None, now: int, state: ReplicatedState) -> list[fx.Effect]:
+        """Tell what is news."""
+        is_told = has_told(state.cib, self._node)
+        if situation is None or not situation.synced or not (self._faults or is_told):
+            return []
+        self._faults = {link: at for link, at in self._faults.items() if now - at <= FAULT_NS}
+        timer = fx.SetTimer(name=TIMER, at=now + AGAIN_NS)
+        is_parted = any(blocks_takeover(state.presence(name)) for name in situation.absent)
+        if bool(self._faults) is is_told or (is_told and is_parted) or now < self._said_at + AGAIN_NS:
+            return [timer]
+        self._said_at = now
+        self._number += 1
+        request = f"{TOLD.lstrip('#')}:{self._node}:{situation.incarnation}:{self._number}"
+        value = " ".join(sorted(self._faults)) or None
+        return [fx.Log(entry=entries.AttributeUpdate(request=request, node=self._node, name=TOLD, value=value, private=True)), timer]
+
+
+# ---- the length of a head start --------------------------------------------------------------------------------------
+# How long a head start must be: so long that the winner's shot has worked before the other one is begun.
+# Both count from their own notice of the loss. So it covers what the two may differ by in noticing, and what a device needs to switch
+# off. That is taken from the fencings that the log still knows, by the kind of device; as long as nobody has seen one work, a management
+# controller's usual time is assumed, and what the device's own monitor takes on top: a slow login makes both slow. Both sides hold the
+# same record, so both come to the same time.
+
+
+NOTICE_TOKENS = 2  # after a one-way cut one side notices so much later
+UNMEASURED_MS = 5_000  # what a management controller needs at most, as a rule, once it has been reached
+MEASURED_SHARE, MEASURED_MORE_MS = 1.5, 500  # the next time may take longer than the longest so far, by the greater of both
+
+
+def lead_ms(state: ReplicatedState, devices: Sequence[Device], token_ms: int) -> int:
+    """The time by which the node that should live must be first, to be surely first."""
+    return NOTICE_TOKENS * token_ms + max((shot_ms(state, device, devices) for device in devices), default=UNMEASURED_MS)
+
+
+def is_measured(state: ReplicatedState, devices: Iterable[Device]) -> bool:
+    """Whether each kind of device has been seen to switch a node off."""
+    known = measured(state, devices)
+    return all(device.agent in known for device in devices)
+
+
+def shot_ms(state: ReplicatedState, device: Device, devices: Iterable[Device]) -> int:
+    """The longest time that this kind of device may need from the order until the power is off."""
+    known = measured(state, devices).get(device.agent)
+    if known is not None:
+        return max(round(known * MEASURED_SHARE), known + MEASURED_MORE_MS)
+    own_delay_ms = parse_interval_ms(device.parameters.get("delay"), 0) or 0
+    return UNMEASURED_MS + 2 * _login_ms(state.cib, device.id) + max(0, own_delay_ms)
+
+
+def measured(state: ReplicatedState, devices: Iterable[Device]) -> dict[str, int]:
+    """Agent -> the longest fencing that worked, in milliseconds. Of one that an earlier release carried out there are only whole seconds,
+    and one more is assumed."""
+    agents = {device.id: device.agent for device in devices}
+    found: dict[str, int] = {}
+    for fence in state.fences.values():
+        request, result = fence.request, fence.result
+        if result is None or not result.confirmed or is_refuted(result) or result.by_hand or result.void or result.action == "on":
+            continue
+        took_s = result.at - request.at - max(0, request.delay_ms) // 1000
+        agent = agents.get(result.device)
+        took_ms = result.took_ms if isinstance(result.took_ms, int) else 0
+        if agent is None or not took_ms and (took_s < 0 or request.origin != result.executor):
+            continue  # the target was off already, or two clocks have measured it
+        found[agent] = max(found.get(agent, 0), took_ms or (took_s + 1) * 1000)
+    return found
+
+
+def _login_ms(cib: Cib, device: str) -> int:
+    """What the device's start or monitor took when it was run last, wherever that was."""
+    status = cib.section("status")
+    longest = 0
+    for resource in status.iter("lrm_resource") if status is not None else ():
+        if resource.get("id") == device:
+            for operation in resource.iterchildren("lrm_rsc_op"):
+                text = operation.get("exec-time", "")
+                if operation.get("operation") in ("start", "monitor") and operation.get("rc-code") == "0" and text.isdecimal():
+                    longest = max(longest, min(whole(text), INTERVAL_MS_MAX))
+    return longest
+
+
+# ---- who waits, and how long -----------------------------------------------------------------------------------------
+
 
 ILL = 2  # head starts more, for a side that knows itself to be ill: it should win only if nobody else is there
 HEALTH_PREFIX = "#health"
@@ -40,7 +172,7 @@ def delay_ms(
     faulty_links: int,
     options: ClusterOptions,
     token_ms: int,
-    serving: Serving,
+    last_owners: LastOwners,
     attempt: int = 1,
     since_ms: int | None = None,
 ) -> int | None:
@@ -58,12 +190,12 @@ def delay_ms(
     if not head_start:
         return None
     here, there = (*situation.online, *situation.graced), situation.absent
-    if node_id(state, target) in serving.parted:
-        there = tuple(name for name in there if node_id(state, name) in serving.parted)
-    wait = 0 if weight(state, here, serving.shared) > weight(state, there, serving.shared) else head_start
+    if node_id(state, target) in last_owners.parted:
+        there = tuple(name for name in there if node_id(state, name) in last_owners.parted)
+    wait = 0 if weight(state, here, last_owners.shared) > weight(state, there, last_owners.shared) else head_start
     if attempt > 1:
         wait = 2 * head_start if since_ms is None else (wait - since_ms) % (2 * head_start)
-    if faulty_links or node_id(state, target) not in serving.met or any(is_ill(state.cib, node) for node in here):
+    if faulty_links or node_id(state, target) not in last_owners.met or any(is_ill(state.cib, node) for node in here):
         wait += ILL * head_start
     elif attempt == 1 and len(here) == len(there) == 1 and has_told(state.cib, target):
         wait = 0  # the target waits, for longer than any head start

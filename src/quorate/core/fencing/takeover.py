@@ -26,7 +26,7 @@ ADDRESS_AGENTS = frozenset({"IPaddr", "IPaddr2", "IPv6addr", "SharedAddress"})  
 OPEN_MAX = 64
 
 
-class Story(msgspec.Struct):
+class TakeoverStory(msgspec.Struct):
     """Times are BOOTTIME ns, 0 where a step has not come. `left`: (resource, whether it was promoted) still to be started."""
 
     node: str
@@ -49,7 +49,7 @@ class Takeovers:
 
     def __init__(self, node: str) -> None:
         self.node = node
-        self.stories: dict[str, Story] = {}
+        self.stories: dict[str, TakeoverStory] = {}
         self._is_dc = False
         self._left_at = 0  # when the last agreed situation ended
         self._was_synced = False
@@ -98,7 +98,7 @@ class Takeovers:
             if name not in self.stories and state.presence(name) is Presence.LOST and len(self.stories) < OPEN_MAX:
                 self.stories[name] = self._begin(name, began, state)
 
-    def _begin(self, name: str, at: int, state: ReplicatedState) -> Story:
+    def _begin(self, name: str, at: int, state: ReplicatedState) -> TakeoverStory:
         others = (other for other in self._online if other != name)
         elsewhere = {resource for other in others for resource, _ in started_resources(state.cib, other)}
         left = {
@@ -108,7 +108,7 @@ class Takeovers:
         }
         paths = self._downs.get(name, {})
         ordered = tuple(link for link, _ in sorted(paths.items(), key=lambda each: (each[1], each[0])))
-        return Story(node=name, boot_id=state.boot_ids.get(name, ""), lost_at=at, paths=ordered, left=left)
+        return TakeoverStory(node=name, boot_id=state.boot_ids.get(name, ""), lost_at=at, paths=ordered, left=left)
 
     def _requested(self, request: entries.FenceRequest, now: int, state: ReplicatedState) -> None:
         story = self.stories.get(request.target)
@@ -159,7 +159,7 @@ class Takeovers:
             self._effects.append(fx.Report(severity="notice", code="takeover", fields=told(story)))
 
 
-def told(story: Story) -> dict[str, str]:
+def told(story: TakeoverStory) -> dict[str, str]:
     """The fields of the report: each step with the seconds since the loss."""
 
     def after(at: int) -> str:

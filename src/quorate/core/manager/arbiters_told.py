@@ -12,7 +12,7 @@ from quorate.model.messages.protocol import ArbiterState
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
 
-from .cluster import Cluster
+from .cluster import KnownCluster
 
 
 def banners(arbitration: Arbitration) -> list[Sentence]:
@@ -47,7 +47,7 @@ def states(arbitration: Arbitration, postponed: Collection[str], now: int) -> It
             )
 
 
-def describe(cluster: Cluster, arbitration: Arbitration, now: int) -> dict[str, Any]:
+def describe(cluster: KnownCluster, arbitration: Arbitration, now: int) -> dict[str, Any]:
     """What `quorate arbiters` shows; plain values."""
     standing = arbitration.standing(now)
     rows = []

@@ -1,14 +1,20 @@
 """The cluster as this node knows it at present: the values that the parts of its manager have in common.
 
-Nothing is decided or done here. Who decides something is given this, and of the other machines those that it needs.
+Beside them stand the outputs of the event that is being handled. Nothing is decided or done here.
+Who decides something is given this, and of the other machines those that it needs.
 """
 
 from __future__ import annotations
 
+from collections import deque
+from collections.abc import Iterable
+
+from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.quorum.agreement import electorate_in
 from quorate.core.quorum.rights import NO_RIGHTS, Electorate
 from quorate.core.replication.machine import Replication
+from quorate.core.replication.output import Output
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import options_at
 from quorate.model.options import ClusterOptions
@@ -21,7 +27,7 @@ class InvariantError(Exception):
     """Our own mistake. The manager ends, so that fencing protects the data."""
 
 
-class Cluster:
+class KnownCluster:
     """The values that the parts of a manager have in common. `configuration` follows the settings that were agreed last; `settings` puts it
     here. The manager sees to the rest. `replica` is this node's part in the log, and None until the manager has started. `wall` is in
     seconds; `local` is the same, for dates."""
@@ -79,3 +85,29 @@ def before_any_view(node: str, *, incarnation: int) -> ev.Situation:
         boot_ids=(),
         incarnation=incarnation,
     )
+
+
+# ---- the outputs of one event ----------------------------------------------------------------------------------------
+
+
+class Outputs:
+    """Collects what the manager has to do because of one event. `effects` are for the driver, in this order. `inner` is what the manager
+    gives to the log and the machines, or to the driver, when what was there before is done."""
+
+    def __init__(self) -> None:
+        self.effects: list[fx.Effect] = []
+        self.inner: deque[Output] = deque()
+
+    def do(self, *effects: fx.Effect) -> None:
+        self.effects.extend(effects)
+
+    def pass_on(self, outputs: Iterable[Output]) -> None:
+        self.inner.extend(outputs)
+
+    def report(self, severity: str, code: str, **fields: str) -> None:
+        self.effects.append(fx.Report(severity=severity, code=code, fields=fields))
+
+    def take(self) -> list[fx.Effect]:
+        """Hand out the effects for the driver. The next event begins with none."""
+        effects, self.effects = self.effects, []
+        return effects

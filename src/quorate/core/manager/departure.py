@@ -11,7 +11,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.attributes import Attributes
 from quorate.core.executor import Executor
-from quorate.core.parts import ClusterMoment, Part
+from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.replication.outbox import FULL
 from quorate.core.replication.output import Output
 from quorate.core.scheduler.outcome import left_alone
@@ -19,29 +19,29 @@ from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
 
-from .cluster import Cluster
-from .judging import Judge
-from .memory import Memory
-from .outputs import Outputs
+from .arbitration_inputs import ArbitrationInputs
+from .cluster import KnownCluster, Outputs
+from .restart_facts import RestartFacts
 
 DEPARTURE_TIMER = "node-departure"
 
 
-class Departure(Part):
+class Departure(ManagerPart):
     """Takes this node out of its cluster when it is asked to stop. `is_wanted`: this node's manager was asked to stop."""
 
     EVENTS = (ev.StopAsked, ev.Applied, ev.EntryLost, ev.LetGo)
     TIMERS = (DEPARTURE_TIMER,)
 
     def __init__(
-        self, cluster: Cluster, out: Outputs, *, attributes: Attributes, executor: Executor, judge: Judge, memory: Memory
-    ) -> None:
+        self, cluster: KnownCluster, out: Outputs, *, attributes: Attributes, executor: Executor, arbitration_inputs: ArbitrationInputs,
+        restart_facts: RestartFacts,
+    ) -> None:  # fmt: skip
         self._cluster = cluster
         self._out = out
         self._attributes = attributes
         self._executor = executor
-        self._judge = judge
-        self._memory = memory
+        self._arbitration_inputs = arbitration_inputs
+        self._restart_facts = restart_facts
         self._is_awaited = False  # the cluster has been asked to let this node go
         self.is_wanted = False
 
@@ -60,7 +60,7 @@ class Departure(Part):
     def _asked(self, event: ev.StopAsked, now: int) -> None:
         if event.at_once:
             is_emptied = not self._executor.services()
-            self._out.do(self._memory.of_the_end(is_expected=False))
+            self._out.do(self._restart_facts.of_the_end(is_expected=False))
             self._out.do(fx.StopNode(how="exit", cause="asked to stop at once", is_emptied=is_emptied))
             return
         self.is_wanted = True
@@ -91,7 +91,7 @@ class Departure(Part):
 
     def _leave_alone(self, now: int) -> None:
         spared = self.spared()  # the others do not know of it: an armed watchdog strikes
-        forgets = self._memory.of_the_end(is_expected=True, spared=spared)
+        forgets = self._restart_facts.of_the_end(is_expected=True, spared=spared)
         left = fx.StopNode(how="left", cause="asked to stop; nobody can let this node go", is_emptied=not spared)
         stays = fx.StopNode(how="exit", cause="asked to stop; not all could be stopped")
         self._out.pass_on(self._executor.stop_all(now, then=(forgets, left), otherwise=(stays,), spared=spared))
@@ -108,7 +108,7 @@ class Departure(Part):
 
     def _give_up(self) -> None:
         self._out.report("critical", "departure-late")
-        self._out.do(self._memory.of_the_end(is_expected=False))
+        self._out.do(self._restart_facts.of_the_end(is_expected=False))
         self._out.do(fx.StopNode(how="left", cause="the cluster did not let this node go in time"))
 
     def _of_the_log(self, event: ev.Applied | ev.EntryLost, now: int) -> None:
@@ -124,7 +124,8 @@ class Departure(Part):
             self._out.pass_on([fx.Log(entry=entry)])
 
     def _go(self, now: int) -> None:
-        self._out.do(*self._judge.leave(now), self._memory.of_the_end(is_expected=True), fx.ToEngine(request=group.Leave()))
+        self._out.do(*self._arbitration_inputs.leave(now))
+        self._out.do(self._restart_facts.of_the_end(is_expected=True), fx.ToEngine(request=group.Leave()))
         running = " ".join(self._executor.services())  # left alone, and remembered by the others: no watchdog is to end it
         cause = f"let go by the DC; {running} runs on" if running else "emptied and let go by the DC"
         self._out.do(fx.StopNode(how="left", cause=cause, is_emptied=True))

@@ -7,28 +7,28 @@ from collections.abc import Sequence
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor import Executor
-from quorate.core.fencing.serving import Serving
-from quorate.core.parts import ClusterMoment, Part
+from quorate.core.fencing.last_owners import LastOwners
+from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.replication.output import Output
 from quorate.model import entries
 from quorate.model.engine import group
 
-from .cluster import Cluster
+from .cluster import KnownCluster
 from .departure import Departure
-from .memory import Memory
+from .restart_facts import RestartFacts
 
 
-class LogInput(Part):
+class LogInput(ManagerPart):
     """The way of events to this node's replica of the log (`core/replication`)."""
 
     EVENTS = (group.ViewChanged, group.Delivered, group.SubmissionLost, group.FlowControl, group.EngineGone, ev.Saved)
     TIMERS = ("replication-",)
 
-    def __init__(self, cluster: Cluster, *, departure: Departure, executor: Executor, memory: Memory) -> None:
+    def __init__(self, cluster: KnownCluster, *, departure: Departure, executor: Executor, restart_facts: RestartFacts) -> None:
         self._cluster = cluster
         self._departure = departure
         self._executor = executor
-        self._memory = memory
+        self._restart_facts = restart_facts
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         match event:
@@ -47,37 +47,37 @@ class LogInput(Part):
         outputs = replica.handle_engine(event, now)
         if not replica.is_outcast or was_outcast:
             return outputs
-        self._memory.keep()
+        self._restart_facts.keep()
         incarnation = self._cluster.situation.incarnation
         again = (fx.ToEngine(request=group.Leave()), fx.ToEngine(request=group.Join(incarnation=incarnation)))
         then = again if self._executor.services() else ()
         return [*outputs, *self._executor.stop_all(now, then=then, spared=self._departure.spared())]
 
 
-class OwnerNotes(Part):
-    """Keeps the fencer's record of who serves (`fencing/serving`) in step with the log. A fence race is decided by that record."""
+class OwnerNotes(ManagerPart):
+    """Keeps the fencer's record of who serves (`fencing/last_owners`) in step with the log. A fence race is decided by that record."""
 
     EVENTS = (ev.Applied, group.ViewChanged, group.EngineGone, ev.Handled)
 
-    def __init__(self, cluster: Cluster, serving: Serving) -> None:
+    def __init__(self, cluster: KnownCluster, last_owners: LastOwners) -> None:
         self._cluster = cluster
-        self._serving = serving
+        self._last_owners = last_owners
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         match event:
             case ev.Handled():
                 self._note()
             case ev.Applied():
-                self._serving.applied(event.entry)
+                self._last_owners.applied(event.entry)
             case group.ViewChanged():
-                self._serving.leave_view(self._cluster.log.all_have)
-                self._serving.enter_view(event.view.members)
+                self._last_owners.leave_view(self._cluster.log.all_have)
+                self._last_owners.enter_view(event.view.members)
             case group.EngineGone():
-                self._serving.leave_view(self._cluster.log.all_have)
+                self._last_owners.leave_view(self._cluster.log.all_have)
         return ()
 
     def _note(self) -> None:
         """Only where two sides may both fence."""
         cluster, replica = self._cluster, self._cluster.replica
         if replica is not None and replica.is_synced and (cluster.electorate.shares_quorum or cluster.options.policy == "ignore"):
-            self._serving.note(replica.index, cluster.state, with_won=not replica.older_than(entries.WON_KEYS))
+            self._last_owners.note(replica.index, cluster.state, with_won=not replica.older_than(entries.WON_KEYS))

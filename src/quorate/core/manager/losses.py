@@ -12,23 +12,23 @@ import msgspec
 
 from quorate.core import events as ev
 from quorate.core.arbitration.machine import Arbitration
-from quorate.core.parts import ClusterMoment, Part
+from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.replication.output import Output
 from quorate.model import entries
 from quorate.model.ids import SECOND
 from quorate.model.messages.protocol import Loss
 
-from .cluster import Cluster
+from .cluster import KnownCluster
 
 KEPT_MAX = 32
 
 
-class Losses(Part):
+class Losses(ManagerPart):
     """Notes the losses of nodes as this member sees them."""
 
     EVENTS = (ev.Applied, ev.SituationChanged)
 
-    def __init__(self, cluster: Cluster, arbitration: Arbitration) -> None:
+    def __init__(self, cluster: KnownCluster, arbitration: Arbitration) -> None:
         self._cluster = cluster
         self._arbitration = arbitration
         self._known: dict[tuple[str, str, int], Loss] = {}  # by node, its boot, and which loss of it

@@ -9,6 +9,8 @@ until nothing is left. Effects for the driver keep their order.
 
 from __future__ import annotations
 
+from lxml import etree
+
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.alerts import Alerts
@@ -16,46 +18,73 @@ from quorate.core.attributes import Attributes
 from quorate.core.controller import Controller
 from quorate.core.executor import Executor
 from quorate.core.fencing import Fencer
-from quorate.core.parts import ClusterMoment, Part
+from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.quorum.conditions import stop_ms
 from quorate.core.quorum.rights import Electorate
 from quorate.core.remotes import Absent, Hosts
 from quorate.core.remotes.rights import counts
+from quorate.core.replication.guard import refusal_element
 from quorate.core.replication.machine import Replication
 from quorate.core.replication.replica import Identity
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.slowness import only_tells
 from quorate.model import entries
-from quorate.model.cib import bundles
+from quorate.model.cib import Cib, bundles
 from quorate.model.cib.remotes import is_connection
 from quorate.model.engine import group
 from quorate.model.messages import remote
 from quorate.model.settings.agreed import Agreed
 from quorate.model.zones import LocalTime
 
+from .arbitration_inputs import ArbitrationInputs
 from .clients import Requests
 from .clients.status_page import StatusPage
-from .cluster import Cluster, InvariantError, before_any_view
+from .cluster import InvariantError, KnownCluster, Outputs, before_any_view
 from .configuration import ManagerConfiguration
 from .departure import Departure
-from .first_cib import first_cib
-from .judging import Judge
+from .effective_token import EffectiveToken
+from .engine_restarts import REFUSED
+from .link_facts import LinkFacts
 from .log_input import LogInput, OwnerNotes
 from .losses import Losses
-from .members import Members
-from .memory import Memory, restore
 from .no_view import NoView
-from .outputs import Outputs
-from .patience import Patience
-from .returning import REFUSED
+from .restart_facts import RestartFacts, restore
 from .router import receivers
-from .safety import Safety
+from .safety import Safety, rests_on_fencing
 from .settings import AgreedSettings
 from .signs import Signs
 from .situation import OptionDates, situation_now
-from .standstill import Standstill
 from .updating import Updating
-from .wire import Wire
+from .upkeep import Members
+from .waiting_for import WaitingFor
+
+# ---- the first CIB ---------------------------------------------------------------------------------------------------
+
+
+def first_cib(configuration: ManagerConfiguration) -> Cib:
+    """The first CIB of a cluster, with its nodes and its name. It is equal on all nodes with equal settings."""
+    cib = Cib.empty(feature_set=configuration.feature_set, cluster_name=configuration.cluster)
+    options = cib.configuration.find("crm_config/cluster_property_set")
+    assert options is not None
+    for name, value in (
+        ("have-watchdog", "false"),
+        ("dc-version", f"quorate-{configuration.version}"),
+        # Pacemaker's grammar has no room for the name of the embedded engine, which a stack of old had.
+        ("cluster-infrastructure", "quorate" if configuration.engine == "heartbeat" else configuration.engine),
+    ):
+        etree.SubElement(options, "nvpair", {"id": f"cib-bootstrap-options-{name}", "name": name, "value": value})
+    if rests_on_fencing(configuration, "stop"):
+        options.append(refusal_element()[0])
+    nodes = cib.configuration.find("nodes")
+    assert nodes is not None
+    for name, node_id, _ in configuration.nodes:
+        etree.SubElement(nodes, "node", {"id": str(node_id), "uname": name})
+    cib.touch()
+    return cib
+
+
+# ---- the manager -----------------------------------------------------------------------------------------------------
+
 
 INNER_MAX = 100_000  # events drained for one outer event; more is a loop of our own making
 _DRAINED, _ANSWERS_DUE, _HANDLED = ev.Drained(), ev.AnswersDue(), ev.Handled()
@@ -74,10 +103,10 @@ class Manager:
 
     def __init__(self, configuration: ManagerConfiguration) -> None:
         node, token_ms = configuration.node, configuration.token_ms
-        self._cluster = cluster = Cluster(configuration, ReplicatedState(cib=first_cib(configuration)))
+        self._cluster = cluster = KnownCluster(configuration, ReplicatedState(cib=first_cib(configuration)))
         self._out = out = Outputs()
-        self.link_facts = Wire(cluster, out)
-        self.patience = Patience(token_ms)
+        self.link_facts = LinkFacts(cluster, out)
+        self.effective_token = EffectiveToken(token_ms)
         self.attributes = Attributes()
         self.executor = Executor(node, self._stop_ms, self._outdated, self._only_tells)
         self.hosts = Hosts(node, self._epoch, self.executor.new_call, self.executor.activities)
@@ -85,36 +114,37 @@ class Manager:
         self.fencer = Fencer(node, token_ms=token_ms)
         self.controller = Controller(node, grace_ms=configuration.grace_ms, token_ms=token_ms, fencer=self.fencer)
         self.alerts = Alerts(node, _names(configuration))
-        self.judge = Judge(cluster, self.executor, self.fencer.serving, self.patience)
-        arbitration, returning = self.judge.arbitration, self.judge.returning
+        self.arbitration_inputs = ArbitrationInputs(cluster, self.executor, self.fencer.last_owners, self.effective_token)
+        arbitration, engine_restarts = self.arbitration_inputs.arbitration, self.arbitration_inputs.engine_restarts
         signs = Signs(cluster, arbitration)
-        self.settings = AgreedSettings(cluster, arbitration, returning, self.executor, signs)
-        self.standstill = Standstill(cluster, arbitration, returning, self.fencer, signs)
+        self.settings = AgreedSettings(cluster, arbitration, engine_restarts, self.executor, signs)
+        self.waiting_for = WaitingFor(cluster, arbitration, engine_restarts, self.fencer, signs)
         self.safety = Safety(cluster)
         self.members = Members(cluster)
         self.updating = Updating(cluster, self.controller)
         self.losses = Losses(cluster, arbitration)
-        self.restart_facts = Memory(
-            cluster, out, executor=self.executor, judge=self.judge, losses=self.losses, patience=self.patience,
-            self_fence=self.fencer.self_fence,
+        self.restart_facts = RestartFacts(
+            cluster, out, executor=self.executor, arbitration_inputs=self.arbitration_inputs, losses=self.losses,
+            effective_token=self.effective_token, self_fence=self.fencer.self_fence,
         )  # fmt: skip
         self.departure = Departure(
-            cluster, out, attributes=self.attributes, executor=self.executor, judge=self.judge, memory=self.restart_facts
-        )
+            cluster, out, attributes=self.attributes, executor=self.executor, arbitration_inputs=self.arbitration_inputs,
+            restart_facts=self.restart_facts,
+        )  # fmt: skip
         page = StatusPage(
             cluster, arbitration=arbitration, controller=self.controller, executor=self.executor, losses=self.losses,
-            safety=self.safety, settings=self.settings, signs=signs, standstill=self.standstill, updating=self.updating,
-            wire=self.link_facts,
+            safety=self.safety, settings=self.settings, signs=signs, waiting_for=self.waiting_for, updating=self.updating,
+            link_facts=self.link_facts,
         )  # fmt: skip
         self.requests = Requests(
             cluster, page, alerts=self.alerts, arbitration=arbitration, attributes=self.attributes, controller=self.controller,
-            fencer=self.fencer, settings=self.settings, signs=signs, standstill=self.standstill, updating=self.updating,
-            wire=self.link_facts,
+            fencer=self.fencer, settings=self.settings, signs=signs, waiting_for=self.waiting_for, updating=self.updating,
+            link_facts=self.link_facts,
         )  # fmt: skip
-        self.owner_notes = OwnerNotes(cluster, self.fencer.serving)
+        self.owner_notes = OwnerNotes(cluster, self.fencer.last_owners)
         self.option_dates = OptionDates(cluster, out)
         self.no_view = NoView(cluster, out, departure=self.departure, executor=self.executor, settings=self.settings)
-        self.log_input = LogInput(cluster, departure=self.departure, executor=self.executor, memory=self.restart_facts)
+        self.log_input = LogInput(cluster, departure=self.departure, executor=self.executor, restart_facts=self.restart_facts)
         self._told_quorate = False
         self._situation_seen: tuple[object, ...] = ()
 
@@ -149,8 +179,8 @@ class Manager:
     # ---- the one entry ----------------------------------------------------------------------------------------------
 
     def handle(self, event: ev.Outer, now: int) -> list[fx.Effect]:
-        self.judge.pass_time(now)
-        if self.patience.pass_time(now, is_somebody_lost=bool(self.judge.arbitration.facts.lost)):
+        self.arbitration_inputs.pass_time(now)
+        if self.effective_token.pass_time(now, is_somebody_lost=bool(self.arbitration_inputs.arbitration.facts.lost)):
             self._count_by_the_token()
         self._take_in(event, now)
         self._drain(now)
@@ -188,7 +218,7 @@ class Manager:
         cluster = self._cluster
         moment = ClusterMoment(now, cluster.wall, cluster.state, cluster.configuration.name_of)
         for name in receivers(event):
-            part: Part = getattr(self, name)
+            part: ManagerPart = getattr(self, name)
             if outputs := part.handle(event, moment):
                 self._out.pass_on(outputs)
 
@@ -303,10 +333,10 @@ class Manager:
         if self.settings.follow():
             self._reconfigure(now)
         seeks_engine, awaits_engine = self.settings.seeks_engine, self.settings.awaits_engine
-        if (cluster.replica.changes, cluster.options, self.judge.version, awaits_engine) != self._situation_seen:
-            pass_on(self.judge.consider(now))
-            self._situation_seen = (cluster.replica.changes, cluster.options, self.judge.version, awaits_engine)
-            situation = situation_now(cluster, self.judge, now, seeks_engine=seeks_engine, awaits_engine=awaits_engine)
+        if (cluster.replica.changes, cluster.options, self.arbitration_inputs.version, awaits_engine) != self._situation_seen:
+            pass_on(self.arbitration_inputs.consider(now))
+            self._situation_seen = (cluster.replica.changes, cluster.options, self.arbitration_inputs.version, awaits_engine)
+            situation = situation_now(cluster, self.arbitration_inputs, now, seeks_engine=seeks_engine, awaits_engine=awaits_engine)
         if situation == before:
             away_until = self.settings.away_until
             self._route(_DRAINED, now)
@@ -319,10 +349,10 @@ class Manager:
             self.restart_facts.resume()
         self._note_in_cib(situation)
         self._tell_situation(before, situation)
-        keepless_since = self.judge.keepless_since
+        keepless_since = self.arbitration_inputs.keepless_since
         pass_on([situation])
         self._route(ev.SituationChanged(before=before, after=situation), now)
-        if situation.synced or self.judge.keepless_since != keepless_since:
+        if situation.synced or self.arbitration_inputs.keepless_since != keepless_since:
             self.restart_facts.keep()
         return True
 
@@ -351,14 +381,14 @@ class Manager:
     def _reconfigure(self, now: int) -> None:
         """The cluster's settings are others than before: what was made from them is made anew."""
         configuration = self._cluster.configuration
-        self.judge.reconfigure(now)
-        self.patience.agreed(configuration.token_ms, now)
+        self.arbitration_inputs.reconfigure(now)
+        self.effective_token.agreed(configuration.token_ms, now)
         self._count_by_the_token()
         self.alerts.know(_names(configuration))
 
     def _count_by_the_token(self) -> None:
-        token_ms = self.fencer.token_ms = self.controller.token_ms = self.patience.token_ms
-        self.judge.arbitration.count_by(token_ms)
+        token_ms = self.fencer.token_ms = self.controller.token_ms = self.effective_token.token_ms
+        self.arbitration_inputs.arbitration.count_by(token_ms)
         self._situation_seen = ()
 
 

@@ -7,27 +7,26 @@ from collections.abc import Sequence
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor import Executor
-from quorate.core.parts import ClusterMoment, Part
+from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.replication.output import Output
 from quorate.model.engine import group
 from quorate.model.ids import SECOND
 
-from .cluster import Cluster
+from .cluster import KnownCluster, Outputs
 from .departure import Departure
-from .outputs import Outputs
 from .settings import AgreedSettings
 
 NO_VIEW_STOP_NS = 5 * SECOND  # without a view for so long, this node stops what it runs
 NO_VIEW_TIMER = "node-no-view"
 
 
-class NoView(Part):
+class NoView(ManagerPart):
     """Counts how long this node has been without a view, and stops its services when that is too long."""
 
     EVENTS = (ev.Started, group.ViewChanged, group.EngineGone, ev.Handled)
     TIMERS = (NO_VIEW_TIMER,)
 
-    def __init__(self, cluster: Cluster, out: Outputs, *, departure: Departure, executor: Executor, settings: AgreedSettings) -> None:
+    def __init__(self, cluster: KnownCluster, out: Outputs, *, departure: Departure, executor: Executor, settings: AgreedSettings) -> None:
         self._cluster = cluster
         self._out = out
         self._departure = departure

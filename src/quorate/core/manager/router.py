@@ -15,28 +15,28 @@ from quorate.core.attributes import Attributes
 from quorate.core.controller import Controller
 from quorate.core.executor import Executor
 from quorate.core.fencing import Fencer
-from quorate.core.parts import Part
+from quorate.core.parts import ManagerPart
 from quorate.core.remotes import Absent, Hosts
 
+from .arbitration_inputs import ArbitrationInputs
 from .clients import Requests
 from .departure import Departure
-from .judging import Judge
+from .link_facts import LinkFacts
 from .log_input import LogInput, OwnerNotes
 from .losses import Losses
-from .members import Members
-from .memory import Memory
 from .no_view import NoView
+from .restart_facts import RestartFacts
 from .safety import Safety
 from .settings import AgreedSettings
 from .situation import OptionDates
-from .standstill import Standstill
 from .updating import Updating
-from .wire import Wire
+from .upkeep import Members
+from .waiting_for import WaitingFor
 
-PARTS: Mapping[str, type[Part]] = {  # by the attribute of the manager
-    "link_facts": Wire,
+PARTS: Mapping[str, type[ManagerPart]] = {  # by the attribute of the manager
+    "link_facts": LinkFacts,
     "requests": Requests,
-    "judge": Judge,
+    "arbitration_inputs": ArbitrationInputs,
     "safety": Safety,
     "members": Members,
     "settings": AgreedSettings,
@@ -50,9 +50,9 @@ PARTS: Mapping[str, type[Part]] = {  # by the attribute of the manager
     "fencer": Fencer,  # before the controller, which asks it for fencings in the same situation
     "controller": Controller,
     "alerts": Alerts,
-    "standstill": Standstill,
+    "waiting_for": WaitingFor,
     "losses": Losses,
-    "restart_facts": Memory,  # after all whose facts it keeps
+    "restart_facts": RestartFacts,  # after all whose facts it keeps
     "option_dates": OptionDates,
     "no_view": NoView,
     "log_input": LogInput,  # last: the others still need the view that ends

@@ -20,7 +20,7 @@ from quorate.core.scheduler.constraints.defence import ACCEPTED, REFUSED
 from quorate.model.sentences import Sentence, say
 
 from .awaited import row
-from .cluster import Cluster
+from .cluster import KnownCluster
 from .configuration import ManagerConfiguration
 from .upkeep import Upkeep
 
@@ -43,7 +43,7 @@ def rests_on_fencing(configuration: ManagerConfiguration, policy: str) -> bool:
 class Safety(Upkeep):
     name = CLIENT
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: KnownCluster) -> None:
         super().__init__(cluster)
         self._refused: tuple[object, tuple[str, ...]] = (None, ())
 

@@ -19,7 +19,7 @@ from quorate.model.arbiters import Verdict
 from quorate.model.cib.private import known_attribute
 from quorate.model.sentences import Sentence, say
 
-from .cluster import Cluster
+from .cluster import KnownCluster
 
 ATTRIBUTE = "#signs-of-life"
 _WORDS = {  # what shows it, and what to do; what tells more of the cause stands first
@@ -74,7 +74,7 @@ def read(text: str) -> Iterator[Sign]:
 
 
 class Signs:
-    def __init__(self, cluster: Cluster, arbitration: Arbitration) -> None:
+    def __init__(self, cluster: KnownCluster, arbitration: Arbitration) -> None:
         self._cluster = cluster
         self._arbitration = arbitration
 

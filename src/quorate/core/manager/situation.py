@@ -8,22 +8,23 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.parts import ClusterMoment, Part
+from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.quorum.rights import Known, rights
 from quorate.core.replication.output import Output
 from quorate.model.cib import reading_at
 from quorate.model.ids import SECOND
 
-from .cluster import Cluster, before_any_view
-from .judging import Judge
-from .outputs import Outputs
-from .standstill import is_accounted_for
+from .arbitration_inputs import ArbitrationInputs
+from .cluster import KnownCluster, Outputs, before_any_view
+from .waiting_for import is_accounted_for
 
 TURN_TIMER = "node-options"
 
 
-def situation_now(cluster: Cluster, judge: Judge, now: int, *, seeks_engine: bool = False, awaits_engine: bool = False) -> ev.Situation:
+def situation_now(
+    cluster: KnownCluster, arbitration_inputs: ArbitrationInputs, now: int, *, seeks_engine: bool = False, awaits_engine: bool = False
+) -> ev.Situation:
     replica, electorate, presences = cluster.log, cluster.electorate, cluster.state.presences
     policy = cluster.options.policy
     # a DC stands once a majority (or everybody) is synced: before that, rights would flap with each member's disk
@@ -46,13 +47,13 @@ def situation_now(cluster: Cluster, judge: Judge, now: int, *, seeks_engine: boo
             writable=replica.writable,
             policy=policy,
             vetoed=replica.view.vetoed,
-            standing=judge.standing(now),
+            standing=arbitration_inputs.standing(now),
             disputed=bool(replica.differing),
             seeks_engine=seeks_engine and not accounted_for,
-            awaits_engine=awaits_engine and not judge.is_bound,  # else others count on its end by time alone
+            awaits_engine=awaits_engine and not arbitration_inputs.is_bound,  # else others count on its end by time alone
         ),
     )
-    lapses = judge.lapses(granted, presences)
+    lapses = arbitration_inputs.lapses(granted, presences)
     return ev.Situation(
         view=replica.view,
         synced=True,
@@ -67,14 +68,14 @@ def situation_now(cluster: Cluster, judge: Judge, now: int, *, seeks_engine: boo
         boot_ids=tuple(cluster.state.boot_ids.items()),
         incarnation=cluster.situation.incarnation,
         exclusive=granted.quorate and not electorate.shares_quorum and granted.policy != "ignore",
-        postponed=judge.postponed(now),
+        postponed=arbitration_inputs.postponed(now),
         lapses=tuple((name, wait_ms) for name, wait_ms, _ in lapses),
         lapsed_at=tuple((name, at) for name, _, at in lapses),
         unrivalled=_is_unrivalled(cluster),
     )
 
 
-def _is_unrivalled(cluster: Cluster) -> bool:
+def _is_unrivalled(cluster: KnownCluster) -> bool:
     view = cluster.log.view
     if view is None or view.vetoed:
         return False
@@ -82,14 +83,14 @@ def _is_unrivalled(cluster: Cluster) -> bool:
     return cluster.electorate.shuts_out(here)
 
 
-class OptionDates(Part):
+class OptionDates(ManagerPart):
     """Wakes the manager at the next date on which a rule changes the cluster's options. Then the situation is looked at again, also if
     nothing else happens."""
 
     EVENTS = (ev.Handled,)
     TIMERS = (TURN_TIMER,)
 
-    def __init__(self, cluster: Cluster, out: Outputs) -> None:
+    def __init__(self, cluster: KnownCluster, out: Outputs) -> None:
         self._cluster = cluster
         self._out = out
         self._turn_at: int | None = None  # the date for which the timer is set, in wall seconds

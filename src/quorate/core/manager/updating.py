@@ -13,7 +13,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.controller import Controller
-from quorate.core.parts import ClusterMoment, Part
+from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.replication.guard import CLIENT
 from quorate.core.replication.output import Output
 from quorate.core.update import steps, telling, wishes
@@ -26,7 +26,7 @@ from quorate.model.sentences import Said, Sentence, say
 from quorate.model.update import AT_REST, STEP, WORD, Run, Step, Updates
 from quorate.model.words import in_words
 
-from .cluster import Cluster
+from .cluster import KnownCluster
 
 TIMER = "update-look"
 LOOK_NS = SECOND
@@ -38,13 +38,13 @@ _REPORTS = {
 }  # fmt: skip
 
 
-class Updating(Part):
+class Updating(ManagerPart):
     """Leads an update on the DC, and tells of its steps on every member."""
 
     EVENTS = (ev.Applied, ev.Committed, ev.Drained)
     TIMERS = (TIMER,)
 
-    def __init__(self, cluster: Cluster, controller: Controller) -> None:
+    def __init__(self, cluster: KnownCluster, controller: Controller) -> None:
         self._cluster = cluster
         self._controller = controller
         self._seen: tuple[object, ...] = ()

@@ -19,7 +19,7 @@ from quorate.core.alerts import Alerts
 from quorate.core.controller import Controller
 from quorate.core.executor import Executor
 from quorate.core.manager import Manager
-from quorate.core.manager.judging import Judge
+from quorate.core.manager.arbitration_inputs import ArbitrationInputs
 from quorate.model.cib import Cib
 
 # What objects of the manager call each other by. A checkpoint names one of these with its owner, and nothing else that can be called.
@@ -27,22 +27,23 @@ WIRES = {
     function.__qualname__: function
     for function in (
         Alerts._dropped, Alerts._keep, Alerts._put_question, Controller._tell_habit, Executor._log, Executor.new_call,
-        Executor.activities, Judge._all_have, Judge._place, Judge._serves, Judge._wall, Manager._active, Manager._epoch,
-        Manager._outdated, Manager._proposal, Manager._running, Manager._serves, Manager._stop_ms, Manager._only_tells,
+        Executor.activities, ArbitrationInputs._all_have, ArbitrationInputs._place, ArbitrationInputs._serves, ArbitrationInputs._wall,
+        Manager._active, Manager._epoch, Manager._outdated, Manager._proposal, Manager._running, Manager._serves, Manager._stop_ms,
+        Manager._only_tells,
     )
 }  # fmt: skip
-OWNERS: dict[str, type] = {owner.__name__: owner for owner in (Alerts, Controller, Executor, Judge, Manager)}
+OWNERS: dict[str, type] = {owner.__name__: owner for owner in (Alerts, Controller, Executor, ArbitrationInputs, Manager)}
 
 
-class Wire:
+class BoundMethod:
     """The placeholder for a method of an object in a checkpoint."""
 
 
-class Document:
+class CibReference:
     """The placeholder for a `Cib` in a checkpoint: its number among the documents."""
 
 
-class Text(msgspec.Struct, frozen=True, array_like=True):
+class CibText(msgspec.Struct, frozen=True, array_like=True):
     """A CIB: the attributes of its element, and the text of each child. `changes`: its `configuration_changes`."""
 
     changes: int
@@ -52,7 +53,7 @@ class Text(msgspec.Struct, frozen=True, array_like=True):
 
 class Checkpoint(msgspec.Struct, frozen=True, array_like=True):
     manager: bytes
-    documents: tuple[Text, ...]
+    documents: tuple[CibText, ...]
 
 
 _encoder = msgspec.msgpack.Encoder()
@@ -72,29 +73,29 @@ def finished(kind: type[StatePickler], manager: Manager) -> bytes:
 
 
 class StatePickler(pickle.Pickler):
-    documents: list[Text]
+    documents: list[CibText]
 
     def reducer_override(self, value: Any) -> Any:
         if isinstance(value, Cib):
             self.documents.append(self.text(value))
-            return Document, (len(self.documents) - 1,)
+            return CibReference, (len(self.documents) - 1,)
         if isinstance(value, MethodType):
             name = value.__func__.__qualname__
             if WIRES.get(name) is not value.__func__:
                 raise pickle.PicklingError(f"no checkpoint knows the method {name}")
-            return Wire, (name, value.__self__)
+            return BoundMethod, (name, value.__self__)
         if isinstance(value, enum.Enum):  # by itself some releases of Python name `getattr`
             return type(value), (value.value,)
         return NotImplemented
 
-    def text(self, cib: Cib) -> Text:
+    def text(self, cib: Cib) -> CibText:
         return text_of(cib, cib.configuration_changes)
 
 
-def text_of(cib: Cib, changes: int) -> Text:
+def text_of(cib: Cib, changes: int) -> CibText:
     configuration = cib.configuration
     children = tuple(
         cib.configuration_text() if child is configuration else etree.tostring(child, encoding="utf-8", xml_declaration=False)
         for child in cib.root
     )
-    return Text(changes, {str(name): str(value) for name, value in cib.root.attrib.items()}, children)
+    return CibText(changes, {str(name): str(value) for name, value in cib.root.attrib.items()}, children)

@@ -1,8 +1,35 @@
-"""Former names of classes, for reading the checkpoints of earlier releases.
+"""Former names of classes, methods and attributes, for reading the checkpoints of earlier releases.
 
 A checkpoint names each class by its module and its name. If you move or rename a class that a manager can hold, add a line here:
-the name in the release, then the present name. Keep the lines sorted.
+the name in the release, then the present name. The same goes for an attribute of a manager's part. Keep the lines sorted.
 """
+
+# Methods that a checkpoint names (`WIRES` in `checkpoint`): the class of the release, then the present one.
+METHOD_OWNERS = {"Judge": "ArbitrationInputs"}
+
+# Attributes, by the present name of their class: the name in the release, then the present one. With a dot: it has moved into that part.
+ATTRIBUTES: dict[str, dict[str, str]] = {
+    "ArbitrationInputs": {
+        "_patience": "_effective_token", "_serving": "_last_owners", "_voters": "_last_man_standing", "returning": "engine_restarts",
+    },
+    "Controller": {"_guard": "_timeouts", "_pauses": "_backoff", "_returning": "_rejoin_wait"},
+    "Departure": {"_judge": "_arbitration_inputs", "_memory": "_restart_facts"},
+    "Executor": {"_withheld": "_awaiting_metadata"},
+    "Fencer": {"serving": "last_owners"},
+    "Firing": {"_pauses": "_backoff"},
+    "Manager": {
+        "_departure": "departure", "_losses": "losses", "_members": "members", "_memory": "restart_facts",
+        "_no_view_at": "no_view._timer_at", "_requests": "requests", "_safety": "safety", "_turn_at": "option_dates._turn_at",
+        "_viewless_since": "no_view._since", "_wire": "link_facts", "judge": "arbitration_inputs", "patience": "effective_token",
+        "standstill": "waiting_for",
+    },
+    "Requests": {"_beside": "_unversioned"},
+    "RestartFacts": {"_judge": "_arbitration_inputs", "_patience": "_effective_token"},
+    "StatusPage": {"_moments": "_wall_times", "_standstill": "_waiting_for", "_wire": "_link_facts"},
+    "Switching": {"_returning": "_engine_restarts"},
+    "UnversionedState": {"_standstill": "_waiting_for", "_wire": "_link_facts"},
+    "WaitingFor": {"_returning": "_engine_restarts"},
+}  # fmt: skip
 
 CLASSES: dict[str, str] = {
     "quorate.core.alerts.planned.Planned": "quorate.core.alerts.news.Planned",
@@ -10,6 +37,55 @@ CLASSES: dict[str, str] = {
     "quorate.core.arbitration.conditions.Presence": "quorate.core.quorum.conditions.Presence",
     "quorate.core.arbitration.standing.Standing": "quorate.core.quorum.rights.Standing",
     "quorate.core.attributes.machine.Attributes": "quorate.core.attributes.Attributes",
+    "quorate.core.controller.failing.Failing": "quorate.core.controller.scheduler_runs.Failing",
+    "quorate.core.controller.grace.Grace": "quorate.core.controller.absence.ManagerGrace",
+    "quorate.core.controller.guard.Guard": "quorate.core.controller.requests.ActionTimeouts",
+    "quorate.core.controller.pauses.Habit": "quorate.core.controller.backoff.Habit",
+    "quorate.core.controller.pauses.Pauses": "quorate.core.controller.backoff.Backoff",
+    "quorate.core.controller.recheck.Recheck": "quorate.core.controller.scheduler_runs.Recheck",
+    "quorate.core.controller.returning.Returning": "quorate.core.controller.absence.RejoinWait",
+    "quorate.core.executor.devices.Devices": "quorate.core.executor.devices.RegisteredDevices",
+    "quorate.core.executor.metadata.AgentFacts": "quorate.core.executor.results.ParameterFacts",
+    "quorate.core.executor.queue.Heard": "quorate.core.executor.queue.EarlyCheck",
+    "quorate.core.executor.queue.Instance": "quorate.core.executor.queue.ResourceQueue",
+    "quorate.core.executor.queue.Job": "quorate.core.executor.queue.AgentJob",
+    "quorate.core.executor.results.Ended": "quorate.core.executor.results.EndedAction",
+    "quorate.core.executor.withheld.Withheld": "quorate.core.executor.awaiting_metadata.AwaitingMetadata",
+    "quorate.core.fencing.execution.Execution": "quorate.core.fencing.execution.FenceExecution",
+    "quorate.core.fencing.execution.Job": "quorate.core.fencing.execution.FenceJob",
+    "quorate.core.fencing.late.LateOrders": "quorate.core.fencing.late_orders.LateOrders",
+    "quorate.core.fencing.late._Late": "quorate.core.fencing.late_orders._Late",
+    "quorate.core.fencing.links.OwnLinks": "quorate.core.fencing.race.OwnLinks",
+    "quorate.core.fencing.plan.Level": "quorate.core.fencing.plan.FenceLevel",
+    "quorate.core.fencing.plan.Step": "quorate.core.fencing.plan.FenceStep",
+    "quorate.core.fencing.serving.Serving": "quorate.core.fencing.last_owners.LastOwners",
+    "quorate.core.fencing.serving._Counted": "quorate.core.fencing.last_owners._Counted",
+    "quorate.core.fencing.serving._Step": "quorate.core.fencing.last_owners._Step",
+    "quorate.core.fencing.takeover.Story": "quorate.core.fencing.takeover.TakeoverStory",
+    "quorate.core.fencing.virtual.HadQuorum": "quorate.core.fencing.watchdog_fencing.HadQuorum",
+    "quorate.core.fencing.virtual.SelfFence": "quorate.core.fencing.watchdog_fencing.SelfFence",
+    "quorate.core.fencing.virtual.Ways": "quorate.core.fencing.watchdog_fencing.Ways",
+    "quorate.core.fencing.wants.Want": "quorate.core.fencing.due_requests.DueRequest",
+    "quorate.core.manager.clients.beside.Beside": "quorate.core.manager.clients.requests.UnversionedState",
+    "quorate.core.manager.clients.moments.Moments": "quorate.core.manager.clients.questions.WallTimes",
+    "quorate.core.manager.clients.open_requests.Open": "quorate.core.manager.clients.open_requests.OpenRequest",
+    "quorate.core.manager.cluster.Cluster": "quorate.core.manager.cluster.KnownCluster",
+    "quorate.core.manager.judging.Judge": "quorate.core.manager.arbitration_inputs.ArbitrationInputs",
+    "quorate.core.manager.members.Members": "quorate.core.manager.upkeep.Members",
+    "quorate.core.manager.memory.Memory": "quorate.core.manager.restart_facts.RestartFacts",
+    "quorate.core.manager.memory._Absent": "quorate.core.manager.restart_facts._Absent",
+    "quorate.core.manager.memory._Facts": "quorate.core.manager.restart_facts._Facts",
+    "quorate.core.manager.outputs.Outputs": "quorate.core.manager.cluster.Outputs",
+    "quorate.core.manager.patience.Patience": "quorate.core.manager.effective_token.EffectiveToken",
+    "quorate.core.manager.returning.Returning": "quorate.core.manager.engine_restarts.EngineRestarts",
+    "quorate.core.manager.returning._Engine": "quorate.core.manager.engine_restarts._Engine",
+    "quorate.core.manager.settings.clients.Clients": "quorate.core.manager.settings.clients.SettingsRequests",
+    "quorate.core.manager.settings.files.Files": "quorate.core.manager.settings.files.SettingsFiles",
+    "quorate.core.manager.standstill.Standstill": "quorate.core.manager.waiting_for.WaitingFor",
+    "quorate.core.manager.voters.Voters": "quorate.core.manager.arbitration_inputs.LastManStanding",
+    "quorate.core.manager.wire.Wire": "quorate.core.manager.link_facts.LinkFacts",
+    "quorate.core.recording.checkpoint.Document": "quorate.core.recording.checkpoint.CibReference",
+    "quorate.core.recording.checkpoint.Wire": "quorate.core.recording.checkpoint.BoundMethod",
     "quorate.core.replication.acknowledgements.Acknowledgements": "quorate.core.replication.commits.Acknowledgements",
     "quorate.core.replication.courier.Courier": "quorate.core.replication.outbox.Envelopes",
     "quorate.core.replication.courier.Received": "quorate.core.replication.outbox.Received",

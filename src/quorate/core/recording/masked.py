@@ -20,7 +20,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import Manager
-from quorate.core.manager.memory import Memory
+from quorate.core.manager.restart_facts import RestartFacts
 from quorate.core.replication.outbox import Envelopes
 from quorate.model import entries
 from quorate.model.cib import Cib
@@ -29,7 +29,7 @@ from quorate.model.sentences import say
 from quorate.model.words import SaidError
 
 from . import checkpoint
-from .moments import Moment, digest, event_of
+from .moments import RecordedEvent, digest, event_of
 from .restoring import restore
 
 _BY_NAME = frozenset({"parameters", "meta", "attributes", "fields"})  # name -> value, as agents get them
@@ -133,7 +133,7 @@ def _taken(manager: Manager, hider: _Hider) -> bytes:
             changed = _instead(value, hider)
             return super().reducer_override(value) if changed is None else changed
 
-        def text(self, cib: Cib) -> checkpoint.Text:
+        def text(self, cib: Cib) -> checkpoint.CibText:
             return checkpoint.text_of(_hidden(cib, hider), cib.configuration_changes)
 
     data = checkpoint.finished(Pickler, manager)
@@ -144,7 +144,7 @@ def _taken(manager: Manager, hider: _Hider) -> bytes:
 
 def _instead(value: object, hider: _Hider) -> Any:
     """How an object with secrets is pickled; None: as it is."""
-    if isinstance(value, Memory):
+    if isinstance(value, RestartFacts):
         return _with(value, _kept=hider.encoded(value._kept) if value._kept else b"")
     if isinstance(value, Envelopes) and value._parts:
         return _with(value, _parts={})  # a message that is half here
@@ -167,7 +167,7 @@ def _hidden(cib: Cib, hider: _Hider) -> Cib:
     return Cib.parse(hider.document(cib.serialize()))
 
 
-def masked(start: bytes, heard: Sequence[Moment], masks: Masks) -> tuple[bytes, list[Moment]] | None:
+def masked(start: bytes, heard: Sequence[RecordedEvent], masks: Masks) -> tuple[bytes, list[RecordedEvent]] | None:
     """The checkpoint and the events without secrets; None: there are none, and all may stay as it is. Raises Unmaskable, CheckpointError,
     MomentError."""
     try:
@@ -176,7 +176,7 @@ def masked(start: bytes, heard: Sequence[Moment], masks: Masks) -> tuple[bytes, 
         raise Unmaskable(str(error)) from None
 
 
-def _masked(open_: Manager, start: bytes, heard: Sequence[Moment], hider: _Hider) -> tuple[bytes, list[Moment]] | None:
+def _masked(open_: Manager, start: bytes, heard: Sequence[RecordedEvent], hider: _Hider) -> tuple[bytes, list[RecordedEvent]] | None:
     events = [each if kept is None else kept for each, kept in zip(heard, _whole(heard, hider), strict=True)]
     is_touched = any(after is not before for after, before in zip(events, heard, strict=True))
     is_touched |= any(each.kind not in _PLAIN and hider.encoded(each.event) != bytes(each.event) for each in events)
@@ -190,15 +190,15 @@ def _masked(open_: Manager, start: bytes, heard: Sequence[Moment], hider: _Hider
 
 
 def _side_by_side(
-    open_: Manager, hidden: Manager, heard: Sequence[Moment], events: Sequence[Moment], hider: _Hider
-) -> Iterator[Moment]:
+    open_: Manager, hidden: Manager, heard: Sequence[RecordedEvent], events: Sequence[RecordedEvent], hider: _Hider
+) -> Iterator[RecordedEvent]:
     changes = open_.state.cib.configuration_changes
     for original, moment in zip(heard, events, strict=True):
         told = open_.handle(event_of(original), original.at)
         event = moment.event if moment.kind in _PLAIN else msgspec.Raw(hider.encoded(moment.event))
-        without = hidden.handle(event_of(Moment(moment.at, moment.kind, event, 0)), moment.at)
+        without = hidden.handle(event_of(RecordedEvent(moment.at, moment.kind, event, 0)), moment.at)
         is_alike = digest(told) == original.effects and [type(each) for each in told] == [type(each) for each in without]
-        yield Moment(moment.at, moment.kind, event, digest(without) ^ (not is_alike))
+        yield RecordedEvent(moment.at, moment.kind, event, digest(without) ^ (not is_alike))
         _learn_messages(told, without, hider)
         if open_.state.cib.configuration_changes != changes:
             changes = open_.state.cib.configuration_changes
@@ -231,10 +231,10 @@ def _learn_messages(told: Sequence[fx.Effect], without: Sequence[fx.Effect], hid
 # ---- messages in parts ------------------------------------------------------------------------------------------------
 
 
-def _whole(heard: Sequence[Moment], hider: _Hider) -> list[Moment | None]:
+def _whole(heard: Sequence[RecordedEvent], hider: _Hider) -> list[RecordedEvent | None]:
     """What stands in place of events with a part of a long message: these are put together first, for a secret may be cut in two, and
     much of it is packed. Parts of a message that is not all here say nothing any more."""
-    found: list[Moment | None] = [None] * len(heard)
+    found: list[RecordedEvent | None] = [None] * len(heard)
     open_: dict[tuple[object, ...], list[tuple[int, group.Delivered, entries.Envelope, entries.Part]]] = {}
     for place, moment in enumerate(heard):
         event = event_of(moment) if moment.kind == "FromEngine" else None

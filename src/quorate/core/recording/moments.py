@@ -19,7 +19,7 @@ from quorate.model.sentences import say
 from quorate.model.words import SaidError
 
 
-class Moment(msgspec.Struct, frozen=True, array_like=True):
+class RecordedEvent(msgspec.Struct, frozen=True, array_like=True):
     """One recorded event. `at` is in BOOTTIME ns. `kind` is the event's class. `effects` is the digest of what came of it."""
 
     at: int
@@ -46,7 +46,7 @@ def _plain(value: object) -> object:
 
 _encoder = msgspec.msgpack.Encoder()
 _digesting = msgspec.msgpack.Encoder(enc_hook=_plain, order="deterministic")
-_moments = msgspec.msgpack.Decoder(list[Moment])
+_moments = msgspec.msgpack.Decoder(list[RecordedEvent])
 _events: dict[str, msgspec.msgpack.Decoder[ev.Outer]] = {
     kind.__name__: msgspec.msgpack.Decoder(kind) for kind in typing.get_args(ev.Outer)
 }
@@ -60,7 +60,7 @@ def encode(heard: Iterable[Heard]) -> bytes:
     return _encoder.encode([(at, type(event).__name__, event, digest(effects)) for at, event, effects in heard])
 
 
-def decode(data: bytes) -> list[Moment]:
+def decode(data: bytes) -> list[RecordedEvent]:
     """The recorded events that the bytes hold. Raises MomentError."""
     try:
         return _moments.decode(data)
@@ -68,7 +68,7 @@ def decode(data: bytes) -> list[Moment]:
         raise MomentError(say("recordings.no-events", error=str(error))) from None
 
 
-def event_of(moment: Moment) -> ev.Outer:
+def event_of(moment: RecordedEvent) -> ev.Outer:
     """The decoded event of a moment. Raises MomentError."""
     decoder = _events.get(moment.kind)
     if decoder is None:

@@ -57,7 +57,7 @@ class _Mark:
     pass
 
 
-class Reader:
+class PickleReader:
     """Reads one pickle without trusting it. For the classes in `makers`, a function of the caller's makes what stands in their place."""
 
     def __init__(self, data: bytes, makers: Mapping[type, Callable[..., object]]) -> None:
@@ -229,8 +229,8 @@ class Reader:
             object.__setattr__(owner, name, value)
 
 
-_ACTIONS: Mapping[str, Callable[[Reader, Any], None]] = {
-    name.removeprefix("_on_").upper(): action for name, action in vars(Reader).items() if name.startswith("_on_")
+_ACTIONS: Mapping[str, Callable[[PickleReader, Any], None]] = {
+    name.removeprefix("_on_").upper(): action for name, action in vars(PickleReader).items() if name.startswith("_on_")
 }
 
 

@@ -18,7 +18,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.parts import ClusterMoment, Part
+from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.holdings import host_of, number_in
@@ -46,7 +46,7 @@ class Away(msgspec.Struct, frozen=True, kw_only=True):
     has_failed: bool
 
 
-class Absent(Part):
+class Absent(ManagerPart):
     """Calls the remote nodes that are away, and has them connected when they answer."""
 
     EVENTS = (ev.Situation, ev.Applied, ev.RemoteHeard, ev.RemoteLost)

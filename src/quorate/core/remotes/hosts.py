@@ -19,7 +19,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.parts import Moment, Part
+from quorate.core.parts import ManagerPart, Moment
 from quorate.core.replication.outbox import NO_ROOM
 from quorate.model import entries
 from quorate.model.cib import bundles
@@ -72,7 +72,7 @@ class Remote(msgspec.Struct, kw_only=True):
     unsent: list[entries.HistoryCleared] = msgspec.field(default_factory=list)
 
 
-class Hosts(Part):
+class Hosts(ManagerPart):
     """Serves the connections to remote nodes; `run` and `kill` take their actions. `epoch`: of the log. `new_call`: the number of another
     operation on this node. `activities`: what this node may be running; at the start, what the former manager of this boot was."""
 

@@ -146,7 +146,7 @@ def _try(chosen: settings.Settings, as_json: bool) -> int:
 
 
 def describe(data: dict[str, Any]) -> str:
-    """The manager's facts (`core/manager/judging.describe`) as text."""
+    """The manager's facts (`core/manager/arbiters_told.describe`) as text."""
     lines = [f"Votes:      {data['votes']} of {data['expected']}, {data['needed']} are needed"]
     if data["tie_breaker"]:
         lines.append(f"Tie:        half of the votes is enough with {data['tie_breaker']}")

@@ -22,7 +22,7 @@ from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.words import in_words
 
-STEADY_NS = 61 * SECOND  # nodes of older versions take an engine that ends more often for faulty (core/manager/returning)
+STEADY_NS = 61 * SECOND  # nodes of older versions take an engine that ends more often for faulty (core/manager/engine_restarts)
 _AGAIN_SECONDS = 1.0
 _ANSWER_SECONDS = 30
 _IDLE_MS = 5_000

@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterator
 from ipaddress import ip_address
 
 from quorate.core import events
-from quorate.core.manager.returning import REFUSED
+from quorate.core.manager.engine_restarts import REFUSED
 from quorate.core.manager.signs import ATTRIBUTE, Sign, kind_of, written
 from quorate.host import clock
 from quorate.host.probes import ProbeError, echo, only_icmp6

@@ -17,7 +17,7 @@ from typing import Any, Protocol
 from quorate import atomic_file
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.fencing.virtual import WATCHDOG
+from quorate.core.fencing.watchdog_fencing import WATCHDOG
 from quorate.core.replication.apply import LAPSE
 from quorate.core.replication.refuted import RAN_ON
 from quorate.host import clock

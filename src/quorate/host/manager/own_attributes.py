@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Protocol
 
 from quorate.core import events
-from quorate.core.fencing.virtual import UNARMED
+from quorate.core.fencing.watchdog_fencing import UNARMED
 from quorate.host.stamp import ARMED, StampReader, watchdog_stamp_of
 from quorate.model.fencing.agents import GUARDS, UNGUARDED, WATCHDOG_SCRIPTS
 from quorate.model.ids import SECOND

@@ -11,10 +11,10 @@ import msgspec
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.effects import CancelTimer, StopNode
 from quorate.core.manager import cluster, configuration, no_view
-from quorate.core.manager.judging import KEEP_TIMER, Judge
-from quorate.core.manager.returning import Returning
+from quorate.core.manager.arbitration_inputs import KEEP_TIMER, ArbitrationInputs
+from quorate.core.manager.engine_restarts import EngineRestarts
 from quorate.core.manager.settings import clients, searching, steps
-from quorate.core.manager.settings.clients import Clients
+from quorate.core.manager.settings.clients import SettingsRequests
 from quorate.core.quorum import agreement
 from quorate.core.quorum.conditions import Presence
 from quorate.core.quorum.last_man import current
@@ -64,14 +64,14 @@ def stale_epoch() -> list[Any]:
 
 @bug("a node does not look from which settings a client made its change", "two-at-once")
 def older_taken() -> list[Any]:
-    original = Clients._refusal
+    original = SettingsRequests._refusal
 
-    def refusal(self: Clients, change: SettingsChange, agreed: Agreed | None, now: int) -> tuple[int, Said]:
+    def refusal(self: SettingsRequests, change: SettingsChange, agreed: Agreed | None, now: int) -> tuple[int, Said]:
         epoch = agreed.epoch if agreed is not None else 0
         following = msgspec.structs.replace(change.next, epoch=epoch)
         return original(self, msgspec.structs.replace(change, next=following), agreed, now)
 
-    return [mock.patch.object(Clients, "_refusal", refusal)]
+    return [mock.patch.object(SettingsRequests, "_refusal", refusal)]
 
 
 @bug("a node that was added stands among the others as if it had been here", "grow")
@@ -98,7 +98,7 @@ def file_counts() -> list[Any]:
 
 @bug("while all change their engine, the others do not wait until a node has stopped its services", "engine-without-fencing")
 def owner_not_awaited() -> list[Any]:
-    return [mock.patch.object(Returning, name, lambda self, node, at: None) for name in ("changes", "sign")]
+    return [mock.patch.object(EngineRestarts, name, lambda self, node, at: None) for name in ("changes", "sign")]
 
 
 @bug("while all change their engine, a node keeps its services for longer than the others wait", "engine-without-fencing")
@@ -143,9 +143,9 @@ def arbiter_not_told() -> list[Any]:
 
 @bug("the wait for a node's own end goes on when no arbiter binds it any more", "arbiter-remove")
 def keep_timer_goes_on() -> list[Any]:
-    original = Judge._situation_changed
+    original = ArbitrationInputs._situation_changed
 
-    def situation_changed(self: Judge, before: Any, situation: Any, now: int) -> Any:
+    def situation_changed(self: ArbitrationInputs, before: Any, situation: Any, now: int) -> Any:
         if self.is_bound:
             return original(self, before, situation, now)
         since, self.keepless_since = self.keepless_since, None
@@ -154,10 +154,13 @@ def keep_timer_goes_on() -> list[Any]:
         finally:
             self.keepless_since = since
 
-    def keep_ends(self: Judge, now: int) -> Any:
+    def keep_ends(self: ArbitrationInputs, now: int) -> Any:
         return [] if self.keepless_since is None else [StopNode(how="reboot", cause="the right to keep is gone")]
 
-    return [mock.patch.object(Judge, "_situation_changed", situation_changed), mock.patch.object(Judge, "_keep_ends", keep_ends)]
+    return [
+        mock.patch.object(ArbitrationInputs, "_situation_changed", situation_changed),
+        mock.patch.object(ArbitrationInputs, "_keep_ends", keep_ends),
+    ]
 
 
 def _ends_wait(output: object) -> bool:

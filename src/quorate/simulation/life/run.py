@@ -297,7 +297,7 @@ class Life:
         """What any member's status says that the cluster waits for, in the form of `quorate explain`. Besides, a service is down only where
         nothing keeps the nodes apart, and `quorate explain` names the option."""
         managers = [node.manager for node in self.stage.nodes.values() if node.manager is not None]
-        waiting = [each.code for manager in managers for each in manager.standstill.waiting(self.world.now)]
+        waiting = [each.code for manager in managers for each in manager.waiting_for.waiting(self.world.now)]
         if any(not manager.controller.options(manager.state).stonith_enabled for manager in managers):
             waiting.append(resource)
         return json.dumps({"waiting": waiting, "primitives": []})

@@ -16,7 +16,7 @@ import msgspec
 from lxml import etree
 
 from quorate.core.recording.masked import Unmaskable, masked
-from quorate.core.recording.moments import Moment, MomentError, decode
+from quorate.core.recording.moments import MomentError, RecordedEvent, decode
 from quorate.core.recording.reading import CheckpointError
 from quorate.model.ids import SECOND
 from quorate.model.patterns import lazy_pattern
@@ -150,9 +150,9 @@ def _without_secrets(data: bytes, opening: Opening, marks: Marks) -> tuple[bytes
     return packed + damage, len(events)
 
 
-def _heard(data: bytes) -> tuple[list[Moment], bytes]:
+def _heard(data: bytes) -> tuple[list[RecordedEvent], bytes]:
     """Up to the damage; and bytes that are as damaged, so that the reader sees it."""
-    heard: list[Moment] = []
+    heard: list[RecordedEvent] = []
     try:
         for frame in opened(data)[1]:
             heard += decode(frame)

@@ -18,7 +18,7 @@ from quorate.model.messages import protocol
 from quorate.model.messages.settings import SettingsChange
 from quorate.model.sentences import Sentence, say
 
-from ..cluster import Cluster
+from ..cluster import KnownCluster
 from ..settings import AgreedSettings
 from ..signs import Signs
 
@@ -32,7 +32,7 @@ class _Held(msgspec.Struct, frozen=True):
 
 
 class Doubts:
-    def __init__(self, cluster: Cluster, signs: Signs, settings: AgreedSettings) -> None:
+    def __init__(self, cluster: KnownCluster, signs: Signs, settings: AgreedSettings) -> None:
         self._cluster = cluster
         self._signs = signs
         self._settings = settings

@@ -11,7 +11,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.fencing import Fencer
-from quorate.core.fencing.wants import just_done, need_of, serves
+from quorate.core.fencing.due_requests import just_done, need_of, serves
 from quorate.core.replication.output import Output
 from quorate.model import entries
 from quorate.model.cib import status
@@ -19,15 +19,15 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import Said, say
 
-from ..cluster import Cluster
+from ..cluster import KnownCluster
 from .answers import RC_ERROR, RC_NO_SUCH, RC_TIMEOUT, reply
-from .open_requests import TIMER, Open, OpenRequests
+from .open_requests import TIMER, OpenRequest, OpenRequests
 
 CONFIRMED_MS = 20_000  # for so long a confirmation waits for the log
 
 
 class FenceRequests:
-    def __init__(self, cluster: Cluster, fencer: Fencer, waiting: OpenRequests) -> None:
+    def __init__(self, cluster: KnownCluster, fencer: Fencer, waiting: OpenRequests) -> None:
         self._cluster = cluster
         self._fencer = fencer
         self._open = waiting
@@ -83,7 +83,7 @@ class FenceRequests:
                 out.append(self._open.close(key, rc=0 if result.confirmed else RC_ERROR, message=result.reason))
         return out
 
-    def settle(self, key: str, waiting: Open) -> list[Output]:
+    def settle(self, key: str, waiting: OpenRequest) -> list[Output]:
         """One that was asked for and that nobody pursues any more, as a rule because its target has booted since."""
         request, state = waiting.request, self._cluster.state
         if not isinstance(request, protocol.FenceAsked) or not self._cluster.situation.synced:
@@ -96,7 +96,7 @@ class FenceRequests:
             return [self._open.close(key, message=say("refusals.booted-since", node=request.target))]
         return [self._open.close(key, rc=RC_ERROR, message=say("refusals.booted-unfenced", node=request.target))]
 
-    def expire(self, key: str, waiting: Open) -> Output:
+    def expire(self, key: str, waiting: OpenRequest) -> Output:
         request = waiting.request
         if isinstance(request, protocol.FenceAsked) and request.action != "on":
             if self._cluster.state.boot_ids.get(request.target, "") != waiting.boot_id:

@@ -19,15 +19,15 @@ from quorate.model.cib import acl
 from quorate.model.ids import MILLISECOND, SECOND, ViewId
 from quorate.model.sentences import say
 
-from ..cluster import Cluster
+from ..cluster import KnownCluster
 from .answers import RC_DISCONNECTED, RC_INDETERMINATE, RC_QUORUM, RC_TIMEOUT, reply
-from .open_requests import TIMER, WAIT_NS, Open, OpenRequests
+from .open_requests import TIMER, WAIT_NS, OpenRequest, OpenRequests
 
 REFUSED_RETRY_NS = 50 * MILLISECOND  # before the engine is given again what it had no room for, or had left
 
 
 class Logged:
-    def __init__(self, cluster: Cluster, waiting: OpenRequests) -> None:
+    def __init__(self, cluster: KnownCluster, waiting: OpenRequests) -> None:
         self._cluster = cluster
         self._open = waiting
 
@@ -65,7 +65,7 @@ class Logged:
         state, wall = self._cluster.state, self._cluster.wall
         return self._cluster.situation.rights.write or (entry.forced and not acl.is_restricted(state.cib, entry.user, wall))
 
-    def _log(self, key: str, waiting: Open, entry: entries.Entry) -> Output:
+    def _log(self, key: str, waiting: OpenRequest, entry: entries.Entry) -> Output:
         """Give an entry to the log in the form that fits the present state, or answer the request where there is nothing to log."""
         if isinstance(entry, entries.Change):
             settled = changes.settled(self._cluster.state.cib, entry)
@@ -77,13 +77,13 @@ class Logged:
 
     # ---- what the log says ------------------------------------------------------------------------------------------
 
-    def find(self, entry: entries.Entry) -> Open | None:
+    def find(self, entry: entries.Entry) -> OpenRequest | None:
         """The request of which this entry was made."""
         if request_id := getattr(entry, "request", ""):
             return self._open.get(request_id)
         return self._open.find(lambda waiting: waiting.entry is entry or waiting.entry == entry)
 
-    def inner(self, waiting: Open, event: ev.Applied | ev.Committed | ev.EntryLost, now: int) -> list[Output]:
+    def inner(self, waiting: OpenRequest, event: ev.Applied | ev.Committed | ev.EntryLost, now: int) -> list[Output]:
         match event:
             case ev.Applied():
                 if event.mine:
@@ -104,7 +104,7 @@ class Logged:
 
     # ---- what is due ------------------------------------------------------------------------------------------------
 
-    def settle(self, key: str, waiting: Open, entry: entries.Entry, replica: Replication, now: int) -> list[Output]:
+    def settle(self, key: str, waiting: OpenRequest, entry: entries.Entry, replica: Replication, now: int) -> list[Output]:
         """Answer it, or log it again."""
         if waiting.applied and waiting.view != self._view():  # its numbers were those of a view that is over
             waiting.logged = waiting.applied = waiting.committed = False
@@ -118,14 +118,14 @@ class Logged:
         return [self._open.close(key, rc=waiting.rc, message=waiting.message)] if self._is_due(waiting, replica) else []
 
     @staticmethod
-    def _is_due(waiting: Open, replica: Replication) -> bool:
+    def _is_due(waiting: OpenRequest, replica: Replication) -> bool:
         if not waiting.applied:
             return False
         if waiting.rc != 0 or not isinstance(waiting.entry, entries.Change):
             return True
         return waiting.committed and replica.is_everywhere(waiting.index)
 
-    def expire(self, key: str, waiting: Open) -> Output:
+    def expire(self, key: str, waiting: OpenRequest) -> Output:
         if waiting.logged or getattr(waiting.entry, "request", "") in self._cluster.state.fates:
             return self._open.close(key, rc=RC_INDETERMINATE, message=say("refusals.not-confirmed"))
         if not self._cluster.situation.synced:

@@ -14,7 +14,7 @@ from quorate.model.ids import SECOND, ViewId
 from quorate.model.messages import protocol
 from quorate.model.sentences import Said, say
 
-from ..cluster import Cluster
+from ..cluster import KnownCluster
 from .answers import RC_INDETERMINATE, answer
 
 OPEN_MAX = 2_000
@@ -22,7 +22,7 @@ WAIT_NS = 20 * SECOND
 TIMER = "request-deadline"
 
 
-class Open(msgspec.Struct):
+class OpenRequest(msgspec.Struct):
     """A client's request that is not answered yet. `entry` is the log entry that was made of it; None for a fencing, which has several.
     `index` is where the entry stands in this view, once applied."""
 
@@ -51,9 +51,9 @@ def _is_roots(event: ev.Asked) -> bool:
 class OpenRequests:
     """The requests of clients that are not answered yet, by request id, in the order in which they came."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: KnownCluster) -> None:
         self._cluster = cluster
-        self._open: dict[str, Open] = {}
+        self._open: dict[str, OpenRequest] = {}
         self._number = 0
 
     def __len__(self) -> int:
@@ -62,7 +62,7 @@ class OpenRequests:
     def __contains__(self, key: str) -> bool:
         return key in self._open
 
-    def __iter__(self) -> Iterator[tuple[str, Open]]:
+    def __iter__(self) -> Iterator[tuple[str, OpenRequest]]:
         """What is answered meanwhile is no trouble."""
         return iter(list(self._open.items()))
 
@@ -80,17 +80,17 @@ class OpenRequests:
         number = self.number()
         return f"{self._cluster.node}-{self._cluster.situation.incarnation}-{number}"
 
-    def add(self, key: str, event: ev.Asked, entry: entries.Entry | None, deadline: int, boot_id: str = "") -> Open:
-        waiting = self._open[key] = Open(
+    def add(self, key: str, event: ev.Asked, entry: entries.Entry | None, deadline: int, boot_id: str = "") -> OpenRequest:
+        waiting = self._open[key] = OpenRequest(
             client=event.client, serial=event.request.serial, request=event.request, entry=entry, deadline=deadline, boot_id=boot_id,
             is_roots=_is_roots(event),
         )  # fmt: skip
         return waiting
 
-    def get(self, key: str) -> Open | None:
+    def get(self, key: str) -> OpenRequest | None:
         return self._open.get(key)
 
-    def find(self, fits: Callable[[Open], bool]) -> Open | None:
+    def find(self, fits: Callable[[OpenRequest], bool]) -> OpenRequest | None:
         return next((waiting for waiting in self._open.values() if fits(waiting)), None)
 
     def client_gone(self, client: int) -> None:

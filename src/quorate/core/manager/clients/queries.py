@@ -21,7 +21,7 @@ from quorate.model.messages import protocol
 from quorate.model.sentences import Said, say
 from quorate.model.words import in_words, said_by
 
-from ..cluster import Cluster
+from ..cluster import KnownCluster
 from . import restricted
 from .answers import RC_NO_SUCH, RC_PERMISSION, RC_USAGE, reply
 from .open_requests import OPEN_MAX, TIMER
@@ -33,7 +33,7 @@ LOOK_NS = SECOND
 class Queries:
     """Answers the questions of clients from this node's replica. `was_synced`: this manager has been in the cluster."""
 
-    def __init__(self, cluster: Cluster, attributes: Attributes, page: StatusPage) -> None:
+    def __init__(self, cluster: KnownCluster, attributes: Attributes, page: StatusPage) -> None:
         self._cluster = cluster
         self._attributes = attributes
         self._page = page

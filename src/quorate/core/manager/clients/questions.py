@@ -13,19 +13,42 @@ import msgspec
 
 from quorate.core.arbitration.lost_node_waits import NEVER
 from quorate.core.arbitration.machine import Arbitration, LostNode
+from quorate.model.ids import SECOND
 from quorate.model.messages.protocol import OpenQuestion
 from quorate.model.sentences import say
 from quorate.model.words import in_words
 
-from ..cluster import Cluster
+from ..cluster import KnownCluster
 from ..signs import Signs
-from ..standstill import Standstill, lacks_votes
-from ..unfenced import CONFIRM
-from .moments import Moments
+from ..waiting_for import CONFIRM, WaitingFor, lacks_votes
+
+# ---- wall times ------------------------------------------------------------------------------------------------------
+# Moments of the monotonic clock as wall seconds.
+
+
+KEPT_MAX = 256
+
+
+class WallTimes:
+    """Each is counted once: the clocks do not change their seconds at the same instant, and who compares two looks at the cluster would
+    take the difference for news."""
+
+    def __init__(self) -> None:
+        self._known: dict[int, int] = {}
+
+    def wall_of(self, at: int, now: int, wall: int) -> int:
+        if at not in self._known:
+            if len(self._known) >= KEPT_MAX:
+                del self._known[next(iter(self._known))]
+            self._known[at] = wall + (at - now) // SECOND
+        return self._known[at]
+
+
+# ---- open questions --------------------------------------------------------------------------------------------------
 
 
 def open_questions(
-    cluster: Cluster, arbitration: Arbitration, standstill: Standstill, signs: Signs, moments: Moments, now: int
+    cluster: KnownCluster, arbitration: Arbitration, waiting_for: WaitingFor, signs: Signs, wall_times: WallTimes, now: int
 ) -> Iterator[OpenQuestion]:
     if lacks_votes(cluster.situation):
         return
@@ -33,12 +56,12 @@ def open_questions(
     for lost in arbitration.facts.lost:
         if lost.name in postponed:
             until = arbitration.postponed_until(lost)
-            question = _of_takeover(lost, 0 if until >= NEVER else moments.wall_of(until, now, cluster.wall))
+            question = _of_takeover(lost, 0 if until >= NEVER else wall_times.wall_of(until, now, cluster.wall))
             if signs.of(lost.name) is not None:  # a yes would be refused
                 question = msgspec.structs.replace(question, words=tuple(word for word in question.words if word != "now"))
             if question.words:
                 yield question
-    for waiting in standstill.lasting(now):
+    for waiting in waiting_for.lasting(now):
         command, _, name = waiting.command.rpartition(" ")
         if command == CONFIRM and name not in postponed:
             record = cluster.state.record(name)

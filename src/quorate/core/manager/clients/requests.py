@@ -19,7 +19,7 @@ from quorate.core.arbitration.machine import Arbitration
 from quorate.core.attributes import Attributes
 from quorate.core.controller import Controller
 from quorate.core.fencing import Fencer
-from quorate.core.parts import ClusterMoment, Part
+from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.remotes import rights
 from quorate.core.replication.outbox import NO_ROOM
 from quorate.core.replication.output import Output
@@ -35,15 +35,14 @@ from quorate.model.time import INTERVAL_MS_MAX
 from quorate.model.words import in_words
 
 from ..arbiters_told import describe
-from ..cluster import Cluster
+from ..cluster import KnownCluster
+from ..link_facts import LinkFacts
 from ..settings import AgreedSettings
 from ..signs import Signs
-from ..standstill import Standstill
 from ..updating import Updating
-from ..wire import Wire
+from ..waiting_for import WaitingFor
 from . import restricted
 from .answers import RC_DISCONNECTED, RC_ERROR, RC_NO_SUCH, RC_PERMISSION, RC_TIMEOUT, RC_UNSAFE, RC_USAGE, reply
-from .beside import Beside
 from .doubts import Doubts
 from .fence_requests import FenceRequests
 from .logged import Logged
@@ -53,11 +52,54 @@ from .status_page import StatusPage
 from .waits import Wait, Waits
 from .writes import Writes
 
+# ---- changes without a version ---------------------------------------------------------------------------------------
+# Changes that no version of the configuration counts: rights, links, arbiters, fencing, words of people, and what is waited for.
+# Looked at after every event while somebody has subscribed, so only what is at hand is compared.
+
+
+_TOLD = (entries.FenceRequest, entries.FenceResult, entries.TakeoverWord)
+
+
+class UnversionedState:
+    def __init__(self, cluster: KnownCluster, arbitration: Arbitration, waiting_for: WaitingFor, link_facts: LinkFacts) -> None:
+        self._cluster = cluster
+        self._arbitration = arbitration
+        self._waiting_for = waiting_for
+        self._link_facts = link_facts
+        self._entries = 0
+        self._count = 0
+        self._seen: tuple[object, ...] = ()
+
+    def inner(self, event: ev.Applied | ev.Committed | ev.EntryLost) -> None:
+        entry = event.entry
+        if isinstance(event, ev.Applied) and (isinstance(entry, _TOLD) or (isinstance(entry, entries.HistoryCleared) and entry.fences)):
+            self._entries += 1
+
+    def count(self) -> int:
+        """Another number than before when something has changed."""
+        situation, arbitration = self._cluster.situation, self._arbitration
+        seen = (
+            self._entries,
+            self._link_facts.turns,
+            arbitration.version,
+            tuple(line.last and line.last.verdict for line in arbitration.lines),
+            tuple(self._waiting_for.told),
+            (situation.synced, situation.dc, situation.rights, situation.postponed),
+        )
+        if seen != self._seen:
+            self._seen = seen
+            self._count += 1
+        return self._count
+
+
+# ---- requests --------------------------------------------------------------------------------------------------------
+
+
 ID_CHARACTERS_MAX = 500  # of a request: all members remember those of the last ones
 _NOT_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
 
 
-class Requests(Part):
+class Requests(ManagerPart):
     """Takes the requests of clients, and answers them when they are done."""
 
     EVENTS = (ev.Asked, ev.ClientGone, ev.MetadataLoaded, ev.Applied, ev.Committed, ev.EntryLost, ev.AnswersDue)
@@ -65,7 +107,7 @@ class Requests(Part):
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: KnownCluster,
         page: StatusPage,
         *,
         alerts: Alerts,
@@ -75,9 +117,9 @@ class Requests(Part):
         fencer: Fencer,
         settings: AgreedSettings,
         signs: Signs,
-        standstill: Standstill,
+        waiting_for: WaitingFor,
         updating: Updating,
-        wire: Wire,
+        link_facts: LinkFacts,
     ) -> None:
         self._cluster = cluster
         self._alerts = alerts
@@ -94,7 +136,7 @@ class Requests(Part):
         self._fencings = FenceRequests(cluster, fencer, self._open)
         self._waits = Waits(cluster, controller)
         self._doubts = Doubts(cluster, signs, settings)
-        self._beside = Beside(cluster, arbitration, standstill, wire)
+        self._unversioned = UnversionedState(cluster, arbitration, waiting_for, link_facts)
         self._subscribers: dict[int, tuple[Any, ...]] = {}
         self._metadata: dict[str, list[tuple[int, int]]] = {}
 
@@ -249,7 +291,7 @@ class Requests(Part):
 
     def _of_the_log(self, event: ev.Applied | ev.Committed | ev.EntryLost, now: int) -> list[Output]:
         entry = event.entry
-        self._beside.inner(event)
+        self._unversioned.inner(event)
         if isinstance(entry, entries.FenceResult):
             return self._fencings.result(entry, event) if isinstance(event, ev.Applied) else []
         if isinstance(entry, (entries.IdleAsked, entries.Noted)):
@@ -308,7 +350,7 @@ class Requests(Part):
             (version.admin_epoch, version.epoch, version.num_updates),
             (view.id.counter, view.id.coordinator, view.id.minor) if view is not None else (0, 0, 0),
             self._controller.is_idle,
-            self._beside.count(),
+            self._unversioned.count(),
         )
         out: list[Output] = []
         for client, last in self._subscribers.items():

@@ -22,12 +22,12 @@ from quorate.model.messages import protocol
 from quorate.model.messages.rights import OPEN_TO_RESTRICTED
 from quorate.model.sentences import say
 
-from ..cluster import Cluster
+from ..cluster import KnownCluster
 from .answers import RC_PERMISSION, reply
 from .status_page import StatusPage
 
 
-def is_restricted(cluster: Cluster, event: ev.Asked) -> bool:
+def is_restricted(cluster: KnownCluster, event: ev.Asked) -> bool:
     if event.uid == 0 and not event.request.user:
         return False
     return acl.is_restricted(cluster.state.cib, event.user, cluster.wall)
@@ -41,7 +41,7 @@ def may_ask_before_joining(event: ev.Asked) -> bool:
 
 
 @contextmanager
-def readable(cluster: Cluster, event: ev.Asked) -> Iterator[Cib | None]:
+def readable(cluster: KnownCluster, event: ev.Asked) -> Iterator[Cib | None]:
     """The CIB as the one who asks may see it, without the cluster's own sets; None: nothing of it. The manager's own is reduced to that
     as long as it lasts: nothing else is asked of the manager meanwhile."""
     user = event.user if is_restricted(cluster, event) else None
@@ -54,7 +54,7 @@ def readable(cluster: Cluster, event: ev.Asked) -> Iterator[Cib | None]:
             yield seen
 
 
-def attributes(cluster: Cluster, event: ev.Asked, name: str, values: dict[str, str]) -> dict[str, str]:
+def attributes(cluster: KnownCluster, event: ev.Asked, name: str, values: dict[str, str]) -> dict[str, str]:
     """The values of a transient attribute, by node, that the one who asks may read in the CIB, or could if all stood there yet."""
     if not is_restricted(cluster, event):
         return values
@@ -73,7 +73,7 @@ def _pairs(cib: Cib, node: str, name: str) -> list[Element]:
     return [pair for pair in found if pair.get("name") == name]
 
 
-def answer(cluster: Cluster, page: StatusPage, event: ev.Asked, request: protocol.StatusQuery, now: int) -> protocol.Answer:
+def answer(cluster: KnownCluster, page: StatusPage, event: ev.Asked, request: protocol.StatusQuery, now: int) -> protocol.Answer:
     """The status as the one who asks may see it."""
     if not event.remote and not is_restricted(cluster, event):
         return page.reply(request, now)

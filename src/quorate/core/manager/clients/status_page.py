@@ -2,41 +2,108 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator, Mapping
+
+import msgspec
 
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.controller import Controller
 from quorate.core.executor import Executor
-from quorate.core.fencing.virtual import may_be_armed
-from quorate.core.quorum.conditions import Presence
+from quorate.core.fencing.watchdog_fencing import may_be_armed
+from quorate.core.quorum.conditions import Presence, settled_by
+from quorate.core.quorum.rights import Electorate, Known, Standing, is_quorate
 from quorate.core.replication.guard import own_sets_aside
-from quorate.core.replication.refuted import is_refuted, why_of
+from quorate.core.replication.refuted import is_refuted, liars, why_of
 from quorate.core.replication.state import ReplicatedState
-from quorate.model.cib import status
+from quorate.model.arbiters import Verdict
+from quorate.model.cib import Cib, status
 from quorate.model.cib.private import known_attribute
 from quorate.model.cib.remotes import least_rules
 from quorate.model.entries import DRILLS, HANDOVERS
+from quorate.model.fencing.advice import ending_nobody
+from quorate.model.fencing.devices import read_devices
 from quorate.model.messages import protocol
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.settings import Link, SerialLink
 from quorate.model.state import usage
 from quorate.model.state.history import LOST
+from quorate.model.store import won
 from quorate.model.words import in_words
 
-from .. import arbiters_told, stores_told
+from .. import arbiters_told
 from ..awaited import Awaited
-from ..cluster import Cluster
+from ..cluster import KnownCluster
+from ..link_facts import LinkFacts
 from ..losses import Losses
 from ..safety import Safety
 from ..settings import AgreedSettings
 from ..signs import Signs
-from ..standstill import Standstill
 from ..updating import Updating
-from ..wire import Wire
-from .devices import untrusted_devices
-from .margin import thin_quorum
-from .moments import Moments
-from .questions import open_questions
+from ..waiting_for import WaitingFor
+from .questions import WallTimes, open_questions
+
+# ---- a thin quorum ---------------------------------------------------------------------------------------------------
+# Whether the cluster can lose one more node and keep its quorum.
+
+
+_GO_ON = ("ignore", "freeze")  # policies that stop nothing for want of quorum
+
+
+def thin_quorum(cluster: KnownCluster, arbitration: Arbitration, now: int) -> Sentence | None:
+    """A warning that the loss of one more node would cost the quorum. None where it would not, and while all nodes are here: how many may
+    fail then is a matter of the configuration."""
+    rights, presences, electorate = cluster.situation.rights, cluster.state.presences, cluster.electorate
+    away = tuple(name for name in electorate.votes if presences.get(name) not in (Presence.ONLINE, Presence.JOINING, Presence.GRACED))
+    if not rights.quorate or not away or rights.policy in _GO_ON:
+        return None
+    standing = arbitration.standing(now)
+    if all(line.last is None or line.last.verdict is not Verdict.SILENT for line in arbitration.lines if line.votes):
+        standing = msgspec.structs.replace(standing, granted=electorate.arbiter_votes)  # they are asked at once
+    here = [name for name in electorate.votes if presences.get(name) is Presence.ONLINE]
+    if len(here) < 2 or all(_goes_on(electorate, presences, name, standing) for name in here):
+        return None
+    return say("manager.thin-quorum", nodes=away)
+
+
+def _goes_on(electorate: Electorate, presences: Mapping[str, Presence], lost: str, standing: Standing) -> bool:
+    known = Known(presences={**presences, lost: Presence.LOST}, seen_all=True, synced=True, writable=True, policy="stop", standing=standing)
+    return is_quorate(electorate, known)[0]
+
+
+# ---- untrusted fence devices -----------------------------------------------------------------------------------------
+# Fence devices that are not used because their word is worth nothing: what the status says of them, and of whom nothing else can end.
+
+
+def untrusted_devices(state: ReplicatedState) -> Iterator[Sentence]:
+    devices = read_devices(state.cib)
+    for device, _ in ending_nobody(state.cib, devices):
+        yield say("manager.device-ends-nobody", device=device.id, agent=device.agent)
+    lied = liars(state)
+    for device in devices:
+        if device.id in lied:
+            yield say("manager.device-lied", device=device.id, node=lied[device.id])
+
+
+# ---- the store of two nodes ------------------------------------------------------------------------------------------
+# What the status says of a store of two nodes: what each node has won, and that it stays closed until somebody does something.
+
+
+def won_by(cib: Cib, presences: Mapping[str, Presence]) -> Iterator[tuple[str, won.Won]]:
+    """What a lost node has won is still its own."""
+    for name, presence in sorted(presences.items()):
+        if settled_by(presence) is None and (told := won.read(known_attribute(cib, name, won.ATTRIBUTE))) != won.Won():
+            yield name, told
+
+
+def store_banners(cib: Cib, online: Collection[str]) -> Iterator[Sentence]:
+    for name in online:
+        told = won.read(known_attribute(cib, name, won.ATTRIBUTE))
+        if told.why:
+            yield say("manager.store-closed", node=name, why=say(f"store.{told.why}", node=told.other))
+
+
+# ---- the status ------------------------------------------------------------------------------------------------------
+
 
 SLOW_MAX = 5  # operations that a status names above all others
 
@@ -44,7 +111,7 @@ SLOW_MAX = 5  # operations that a status names above all others
 class StatusPage:
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: KnownCluster,
         *,
         arbitration: Arbitration,
         controller: Controller,
@@ -53,9 +120,9 @@ class StatusPage:
         safety: Safety,
         settings: AgreedSettings,
         signs: Signs,
-        standstill: Standstill,
+        waiting_for: WaitingFor,
         updating: Updating,
-        wire: Wire,
+        link_facts: LinkFacts,
     ) -> None:
         self._cluster = cluster
         self._arbitration = arbitration
@@ -65,10 +132,10 @@ class StatusPage:
         self._safety = safety
         self._settings = settings
         self._signs = signs
-        self._standstill = standstill
+        self._waiting_for = waiting_for
         self._updating = updating
-        self._wire = wire
-        self._moments = Moments()
+        self._link_facts = link_facts
+        self._wall_times = WallTimes()
 
     def reply(self, request: protocol.StatusQuery, now: int) -> protocol.StatusReply:
         cluster, situation = self._cluster, self._cluster.situation
@@ -76,7 +143,7 @@ class StatusPage:
         electorate = cluster.electorate
         present = sum(electorate.votes.get(name, 0) for name in (*situation.online, *situation.graced))
         slowed = [Awaited(code="slowed-down", said=said) for said in self._controller.slowed_down()]
-        waiting = (*self._standstill.waiting(now), *slowed)
+        waiting = (*self._waiting_for.waiting(now), *slowed)
         thin = thin_quorum(cluster, self._arbitration, now)
         banners = (*(each.said for each in waiting), *self._banners(), *([thin] if thin is not None else []))  # what is down comes first
         banners += tuple(said for _, said in self._executor.slow()[:SLOW_MAX])
@@ -101,11 +168,11 @@ class StatusPage:
             banners=tuple(in_words(said) for said in banners),
             controller_state=self._controller.state_name,
             configuration_synced=situation.synced,
-            key_epoch=self._wire.keys.newest if self._wire.keys is not None else 0,
+            key_epoch=self._link_facts.keys.newest if self._link_facts.keys is not None else 0,
             keys_behind=self._keys_behind(),
             waiting=tuple(each.told for each in waiting),
             arbiters=tuple(arbiters_told.states(self._arbitration, self._arbitration.postponed(now), now)),
-            questions=tuple(open_questions(cluster, self._arbitration, self._standstill, self._signs, self._moments, now)),
+            questions=tuple(open_questions(cluster, self._arbitration, self._waiting_for, self._signs, self._wall_times, now)),
             sentences=banners,
             losses=self._losses.known,
             polled=self._executor.polled(),
@@ -113,7 +180,7 @@ class StatusPage:
             usage=tuple(self._usage()),
             updates=self._updating.updates,
             update_stands=self._updating.stands,
-            won=tuple(stores_told.won_by(cluster.state.cib, cluster.state.presences)),
+            won=tuple(won_by(cluster.state.cib, cluster.state.presences)),
         )
 
     def _rights(self) -> tuple[str, ...]:
@@ -144,7 +211,7 @@ class StatusPage:
                     feature_set=record.feature_set,
                     votes=votes,
                     presence=record.presence.value,
-                    lost_at=0 if lost_at is None else self._moments.wall_of(lost_at, now, cluster.wall),
+                    lost_at=0 if lost_at is None else self._wall_times.wall_of(lost_at, now, cluster.wall),
                     knows_remotes=name not in old,
                     knows_handovers=name not in forgetful,
                     knows_drills=name in situation.online and name not in undrilled,
@@ -160,14 +227,14 @@ class StatusPage:
 
     def _links(self) -> tuple[protocol.LinkState, ...]:
         """The states of the links, without those of nodes and links that were removed: their last word is that they are down."""
-        configuration, told = self._cluster.configuration, self._wire.status
+        configuration, told = self._cluster.configuration, self._link_facts.status
         peers = {node_id for _, node_id, _ in configuration.nodes}
         agreed, file = self._settings.agreed, self._settings.proposal
         used = agreed if agreed is None or file is None else agreed.with_links_of(file)
         settings = None if used is None else {link.name: link for link in used.links}
         found = {(each.peer, each.link): each for each in told.links} if told is not None else {}
         links = []
-        for (peer, link), change in sorted(self._wire.links.items()):
+        for (peer, link), change in sorted(self._link_facts.links.items()):
             if peer not in peers or not (change.up or settings is None or link in settings):
                 continue
             name, known = configuration.name_of(peer), found.get((change.peer, link))
@@ -179,7 +246,7 @@ class StatusPage:
 
     def _keys_behind(self) -> tuple[str, ...]:
         """Nodes that do not use the newest key yet."""
-        keys = self._wire.keys
+        keys = self._link_facts.keys
         return tuple(map(self._cluster.configuration.name_of, keys.behind)) if keys is not None else ()
 
     # ---- what whoever looks at the cluster must know first ----------------------------------------------------------
@@ -202,13 +269,13 @@ class StatusPage:
             yield from untrusted_devices(cluster.state)
         yield from arbiters_told.banners(self._arbitration)
         yield from self._settings.banners()
-        yield from stores_told.banners(cluster.state.cib, situation.online)
+        yield from store_banners(cluster.state.cib, situation.online)
         for name in cluster.replica.strangers if cluster.replica is not None else ():
             yield say("manager.stranger", node=name)
         for name in cluster.replica.outdated if cluster.replica is not None else ():
             yield say("manager.release-too-old", node=name)
-        if self._wire.keys is not None and (behind := self._keys_behind()):
-            yield say("manager.key-changes", nodes=behind, epoch=self._wire.keys.newest)
+        if self._link_facts.keys is not None and (behind := self._keys_behind()):
+            yield say("manager.key-changes", nodes=behind, epoch=self._link_facts.keys.newest)
         if cluster.replica is not None and cluster.replica.lacks_room:
             yield say("manager.disk-full", node=cluster.node)
         if not situation.synced:

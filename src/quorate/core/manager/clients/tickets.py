@@ -23,7 +23,7 @@ from quorate.model.cib.document import Element
 from quorate.model.sentences import Sentence, say
 from quorate.model.values import is_true, whole
 
-from ..cluster import Cluster
+from ..cluster import KnownCluster
 
 
 def _orders(xml: bytes | None) -> dict[str, Element]:
@@ -53,7 +53,7 @@ class _Taken(NamedTuple):
 class TicketOrders:
     """`settle` whenever something has changed."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: KnownCluster) -> None:
         self._cluster = cluster
         self._taken: dict[str, _Taken] = {}  # by ticket
         self._said_in = 0  # the epoch

@@ -18,7 +18,7 @@ from quorate.model.ids import MILLISECOND, ViewId
 from quorate.model.messages import protocol
 from quorate.model.sentences import Said, say
 
-from ..cluster import Cluster
+from ..cluster import KnownCluster
 from .answers import RC_TIMEOUT
 
 WAITS_MAX = 2_000
@@ -41,7 +41,7 @@ class Wait(msgspec.Struct):
 class Waits:
     """Every method returns what is over, as the `Wait` itself, and outputs."""
 
-    def __init__(self, cluster: Cluster, controller: Controller) -> None:
+    def __init__(self, cluster: KnownCluster, controller: Controller) -> None:
         self._cluster = cluster
         self._controller = controller
         self._own: dict[str, Wait] = {}  # by request id

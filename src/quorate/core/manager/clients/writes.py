@@ -10,6 +10,7 @@ import re
 from collections.abc import Sequence
 
 import msgspec
+from lxml import etree
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
@@ -19,20 +20,67 @@ from quorate.core.replication.apply import next_value
 from quorate.core.replication.guard import CLIENT
 from quorate.core.replication.output import Output
 from quorate.model import entries
-from quorate.model.cib import status, unsupported
+from quorate.model.cib import Cib, CibError, bundles, status, unsupported
+from quorate.model.cib.document import Element, parse_fragment
+from quorate.model.cib.remotes import GUEST, connected_in, remote_names
+from quorate.model.entries import BUNDLES, REMOTE_NODES
 from quorate.model.messages import protocol
 from quorate.model.patterns import lazy_pattern
 from quorate.model.posix import PatternError, compiled
-from quorate.model.sentences import Sentence, say
+from quorate.model.sentences import Said, Sentence, say
 
-from ..cluster import Cluster
-from ..members import element_of, objection_to_removal
-from . import newcomers, restricted
+from ..cluster import KnownCluster
+from ..upkeep import element_of, objection_to_removal
+from . import restricted
 from .answers import RC_CONFIGURATION, RC_NO_SUCH, RC_PERMISSION, RC_QUORUM, RC_UNSAFE, RC_USAGE, reply
 from .logged import Logged
-from .open_requests import Open, OpenRequests
+from .open_requests import OpenRequest, OpenRequests
 from .queries import Queries
 from .tickets import TicketOrders
+
+# ---- new remote and guest nodes --------------------------------------------------------------------------------------
+# Why a change must not bring in a remote or guest node: a member has its name, or runs a release that knows no such nodes. The containers
+# of a bundle with a primitive inside are guest nodes, too.
+# Neither can be forced. Members of a former release take what runs on a remote node for stopped, and one of them may be the DC.
+
+
+_MARKS = (b"remote", b"bundle")
+_IN_BUNDLE = lazy_pattern(r"/bundle(?:\[[^/]*\])?$")
+
+
+def objection_to_newcomers(cluster: KnownCluster, xml: bytes | None) -> Said:
+    """One sentence that says what to do; "" when there is none. What the configuration has already is no news."""
+    if xml is None or not any(mark in xml for mark in _MARKS):
+        return ""
+    try:
+        top = parse_fragment(xml)
+    except (CibError, etree.XMLSyntaxError, ValueError):
+        return ""  # whoever applies it says so better
+    guests = [pair.get("value", "") for pair in top.iter("nvpair") if pair.get("name") == GUEST]
+    named = (*connected_in(top), *guests, *bundles.nodes_in(top))
+    coming = [name for name in named if name and name not in remote_names(cluster.state.cib)]
+    members = {name for name, _, _ in cluster.configuration.nodes}
+    if taken := next((name for name in coming if name in members), ""):
+        return say("refusals.name-taken", node=taken)
+    old = cluster.replica.older_than(BUNDLES) if cluster.replica is not None else ()
+    if old and (inside := _new_inside(cluster.state.cib, top)):
+        return say("refusals.knows-no-bundles", resource=inside, nodes=old)
+    old = cluster.replica.older_than(REMOTE_NODES) if coming and cluster.replica is not None else ()
+    if not old:
+        return ""
+    return say("refusals.knows-no-remote", node=coming[0], nodes=tuple(old))
+
+
+def _new_inside(cib: Cib, top: Element) -> str:
+    """A primitive that comes into a bundle: with the bundle, or by a patch set that creates it there."""
+    created = (each for each in top.iter("change") if _IN_BUNDLE.search(each.get("path", "")))
+    there = {each.get("id") for each in cib.configuration.iterfind("resources/bundle/primitive")}
+    coming = (each.get("id", "") for holder in (*bundles.filled(top), *created) for each in holder.iterchildren("primitive"))
+    return next((id for id in coming if id not in there), "")
+
+
+# ---- changes ---------------------------------------------------------------------------------------------------------
+
 
 COMMAND_MAX = 1_000  # characters of it that the history keeps
 _PROGRAM = lazy_pattern(r"[\w./+-]{1,64}(?: [\w-]{1,64})?", re.ASCII)
@@ -47,7 +95,7 @@ def program(client: str) -> str:
 
 class Writes:
     def __init__(
-        self, cluster: Cluster, attributes: Attributes, queries: Queries, logged: Logged, waiting: OpenRequests
+        self, cluster: KnownCluster, attributes: Attributes, queries: Queries, logged: Logged, waiting: OpenRequests
     ) -> None:
         self._cluster = cluster
         self._attributes = attributes
@@ -77,7 +125,7 @@ class Writes:
             remedy = say("refusals.force-forks") if may_force else say("refusals.force-is-no-help", user=event.user)
             rc = RC_PERMISSION if request.forced else RC_QUORUM
             return [reply(event, rc=rc, message=say("refusals.no-right", why=why, remedy=remedy))]
-        if request.request not in state.fates and (objection := newcomers.objection(cluster, request.xml)):
+        if request.request not in state.fates and (objection := objection_to_newcomers(cluster, request.xml)):
             return [reply(event, rc=RC_CONFIGURATION, message=objection)]
         if not request.forced and request.request not in state.fates:
             if (found := unsupported.objection(state.cib, request.xml)) is not None:
@@ -103,7 +151,7 @@ class Writes:
             return [*outcome[0], reply(event, rc=RC_QUORUM, message=outcome[1])]
         return self._logged.submit(event, request.request, entry, now)
 
-    def overtaken(self, key: str, waiting: Open) -> list[Output]:
+    def overtaken(self, key: str, waiting: OpenRequest) -> list[Output]:
         """The answer to an order about a ticket that was on its way when this side lost its quorum. Empty for any other request."""
         if not isinstance(waiting.entry, entries.Change) or (outcome := self._unconfirmed(waiting.entry)) is None:
             return []

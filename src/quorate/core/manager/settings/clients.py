@@ -25,9 +25,9 @@ from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.options import not_at_default
 from quorate.model.words import in_words
 
-from ..cluster import Cluster
-from .files import Files
-from .objections import costs_quorum, still_in_ring, to_ending
+from ..cluster import KnownCluster
+from .files import SettingsFiles
+from .steps import costs_quorum, still_in_ring, to_ending
 from .switching import WORD, Switching
 
 WAIT_NS = 20 * SECOND
@@ -48,8 +48,8 @@ class _Open(msgspec.Struct):
     engine: str = ""  # that all nodes are to change to
 
 
-class Clients:
-    def __init__(self, cluster: Cluster, arbitration: Arbitration, files: Files, switching: Switching) -> None:
+class SettingsRequests:
+    def __init__(self, cluster: KnownCluster, arbitration: Arbitration, files: SettingsFiles, switching: Switching) -> None:
         self._cluster = cluster
         self._arbitration = arbitration
         self._files = files

@@ -12,16 +12,16 @@ from quorate.model import entries
 from quorate.model.messages.settings import NodeSettings
 from quorate.model.settings.agreed import Agreed, AgreedError
 
-from ..cluster import Cluster
+from ..cluster import KnownCluster
 
 _FILE = "settings-file:"  # begins the request of a note that tells of a member's file
 
 
-class Files:
+class SettingsFiles:
     """Keeps track of the nodes' settings files that differ from what was agreed. `passed` is what this node's file says, if other settings
     were agreed since it was edited: it is nobody's wish any more."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: KnownCluster) -> None:
         self._cluster = cluster
         self._edited: Agreed | None = None  # what this node's file says, if somebody has edited it since the last agreement
         self._before: Agreed | None = None  # the settings that were agreed last

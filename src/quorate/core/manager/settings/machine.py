@@ -13,7 +13,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.executor import Executor
-from quorate.core.parts import ClusterMoment, Part
+from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.replication.output import Output
 from quorate.model import entries
 from quorate.model.engine import group
@@ -21,20 +21,19 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.settings.agreed import Agreed, agreed_in, differences
 
 from ..awaited import row
-from ..cluster import Cluster
-from ..returning import Returning
+from ..cluster import KnownCluster
+from ..engine_restarts import EngineRestarts
 from ..signs import Signs
-from .clients import Clients
-from .files import Files
-from .objections import to_ending
+from .clients import SettingsRequests
+from .files import SettingsFiles
 from .searching import Search
-from .steps import Steps
+from .steps import Steps, to_ending
 from .switching import Switching
 
 SHOWN_MAX = 4
 
 
-class AgreedSettings(Part):
+class AgreedSettings(ManagerPart):
     """Follows the settings that the cluster has agreed on. The manager calls `follow` before each look at the situation."""
 
     EVENTS = (
@@ -42,17 +41,19 @@ class AgreedSettings(Part):
     )  # fmt: skip
     TIMERS = ("settings-",)
 
-    def __init__(self, cluster: Cluster, arbitration: Arbitration, returning: Returning, executor: Executor, signs: Signs) -> None:
+    def __init__(
+        self, cluster: KnownCluster, arbitration: Arbitration, engine_restarts: EngineRestarts, executor: Executor, signs: Signs
+    ) -> None:
         self._cluster = cluster
         self._local = cluster.configuration
         self.agreed: Agreed | None = None
         self.engine: group.Reconfigured | None = None
         self._told: Agreed | None = None  # engine and driver
-        self._files = Files(cluster)
+        self._files = SettingsFiles(cluster)
         self._search = Search(cluster, executor, signs)
-        self._switching = Switching(cluster, returning, self._search)
+        self._switching = Switching(cluster, engine_restarts, self._search)
         self._steps = Steps(cluster, arbitration, self._files, self._switching)
-        self._clients = Clients(cluster, arbitration, self._files, self._switching)
+        self._clients = SettingsRequests(cluster, arbitration, self._files, self._switching)
 
     def start(self) -> None:
         """Begin to follow the settings in the configuration from the disk."""

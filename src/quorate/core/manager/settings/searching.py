@@ -21,7 +21,7 @@ from quorate.model.engine import group
 from quorate.model.ids import SECOND
 from quorate.model.settings.agreed import Agreed
 
-from ..cluster import Cluster
+from ..cluster import KnownCluster
 from ..signs import Signs
 
 STAY_NS = 10 * SECOND  # at first: by then those who go back to the former engine are there
@@ -37,7 +37,7 @@ class Search:
     may not have ended on all nodes; empty: there is none. `is_new`: since this manager began there was no view. `is_alone`: nobody else was
     met on the present engine."""
 
-    def __init__(self, cluster: Cluster, executor: Executor, signs: Signs) -> None:
+    def __init__(self, cluster: KnownCluster, executor: Executor, signs: Signs) -> None:
         self._cluster = cluster
         self._executor = executor
         self._signs = signs

@@ -14,7 +14,7 @@ the end of an engine that nobody wanted: for `CHANGE_AWAY_NS` from the change on
 * Where the operator has done without fencing, time must do. The node begins to stop `CHANGE_AWAY_NS` after its change. The others count
   from their own, and it may be later by `CHANGE_LEAD_NS` and a token: a node that hears of the change later than that sees that the others
   are gone, and does not begin. So they wait for that, too, and then for all of its stops (`arbitration/lost_node_waits`).
-* The right of a node with a watchdog ends by its own clock (`judging`), which no change of the engine moves.
+* The right of a node with a watchdog ends by its own clock (`arbitration_inputs`), which no change of the engine moves.
 """
 
 from __future__ import annotations
@@ -30,8 +30,8 @@ from quorate.model.sentences import Said, say
 from quorate.model.settings.agreed import Agreed
 from quorate.model.words import in_words
 
-from ..cluster import Cluster
-from ..returning import Returning
+from ..cluster import KnownCluster
+from ..engine_restarts import EngineRestarts
 from .searching import Search
 
 WORD = "settings-engine:"  # begins the request of the note that tells all nodes to change it
@@ -57,9 +57,9 @@ class Switching:
     here. `problem`: why the last change of it was undone; empty: it was not. `away_until`: until then this node may be without a group and
     keep what it runs, because its engine is changed; 0: it is not."""
 
-    def __init__(self, cluster: Cluster, returning: Returning, search: Search) -> None:
+    def __init__(self, cluster: KnownCluster, engine_restarts: EngineRestarts, search: Search) -> None:
         self._cluster = cluster
-        self._returning = returning
+        self._engine_restarts = engine_restarts
         self._search = search
         self._word = ""
         self._trial: _Trial | None = None
@@ -151,7 +151,7 @@ class Switching:
         at = now + CHANGE_LEAD_NS
         self._trial, self.away_until = _Trial(engine, former, at), at + CHANGE_AWAY_NS
         for name in self._others():
-            self._returning.changes(name, self._awaited_until(name, now))
+            self._engine_restarts.changes(name, self._awaited_until(name, now))
         self._search.begin(former, engine)
         told = fx.Report(severity="notice", code="engine-changes", fields={"engine": engine, "former": former})
         return [told, fx.SwitchEngine(engine=engine, at=at, meet_by=at + TOLD_NS, between=self._search.between)]

@@ -9,8 +9,8 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor import Executor
-from quorate.core.fencing.virtual import HadQuorum, SelfFence
-from quorate.core.parts import ClusterMoment, Part
+from quorate.core.fencing.watchdog_fencing import HadQuorum, SelfFence
+from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.quorum.agreement import Counts
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.apply import write_node_state
@@ -23,11 +23,10 @@ from quorate.model.cib.handovers import active_on, is_replaced, last_call
 from quorate.model.ids import MILLISECOND
 from quorate.model.messages.protocol import Loss
 
-from .cluster import Cluster, InvariantError
-from .judging import Judge
+from .arbitration_inputs import ArbitrationInputs
+from .cluster import InvariantError, KnownCluster, Outputs
+from .effective_token import EffectiveToken
 from .losses import Losses
-from .outputs import Outputs
-from .patience import Patience
 
 FACTS_TIMER = "node-facts"
 FACTS_DELAY_NS = 100 * MILLISECOND  # what begins and ends within this is written once
@@ -87,21 +86,22 @@ def restore(state: ReplicatedState, stored: ev.StoredState, out: Outputs) -> Non
     state.position = max(position, found.reached or position)
 
 
-class Memory(Part):
+class RestartFacts(ManagerPart):
     """Keeps the facts that the next manager of this boot needs: `recall` at the start, `keep` when one of them may have changed."""
 
     EVENTS = (ev.Applied, ev.EntryLost, ev.Handled)
     TIMERS = (FACTS_TIMER,)
 
     def __init__(
-        self, cluster: Cluster, out: Outputs, *, executor: Executor, judge: Judge, losses: Losses, patience: Patience, self_fence: SelfFence
+        self, cluster: KnownCluster, out: Outputs, *, executor: Executor, arbitration_inputs: ArbitrationInputs, losses: Losses,
+        effective_token: EffectiveToken, self_fence: SelfFence,
     ) -> None:  # fmt: skip
         self._cluster = cluster
         self._out = out
         self._executor = executor
-        self._judge = judge
+        self._arbitration_inputs = arbitration_inputs
         self._losses = losses
-        self._patience = patience
+        self._effective_token = effective_token
         self._self_fence = self_fence
         self._kept = b""
         self._is_due = False
@@ -138,17 +138,17 @@ class Memory(Part):
         replica.last_dc = facts.last_dc
         replica.counts = facts.counts
         replica.is_outcast = facts.is_outcast
-        self._patience.recall(facts.token_ms, now)
+        self._effective_token.recall(facts.token_ms, now)
         for name, absent in sorted(facts.absent.items()):
             self._recall_absent(name, absent)
         self._losses.recall(facts.losses)
         for name, until in facts.changing:
-            self._judge.returning.changes(name, until)
-        self._judge.ring = facts.ring
-        self._judge.arbitration.noted(quorate=facts.quorate)
+            self._arbitration_inputs.engine_restarts.changes(name, until)
+        self._arbitration_inputs.ring = facts.ring
+        self._arbitration_inputs.arbitration.noted(quorate=facts.quorate)
         self._executor.recall(facts.activities)
         self._activities = facts.activities
-        self._out.pass_on(self._judge.recall(facts.keepless_since, now))
+        self._out.pass_on(self._arbitration_inputs.recall(facts.keepless_since, now))
         self._out.pass_on(self._self_fence.recall(facts.quorum, now, self._cluster.options.watchdog_wait_ms))
 
     def _recall_absent(self, name: str, absent: _Absent) -> None:
@@ -159,9 +159,9 @@ class Memory(Part):
         record.id = dict(self._cluster.log.identity.nodes).get(name, record.id)
         write_node_state(state, name)  # without one the scheduler takes it for never seen, and has it fenced
         if absent.lost_at is not None:
-            self._judge.arbitration.lost_at[name, absent.boot_id] = absent.lost_at
+            self._arbitration_inputs.arbitration.lost_at[name, absent.boot_id] = absent.lost_at
         if absent.unmoved:
-            self._judge.unmoved.add((name, absent.boot_id))
+            self._arbitration_inputs.unmoved.add((name, absent.boot_id))
 
     def resume(self) -> None:
         """Tell the executor what runs on from an earlier manager, when this manager has the cluster's state for the first time."""
@@ -188,8 +188,8 @@ class Memory(Part):
         return fx.SaveFacts(data=self._facts(HadQuorum() if is_expected else self._self_fence.quorum, stays, ends=True))
 
     def _facts(self, quorum: HadQuorum, activities: tuple[entries.ActionRequest, ...], *, ends: bool = False) -> bytes:
-        cluster, replica, judge = self._cluster, self._cluster.log, self._judge
-        lost_at, unmoved = judge.arbitration.lost_at, judge.unmoved
+        cluster, replica, arbitration_inputs = self._cluster, self._cluster.log, self._arbitration_inputs
+        lost_at, unmoved = arbitration_inputs.arbitration.lost_at, arbitration_inputs.unmoved
         absent = {
             name: _Absent(each.presence, each.boot_id, each.losses, each.word, lost_at.get(boot), boot in unmoved)
             for name, each in sorted(cluster.state.nodes.items())
@@ -201,17 +201,17 @@ class Memory(Part):
                 boot_id=cluster.boot_id,
                 seen_all=replica.seen_all and not ends,
                 absent={} if ends else absent,
-                ring=judge.ring,
+                ring=arbitration_inputs.ring,
                 quorate=cluster.situation.rights.quorate,
                 last_dc=cluster.situation.dc or replica.last_dc,
                 activities=activities,
-                keepless_since=judge.keepless_since,
+                keepless_since=arbitration_inputs.keepless_since,
                 quorum=quorum,
                 counts=() if ends else replica.counts,
                 is_outcast=replica.is_outcast and not ends,
-                token_ms=self._patience.token_ms,
+                token_ms=self._effective_token.token_ms,
                 losses=self._losses.known,
-                changing=() if ends else judge.returning.changing(),
+                changing=() if ends else arbitration_inputs.engine_restarts.changing(),
             )
         )
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import msgspec
 import pytest
 
-from quorate.core.controller.pauses import FREE, FREE_ANYWHERE, Pauses
+from quorate.core.controller.backoff import FREE, FREE_ANYWHERE, Backoff
 from quorate.core.controller.requests import action_request
 from quorate.model.cib.status import RC_REFUSED
 from quorate.model.entries import HistoryCleared
@@ -25,7 +25,7 @@ class Loop:
 
     def __init__(self, resource: str, **attributes: str) -> None:
         self.told: list[str] = []
-        self.pauses = Pauses(lambda action, times: self.told.append(f"{action.resource} on {action.node}"))
+        self.pauses = Backoff(lambda action, times: self.told.append(f"{action.resource} on {action.node}"))
         self.now = 100 * SECOND
         self._resource, self._attributes = resource, attributes
 
@@ -90,7 +90,7 @@ def test_instances_that_are_alike_do_not_wait_for_one_another() -> None:
 
 
 def test_looking_for_a_service_on_all_nodes_at_once_is_no_wandering() -> None:
-    pauses = Pauses(lambda action, times: None)
+    pauses = Backoff(lambda action, times: None)
     for _ in range(2):
         for number in range(40):
             probe = operation(1, "monitor", "a", f"n{number}")

@@ -18,7 +18,7 @@ BACKOFF_NS_MAX = 60 * SECOND
 Need = tuple[str, str]  # target; on, down or off
 
 
-class Want(msgspec.Struct, frozen=True, kw_only=True):
+class DueRequest(msgspec.Struct, frozen=True, kw_only=True):
     """A fencing that is to be asked for. `boot_id`: of the target when the need arose; another one settles it."""
 
     target: str

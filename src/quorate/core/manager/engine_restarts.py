@@ -38,7 +38,7 @@ class _Engine(msgspec.Struct):
         return self.changes_until if self.lost_at is not None and self.lost_at < self.changes_until else 0
 
 
-class Returning:
+class EngineRestarts:
     """Decides which lost nodes are spared because they are expected back. `names` are these nodes; `version` grows when they change.
     `latest` says until when each is spared, if signs come all the while."""
 

@@ -16,26 +16,99 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration.lost_node_waits import NEVER
 from quorate.core.arbitration.machine import Arbitration
-from quorate.core.controller import failing
+from quorate.core.controller import scheduler_runs
 from quorate.core.fencing import Fencer
-from quorate.core.parts import ClusterMoment, Part
+from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.quorum.agreement import told_apart
 from quorate.core.quorum.conditions import Presence, settled_by
 from quorate.core.quorum.rights import Electorate
 from quorate.core.replication.apply import LAPSE
 from quorate.core.replication.output import Output
+from quorate.core.replication.state import ReplicatedState
+from quorate.model.agents.words import shortened
 from quorate.model.arbiters import Verdict
+from quorate.model.cib.failures import failed_resource, failure_on
 from quorate.model.cib.holdings import held
+from quorate.model.cib.private import known_attribute
 from quorate.model.ids import SECOND
-from quorate.model.sentences import say
+from quorate.model.sentences import Said, say
+from quorate.model.store import won
 from quorate.model.words import in_words
 
-from . import unfenced
 from .awaited import Awaited, row, shown
-from .cluster import Cluster
-from .returning import Returning
-from .signs import Signs
-from .unfenced import CONFIRM, HELD_MAX
+from .cluster import KnownCluster
+from .engine_restarts import EngineRestarts
+from .signs import Sign, Signs
+
+# ---- nodes that are not fenced yet -----------------------------------------------------------------------------------
+# What waits for a fencing that does not come: which resources, why it fails, what to look at, and how to confirm it by hand.
+# Decided here: the sentences. A node is told of that is lost, and a member that must be fenced for a resource which could not be stopped
+# there, as long as its history says so.
+
+
+CONFIRM = "stonith_admin --confirm"
+HELD_MAX = 5  # names shown of what a node holds
+_REASON_CHARACTERS_MAX = 200
+
+
+def of_lost(state: ReplicatedState, online: Collection[str], fencer: Fencer, name: str, sign: Sign | None) -> Awaited:
+    """What waits for the fencing of a lost node. `sign` is a sign that it is alive. Then no word of a person helps, and what keeps it out
+    is to be mended."""
+    elsewhere = {resource for other in online for resource in held(state.cib, other)}
+    names = tuple(resource for resource in held(state.cib, name) if resource not in elsewhere)
+    failed = fencer.failed(name, state)
+    if failed is None and (devices := fencer.attempt(name, state)):  # a person is asked when none of them has helped
+        return Awaited(code="device", said=say("manager.being-fenced", node=name, devices=devices))
+    look = _look(state, fencer, name, failed[1] if failed else "")
+    if sign is not None:
+        services = say("manager.alive-serving", services=shown(names, HELD_MAX)) if names else ""
+        said = say("manager.alive-lost", node=name, sign=sign.said, services=services, look=look, remedy=sign.remedy)
+        return Awaited(code="fencing", said=said)
+    has_won = won.read(known_attribute(state.cib, name, won.ATTRIBUTE))
+    if has_won.keys:
+        look = say("manager.primary-by-store", node=name, look=look)
+    elif has_won.claims:
+        look = say("manager.claims-by-store", node=name, look=look)
+    command = f"{CONFIRM} {name}"
+    if names:
+        said = say("manager.unfenced", node=name, services=shown(names, HELD_MAX), look=look, command=command)
+    else:
+        said = say("manager.unfenced-idle", node=name, look=look, command=command)
+    return Awaited(code="fencing", said=said, command=command)
+
+
+def of_members(state: ReplicatedState, fencer: Fencer) -> Iterator[Awaited]:
+    for name, presence in state.presences.items():
+        failed = fencer.failed(name, state) if presence is Presence.ONLINE else None
+        resource = failed_resource(failed[0]) if failed else ""
+        cause = failure_on(state.cib, name, resource) if resource and resource in held(state.cib, name) else ""
+        if failed is None or not cause:
+            continue
+        command = f"{CONFIRM} {name}"
+        look = _look(state, fencer, name, failed[1])
+        said = say("manager.unfenced-member", node=name, resource=resource, cause=cause, look=look, command=command)
+        yield Awaited(code="fencing", said=said, command=command)
+
+
+def _look(state: ReplicatedState, fencer: Fencer, name: str, reason: Said) -> Said:
+    """What is wrong with the fencing, and with which device to begin."""
+    devices = fencer.devices(state)
+    usable = [device for device in fencer.devices(state, name) if device in devices]
+    if not usable:
+        return say("manager.no-device")
+    if not reason:
+        return ""
+    return say("manager.fencing-fails", reason=_shortened(reason), device=usable[0])
+
+
+def _shortened(reason: Said) -> Said:
+    """One that would be too long is told as text, without its middle."""
+    text = in_words(reason)
+    return reason if len(text) <= _REASON_CHARACTERS_MAX else shortened(text, _REASON_CHARACTERS_MAX)
+
+
+# ---- all that the cluster waits for ----------------------------------------------------------------------------------
+
 
 TIMER = "node-standstill"
 TOLD_NS = 10 * SECOND
@@ -53,16 +126,18 @@ def lacks_votes(situation: ev.Situation) -> bool:
     return dict(situation.rights.why).get("fence") == "votes"
 
 
-class Standstill(Part):
+class WaitingFor(ManagerPart):
     """Finds what the cluster waits for: at once for a status (`waiting`), and for log and alerts when it lasts."""
 
     EVENTS = (ev.SituationChanged,)
     TIMERS = (TIMER,)
 
-    def __init__(self, cluster: Cluster, arbitration: Arbitration, returning: Returning, fencer: Fencer, signs: Signs) -> None:
+    def __init__(
+        self, cluster: KnownCluster, arbitration: Arbitration, engine_restarts: EngineRestarts, fencer: Fencer, signs: Signs
+    ) -> None:
         self._cluster = cluster
         self._arbitration = arbitration
-        self._returning = returning
+        self._engine_restarts = engine_restarts
         self._fencer = fencer
         self._signs = signs
         self._since: dict[str, int] = {}  # text without its time -> ns
@@ -74,7 +149,7 @@ class Standstill(Part):
             return (self._of_files(),)
         if not situation.synced or situation.rights.deliberating:
             return ()
-        members = unfenced.of_members(self._cluster.state, self._fencer)
+        members = of_members(self._cluster.state, self._fencer)
         lost, holding = self._of_lost_nodes(now), self._of_holding_nodes()
         return (*self._of_plans(), *self._of_quorum(now), *lost, *members, *holding, *self._of_outsiders())
 
@@ -114,7 +189,7 @@ class Standstill(Part):
         return [*out, *self._settle(now)]
 
     def _of_plans(self) -> Iterator[Awaited]:
-        if (said := failing.said(self._cluster.state.cib, self._cluster.situation.dc)) is not None:
+        if (said := scheduler_runs.said(self._cluster.state.cib, self._cluster.situation.dc)) is not None:
             yield Awaited(code="scheduler", said=said, command="quorate history", stops_all=True)
 
     def _of_files(self) -> Awaited:
@@ -214,8 +289,8 @@ class Standstill(Part):
             if presence is not Presence.LOST:
                 continue
             sign = self._signs.of(name)
-            if name in self._returning.names:
-                seconds = max(0, -(-(self._returning.latest[name] - now) // SECOND))
+            if name in self._engine_restarts.names:
+                seconds = max(0, -(-(self._engine_restarts.latest[name] - now) // SECOND))
                 yield Awaited(code="engine", said=say("manager.engine-expected", node=name, seconds=seconds))
             elif is_outvoted:
                 continue  # no word about it starts anything
@@ -234,7 +309,7 @@ class Standstill(Part):
                 command = f"{CONFIRM} {name}"
                 yield Awaited(code="lapse", said=say("manager.lapse", node=name, seconds=seconds, command=command), command=command)
             else:
-                yield unfenced.of_lost(cluster.state, situation.online, self._fencer, name, sign)
+                yield of_lost(cluster.state, situation.online, self._fencer, name, sign)
 
     def _of_takeover(self, name: str, now: int) -> Awaited:
         command = f"quorate takeover now {name}"

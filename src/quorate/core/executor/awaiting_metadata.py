@@ -11,7 +11,7 @@ from quorate.model.entries import ActionRequest, ActionResult
 from quorate.model.ids import SECOND
 
 from . import results
-from .metadata import AgentFacts, read_facts
+from .results import ParameterFacts, read_facts
 
 FACTS_MAX = 512
 METADATA_WAIT_NS = 5 * SECOND  # a result does not wait longer for its agent's metadata
@@ -19,16 +19,16 @@ METADATA_RETRY_NS = 60 * SECOND
 METADATA_TIMER = "executor-metadata:"
 
 
-class Withheld:
+class AwaitingMetadata:
     """`log` takes a result as soon as it is whole."""
 
     def __init__(self, log: Callable[[ActionResult], None], out: fx.Effects) -> None:
         self._log = log
         self._out = out
-        self._facts: OrderedDict[str, AgentFacts] = OrderedDict()
+        self._facts: OrderedDict[str, ParameterFacts] = OrderedDict()
         self._loading: dict[str, int] = {}  # agents whose metadata is on its way: since when
         self._lacking: dict[str, int] = {}  # agents whose metadata was not to be had: since when
-        self._waiting: dict[str, list[results.Ended]] = {}  # by agent
+        self._waiting: dict[str, list[results.EndedAction]] = {}  # by agent
 
     def keys(self) -> Iterator[str]:
         """Transition keys of what waits."""
@@ -44,7 +44,7 @@ class Withheld:
             self._loading[agent] = now
             self._out.append(fx.LoadMetadata(agent=agent))
 
-    def add(self, ended: results.Ended, now: int) -> None:
+    def add(self, ended: results.EndedAction, now: int) -> None:
         """The result goes into the log, at once or when the agent's metadata is here."""
         agent = results.agent_name(ended.request)
         since = self._loading.get(agent) if results.needs_metadata(ended.request) else None

@@ -95,7 +95,7 @@ _SAYS_NOTHING = (  # entries after which every node runs what it ran
 )  # fmt: skip
 
 
-class Serving:
+class LastOwners:
     """Keeps what each node served at the last moment that all members are known to share. `shared`: what the nodes served when a member was
     lost; None while nobody has been, or a node has come since. `parted`: ids of those who were lost then. `met`: ids of all who have been
     in a view with this node since its manager began."""

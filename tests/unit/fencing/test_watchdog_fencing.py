@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from quorate.core import effects as fx
-from quorate.core.fencing.virtual import UNARMED, HadQuorum, SelfFence
+from quorate.core.fencing.watchdog_fencing import UNARMED, HadQuorum, SelfFence
 from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
 from quorate.model.cib import status

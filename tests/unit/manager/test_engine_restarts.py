@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.core.arbitration.lost_node_waits import ENDS_MAX, SIGN_NS, STEADY_NS
-from quorate.core.manager.returning import Returning
+from quorate.core.manager.engine_restarts import EngineRestarts
 from quorate.core.quorum.conditions import Presence
 from quorate.model.ids import SECOND
 
@@ -11,29 +11,29 @@ HERE, LOST = {"n2": Presence.ONLINE}, {"n2": Presence.LOST}
 PATIENCE = 5 * SECOND
 
 
-def spared(returning: Returning, presences: dict[str, Presence], now: int) -> bool:
+def spared(returning: EngineRestarts, presences: dict[str, Presence], now: int) -> bool:
     returning.look(presences, PATIENCE, now)
     return returning.names == ("n2",)
 
 
 def test_a_machine_without_a_sign_is_not_waited_for() -> None:
-    returning = Returning()
+    returning = EngineRestarts()
     assert not spared(returning, LOST, 0)
-    returning = Returning()
+    returning = EngineRestarts()
     returning.sign("n2", 0)
     assert not spared(returning, HERE, 0)
     assert not spared(returning, LOST, SIGN_NS), "the sign is from before the power went"
 
 
 def test_it_is_waited_for_while_signs_come_and_no_longer_than_its_patience() -> None:
-    returning = Returning()
+    returning = EngineRestarts()
     for second in range(10):
         returning.sign("n2", second * SECOND)
         assert spared(returning, LOST, second * SECOND) is (second < 5)
 
 
 def test_a_machine_that_dies_meanwhile_is_noticed() -> None:
-    returning = Returning()
+    returning = EngineRestarts()
     returning.sign("n2", 0)
     assert spared(returning, LOST, 0)
     assert returning.look(LOST, PATIENCE, 0) == SIGN_NS
@@ -42,14 +42,14 @@ def test_a_machine_that_dies_meanwhile_is_noticed() -> None:
 
 def test_the_signs_of_one_loss_say_nothing_of_the_next() -> None:
     """Else the right one of two nodes waits after a cut until the other one's head start is over, and both shoot."""
-    returning = Returning()
+    returning = EngineRestarts()
     returning.sign("n2", 0)
     assert spared(returning, LOST, 0)
     assert not spared(returning, HERE, SECOND // 5)
     assert not spared(returning, LOST, SECOND)
 
 
-def crash(returning: Returning, now: int, seconds: float) -> bool:
+def crash(returning: EngineRestarts, now: int, seconds: float) -> bool:
     """Whether a node that is away for so long was spared to the end."""
     end = now + int(seconds * SECOND)
     returning.sign("n2", now)
@@ -61,7 +61,7 @@ def crash(returning: Returning, now: int, seconds: float) -> bool:
 
 
 def test_an_engine_that_crashes_again_and_again_uses_the_patience_up() -> None:
-    returning, now = Returning(), 0
+    returning, now = EngineRestarts(), 0
     kept = []
     for _ in range(4):
         kept.append(crash(returning, now, 1.5))
@@ -71,7 +71,7 @@ def test_an_engine_that_crashes_again_and_again_uses_the_patience_up() -> None:
 
 
 def test_many_short_crashes_are_too_many() -> None:
-    returning = Returning()
+    returning = EngineRestarts()
     assert [crash(returning, n * 2 * SECOND, 0.1) for n in range(ENDS_MAX + 1)] == [True] * ENDS_MAX + [False]
     spared(returning, {"n2": Presence.DOWN}, 30 * SECOND)
     assert not spared(returning, LOST, 35 * SECOND), "no sign of this boot"
@@ -81,7 +81,7 @@ def test_many_short_crashes_are_too_many() -> None:
 
 def test_who_is_reloaded_again_and_again_is_waited_for_each_time() -> None:
     """Whatever its engine has been through: it is asked for."""
-    returning, now = Returning(), 0
+    returning, now = EngineRestarts(), 0
     for _ in range(3 * ENDS_MAX):
         returning.expect("n2", now)
         assert crash(returning, now, 2.5)
@@ -89,7 +89,7 @@ def test_who_is_reloaded_again_and_again_is_waited_for_each_time() -> None:
 
 
 def test_one_whose_engine_is_changed_is_spared_until_it_has_stopped_what_it_runs() -> None:
-    returning = Returning()
+    returning = EngineRestarts()
     returning.changes("n2", 20 * SECOND)
     assert spared(returning, LOST, 9 * SECOND), "without a sign"
     returning.sign("n2", 10 * SECOND)
@@ -102,7 +102,7 @@ def test_one_whose_engine_is_changed_is_spared_until_it_has_stopped_what_it_runs
 
 
 def test_a_manager_that_is_started_again_spares_those_whose_engine_changes() -> None:
-    former, following = Returning(), Returning()
+    former, following = EngineRestarts(), EngineRestarts()
     former.changes("n2", 20 * SECOND)
     former.sign("n3", SECOND)
     assert former.changing() == (("n2", 20 * SECOND),)
@@ -116,7 +116,7 @@ def test_a_manager_that_is_started_again_spares_those_whose_engine_changes() -> 
 
 
 def test_who_is_reloaded_while_its_engine_is_changed_is_spared_as_long() -> None:
-    returning = Returning()
+    returning = EngineRestarts()
     returning.changes("n2", 20 * SECOND)
     returning.expect("n2", SECOND)
     assert spared(returning, LOST, 10 * SECOND)
@@ -124,7 +124,7 @@ def test_who_is_reloaded_while_its_engine_is_changed_is_spared_as_long() -> None
 
 def test_it_is_known_for_how_long_it_is_spared_at_most() -> None:
     """The next sign only decides whether it is spared until then."""
-    returning = Returning()
+    returning = EngineRestarts()
     returning.sign("n2", 0)
     assert spared(returning, LOST, SECOND)
     assert returning.latest == {"n2": SECOND + PATIENCE}

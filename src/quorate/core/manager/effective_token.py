@@ -12,7 +12,7 @@ from quorate.model.ids import SECOND
 FOLLOWS_NS = 60 * SECOND  # by then every engine works by what was agreed, or tells that it does not
 
 
-class Patience:
+class EffectiveToken:
     """`token_ms` is the longest that counts."""
 
     def __init__(self, token_ms: int) -> None:

@@ -9,8 +9,8 @@ import pytest
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import Manager
-from quorate.core.manager.returning import REFUSED
-from quorate.core.manager.standstill import TIMER, TOLD_NS
+from quorate.core.manager.engine_restarts import REFUSED
+from quorate.core.manager.waiting_for import TIMER, TOLD_NS
 from quorate.core.membership.links import FailureDetector
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.state import FenceState
@@ -24,8 +24,8 @@ from quorate.model.messages import protocol
 from quorate.model.words import in_words
 from quorate.simulation.group import engine_configuration
 
+from .test_arbitration_inputs import LOCK, WithArbiters
 from .test_fates import Several
-from .test_judging import LOCK, WithArbiters
 from .test_requests import change
 
 
@@ -169,7 +169,7 @@ def test_of_a_lost_node_it_is_said_what_waits_why_and_what_to_do() -> None:
     nodes, manager = with_database(ended("start", 0))
     nodes.views((1,), (2,))
     tried(manager, "lost")
-    (each,) = (each.told for each in manager.standstill.waiting(nodes.now))
+    (each,) = (each.told for each in manager.waiting_for.waiting(nodes.now))
     assert each.text == (
         "n2 was lost and is not fenced, so these are not started elsewhere: db. "
         "Its fencing fails (bmc reboot: login failed (exit code 1)). Ask the device now: `stonith_admin --query bmc`. "
@@ -184,7 +184,7 @@ def test_while_devices_are_tried_no_person_is_asked() -> None:
     tried(manager, "lost")
     (fence,) = manager.state.fences.values()
     fence.result = None
-    (each,) = manager.standstill.waiting(nodes.now)
+    (each,) = manager.waiting_for.waiting(nodes.now)
     assert each.command == "" and in_words(each.said).startswith("n2 was lost and is being fenced (bmc)")
 
 
@@ -194,7 +194,7 @@ def test_a_member_that_cannot_be_fenced_is_named_with_the_resource_until_somebod
     tried(manager, "asked for by root")
     assert waiting(nodes) == [], "that was a person's wish"
     tried(manager, "db could not be stopped there (exit code 1; target is busy)")
-    (each,) = (each.told for each in manager.standstill.waiting(nodes.now))
+    (each,) = (each.told for each in manager.waiting_for.waiting(nodes.now))
     assert each.text.startswith("n2 must be fenced and is not, so db is not started elsewhere. The cause: db could not be stopped there")
     assert "login failed" in each.text and "`crm resource cleanup db n2`" in each.text
     assert waiting(nodes) == [("fencing", "stonith_admin --confirm n2")]

@@ -19,7 +19,7 @@ from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.fencing.devices import read_devices
 
-from .lead import shot_ms
+from .race import shot_ms
 
 
 class _Late(msgspec.Struct):

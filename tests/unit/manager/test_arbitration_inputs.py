@@ -9,9 +9,9 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.fencing.virtual import UNARMED
+from quorate.core.fencing.watchdog_fencing import UNARMED
 from quorate.core.manager import Manager
-from quorate.core.manager.judging import KEEP_TIMER
+from quorate.core.manager.arbitration_inputs import KEEP_TIMER
 from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Operation, Question, Verdict
@@ -130,7 +130,7 @@ def test_one_side_leads_whoever_was_away_before() -> None:
     nodes.views((1, 2, 3))
     nodes.views((1,), (2, 3))
     nodes.views((2,), (3,))
-    assert [nodes.managers[name].judge.arbitration.facts.leads for name in ("n2", "n3")] == [True, False]
+    assert [nodes.managers[name].arbitration_inputs.arbitration.facts.leads for name in ("n2", "n3")] == [True, False]
 
 
 def test_an_arbiter_that_is_silent_leaves_a_moment_and_then_nobody_serves() -> None:
@@ -164,7 +164,7 @@ def test_a_member_does_not_take_the_dcs_grant_into_a_view_of_its_own() -> None:
     nodes.views((1, 2))
     nodes.words = {("n2", "lock"): None}
     nodes.views((1,), (2,))
-    assert nodes.managers["n2"].judge.standing(nodes.now).granted == 0
+    assert nodes.managers["n2"].arbitration_inputs.standing(nodes.now).granted == 0
     assert not nodes.rights("n2").fence
 
 
@@ -494,7 +494,7 @@ def test_the_engine_gone_ends_what_was_granted() -> None:
     nodes.views((1, 2))
     nodes.views((1,), (2,))
     nodes.give("n1", ev.FromEngine(event=group.EngineGone(cause="killed")))
-    assert nodes.managers["n1"].judge.standing(nodes.now).granted == 0
+    assert nodes.managers["n1"].arbitration_inputs.standing(nodes.now).granted == 0
     assert nodes.managers["n1"].state.presence("n2") is Presence.LOST
 
 
@@ -503,7 +503,7 @@ def test_a_node_that_no_arbiter_binds_any_more_does_not_end_itself(keeps: bool) 
     """The arbiter was removed while this node was away: it learns that when it has come back, and may keep what it runs."""
     nodes = WithArbiters(LOCK)
     manager = nodes.managers["n1"]
-    judge, cluster = manager.judge, manager._cluster
+    judge, cluster = manager.arbitration_inputs, manager._cluster
     judge.keepless_since = nodes.now
     cluster.configuration = msgspec.structs.replace(cluster.configuration, arbiters=())
     situation = msgspec.structs.replace(manager.situation, rights=msgspec.structs.replace(manager.situation.rights, keep=keeps))

@@ -18,7 +18,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 
 import msgspec
 
-from quorate.core.executor.ending import ENDING
+from quorate.core.executor.activity import ENDING
 from quorate.model.entries import ActionRequest, ActionResult, HistoryCleared
 from quorate.model.graph import Action, ActionKind
 from quorate.model.ids import SECOND
@@ -59,7 +59,7 @@ def place_of(action: Action) -> Place:
     return action.node or "", action.resource or "", action.operation, interval
 
 
-class Pauses:
+class Backoff:
     """`tell` is called once for each habit that costs a pause."""
 
     def __init__(self, tell: Callable[[Action, int], None]) -> None:

@@ -12,8 +12,8 @@ def counted(life: Life, name: str) -> set[int]:
     """Milliseconds, by everything of a manager that waits for lost nodes."""
     manager = life.stage.nodes[name].manager
     assert manager is not None
-    judged = manager.judge.arbitration._token_ns // 1_000_000
-    return {manager.patience.token_ms, manager.fencer.token_ms, manager.controller.token_ms, judged}
+    judged = manager.arbitration_inputs.arbitration._token_ns // 1_000_000
+    return {manager.effective_token.token_ms, manager.fencer.token_ms, manager.controller.token_ms, judged}
 
 
 def test_a_longer_token_counts_at_once_and_a_shorter_one_when_all_have_followed() -> None:

@@ -15,19 +15,14 @@ from quorate.core import events as ev
 from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.arbitration.machine import Arbitration, Facts, LostNode
 from quorate.core.executor import Executor
+from quorate.core.fencing.last_owners import LastOwners
 from quorate.core.fencing.race import weight
-from quorate.core.fencing.serving import Serving
-from quorate.core.fencing.virtual import may_be_armed
-from quorate.core.parts import ClusterMoment, Part
-from quorate.core.quorum.conditions import (
-    Presence,
-    all_stops_ms,
-    blocks_takeover,
-    is_bound,
-    is_sound,
-    longest_stop_ms,
-)
+from quorate.core.fencing.watchdog_fencing import may_be_armed
+from quorate.core.parts import ClusterMoment, ManagerPart
+from quorate.core.quorum.conditions import Presence, all_stops_ms, blocks_takeover, is_bound, is_sound, longest_stop_ms
+from quorate.core.quorum.last_man import change_of_voters, next_voters
 from quorate.core.quorum.rights import Standing, present_votes
+from quorate.core.replication.guard import CLIENT
 from quorate.core.replication.output import Output
 from quorate.model import entries
 from quorate.model.cib import option_name
@@ -35,17 +30,65 @@ from quorate.model.cib.handovers import ATTRIBUTE
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
 
-from .cluster import Cluster
-from .patience import Patience
-from .returning import Returning
-from .voters import VOTERS_TIMER, Voters
+from .cluster import KnownCluster
+from .effective_token import EffectiveToken
+from .engine_restarts import EngineRestarts
+
+# ---- last man standing -----------------------------------------------------------------------------------------------
+# Last man standing: who votes follows who is here.
+# Decided here: when the DC of a side with quorum puts the next step of the electorate into the log. What that step is says
+# `core/quorum/last_man`.
+
+
+VOTERS_TIMER = "arbitration-voters"
+VOTERS_RETRY_NS = 500 * MILLISECOND
+
+
+class LastManStanding:
+    def __init__(self, cluster: KnownCluster) -> None:
+        self._cluster = cluster
+        self._away_since: dict[str, int] = {}
+
+    def move(self, now: int) -> list[Output]:
+        """Put the next step of the electorate into the log, once the former one is committed. Only the DC of a side with quorum does so."""
+        cluster = self._cluster
+        window_ms = cluster.configuration.last_man_standing_ms
+        situation, replica = cluster.situation, cluster.replica
+        if window_ms < 0 or replica is None or not situation.synced:
+            return []
+        present = (*situation.online, *situation.graced)
+        names = tuple(cluster.electorate.votes)
+        self._away_since = {name: self._away_since.get(name, now) for name in names if name not in present}
+        rights = situation.rights
+        if situation.dc != cluster.node or not (rights.quorate and rights.write) or rights.deliberating:
+            return []
+        if not replica.is_stable():
+            return [fx.SetTimer(name=VOTERS_TIMER, at=now + VOTERS_RETRY_NS)]
+        away = {name: now - since for name, since in self._away_since.items()}
+        window = window_ms * MILLISECOND
+        step = next_voters(cluster.electorate, cluster.state.cib, present, away, window)
+        if step is None:
+            later = [since + window for since in self._away_since.values() if since + window > now]
+            return [fx.SetTimer(name=VOTERS_TIMER, at=min(later))] if later else []
+        if step.former:
+            why = "nodes have stayed away" if len(step.names) < len(step.former) else "nodes are back"
+            fields = {"voters": " ".join(step.names), "why": why}
+            told: list[Output] = [fx.Report(severity="notice", code="electorate-changes", fields=fields)]
+        else:
+            told = []
+        entry = change_of_voters(step, node=cluster.node, incarnation=situation.incarnation, at=cluster.wall, client=CLIENT)
+        return [*told, fx.Log(entry=entry), fx.SetTimer(name=VOTERS_TIMER, at=now + VOTERS_RETRY_NS)]
+
+
+# ---- the inputs of the arbitration -----------------------------------------------------------------------------------
+
 
 KEEP_TIMER = "arbitration-keep"
 RETURN_TIMER = "arbitration-return"
 _COUNTED = (Presence.ONLINE, Presence.GRACED)
 
 
-class Judge(Part):
+class ArbitrationInputs(ManagerPart):
     """The manager's side of `core/arbitration`."""
 
     EVENTS = (
@@ -54,18 +97,18 @@ class Judge(Part):
     )  # fmt: skip
     TIMERS = ("arbitration-",)
 
-    def __init__(self, cluster: Cluster, executor: Executor, serving: Serving, patience: Patience) -> None:
+    def __init__(self, cluster: KnownCluster, executor: Executor, last_owners: LastOwners, effective_token: EffectiveToken) -> None:
         configuration = cluster.configuration
         self._cluster = cluster
         self._executor = executor
-        self._serving = serving
-        self._patience = patience
-        self._voters = Voters(cluster)
+        self._last_owners = last_owners
+        self._effective_token = effective_token
+        self._last_man_standing = LastManStanding(cluster)
         self.keepless_since: int | None = None
         self.ring = (0, 0)  # the view's id without the comings and goings of managers
         self._stop_at = -1
         self._stop_ms = 0
-        self.returning = Returning()
+        self.engine_restarts = EngineRestarts()
         self._awaited: set[str] = set()  # nodes of which it was told that they are expected back
         self.unmoved: set[tuple[str, str]] = set()  # (node, boot id): lost in maintenance mode, so nothing stops there
         self.arbitration = Arbitration(
@@ -107,7 +150,7 @@ class Judge(Part):
 
     @property
     def version(self) -> int:
-        return self.arbitration.version + self.returning.version
+        return self.arbitration.version + self.engine_restarts.version
 
     @property
     def is_bound(self) -> bool:
@@ -159,7 +202,7 @@ class Judge(Part):
     def _of_the_log(self, event: ev.Applied | ev.EntryLost, now: int) -> list[fx.Effect]:
         if isinstance(event.entry, entries.AttributeUpdate):
             if isinstance(event, ev.Applied) and event.entry.name == ATTRIBUTE and event.entry.value is not None:
-                self.returning.expect(event.entry.node, now)
+                self.engine_restarts.expect(event.entry.node, now)
             return []
         if not isinstance(event.entry, entries.ArbiterGrant):
             return []
@@ -171,7 +214,7 @@ class Judge(Part):
         if name == KEEP_TIMER:
             return self._keep_ends(now)
         if name == VOTERS_TIMER:
-            return self._voters.move(now)
+            return self._last_man_standing.move(now)
         if name == RETURN_TIMER:
             return self._look_for_returning(now)
         return list(self.arbitration.timer(now))
@@ -181,7 +224,7 @@ class Judge(Part):
 
     def _machine_lives(self, name: str, now: int) -> list[Output]:
         """A sign that a peer's machine is alive without its engine."""
-        self.returning.sign(name, now)
+        self.engine_restarts.sign(name, now)
         return self._look_for_returning(now)
 
     def _look_for_returning(self, now: int) -> list[Output]:
@@ -189,10 +232,10 @@ class Judge(Part):
         lost = (name for name, presence in cluster.state.presences.items() if presence is Presence.LOST)
         stops_ms = 0 if cluster.options.stonith_enabled else max((all_stops_ms(cluster.state.cib, name) for name in lost), default=0)
         patience_ms = waits.engine_grace_ms(cluster.configuration.grace_ms, stops_ms)
-        until = self.returning.look(cluster.state.presences, patience_ms * MILLISECOND, now)
-        self._awaited &= set(self.returning.names)
+        until = self.engine_restarts.look(cluster.state.presences, patience_ms * MILLISECOND, now)
+        self._awaited &= set(self.engine_restarts.names)
         known = self._awaited | cluster.state.being_fenced  # one that is being fenced boots, as a rule
-        news = [name for name in self.returning.names if name not in known]
+        news = [name for name in self.engine_restarts.names if name not in known]
         self._awaited |= set(news)
         unfenced = {} if cluster.options.stonith_enabled else {"option": f"{option_name(cluster.state.cib, 'stonith-enabled')}=false"}
         told: list[Output] = [
@@ -203,14 +246,14 @@ class Judge(Part):
 
     def consider(self, now: int) -> list[Output]:
         cluster = self._cluster
-        returning = self._look_for_returning(now)
+        awaited = self._look_for_returning(now)
         replica, electorate = cluster.replica, cluster.electorate
         assert replica is not None
         presences = cluster.state.presences
         synced = replica.is_synced and replica.dc is not None and replica.view is not None
         counted = {name for name in electorate.names if presences.get(name) in _COUNTED}
         others = [name for name in electorate.names if name not in counted]
-        parted = self._serving.parted
+        parted = self._last_owners.parted
         others = [name for name in others if cluster.state.record(name).id in parted] or others  # who was away before is on neither side
         lost = (
             sorted(n for n in electorate.names if blocks_takeover(presences.get(n, Presence.UNSEEN))) if synced else []
@@ -229,7 +272,7 @@ class Judge(Part):
         )
         owed = {each.boot for each in facts.lost}
         self.unmoved = (self.unmoved & owed if synced else self.unmoved) | (owed if self._is_maintained() else set())
-        return [*returning, *self.arbitration.consider(facts, now)]
+        return [*awaited, *self.arbitration.consider(facts, now)]
 
     def _lost(self, name: str) -> LostNode:
         record = self._cluster.state.record(name)
@@ -242,7 +285,7 @@ class Judge(Part):
 
     def postponed(self, now: int) -> tuple[str, ...]:
         """Lost nodes against which nothing is done yet."""
-        return waits.postponed(self.arbitration.postponed(now), self.returning.names)
+        return waits.postponed(self.arbitration.postponed(now), self.engine_restarts.names)
 
     def longest_stop_ms(self) -> int:
         at = self._cluster.state.cib.configuration_changes
@@ -266,7 +309,7 @@ class Judge(Part):
         if not (sound and rights.quorate and rights.fence):
             return ()
         wait = waits.lapse_wait_ms(
-            token_ms=self._patience.token_ms,
+            token_ms=self._effective_token.token_ms,
             moment_ms=arbitration.moment_ms,
             stop_ms=self.longest_stop_ms(),
             stall_ms=configuration.stall_ms,
@@ -290,7 +333,7 @@ class Judge(Part):
     def _situation_changed(self, before: ev.Situation, situation: ev.Situation, now: int) -> list[Output]:
         rights = situation.rights
         self.arbitration.noted(quorate=situation.synced and rights.quorate)
-        out = self._voters.move(now)
+        out = self._last_man_standing.move(now)
         if not self.is_bound or rights.keep or self._is_demoted(situation, now):  # an arbiter may just have been removed
             had, self.keepless_since = self.keepless_since, None
             return [*out, fx.CancelTimer(name=KEEP_TIMER)] if had is not None else out

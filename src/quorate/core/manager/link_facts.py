@@ -5,21 +5,20 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from quorate.core import events as ev
-from quorate.core.parts import ClusterMoment, Part
+from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.replication.output import Output
 from quorate.model.engine import group
 
-from .cluster import Cluster
-from .outputs import Outputs
+from .cluster import KnownCluster, Outputs
 
 
-class Wire(Part):
+class LinkFacts(ManagerPart):
     """Keeps what the engine has last said of its links and keys. `links` has the last word on each link, by peer and name; `turns` counts
     how often one has come or gone. `status` and `keys` are None until the engine has told them."""
 
     EVENTS = (group.LinkChanged, group.Diagnosis, group.EngineStatus, group.KeyState, group.ViewChanged, group.EngineGone)
 
-    def __init__(self, cluster: Cluster, out: Outputs) -> None:
+    def __init__(self, cluster: KnownCluster, out: Outputs) -> None:
         self._cluster = cluster
         self._out = out
         self.links: dict[tuple[int, str], group.LinkChanged] = {}
