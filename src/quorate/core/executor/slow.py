@@ -8,8 +8,7 @@ from __future__ import annotations
 import msgspec
 
 from quorate.core import effects as fx
-from quorate.core import slowness
-from quorate.core.slowness import is_alive
+from quorate.core.slowness import cause, is_alive
 from quorate.model.agents.waits import Look
 from quorate.model.entries import ActionRequest
 from quorate.model.ids import SECOND
@@ -36,7 +35,7 @@ class Slow(msgspec.Struct, frozen=True):
 
 def judged(look: Look, before: Slow | None, after_ns: int) -> Slow:
     """A look that finds nothing does not contradict the one before it; one that finds something else does."""
-    found = slowness(look)
+    found = cause(look)
     if found is None:
         return msgspec.structs.replace(before, is_alive=False) if before is not None else Slow(None, (), after_ns, is_alive=False)
     return Slow(found.said, found.subject, after_ns, is_alive(look, found))
