@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.host.remote.link import HELLO_BYTES, Caller, Forged, answered
+from quorate.handshake import HELLO_BYTES, Forged
+from quorate.host.remote.link import Caller, answered
 from quorate.model.files import remote_key
 from quorate.model.files.authkey import AuthKey, AuthKeyError
 

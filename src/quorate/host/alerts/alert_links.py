@@ -1,9 +1,8 @@
 """The links that alerts carry: to the incident in the console, and for answers.
 
-The link to an incident is for whoever is on duty, without a session, to read only.
-
-The courier keeps the key and the console's address in a file (`peer_requests/console`). Without a console that others can reach there is no
-link. Which incident it is, the console finds when the link is opened: the alert is sent before all has happened.
+The link to an incident is for whoever is on duty, without a session, to read only. The courier keeps the key and the console's address in a
+file (`peer_requests/console`). Without a console that others can reach there is no such link. Which incident it is, the console finds when
+the link is opened: the alert is sent before all has happened.
 """
 
 from __future__ import annotations

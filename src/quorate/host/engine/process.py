@@ -40,7 +40,7 @@ def turn_until_stopped(
     rehearse: Callable[[], None] | None = None,
 ) -> str:
     """Turns until SIGTERM or SIGINT, whose name is returned. SIGHUP opens the log again and calls `hang_up`, between two
-    turns. `begin` is called when all is set up. `rehearse`: uses all that the process needs of large libraries (`locked_memory`)."""
+    turns. `begin` is called when all is set up. `rehearse`: uses all that the process needs of large libraries (`host/realtime`)."""
     realtime.name_process("quorate-engine")
     stops: list[str] = []
     hang_ups: list[int] = []

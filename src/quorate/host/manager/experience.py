@@ -1,9 +1,8 @@
 """What this node has seen of its agents and fence devices, kept on its disk: how long agents need (`model/state/durations`), and when each
 node was last fenced.
 
-`AgentTimes` stands between the manager and what runs the agents.
-
-Written now and then in a thread, and at the end. What is lost with a machine is an hour of times.
+`AgentTimes` stands between the manager and what runs the agents. It writes now and then in a thread, and at the end. What is lost with a
+machine is an hour of times.
 """
 
 from __future__ import annotations

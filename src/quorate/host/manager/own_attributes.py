@@ -1,8 +1,8 @@
 """The transient attributes in which a manager tells the cluster of its own node, and that everybody counts with: a watchdog that is not
 armed, disks that nothing guards, and lost changes of the configuration.
 
-Said when it changes, once after each start, and after each change of the view: what a former manager has said is not known, and who was
-away from the others has been forgotten by them. The core keeps what it is told until it can be logged.
+Each is said when it changes, once after each start, and after each change of the view: what a former manager has said is not known, and
+who was away from the others has been forgotten by them. The core keeps what it is told until it can be logged.
 """
 
 from __future__ import annotations

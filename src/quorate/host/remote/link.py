@@ -19,8 +19,6 @@ from quorate.model.messages import protocol
 # What makes the connection to a remote node private and authentic: the handshake (`quorate.handshake`) with that node's key.
 
 
-__all__ = ["HELLO_BYTES", "TAG_BYTES", "Caller", "Forged", "Seal", "answered"]
-
 _LANGUAGE = handshake.Language(b"quorate-remote-1", b"quorate remote connection 1\0")
 
 

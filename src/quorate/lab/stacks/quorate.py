@@ -127,7 +127,6 @@ def new_key() -> str:
 
 
 # ---- with Corosync ---------------------------------------------------------------------------------------------------
-# This project's stack with Corosync as its group layer.
 
 
 COROSYNC_LOG = "/var/log/corosync.log"
