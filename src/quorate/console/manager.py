@@ -29,20 +29,20 @@ from .values import Act, Change, Done, Effects, Fencing, Incident, Proof, Status
 
 class LiveCluster:
     """The running cluster, as pages and API see it. `socket`: the courier's, which hands on what a visitor may ask the manager. `consoles`:
-    the address of each node's own console. `settings`: of this node, for what the doctor says of a change. `shelf`: for staged changes;
+    the address of each node's own console. `settings`: of this node, for what the doctor says of a change. `store`: for staged changes;
     None: they end with this process."""
 
     def __init__(
         self, socket: Path, *, consoles: Mapping[str, str] | None = None, settings: Settings | None = None,
-        shelf: StagedStore | None = None,
+        store: StagedStore | None = None,
         workers: Workers | None = None,
     ) -> None:  # fmt: skip
         self._consoles = consoles or {}
         self._turn = asyncio.Event()
         self._turned_at = 0.0
         self._connection = Connection(socket, self._changed)
-        self._eyes = StatusViewer(self._connection)
-        self._acts = Acts(self._eyes, Submitter(self._connection), settings, shelf or StagedStore(), workers or Workers())
+        self._viewer = StatusViewer(self._connection)
+        self._acts = Acts(self._viewer, Submitter(self._connection), settings, store or StagedStore(), workers or Workers())
 
     async def close(self) -> None:
         await self._acts.close()
@@ -51,34 +51,34 @@ class LiveCluster:
     # ---- reading ----------------------------------------------------------------------------------------------------
 
     async def reply(self) -> StatusReply:
-        return await self._eyes.reply()
+        return await self._viewer.reply()
 
     async def status(self, who: Visitor) -> Status:
-        return await self._eyes.read(who, "status", lambda seen: reading.status(seen, self._consoles))
+        return await self._viewer.read(who, "status", lambda seen: reading.status(seen, self._consoles))
 
     async def why(self, who: Visitor, resource: str) -> Why:
-        found = await self._eyes.read(who, ("why", resource), lambda seen: why(seen, resource), is_long=True)
+        found = await self._viewer.read(who, ("why", resource), lambda seen: why(seen, resource), is_long=True)
         if found is None:
             raise Refused(404, "nosuch", say("reasons.no-resource", resource=resource), rc=105)
         return found
 
     async def fencing(self, who: Visitor) -> tuple[Fencing, ...]:
-        return await self._eyes.read(who, "fencing", lambda seen: reading.fencing(seen.reply))
+        return await self._viewer.read(who, "fencing", lambda seen: reading.fencing(seen.reply))
 
     async def incident(self, who: Visitor, name: str) -> TimeLine:
         if who.incident and name != who.incident:
             raise only_its_incident(who)
-        found = (await self._eyes.read(who, "incidents", _timelines, of_incident=True)).get(name)
+        found = (await self._viewer.read(who, "incidents", _timelines, of_incident=True)).get(name)
         if found is None:
             raise Refused(404, "nosuch", say("reasons.no-incident", incident=name), rc=105)
         return _by_link(found) if who.incident else found
 
     async def incidents(self) -> tuple[Incident, ...]:
-        return (await self._eyes.read_all("status", lambda seen: reading.status(seen, self._consoles))).incidents
+        return (await self._viewer.read_all("status", lambda seen: reading.status(seen, self._consoles))).incidents
 
     async def configuration(self, who: Visitor) -> bytes:
         """The CIB as the visitor may see it, without the values of secrets."""
-        return await self._eyes.read(who, "configuration", lambda seen: Masks().xml(seen.reply.cib or b""))
+        return await self._viewer.read(who, "configuration", lambda seen: Masks().xml(seen.reply.cib or b""))
 
     # ---- acting -----------------------------------------------------------------------------------------------------
 
@@ -117,7 +117,7 @@ class LiveCluster:
         while True:
             turn = self._turn  # what changes from here on wakes us again
             try:
-                await self._eyes.shown(who, self._turned_at)
+                await self._viewer.shown(who, self._turned_at)
                 etag = (await self.status(who)).etag
             except Refused as refused:
                 if refused.status != 503:

@@ -194,8 +194,8 @@ def run(chosen: Settings, logs: LogForOthers, sockets: Mapping[str, socket.socke
     log = Log(chosen.node, "console", chosen.log_file)
     console = Console(chosen, where, log)
     workers = Workers()
-    shelf = StagedStore(where.state / STAGED, console.complain)
-    routes, metrics = parts(console.entry, chosen, where, neighbours(chosen), shelf, workers)
+    store = StagedStore(where.state / STAGED, console.complain)
+    routes, metrics = parts(console.entry, chosen, where, neighbours(chosen), store, workers)
     pages = console.application(routes)
     asyncio.run(_warm_up(pages))
     try:
@@ -205,7 +205,7 @@ def run(chosen: Settings, logs: LogForOthers, sockets: Mapping[str, socket.socke
         while True:  # until its settings change: another start would say the same
             signal.pause()
     needs = [Need("run", str(where.run)), Need("run", str(where.console)), Need("read", str(places.config_path(None)))]
-    unprivileged.confine("console", [*needs, Need("state", str(where.state), shelf.file)], log)
+    unprivileged.confine("console", [*needs, Need("state", str(where.state), store.file)], log)
     workers.begin()
     asyncio.run(console.serve(sockets, pages, Starlette(routes=metrics), logs))
     return 0
@@ -215,11 +215,11 @@ def run(chosen: Settings, logs: LogForOthers, sockets: Mapping[str, socket.socke
 
 
 def parts(
-    entry: Entry, chosen: Settings, where: Places, consoles: dict[str, str], shelf: StagedStore | None = None,
+    entry: Entry, chosen: Settings, where: Places, consoles: dict[str, str], store: StagedStore | None = None,
     workers: Workers | None = None,
 ) -> tuple[list[BaseRoute], list[BaseRoute]]:
-    """The routes behind the door, and those for Prometheus. `consoles`: of the other nodes. `shelf`: for staged changes."""
-    cluster = LiveCluster(where.console_socket, consoles=consoles, settings=chosen, shelf=shelf, workers=workers)
+    """The routes behind the door, and those for Prometheus. `consoles`: of the other nodes. `store`: for staged changes."""
+    cluster = LiveCluster(where.console_socket, consoles=consoles, settings=chosen, store=store, workers=workers)
     measured = metrics(cluster, chosen)
     on_duty = alert_links.routes(entry, cluster, where.console_socket)
     return [*on_duty, *map(_for_root, measured), *api(cluster), *pages(cluster)], measured

@@ -130,7 +130,7 @@ class Service:
         self._where = where
         self._log = log
         self._worker = Worker(config, SecretStore(where.secrets))
-        self._desk = OpenPeerRequests(tuple(node.name for node in chosen.nodes))
+        self._open_requests = OpenPeerRequests(tuple(node.name for node in chosen.nodes))
         self._group: group.Group | None = None
         self._news = asyncio.Condition()
         self._tasks: set[asyncio.Task[None]] = set()
@@ -140,7 +140,7 @@ class Service:
         self._settings = chosen
         self._secrets_news = asyncio.Event()
         self._viewed_at = 0.0
-        self._hatch: asyncio.Server | None = None  # for the receiver of answers
+        self._answer_server: asyncio.Server | None = None  # for the receiver of answers
         self._doors: list[asyncio.Server] = []
 
     async def run(self) -> None:
@@ -156,7 +156,7 @@ class Service:
         if self._settings.alerts.listen:
             from .answers import AnswerSocket
 
-            self._hatch = await AnswerSocket(self._where.manager_socket).open(self._where.run)
+            self._answer_server = await AnswerSocket(self._where.manager_socket).open(self._where.run)
         if self._has_console:
             self._begin(self._keep_console())
             await self._receive_visitors()
@@ -169,7 +169,7 @@ class Service:
                 except group.Ended:
                     pass  # the manager or the engine is being restarted; who waits is told that we went away
                 self._group = None
-                self._desk.view(())
+                self._open_requests.view(())
                 async with self._news:
                     self._news.notify_all()
                 await asyncio.sleep(REJOIN_SECONDS)
@@ -179,7 +179,7 @@ class Service:
     async def _take(self, event: group.Event) -> None:
         assert self._group is not None
         if isinstance(event, group.View):
-            self._desk.view(event.members)
+            self._open_requests.view(event.members)
             self._viewed_at = asyncio.get_running_loop().time()
             if event.members != event.together and min(event.together) == self._group.node:
                 self._begin(self._offer())
@@ -192,7 +192,7 @@ class Service:
                 case courier.Ask() if self._group.node in parcel.nodes:
                     self._begin(self._answer(parcel))
                 case courier.Piece():
-                    self._desk.arrived(event.sender, parcel)
+                    self._open_requests.arrived(event.sender, parcel)
                 case courier.Offer() if not event.is_own:
                     self._begin(self._accept(parcel))
                 case _:
@@ -248,9 +248,9 @@ class Service:
         directories.make(self._where.console, 0o700)
         visited = listen(self._where.console_socket, 0o666, backlog=16)  # the directory keeps others out
         asked = listen_for_group(self._where.door_socket, backlog=128)
-        porter, desk = ConsoleSocket(judge, self._where.manager_socket, complain), LoginSocket(judge, self._settings, self._where)
+        console, login = ConsoleSocket(judge, self._where.manager_socket, complain), LoginSocket(judge, self._settings, self._where)
         self._doors = [
-            await asyncio.start_unix_server(porter.connected, sock=visited), await asyncio.start_unix_server(desk.connected, sock=asked)
+            await asyncio.start_unix_server(console.connected, sock=visited), await asyncio.start_unix_server(login.connected, sock=asked)
         ]  # fmt: skip
 
     async def _keep_console(self) -> None:
@@ -281,10 +281,10 @@ class Service:
 
     def _makes_keys(self) -> bool:
         """One node does it once all have had the time to say what there is; another one where that node has no console."""
-        if self._group is None or not self._desk.members:
+        if self._group is None or not self._open_requests.members:
             return False
         waited = asyncio.get_running_loop().time() - self._viewed_at
-        return waited > (OFFERS_SECONDS if min(self._desk.members) == self._group.node else 5 * OFFERS_SECONDS)
+        return waited > (OFFERS_SECONDS if min(self._open_requests.members) == self._group.node else 5 * OFFERS_SECONDS)
 
     # ---- programs of this node ---------------------------------------------------------------------------------------
 
@@ -312,7 +312,7 @@ class Service:
             )
         key = secrets.token_hex(8)
         try:
-            asked = self._desk.begin(key, errand.nodes)
+            asked = self._open_requests.begin(key, errand.nodes)
         except ValueError as error:
             return Outcome(node=mine.node, problem=str(error))
         problem = ""
@@ -320,12 +320,12 @@ class Service:
             if asked:
                 await self._send(courier.Ask(id=key, nodes=asked, work=errand.work))
             async with asyncio.timeout(min(errand.timeout_ms, _TIMEOUT_MS_MAX) / 1000), self._news:
-                await self._news.wait_for(lambda: self._desk.is_complete(key))
+                await self._news.wait_for(lambda: self._open_requests.is_complete(key))
         except TimeoutError:
             pass  # who has not answered stands in the answers
         except group.GroupError as error:
             problem = str(error)
-        return Outcome(node=mine.node, problem=problem, answers=self._desk.close(key))
+        return Outcome(node=mine.node, problem=problem, answers=self._open_requests.close(key))
 
 
 async def _told(reader: asyncio.StreamReader) -> Errand:

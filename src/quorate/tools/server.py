@@ -212,7 +212,7 @@ def _frame(kind: bytes, data: bytes) -> bytes:
 
 class Server:
     """The tool server. `run`: executes one command (`cli.execute`); `local`: tells which calls only the client itself can run; `long`:
-    which are for `aside`."""
+    which are for the pool of workers."""
 
     def __init__(
         self,
@@ -229,12 +229,12 @@ class Server:
         self._local = local
         self._allowed = allowed
         self._long = long
-        self._aside: WorkerPool | None = None
+        self._pool: WorkerPool | None = None
         self._slots = threading.BoundedSemaphore(CALLS_MAX)
         self._listener: socket.socket | None = None
 
-    def put_aside(self, aside: WorkerPool) -> None:
-        self._aside = aside
+    def use_pool(self, pool: WorkerPool) -> None:
+        self._pool = pool
 
     def listen(self) -> None:
         directories.own(Path(self.directory), 0o755)
@@ -266,8 +266,8 @@ class Server:
                     self._slots.release()
                     break
                 threading.Thread(target=self._serve_one, args=(connection,), daemon=True).start()
-        if self._aside is not None:
-            self._aside.close()
+        if self._pool is not None:
+            self._pool.close()
         until = _boottime() + LAST_SECONDS
         for _ in range(CALLS_MAX):
             self._slots.acquire(timeout=max(0.0, until - _boottime()))
@@ -302,7 +302,7 @@ class Server:
             channel.refer_back()
             return
         if self._long(call) or call.environ.get("TZ") != os.environ.get("TZ"):  # a process has one time zone
-            if self._aside is None or not self._aside.hand_over(connection, body):
+            if self._pool is None or not self._pool.hand_over(connection, body):
                 channel.refer_back()
             return
         self.answer(channel, call)
@@ -352,7 +352,7 @@ def run(environ: Mapping[str, str], directory: str = "", has_forked: Callable[[]
         lambda call: cli.is_local(call.name, call.args, call.stdout_tty) or (call.umask != UMASK and cli.writes_file(call.name, call.args)),
         long=lambda call: cli.is_long(call.name, call.args),
     )
-    server.put_aside(WorkerPool.begin(server.answer_aside))
+    server.use_pool(WorkerPool.begin(server.answer_aside))
     has_forked()
     try:
         server.listen()

@@ -157,7 +157,7 @@ def test_many_questions_for_reasons_do_not_hold_up_an_act(tmp_path: Path, monkey
         names = [f"/api/v1/resources/r{number}/why" for number in range(WAITING_MAX)]
         waiting = [asyncio.create_task(asked(app(found), "GET", name)) for name in names]
         try:
-            while found._eyes._unrestricted._reasons.waiting(ROOT.user) < WAITING_MAX:
+            while found._viewer._unrestricted._reasons.waiting(ROOT.user) < WAITING_MAX:
                 await asyncio.sleep(0.01)
             one_more = await asked(app(found), "GET", "/api/v1/resources/web/why")
             assert (one_more.status, one_more.json["code"]) == (503, "busy")

@@ -27,13 +27,13 @@ def test_a_staged_change_is_there_after_a_restart(tmp_path: Path) -> None:
     standing, path = cluster(2), tmp_path / "staged"
 
     async def work() -> None:
-        async with live(standing, tmp_path, shelf=StagedStore(path)) as found:
+        async with live(standing, tmp_path, store=StagedStore(path)) as found:
             given = await found.configuration(ROOT)
             kept, dropped = [await found.stage(ROOT, given.replace(b'id="db" class', b'id="db" description="%s" class' % text))
                              for text in (b"x", b"y")]  # fmt: skip
             await found.drop(ROOT, dropped.id)
         (tmp_path / "again").mkdir()
-        async with live(standing, tmp_path / "again", shelf=StagedStore(path)) as again:
+        async with live(standing, tmp_path / "again", store=StagedStore(path)) as again:
             assert await again.change(ROOT, kept.id) == kept
             assert (await again.commit(ROOT, kept.id, etag=kept.effects.etag)).text.code == "effects.done"
 
@@ -55,9 +55,9 @@ def test_the_file_of_an_earlier_version_is_read(tmp_path: Path) -> None:
 def test_the_file_of_a_later_version_stays_as_it_is(tmp_path: Path, text: bytes) -> None:
     path, told = tmp_path / "staged", list[str]()
     path.write_bytes(text)
-    shelf = StagedStore(path, told.append)
-    shelf.drop("a")
-    assert shelf.found == {} and path.read_bytes() == text and "reads format 1" in told[0]
+    store = StagedStore(path, told.append)
+    store.drop("a")
+    assert store.found == {} and path.read_bytes() == text and "reads format 1" in told[0]
 
 
 def test_a_full_disk_takes_nothing_that_was_kept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -73,7 +73,7 @@ def test_a_full_disk_takes_nothing_that_was_kept(tmp_path: Path, monkeypatch: py
     begins = b"{"  # there is room for the first line only
     assert [*StagedStore(path, told.append).found] == ["a1"] and path.read_bytes() == FORMAT_1
     begins = b"nothing"
-    shelf = StagedStore(path, told.append)
+    store = StagedStore(path, told.append)
     begins = b"quorate-staged"
-    shelf.write_anew(shelf.found.values())
+    store.write_anew(store.found.values())
     assert len(told) == 2 and all("No space left" in text for text in told)

@@ -213,7 +213,7 @@ def test_the_end_of_a_session_is_not_told_to_others(tmp_path: Path) -> None:
     async def work(courier: Courier, found: LiveCluster) -> None:
         gone = Visitor("root", "read", proof="token that was revoked")
         for _ in range(3):
-            looks = (found._eyes.shown(who, seconds()) for who in (gone, visitor("root", "read"), gone))
+            looks = (found._viewer.shown(who, seconds()) for who in (gone, visitor("root", "read"), gone))
             told = await asyncio.gather(*looks, return_exceptions=True)
             assert [type(each) for each in told] == [Refused, protocol.StatusReply, Refused]
 

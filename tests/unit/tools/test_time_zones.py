@@ -72,7 +72,7 @@ def test_the_tool_server_shows_times_in_the_callers_zone(tmp_path: Path) -> None
         return 0
 
     server = Server(str(tmp_path), show, lambda call: False, allowed=lambda uid: True)
-    server.put_aside(WorkerPool.begin(server.answer_aside))
+    server.use_pool(WorkerPool.begin(server.answer_aside))
     server.listen()
     thread = threading.Thread(target=server.serve, daemon=True)
     thread.start()

@@ -64,19 +64,19 @@ def staged(setting: Setting, given: bytes) -> Staged:
 
 
 class Changes:
-    def __init__(self, shelf: StagedStore) -> None:
-        self._shelf = shelf
-        self._kept = shelf.found
+    def __init__(self, store: StagedStore) -> None:
+        self._staged_store = store
+        self._kept = store.found
 
     def keep(self, change: Staged) -> None:
         self._kept = {key: each for key, each in self._kept.items() if change.created_at - each.created_at < KEPT_S}
         while self._kept and _size(change, *self._kept.values()) > BYTES_MAX:
             self._forget_one()
         self._kept[change.id] = change
-        if self._shelf.is_full():
-            self._shelf.write_anew(self._kept.values())
+        if self._staged_store.is_full():
+            self._staged_store.write_anew(self._kept.values())
         else:
-            self._shelf.add(change)
+            self._staged_store.add(change)
 
     def _forget_one(self) -> None:
         """The oldest of who has most."""
@@ -96,7 +96,7 @@ class Changes:
 
     def drop(self, name: str) -> None:
         if self._kept.pop(name, None) is not None:
-            self._shelf.drop(name)
+            self._staged_store.drop(name)
 
 
 def _size(*changes: Staged) -> int:

@@ -116,12 +116,12 @@ ATTEMPTS = 4  # of an act whose effects are still the same while others change t
 
 
 class Acts:
-    def __init__(self, eyes: StatusViewer, doing: Submitter, settings: Settings | None, shelf: StagedStore, workers: Workers) -> None:
-        self._eyes = eyes
-        self._doing = doing
+    def __init__(self, viewer: StatusViewer, submitter: Submitter, settings: Settings | None, store: StagedStore, workers: Workers) -> None:
+        self._viewer = viewer
+        self._submitter = submitter
         self._workers = workers
         self._settings = settings
-        self._changes = Changes(shelf)
+        self._changes = Changes(store)
         self._proofs = Proofs(clock.wall)
         self._asked: dict[str, tuple[str, asyncio.Task[Done]]] = {}  # id of a request -> what it is about, and its work
 
@@ -163,7 +163,7 @@ class Acts:
         """Whether any attempt of this request was carried out. Raises Refused."""
         for attempt in _attempts(id):
             try:
-                return await self._doing.fate(attempt, proof)
+                return await self._submitter.fate(attempt, proof)
             except Refused as refused:
                 if refused.status != OVERTAKEN:
                     raise
@@ -173,13 +173,13 @@ class Acts:
         """Send the requests of a plan. The last request has the id itself: who knows it knows that all is done."""
         left = len(found.beside)
         if found.patch:
-            await self._doing.patch(f"{id}-{left}" if left else id, found.patch, found.words, sight)
+            await self._submitter.patch(f"{id}-{left}" if left else id, found.patch, found.words, sight)
         for each in found.beside:
             left -= 1
             own = f"{id}-{left}" if left else id
             if isinstance(each, protocol.TakeoverAsked) and by:
                 each = msgspec.structs.replace(each, by=by)
-            await self._doing.send(own, each, sight)
+            await self._submitter.send(own, each, sight)
 
     async def _once(self, id: str, subject: str, work: Work, wait_s: float, who: Visitor) -> Done:
         known = self._asked.get(id)
@@ -192,7 +192,7 @@ class Acts:
         done = await asyncio.shield(known[1])
         if not wait_s:
             return done
-        is_idle = await self._doing.idle(min(wait_s, WAIT_SECONDS_MAX), who.proof)
+        is_idle = await self._submitter.idle(min(wait_s, WAIT_SECONDS_MAX), who.proof)
         text = effect("ok", "done-idle") if is_idle else effect("notice", "done-busy")
         return msgspec.structs.replace(done, is_idle=is_idle, text=text)
 
@@ -235,10 +235,10 @@ class Acts:
             sight = await self._sight(who)
             setting = self._setting(sight)
             found = self._found(setting, name)
-            if not await self._doing.fate(id, who.proof):
+            if not await self._submitter.fate(id, who.proof):
                 if etag:
                     _compare(etag, await self._worked_out(who, self._workers.documents, effects_of, found, setting))
-                await self._doing.patch(id, found.patch, f"staged change {name}", sight)
+                await self._submitter.patch(id, found.patch, f"staged change {name}", sight)
             self._changes.drop(name)
 
         return await self._once(id, name, work, wait_s, who)
@@ -275,7 +275,7 @@ class Acts:
         return self._proofs.begin(task, name, _epoch(setting), person(who))
 
     async def _seeing_all(self, who: Visitor) -> Setting:
-        setting = self._setting(await self._eyes.sight(who))
+        setting = self._setting(await self._viewer.sight(who))
         if await asyncio.to_thread(setting.hidden):
             raise Refused(403, "insufficient-priv", say("reasons.sees-no-proof"), rc=4)
         return setting
@@ -293,7 +293,7 @@ class Acts:
 
     async def _sight(self, who: Visitor) -> VisibleStatus:
         """The cluster as the visitor sees it, not older than the question."""
-        return await self._eyes.sight(who, since=seconds(), of_incident=True)
+        return await self._viewer.sight(who, since=seconds(), of_incident=True)
 
     def _setting(self, sight: VisibleStatus) -> Setting:
         return Setting(

@@ -24,7 +24,7 @@ from ..cluster import Refused
 from ..reading.texts import quoted
 
 CLIENT = "console"
-OWN = "root"  # with whose eyes the console itself looks, though it is shown no secrets
+OWN = "root"  # as whom the console itself reads the status, though it is shown no secrets
 CONNECT_SECONDS = 5.0
 
 

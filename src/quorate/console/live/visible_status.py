@@ -42,7 +42,7 @@ _REASONS = ThreadPoolExecutor(max_workers=1, thread_name_prefix="reasons")
 
 
 class StatusCache:
-    """Asks the manager for the status, and caches it with what is read from it. `reasons`: turns at the scheduler, of all lookouts
+    """Asks the manager for the status, and caches it with what is read from it. `reasons`: turns at the scheduler, of all caches
     together. `user`, `proof`: of a visitor who sees the same as all for whom this looks; "": what the console itself is shown."""
 
     def __init__(self, connection: Connection, reasons: Turns) -> None:
@@ -140,32 +140,32 @@ class StatusViewer:
 
     async def shown(self, who: Visitor, since: float) -> StatusReply:
         """The status as `reply` gives it, but as a visitor is shown it."""
-        return await _told(self._lookout_of(who), since, who.proof)
+        return await _told(self._cache_of(who), since, who.proof)
 
     async def sight(self, who: Visitor, *, since: float = 0.0, of_incident: bool = False) -> VisibleStatus:
         """The cluster as the visitor sees it, and as a whole. Raises Refused for who may read nothing. `of_incident`: what is looked for is
         open to the link of an alert."""
-        lookout = self._lookout_of(who, of_incident=of_incident)
-        user = OWN if lookout is self._own else who.user
-        if not _is_restricted(who) or lookout is self._own:
-            seen = whole = await _told(lookout, since, who.proof)
+        cache = self._cache_of(who, of_incident=of_incident)
+        user = OWN if cache is self._own else who.user
+        if not _is_restricted(who) or cache is self._own:
+            seen = whole = await _told(cache, since, who.proof)
         else:
             whole = await self.reply(since)
-            seen = await _told(lookout, seconds(), who.proof)  # the later one: a change that is made for an older document is refused
+            seen = await _told(cache, seconds(), who.proof)  # the later one: a change that is made for an older document is refused
         return VisibleStatus(whole=whole, seen=seen, user=user, groups=who.groups, proof=who.proof)
 
     async def read(
         self, who: Visitor, key: Hashable, make: Callable[[Look], T], *, of_incident: bool = False, is_long: bool = False
     ) -> T:
         """What `make` reads, once for each version of what is shown."""
-        lookout = self._lookout_of(who, of_incident=of_incident)
-        return await _read(lookout, key, make, proof=who.proof, long_for=person(who) if is_long else "")
+        cache = self._cache_of(who, of_incident=of_incident)
+        return await _read(cache, key, make, proof=who.proof, long_for=person(who) if is_long else "")
 
     async def read_all(self, key: Hashable, make: Callable[[Look], T]) -> T:
         """Read as `read` does, but from what the console itself is shown."""
         return await _read(self._own, key, make)
 
-    def _lookout_of(self, who: Visitor, *, of_incident: bool = False) -> StatusCache:
+    def _cache_of(self, who: Visitor, *, of_incident: bool = False) -> StatusCache:
         """The cached status for a visitor's rights. Raises Refused for who may see one incident only."""
         if of_incident and who.incident:
             return self._own
@@ -189,22 +189,22 @@ def person(who: Visitor) -> str:
     return who.user or f"the link of {who.incident}"
 
 
-async def _read(lookout: StatusCache, key: Hashable, make: Callable[[Look], T], *, proof: str = "", long_for: str = "") -> T:
-    seen = await _told(lookout, 0.0, proof)
-    return await lookout.reading(seen, key, lambda: make(look(seen, local_now())), long_for=long_for)
+async def _read(cache: StatusCache, key: Hashable, make: Callable[[Look], T], *, proof: str = "", long_for: str = "") -> T:
+    seen = await _told(cache, 0.0, proof)
+    return await cache.reading(seen, key, lambda: make(look(seen, local_now())), long_for=long_for)
 
 
-async def _told(lookout: StatusCache, since: float, proof: str = "") -> StatusReply:
-    """The status that a lookout has or asks for. `proof`: of who wants to see it. Somebody else may have asked for all, whose session has
+async def _told(cache: StatusCache, since: float, proof: str = "") -> StatusReply:
+    """The status that a cache has or asks for. `proof`: of who wants to see it. Somebody else may have asked for all, whose session has
     just ended. Raises Refused."""
     try:
         try:
-            return await lookout.reply(since)
+            return await cache.reply(since)
         except Refused:
-            if lookout.asked_with in ("", proof):
+            if cache.asked_with in ("", proof):
                 raise
-        lookout.proof = proof
-        return await lookout.reply(since)
+        cache.proof = proof
+        return await cache.reply(since)
     except ManagerSilent as silence:
         raise unheard(silence) from None
 

@@ -77,24 +77,24 @@ class Workers:
         self.words = Bench(1, ACT_SECONDS)
         self.acts = Bench(2, ACT_SECONDS)
         self.documents = Bench(PROCESSES_MAX - 3, DOCUMENT_SECONDS, is_humble=True)
-        self._aside: WorkerPool | None = None
+        self._pool: WorkerPool | None = None
 
     def begin(self) -> None:
         """Start the process that forks the workers. Call it while this process has no thread, and no right that the work should not have.
         Without it, all is worked out in threads."""
-        self._aside = WorkerPool.begin(_serve)
+        self._pool = WorkerPool.begin(_serve)
 
     def close(self) -> None:
         """What is still being worked out comes to its end."""
-        if self._aside is not None:
-            self._aside.close()
+        if self._pool is not None:
+            self._pool.close()
 
     async def do(self, bench: Bench, person: str, work: Callable[..., T], *given: object) -> T:
         """`work(*given)`: a function of a module. Raises Refused, and CommandFailed as `work` does."""
         async with bench.turns.of(person):
             ours, theirs = socket.socketpair()
             with theirs:
-                is_taken = self._aside is not None and self._aside.hand_over(theirs, b"%d %d" % (bench.seconds, bench.is_humble))
+                is_taken = self._pool is not None and self._pool.hand_over(theirs, b"%d %d" % (bench.seconds, bench.is_humble))
             if not is_taken:
                 ours.close()
                 return await asyncio.to_thread(work, *given)

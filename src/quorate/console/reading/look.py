@@ -1,4 +1,4 @@
-"""One look at the cluster with the eyes of one visitor: all readings begin with it.
+"""The status of the cluster as one visitor may see it: all readings begin with it.
 
 The manager's reply has only what this visitor may see. It is what `crm_mon` shows him.
 """

@@ -133,7 +133,7 @@ class Daemon:
         self._writer = Writer(disk, self._post_from_thread, self._tell_from_thread, history)
         self._losses = LossLook(where.state / "cib" / FORKS, self.post)
         self._agents = make_agents(self._loop, self.post)
-        self._desk = ArbiterClient(chosen.arbiters, lambda: surroundings(chosen, where), self.post)
+        self._arbiters = ArbiterClient(chosen.arbiters, lambda: surroundings(chosen, where), self.post)
         killed = KilledInputs(where.state / "pengine", self._tell_from_thread)
         self._scheduler = SchedulerClient(where.worker_socket, self.post, self._tell, keep=killed.keep)
         self._alerts = AlertService(chosen, where, self._loop, self.post, self._tell_from_thread)
@@ -164,7 +164,7 @@ class Daemon:
         self._loop.add_signal_handler(signal.SIGHUP, self._log.reopen)
         self._log.write("notice", "started", {"process": "The manager", "version": __version__})
         self._choose_signs()
-        self._desk.begin()
+        self._arbiters.begin()
         self._links.begin()
         self._life.begin()
         if unheard := self._refusals.begin():
@@ -198,7 +198,7 @@ class Daemon:
         """Let go of everything; what was to be written is written."""
         self._at_work.end()
         await self._following.close()
-        await self._desk.close()
+        await self._arbiters.close()
         await self._links.close()
         await self._life.close()
         self._refusals.close()
@@ -309,9 +309,9 @@ class Daemon:
         former, self._settings = self._settings, chosen
         self._choose_signs()
         if (chosen.arbiters, chosen.nodes) != (former.arbiters, former.nodes):
-            self._let_go(self._desk.close())
-            self._desk = ArbiterClient(chosen.arbiters, lambda: surroundings(chosen, self._places), self.post)
-            self._desk.begin()
+            self._let_go(self._arbiters.close())
+            self._arbiters = ArbiterClient(chosen.arbiters, lambda: surroundings(chosen, self._places), self.post)
+            self._arbiters.begin()
         if (chosen.links, chosen.nodes) != (former.links, former.nodes):
             self._let_go(self._links.close())
             self._let_go(self._life.close())
@@ -396,7 +396,7 @@ class Daemon:
             case effects.Report():
                 self._tell(effect.severity, effect.code, effect.fields)
             case effects.AskArbiter():
-                self._desk.ask(effect.question)
+                self._arbiters.ask(effect.question)
             case effects.StopNode():
                 self._stop_node(effect)
             case _:

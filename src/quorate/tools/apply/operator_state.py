@@ -130,10 +130,10 @@ def _is_on(pair: Element) -> bool:
 # `node` lines of a document: they add attributes to a node, and are the only way for a document to end a standby or a maintenance.
 
 
-def put_node(desk: Session, line: LoadedLine, element: Element) -> list[tuple[str, str]]:
+def put_node(session: Session, line: LoadedLine, element: Element) -> list[tuple[str, str]]:
     """Stage the line of a node. `element`: what the line says. Gives (node, attribute) of what holds until a reboot and is to be cleared.
     standby=off holds already where nobody has set it, and `true` says the same as `on`. Raises LanguageError."""
-    staged = desk.staged
+    staged = session.staged
     known = staged.node_names()
     name = as_known(element.get("uname") or "", known)
     if name not in known and element.get("type") != "remote":
@@ -141,7 +141,7 @@ def put_node(desk: Session, line: LoadedLine, element: Element) -> list[tuple[st
         raise LanguageError(f"line {line.number}: there is no node {name}{remedy}")
     before = {each: [pair.get("value") for pair in _lasting(staged.cib, name, each)] for each in OF_NODES}
     was_there = _node(staged.cib, name) is not None
-    put_lines(desk, [line], whole=False)
+    put_lines(session, [line], whole=False)
     node = _node(staged.cib, name)
     assert node is not None
     if not was_there and name in names_in(staged.configuration):

@@ -53,7 +53,7 @@ class Change(msgspec.Struct, frozen=True, kw_only=True):
     warnings: tuple[str, ...] = ()
 
 
-class _Desk(Session):
+class _ApplySession(Session):
     """A session of the shell on a document in memory. What it would print is kept."""
 
     def __init__(self, call: Invocation, present: Cib) -> None:
@@ -74,16 +74,16 @@ class _Desk(Session):
 def change(call: Invocation, document: Document, present: Cib, nodes: Mapping[str, int], *, force: bool) -> Change:
     """Work out the change of the CIB that a document asks for. `nodes`: the ids of those that the cluster will have; some may not be in the
     configuration yet. Raises CommandFailed."""
-    desk = _Desk(call, present)
-    staged = desk.staged
+    session = _ApplySession(call, present)
+    staged = session.staged
     coming = _add_nodes(staged, nodes)
     try:
-        cleared = _stage(desk, document.resources)
+        cleared = _stage(session, document.resources)
     except LanguageError as error:
         raise CommandFailed(Exit.CONFIG, _placed(document, str(error))) from None
     named = [node for node in coming if len(node)]
     is_changed = _without(staged.cib, coming, named) != etree.tostring(present.configuration)
-    warnings = _checked(desk, document, force) if is_changed else []
+    warnings = _checked(session, document, force) if is_changed else []
     for node in coming:
         if node not in named:
             detached(node)
@@ -134,18 +134,18 @@ def _placed(document: Document, text: str, line: int | None = None) -> str:
 # ---- the lines go in -------------------------------------------------------------------------------------------------
 
 
-def _stage(desk: _Desk, wanted: Resources) -> tuple[tuple[str, str], ...]:
+def _stage(session: _ApplySession, wanted: Resources) -> tuple[tuple[str, str], ...]:
     """Gives the attributes to clear. Raises LanguageError."""
-    staged = desk.staged
-    lines = [msgspec.structs.replace(line, comments=()) for line in ordered_lines(desk, wanted.crm)]  # they are the document's own
+    staged = session.staged
+    lines = [msgspec.structs.replace(line, comments=()) for line in ordered_lines(session, wanted.crm)]  # they are the document's own
     named = named_objects(lines) | {(each.tag, each.get("id") or "") for line in lines for each in _inside_xml(staged, line)}
     if twice := next((name for _, name in sorted(named) if name in wanted.absent), None):
         raise LanguageError(f"{twice} is defined, and is also in absent", remedy="remove it from one of them")
     with staged.step():
         _remove(staged, wanted, named)
         _release_members(staged, lines, {name for _, name in named})
-        put_lines(desk, [line for line in lines if line.keyword != "node"], whole=False)
-        cleared = tuple(each for line in lines if line.keyword == "node" for each in put_node(desk, line, _parsed(staged, line)))
+        put_lines(session, [line for line in lines if line.keyword != "node"], whole=False)
+        cleared = tuple(each for line in lines if line.keyword == "node" for each in put_node(session, line, _parsed(staged, line)))
         if wanted.prune:
             _prune_options(staged, lines)
     before = {(each.keyword, each.id): each.element for each in objects(staged.original.configuration)}
@@ -295,11 +295,11 @@ def _place(child: Meaning) -> tuple[str, str, str]:
 # ---- checks ----------------------------------------------------------------------------------------------------------
 
 
-def _checked(desk: _Desk, document: Document, force: bool) -> list[str]:
+def _checked(session: _ApplySession, document: Document, force: bool) -> list[str]:
     """The warnings. Raises CommandFailed with the errors."""
-    staged = desk.staged
+    staged = session.staged
     errors: list[str] = []
-    warnings = [_placed(document, note) for note in desk.notes]
+    warnings = [_placed(document, note) for note in session.notes]
     for remark in staged.new_findings():
         line = staged.origins.get(remark.about)
         is_wrong = remark.error or (remark.is_misspelt and _is_new(staged, remark.about, remark.text))
