@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from quorate.model import rules as unreadable
 from quorate.model.agents.programs import chooses_code
 from quorate.model.cib import Cib, bundles, options_at, unsupported, validate
 from quorate.model.cib.remotes import names_in
@@ -24,6 +23,7 @@ from quorate.model.options.cluster import SILENT
 from quorate.model.options.lookup import half_read, overruled_options
 from quorate.model.posix import PatternError, compiled
 from quorate.model.reports import Flaw, Severity
+from quorate.model.rules import unreadable
 from quorate.model.sentences import say
 from quorate.model.values import INFINITY, is_true
 from quorate.model.words import in_words
