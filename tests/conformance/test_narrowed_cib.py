@@ -10,7 +10,7 @@ from tests.conformance.shared import recorded
 from tests.unit.tools.test_nearby import NOW, places
 
 
-def test_recorded_clusters() -> None:
+def test_a_narrowed_cib_gives_the_same_places_in_recorded_clusters() -> None:
     vectors = recorded("status_vectors.json")
     if vectors is None:
         pytest.skip("43 recorded configurations are not here")

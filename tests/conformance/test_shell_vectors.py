@@ -73,7 +73,7 @@ def _skip_unless_recorded(what: str, count: int) -> Path:
     return place
 
 
-def test_commands(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_no_fewer_recorded_commands_match_than_the_floor(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     floor = json.loads(FLOOR.read_text())["commands"]
     place = _skip_unless_recorded("recorded commands", floor["runs"])
     recorded = json.loads((place / "crm_vectors.json").read_text())

@@ -54,7 +54,9 @@ def measure(place: Path) -> dict[str, dict[str, int]]:
     return dict(sorted(counts.items()))
 
 
-def test_status_vectors(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_no_fewer_recorded_runs_match_than_the_floor(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     floor = json.loads(FLOOR.read_text())
     place = _vectors()
     if place is None:

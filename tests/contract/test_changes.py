@@ -142,7 +142,7 @@ def test_all_addresses_of_a_link_change(driver: ChangingDriver) -> None:
 
 
 @pytest.mark.parametrize("times", [4, 0.5], ids=["longer", "shorter"])
-def test_the_token_changes(driver: ChangingDriver, times: float) -> None:
+def test_running_engines_take_a_changed_token(driver: ChangingDriver, times: float) -> None:
     token_ms = int(times * 2 * driver.token_ms)
     talk = Talk(driver, driver.settings(TRIO, (0,), 2 * driver.token_ms))
     talk.change(driver.settings(TRIO, (0,), token_ms))

@@ -20,8 +20,8 @@ from .test_changes import (  # noqa: F401 - collected here too, with this module
     test_a_node_is_added,
     test_a_node_is_removed,
     test_all_addresses_of_a_link_change,
+    test_running_engines_take_a_changed_token,
     test_settings_of_the_past_or_without_this_node_change_nothing,
-    test_the_token_changes,
 )
 
 _MISSING = real_corosync.missing()

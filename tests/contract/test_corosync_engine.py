@@ -68,7 +68,7 @@ def test_a_killed_corosync_is_told_and_everything_begins_anew(trio: CorosyncDriv
     assert trio.wait(lambda: all(payloads(trio, node)[-1:] == [b"after"] for node in (1, 2, 3)), PATIENCE_SECONDS)
 
 
-def test_corosync_killed_everywhere(trio: CorosyncDriver) -> None:  # noqa: F811
+def test_all_rejoin_after_corosync_was_killed_everywhere(trio: CorosyncDriver) -> None:  # noqa: F811
     for node in (1, 2, 3):
         trio.node(node).kill_corosync()
     for node in (1, 2, 3):

@@ -251,7 +251,7 @@ LINES = (
 )
 
 
-def test_standard_input(device: Device) -> None:
+def test_options_on_standard_input_decide_whether_the_power_is_cut(device: Device) -> None:
     for text, cuts in LINES if device.name == "fence_laboratory" else LINES[:4]:
         done = device.call(text=device.lines() + text)
         assert len(device.cuts()) == cuts, (text, done.stderr)

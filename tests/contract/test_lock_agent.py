@@ -261,7 +261,7 @@ def test_a_certificate_that_is_renewed_in_its_place_costs_nothing(tmp_path: Path
         agent("stop")
 
 
-def test_the_plain_interface(tmp_path: Path, running: LockServiceProcess):
+def test_the_agent_works_over_the_plain_interface(tmp_path: Path, running: LockServiceProcess):
     fields = {"url": running.plain_url, "interface": "plain", "token_file": None, "ca_file": None}
     first = Agent(tmp_path, "n1", running, client="n1:n1;n2:n2", **fields)
     second = Agent(tmp_path, "n2", running, client="n1:n1;n2:n2", **fields)

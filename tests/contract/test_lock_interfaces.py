@@ -137,7 +137,7 @@ def test_who_has_no_token_gets_nothing_and_soon_not_even_that(running: LockServi
     assert post(running, "one", operation="look")[0] == 200  # a client is not hurt by strangers from its address
 
 
-def test_the_pages(running: LockServiceProcess):
+def test_metrics_and_documentation_are_served(running: LockServiceProcess):
     post(running, "three", operation="acquire")
     status, metrics = ask(running, "GET", "/metrics")
     assert status == 200
@@ -246,7 +246,7 @@ def test_answers_do_not_wait_for_acknowledgements(running: LockServiceProcess):
 # ---- the plain interface ------------------------------------------------------------------------------------------------
 
 
-def test_the_plain_words(running: LockServiceProcess):
+def test_the_plain_interface_answers_in_its_fixed_words(running: LockServiceProcess):
     assert say(running, "a", "lock") == (200, "ok")
     assert say(running, "a", "lock") == (200, "ok,update")
     assert say(running, "b", "lock") == (403, "lock is hold by other")

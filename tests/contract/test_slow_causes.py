@@ -151,7 +151,7 @@ def test_a_service_that_keeps_the_output_of_its_agent() -> None:
         says(process.pid, "output", f"PID {process.pid}", f"PID {daemon}", service=(daemon,))
 
 
-def test_a_debugger() -> None:
+def test_a_debugger_is_named_as_the_cause() -> None:
     with operation("sleep 64") as process:
         until(lambda: does(process.pid, "sleep"))
         sleeper = below(process.pid)[-1]
@@ -194,7 +194,7 @@ def test_a_group_without_memory() -> None:
             says(process.pid, "no-memory-in-group")
 
 
-def test_a_frozen_group() -> None:
+def test_a_frozen_control_group_is_named_as_the_cause() -> None:
     with group("freezer") as place, operation(f"echo 0 >{place}/cgroup.procs; sleep 65") as process:
         until(lambda: does(process.pid, "sleep"))
         (place / "freezer.state").write_text("FROZEN")
@@ -207,7 +207,7 @@ def test_a_frozen_group() -> None:
 # ---- disks -------------------------------------------------------------------------------------------------------------------
 
 
-def test_a_slow_disk(tmp_path: Path) -> None:
+def test_a_slow_disk_is_named_as_the_cause(tmp_path: Path) -> None:
     with disk(tmp_path / "d") as (device, point), group("blkio") as place:
         number = Path(f"/sys/block/{Path(device).name}/dev").read_text().strip()
         (place / "blkio.throttle.write_bps_device").write_text(f"{number} 100000")
@@ -231,7 +231,7 @@ def test_a_disk_that_completes_nothing(tmp_path: Path) -> None:
             says(process.pid, "disk-silent", device, f"{point}/x")
 
 
-def test_a_full_disk(tmp_path: Path) -> None:
+def test_a_full_disk_is_reported_beside_the_sleep(tmp_path: Path) -> None:
     """Two facts: that one is the cause of the other is not known."""
     with disk(tmp_path / "d", "16M") as (_, point):
         subprocess.run(["dd", "if=/dev/zero", f"of={point}/x", "bs=64k"], check=False, capture_output=True)

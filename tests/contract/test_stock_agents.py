@@ -88,7 +88,7 @@ NEEDS = {"heartbeat:nginx": "nginx"}
 @pytest.mark.parametrize(
     "agent", ["heartbeat:IPaddr2", "heartbeat:nginx", "heartbeat:anything", "heartbeat:Dummy", "pacemaker:Dummy"]
 )
-def test_a_whole_cycle(namespace: str, agent: str, tmp_path: Path) -> None:
+def test_a_stock_agent_is_started_monitored_and_stopped(namespace: str, agent: str, tmp_path: Path) -> None:
     if not (AGENTS / agent.replace(":", "/")).exists() or not shutil.which(NEEDS.get(agent, "sh")):
         pytest.skip(f"{agent} is not installed")
     arguments = [agent, str(tmp_path / "run"), json.dumps(parameters_of(agent, tmp_path))]

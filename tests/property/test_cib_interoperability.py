@@ -68,7 +68,7 @@ def test_our_patch_applied_by_them(old: Cib, new: Cib) -> None:
 
 @settings(max_examples=EXAMPLES)
 @given(documents(values=ESCAPED_VALUES))
-def test_digests(cib: Cib) -> None:
+def test_digests_equal_those_of_cibadmin(cib: Cib) -> None:
     cib.root.set("cib-last-written", "then")
     cib.root.set("update-origin", "n1")
     with tempfile.TemporaryDirectory() as directory:
@@ -81,7 +81,7 @@ def test_digests(cib: Cib) -> None:
 
 @settings(max_examples=EXAMPLES // 2)
 @given(documents(values=PLAIN_VALUES))
-def test_queries(cib: Cib) -> None:
+def test_queries_answer_as_cibadmin_does(cib: Cib) -> None:
     with tempfile.TemporaryDirectory() as directory:
         file = Path(directory) / "cib.xml"
         file.write_bytes(cib.serialize())

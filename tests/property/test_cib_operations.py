@@ -35,7 +35,7 @@ def fresh_index(cib: Cib) -> tuple[Index, Index]:
 
 
 @given(documents())
-def test_round_trip(cib: Cib) -> None:
+def test_a_cib_is_the_same_after_writing_and_reading(cib: Cib) -> None:
     for pretty in (False, True):
         again = Cib.parse(cib.serialize(pretty=pretty))
         assert again.serialize() == cib.serialize()
@@ -46,7 +46,7 @@ def test_round_trip(cib: Cib) -> None:
 
 @at_least(120)
 @given(documents(), st.lists(operations(), max_size=6))
-def test_operations(cib: Cib, todo: list[Operation]) -> None:
+def test_any_operations_leave_a_valid_cib_with_the_right_version(cib: Cib, todo: list[Operation]) -> None:
     cib.ids()
     for operation in todo:
         before = cib.copy()
@@ -79,7 +79,7 @@ def test_operations(cib: Cib, todo: list[Operation]) -> None:
 
 @at_least(100)
 @given(documents(), documents())
-def test_diff_and_patch(old: Cib, new: Cib) -> None:
+def test_a_diff_applied_as_a_patch_gives_the_new_cib(old: Cib, new: Cib) -> None:
     text = old.serialize()
     changes = diff(old, new)
     assert old.serialize() == text
@@ -89,7 +89,7 @@ def test_diff_and_patch(old: Cib, new: Cib) -> None:
 
 
 @given(documents(), documents())
-def test_undo(cib: Cib, other: Cib) -> None:
+def test_undo_restores_the_document_and_its_index(cib: Cib, other: Cib) -> None:
     text = cib.serialize()
     cib.ids()
     edit = Edit(cib)
@@ -101,7 +101,7 @@ def test_undo(cib: Cib, other: Cib) -> None:
 
 
 @given(st.binary(max_size=200) | st.text(max_size=60).map(lambda text: f"<cib>{text}</cib>".encode()))
-def test_garbage(data: bytes) -> None:
+def test_garbage_is_refused_with_a_message_and_a_remedy(data: bytes) -> None:
     try:
         Cib.parse(data)
     except CibError as error:
@@ -110,7 +110,7 @@ def test_garbage(data: bytes) -> None:
 
 
 @given(documents(), st.data())
-def test_damaged(cib: Cib, data: st.DataObject) -> None:
+def test_a_damaged_cib_gives_reports_and_no_crash(cib: Cib, data: st.DataObject) -> None:
     text = bytearray(cib.serialize())
     for _ in range(data.draw(st.integers(1, 4))):
         text[data.draw(st.integers(0, len(text) - 1))] = data.draw(st.integers(0, 255))
@@ -127,7 +127,7 @@ def test_damaged(cib: Cib, data: st.DataObject) -> None:
     documents(),
     st.binary(max_size=100) | st.sampled_from((b"<diff/>", b'<diff format="2"><change operation="x"/></diff>')),
 )
-def test_garbage_patch(cib: Cib, data: bytes) -> None:
+def test_a_refused_patch_changes_nothing(cib: Cib, data: bytes) -> None:
     text = cib.serialize()
     outcome = patch(cib, data)
     assert outcome.rc == 0 or cib.serialize() == text

@@ -87,7 +87,7 @@ def damage(draw: st.DrawFn) -> tuple[bytes, tuple[str, ...]]:
 @pytest.mark.skipif(not SCHEMA.exists(), reason="Pacemaker's schemas are not installed (package pacemaker-common)")
 @at_least(150)
 @given(damage())
-def test_same_verdict(damaged: tuple[bytes, tuple[str, ...]]) -> None:
+def test_validation_agrees_with_the_schema(damaged: tuple[bytes, tuple[str, ...]]) -> None:
     text, told = damaged
     try:
         reports = validate(Cib.parse(text))

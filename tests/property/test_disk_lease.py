@@ -310,7 +310,7 @@ STAND = disk_lease.Lease._stand
 
 
 @pytest.mark.parametrize("bug", BUGS)
-def test_the_checks_bite(bug: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_checks_find_each_planted_bug(bug: str, monkeypatch: pytest.MonkeyPatch) -> None:
     name, replacement = BUGS[bug]
     monkeypatch.setattr(disk_lease.Lease, name, replacement)
     assert seeds_find()

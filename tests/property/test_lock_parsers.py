@@ -63,7 +63,7 @@ def test_a_configuration_that_was_damaged(at: int, length: int, put: bytes):
 
 
 @given(BODIES)
-def test_a_requests_body(body: bytes):
+def test_any_body_is_refused_or_a_valid_request(body: bytes):
     try:
         ask = api._decode(body)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
@@ -73,7 +73,7 @@ def test_a_requests_body(body: bytes):
 
 
 @given(st.text(max_size=60))
-def test_an_authorization_header(text: str):
+def test_no_made_up_authorization_header_names_a_client(text: str):
     assert Tokens([Client(name="n1", token_sha256="0" * 64)]).client(text) is None
 
 

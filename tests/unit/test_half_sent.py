@@ -60,7 +60,7 @@ async def trickle(connect: Callable[[], Awaitable[tuple[asyncio.StreamReader, as
         return await said
 
 
-def test_the_tool_server(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_tool_server_cuts_off_a_request_that_trickles(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(tools, "FRAME_SECONDS", SHORT)
     server = tools.Server(str(tmp_path), lambda call: 0, lambda call: False, allowed=lambda uid: True)
     server.listen()
@@ -95,7 +95,7 @@ def test_the_lock_service_and_the_witness(monkeypatch: pytest.MonkeyPatch) -> No
     assert asyncio.run(run()).startswith(b"HTTP/1.1 404"), "the answer has come, and then the connection was ended"
 
 
-def test_the_courier(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_courier_cuts_off_a_request_that_trickles(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(courier, "_ERRAND_SECONDS", SHORT)
     chosen = build.settings(f'state_dir = "{tmp_path}"\nrun_dir = "{tmp_path}"\n')
     path = tmp_path / "courier.sock"

@@ -97,7 +97,7 @@ def test_a_database_whose_replica_is_not_ready(scores: tuple[str, ...], is_refus
         (["--reboot", "always", "resume"], "a run keeps those that it has"),
     ],
 )
-def test_bad_options(words: list[str], sentence: str) -> None:
+def test_bad_options_exit_with_2_and_say_why(words: list[str], sentence: str) -> None:
     result = CliRunner().invoke(update, words)
     assert result.exit_code == 2 and sentence in result.output
 

@@ -117,7 +117,7 @@ def test_a_complete_node_is_better_than_none() -> None:
     assert freed is not None and (freed.step, freed.emptied) == (Step.STOPPED, "")
 
 
-def test_wishes() -> None:
+def test_a_wish_is_taken_or_refused_by_the_step_of_the_update() -> None:
     assert "Another update by root" in in_words(wished(at(Step.WAITING), "plan"))
     assert "no node n9" in in_words(wished(None, "plan"))
     assert "has not stopped" in in_words(wished(at(Step.EMPTYING), "resume"))

@@ -20,7 +20,7 @@ SOURCE = Path(quorate.__file__).parent
     [("true", True), ("YES", True), ("On", True), ("y", True), ("1", True), ("No", False), ("off", False), ("0", False),
      ("ture", None), ("", None), (" true", None), ("true ", None), ("2", None), (None, None)],
 )  # fmt: skip
-def test_truth(text: str | None, value: bool | None) -> None:
+def test_booleans_are_read_in_each_spelling(text: str | None, value: bool | None) -> None:
     assert boolean(text) is value
 
 
@@ -30,11 +30,11 @@ def test_truth(text: str | None, value: bool | None) -> None:
      (" 40", 40_000), ("100msec", 100), ("PT1M", 60_000), ("-5", -5_000), ("1day", None), ("soon", None), ("", None), ("+5", None),
      ("10 #", None)],
 )  # fmt: skip
-def test_times(text: str, ms: int | None) -> None:
+def test_times_are_read_as_milliseconds(text: str, ms: int | None) -> None:
     assert parse_interval_ms(text) == ms
 
 
-def test_numbers() -> None:
+def test_integers_and_scores_are_read_from_text() -> None:
     assert [parse_integer(text) for text in ("5", "+5", "-1", "5x", "1.5", "x", "")] == [5, 5, -1, 5, 1, None, None]
     assert [parse_score(text) for text in ("7", "-INFINITY", "9999999", "red", "glue")] == [7, -1_000_000, 1_000_000, -1_000_000, None]
 
@@ -44,7 +44,7 @@ def test_numbers() -> None:
     [("is-managed", "ture", False), ("is-managed", "default", True), ("is-managed", None, True), ("maintenance", "ture", False),
      ("multiple-active", "Block", "block"), ("multiple-active", "xx", "stop_start"), ("target-role", "STOPPED", "Stopped")],
 )  # fmt: skip
-def test_meta_attributes(name: str, text: str | None, value: object) -> None:
+def test_meta_attributes_are_read_as_values_of_their_type(name: str, text: str | None, value: object) -> None:
     assert resource_value(name, text) == value
 
 

@@ -36,7 +36,7 @@ def tree(cib: Cib, *, version: bool) -> object:
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_as_cibadmin(name: str) -> None:
+def test_operations_give_what_cibadmin_gave(name: str) -> None:
     case = CASES[name]
     cib = Cib.parse(case["start"].encode())
     for number, step in enumerate(case["steps"]):

@@ -242,7 +242,7 @@ def render(item: object, rig: ControllerRig) -> str:
 
 
 @pytest.mark.parametrize("path", SCRIPTS, ids=[path.stem for path in SCRIPTS])
-def test_script(path: Path) -> None:
+def test_the_controller_does_what_the_script_records(path: Path) -> None:
     script = Script()
     lines: list[str] = []
     for line in path.read_text().splitlines():

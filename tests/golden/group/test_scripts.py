@@ -89,7 +89,7 @@ def outcome(path: Path) -> str:
 
 
 @pytest.mark.parametrize("path", SCRIPTS, ids=lambda path: path.stem)
-def test_script(path: Path) -> None:
+def test_the_group_does_what_the_script_records(path: Path) -> None:
     text = outcome(path)
     if os.environ.get("QUORATE_REGENERATE"):
         path.write_text(text)

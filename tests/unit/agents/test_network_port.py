@@ -133,7 +133,7 @@ def test_a_full_disk_is_no_reason_to_stop(port: Port, monkeypatch: pytest.Monkey
     assert port("start") == 1 and "ocf-exit-reason:" in capsys.readouterr().err
 
 
-def test_metadata(port: Port, capsys: pytest.CaptureFixture[str]) -> None:
+def test_metadata_lists_the_actions_and_others_are_unimplemented(port: Port, capsys: pytest.CaptureFixture[str]) -> None:
     assert port("meta-data") == 0
     root = ElementTree.fromstring(capsys.readouterr().out)
     assert {action.get("name") for action in root.iter("action")} == {"start", "stop", "monitor", "meta-data", "validate-all"}

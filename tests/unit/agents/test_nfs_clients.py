@@ -208,7 +208,7 @@ def test_parameters_that_cannot_be(
     assert server("start", **parameters) == 6 and word in capsys.readouterr().err and server.calls == []
 
 
-def test_metadata(server: Server, capsys: pytest.CaptureFixture[str]) -> None:
+def test_metadata_lists_the_parameters_and_unknown_actions_are_unimplemented(server: Server, capsys: pytest.CaptureFixture[str]) -> None:
     assert server("meta-data") == 0
     root = ElementTree.fromstring(capsys.readouterr().out)
     assert {each.get("name") for each in root.iter("parameter")} == {"directories", "server", "grace"}

@@ -62,7 +62,7 @@ def test_what_is_no_name_of_an_agent_has_no_program(agent_class: str, provider: 
         programs.program(FOLDERS, agent_class, provider, name, lambda path: True)
 
 
-def test_where_agents_are() -> None:
+def test_an_agent_is_looked_for_in_the_folders_of_its_class() -> None:
     def found(agent_class: str, provider: str | None, name: str, *there: str) -> str:
         return programs.program(FOLDERS, agent_class, provider, name, lambda path: path in there)
 

@@ -77,7 +77,7 @@ def test_the_timeout_ends_the_whole_group(rig: AgentRig) -> None:
     assert all(eventually_dead(int(pid)) for pid in exited.output.split())
 
 
-def test_kill(rig: AgentRig) -> None:
+def test_a_killed_agent_counts_as_killed_and_not_as_timed_out(rig: AgentRig) -> None:
     rig.ocf("echo $$; sleep 600")
     effects = (agent(), fx.KillAgent(key="k"), fx.KillAgent(key="k"), fx.KillAgent(key="unknown"))
     exited = rig.exited(*effects)
@@ -221,7 +221,7 @@ def test_missing_fence_agent_names_the_places(rig: AgentRig) -> None:
      ("monitor", 151, 4),
      ("monitor", 99, 1), ("start", 0, 0), ("start", 5, 5), ("stop", 7, 7), ("stop", 8, 1)],
 )  # fmt: skip
-def test_init_scripts_codes(rig: AgentRig, operation: str, code: int, rc: int) -> None:
+def test_exit_codes_of_init_scripts_become_ocf_codes(rig: AgentRig, operation: str, code: int, rc: int) -> None:
     rig.program("init.d/x", f'#!/bin/sh\necho "$1 ${{OCF_ROOT-none}}"; exit {code}\n')
     exited = rig.exited(agent(operation, agent_class="lsb", provider=None))
     assert exited.rc == rc

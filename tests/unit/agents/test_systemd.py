@@ -167,7 +167,7 @@ def rig(bus: str, tmp_path: Path) -> SystemdRig:
     return SystemdRig(bus, tmp_path)
 
 
-def test_a_whole_cycle(rig: SystemdRig) -> None:
+def test_a_unit_has_its_override_from_start_to_stop(rig: SystemdRig) -> None:
     seen: list[bool] = []
     look = lambda fake: seen.append(rig.override.exists())  # noqa: E731
     answers = rig.run("monitor", "start", look, "monitor", "stop", look, "monitor")
@@ -323,12 +323,12 @@ def test_other_actions_and_refusals(rig: SystemdRig) -> None:
     assert answers[1].rc == 1 and "systemd refused ReloadUnit" in answers[1].reason
 
 
-def test_metadata(rig: SystemdRig) -> None:
+def test_only_a_known_unit_has_metadata(rig: SystemdRig) -> None:
     known, unknown = rig.run(fx.LoadMetadata(agent="systemd:web"), fx.LoadMetadata(agent="systemd:no"))
     assert b"a &lt;unit&gt;" in (known.xml or b"") and unknown.xml is None  # type: ignore[attr-defined]
 
 
-def test_no_bus(tmp_path: Path) -> None:
+def test_without_a_bus_an_operation_fails_and_says_why(tmp_path: Path) -> None:
     async def main() -> Any:
         got: asyncio.Queue[Any] = asyncio.Queue()
         settings = AgentSettings(run_directory=tmp_path, system_bus=f"unix:path={tmp_path}/nothing")

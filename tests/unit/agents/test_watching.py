@@ -147,7 +147,7 @@ def test_the_next_manager_hears_it_as_well(rig: AgentRig) -> None:
     asyncio.run(main())
 
 
-def test_removed_addresses() -> None:
+def test_removed_addresses_are_read_from_netlink_messages() -> None:
     def message(kind: int, family: int, address: bytes) -> bytes:
         body = struct.pack("=BBBBI", family, 24, 0, 0, 2) + struct.pack("=HH", 4 + len(address), 1) + address
         return struct.pack("=IHHII", 16 + len(body), kind, 0, 0, 0) + body

@@ -349,7 +349,7 @@ def run(manager: Manager, which: Any, *arguments: str, text: str | None = None) 
     return done.return_value, done.output
 
 
-def test_the_commands(manager: Manager):
+def test_the_commands_pass_on_an_answer_and_refuse_a_used_token(manager: Manager):
     given = token("no")
     assert run(manager, command.answer, given) == (0, "the answer is taken\n")
     code, said = run(manager, command.answer, given)

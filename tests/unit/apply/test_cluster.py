@@ -119,7 +119,7 @@ def test_a_node_is_removed_only_when_it_was_stopped(desk: Desk, manager: Manager
 
 
 @pytest.mark.parametrize("presence", ["lost", "unseen"])
-def test_an_unreachable_node(desk: Desk, manager: Manager, presence: str) -> None:
+def test_a_change_is_refused_while_a_node_is_unreachable(desk: Desk, manager: Manager, presence: str) -> None:
     manager.presence = presence
     for options in ((), ("--check",)):
         assert "node2 is unreachable and may still run services; start or" in desk.refused(document(), *options, code=107)
@@ -139,7 +139,7 @@ def test_half_a_cluster_does_not_even_say_that_all_is_well(desk: Desk, manager: 
     assert desk.refused(SETTINGS, "--check", "--force", code=106) == "node1 has no quorum (1 of 2 votes); start or reconnect node2"
 
 
-def test_without_a_manager(desk: Desk, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_without_a_manager_it_says_to_start_quorate(desk: Desk, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("CIB_file")
     assert "quorate does not run on this machine; start it" in desk.refused(document(), code=102)
 

@@ -102,7 +102,7 @@ def test_a_document_that_names_standby_ends_it(web: Desk, lifetime: str) -> None
     assert found["kept"] == [] and [each.removesuffix(" until it reboots") for each in found["ended"]] == ["node2: standby=on"]
 
 
-def test_stopped_and_started(web: Desk) -> None:
+def test_resources_are_stopped_and_started_as_the_document_lists_them(web: Desk) -> None:
     web.unchanged(document(more='started = ["web"]'))
     web.applied('[resources]\nstopped = ["web"]\n')
     web.unchanged(document())

@@ -238,7 +238,7 @@ def test_what_costs_the_quorum_is_refused_before_anybody_is_asked(cluster):
     assert refused("set token_ms=2000 --yes") == "error: n3 is away and not known to be off\n"
 
 
-def test_lists(cluster):
+def test_nodes_links_and_settings_are_listed(cluster):
     assert quorate("node list").stdout.splitlines() == [
         "node  id  votes  state   net0",
         "n1    1   1      member  10.0.0.1",
@@ -248,7 +248,7 @@ def test_lists(cluster):
     assert "# agreed by all nodes, change number 4" in quorate("settings").stdout
 
 
-def test_bad_words(cluster):
+def test_a_wrong_argument_is_named(cluster):
     for line, words in (
         ("set token_ms", "'token_ms' is not of the form NAME=VALUE"),
         ("link change net0 n1=10.0.0.3 n1=10.0.0.4", "n1 is given twice"),

@@ -39,7 +39,7 @@ FENCE = b"""<resource-agent name="fence_fabric" shortdesc="Fabric"><parameters>
 <actions><action name="on" on_target="1" automatic="1"/><action name="off"/></actions></resource-agent>\n\n"""
 
 
-def test_ocf_1_1() -> None:
+def test_metadata_of_ocf_1_1_is_read() -> None:
     data = parse_metadata(OCF_11)
     assert (data.name, data.version, data.ocf_version) == ("Web", "4.2", "1.1")
     assert (data.short, data.long) == ("A server", "Long\ntext")
@@ -72,7 +72,7 @@ def test_ocf_1_0_reloads_what_is_not_unique() -> None:
     assert parse_metadata(b"<resource-agent name='x'/>").restart_parameters is None
 
 
-def test_fence_agent() -> None:
+def test_unfencing_and_obsolete_parameters_are_read_from_a_fence_agent() -> None:
     data = parse_metadata(FENCE)
     assert data.unfences and data.short == "Fabric"
     on, plug, port = data.action("on"), data.parameter("plug"), data.parameter("port")

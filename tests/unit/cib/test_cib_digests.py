@@ -12,12 +12,12 @@ IPMI = {
 }  # fmt: skip
 
 
-def test_no_parameters() -> None:
+def test_the_digest_of_no_parameters_ignores_meta_attributes() -> None:
     assert operation_digest({}) == "f2317cad3d54cec5d7d7aa7d0bf35cf8"
     assert operation_digest({"CRM_meta_timeout": "5", "crm_feature_set": "3.0"}) == parameters_digest({})
 
 
-def test_a_fence_device() -> None:
+def test_a_fence_device_has_the_known_digests() -> None:
     assert operation_digest(IPMI) == "bc0ef483fd42598086833dcc7d9d16a0"
     assert operation_digest(IPMI, interval_ms=60_000) == "7a557a7eff20453404b0e464e5f83f4a"
     declared = [name for name in IPMI if not name.startswith("pcmk_")]

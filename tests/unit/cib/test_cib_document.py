@@ -78,7 +78,7 @@ def test_text_and_instructions_go_comments_stay() -> None:
     assert parse_fragment(b"<a><![CDATA[x]]></a>").text is None
 
 
-def test_empty() -> None:
+def test_an_empty_cib_has_version_zero_and_the_four_sections() -> None:
     cib = Cib.empty("3.20.1", "west")
     assert cib.version == CibVersion(0, 0, 0)
     assert options_at(cib, 0).cluster_name == "west"
@@ -86,7 +86,7 @@ def test_empty() -> None:
     assert Cib.parse(cib.serialize(pretty=True)).serialize() == cib.serialize()
 
 
-def test_sections() -> None:
+def test_sections_are_found_by_name() -> None:
     cib = Cib.parse(RICH)
     assert cib.section(None) is cib.root and cib.section("all") is cib.root
     for name in ("configuration", "status", "crm_config", "fencing-topology", "rsc_defaults", "alerts"):
@@ -97,7 +97,7 @@ def test_sections() -> None:
         cib.section("bogus")
 
 
-def test_version_orders() -> None:
+def test_versions_compare_by_admin_epoch_then_epoch() -> None:
     cib = Cib.parse(RICH)
     cib.version = CibVersion(1, 2, 3)
     assert str(cib.version) == "1.2.3"

@@ -47,7 +47,7 @@ def resource_meta() -> PairPlace:
         (resource_meta(), "target-role", "r-meta_attributes-target-role"),
     ],
 )
-def test_set_change_delete(place: PairPlace, name: str, id: str) -> None:
+def test_a_pair_is_set_changed_and_deleted_in_each_place(place: PairPlace, name: str, id: str) -> None:
     cib = Cib.parse(TEXT)
     for value in ("1", "2", "a'<>&\""):
         outcome = apply(cib, set_pair(cib, place, name, value))
@@ -104,7 +104,7 @@ def test_the_bootstrap_set_and_then_the_score_decide() -> None:
     assert options_at(cib, 0).batch_limit == 2
 
 
-def test_no_such_resource() -> None:
+def test_an_unknown_resource_is_refused_with_nosuch() -> None:
     with pytest.raises(CibError) as caught:
         resource_place(Cib.parse(TEXT), "zz", "meta_attributes")
     assert caught.value.report.exit_code == ExitCode.NOSUCH

@@ -165,17 +165,17 @@ def test_a_patch_may_put_another_configuration_in_the_place_of_the_whole(indexed
         ("1", "value+", "value+"), ("1", "value+=", "value+="), ("1", "values++", "values++"),
     ],
 )  # fmt: skip
-def test_scores(old: str | None, value: str, expected: str) -> None:
+def test_a_score_is_expanded_from_its_old_value(old: str | None, value: str, expected: str) -> None:
     assert expand_score(old, "value", value) == expected
 
 
-def test_score_words() -> None:
+def test_words_and_large_numbers_are_read_as_scores() -> None:
     assert [score(text) for text in ("INFINITY", "-INFINITY", "red", "7", "-7", "+7", "9999999", "", "x")] == [
         1_000_000, -1_000_000, -1_000_000, 7, -7, 7, 1_000_000, 0, 0,
     ]  # fmt: skip
 
 
-def test_queries() -> None:
+def test_a_query_finds_sections_and_xpath_matches() -> None:
     document = cib()
     assert query(document, section="tags", no_children=True) == b"<tags/>"
     assert query(Cib.empty("3.20.1"), section="tags") is None
@@ -209,7 +209,7 @@ def test_access_is_free_for_root_or_when_not_enabled() -> None:
     assert not acl.is_restricted(restricted(), None)
 
 
-def test_reading() -> None:
+def test_a_user_reads_only_what_the_access_lists_allow() -> None:
     document = restricted()
     assert acl.readable(document, "bob") is None
     for user, groups in (("ann", ()), ("bob", ("staff",))):
@@ -229,7 +229,7 @@ def test_reading() -> None:
         (b'<nvpair id="w1-i-port" value="81"/>', False),
     ],
 )
-def test_writing(xml: bytes, allowed: bool) -> None:
+def test_a_user_writes_only_what_the_access_lists_allow(xml: bytes, allowed: bool) -> None:
     document = restricted()
     operation = Operation(kind="modify", xml=xml)
     reports = check(document, "ann", operation)

@@ -46,7 +46,7 @@ def test_names_are_unique_and_defaults_are_valid(table: tuple[options.Option, ..
         assert all(value in option.values for _, value in option.synonyms)
 
 
-def test_typed_values() -> None:
+def test_options_are_read_as_values_of_their_type() -> None:
     cib = with_options(stonith_enabled="no", dc_deadtime="2min", batch_limit="7", no_quorum_policy="Suicide")
     found = options_at(cib, 0)
     assert (found.stonith_enabled, found.dc_deadtime_ms, found.batch_limit) == (False, 120_000, 7)
@@ -98,7 +98,7 @@ def test_reports_read_well() -> None:
     assert str(Place(file="f")) == "f" and str(Place(id="a")) == "'a'"
 
 
-def test_exit_codes() -> None:
+def test_exit_codes_have_names_and_descriptions() -> None:
     assert exit_name(105) == "CRM_EX_NOSUCH" and exit_name(99) == "CRM_EX_UNKNOWN"
     assert exit_description(105) == "No such object" and exit_description(99) == "Unknown exit status"
     assert {int(code) for code in ExitCode} - {255} == set(EXIT_DESCRIPTIONS)

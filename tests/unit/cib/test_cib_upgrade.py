@@ -18,7 +18,7 @@ OLD = b"""<cib validate-with="pacemaker-1.3" epoch="3" num_updates="2" admin_epo
 </acls></configuration><status/></cib>"""
 
 
-def test_an_old_document() -> None:
+def test_an_old_document_is_upgraded_once() -> None:
     cib = Cib.parse(OLD)
     assert not validate(cib)
     outcome = apply(cib, Operation(kind="upgrade", force=True))

@@ -399,7 +399,7 @@ def test_access_lists_narrow_acts_too(tmp_path: Path) -> None:
     run(standing, tmp_path, work)
 
 
-def test_a_staged_configuration(tmp_path: Path) -> None:
+def test_a_configuration_is_staged_and_then_applied(tmp_path: Path) -> None:
     standing = cluster(2)
 
     async def work(found: LiveCluster) -> None:

@@ -40,7 +40,7 @@ def test_every_reference_leads_somewhere() -> None:
     assert references and set(references) <= set(known)
 
 
-def test_it_is_served(tmp_path: Path) -> None:
+def test_the_openapi_description_is_served(tmp_path: Path) -> None:
     assert get(cluster(2), tmp_path, "/openapi.json").json == json.loads(document())
 
 

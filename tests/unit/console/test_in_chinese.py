@@ -162,7 +162,7 @@ def every(part: str) -> Iterator[Sentence]:
         yield Sentence(f"{part}.{name}", {field: ("n1", "n2") if field in lists else "n1" for field in fields_of(template)})
 
 
-def test_what_is_proved() -> None:
+def test_the_page_of_the_proof_has_no_english() -> None:
     faults = tuple(
         Fault(id=said.code, text=in_words(said), said=said, why=in_words(said), said_why=said, kind="node", verdict="stays-down")
         for said in every("proving")
@@ -172,7 +172,7 @@ def test_what_is_proved() -> None:
 
 
 @pytest.mark.parametrize("said", [*every("reasons")], ids=lambda said: said.code)
-def test_what_is_refused(said: Sentence) -> None:
+def test_a_refusal_has_no_english(said: Sentence) -> None:
     """Any reason could be why."""
     cluster = Seen(reply(RUNNING, node(2)))
 

@@ -59,7 +59,7 @@ def test_parameters_and_meta_are_kept_apart() -> None:
     assert request.meta["on_node"] == "n1"
 
 
-def test_batch_limit() -> None:
+def test_no_more_actions_run_at_once_than_the_batch_limit() -> None:
     rig = ControllerRig()
     rig.all_online()
     rig.schedule(*(synapse(operation(n, "start", f"r{n}", "n1")) for n in range(1, 6)), batch_limit=2)

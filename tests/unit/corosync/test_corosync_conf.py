@@ -79,7 +79,7 @@ def test_times_are_possible_for_libknet_and_corosync(token_ms: int, links: int) 
 
 
 @pytest.mark.parametrize("token_ms", [200, 1000])
-def test_corosync_takes_it(tmp_path: Path, token_ms: int) -> None:
+def test_corosync_accepts_the_written_file(tmp_path: Path, token_ms: int) -> None:
     program = shutil.which("corosync", path="/usr/sbin:/usr/bin")
     if program is None:
         pytest.skip("Corosync is not installed")

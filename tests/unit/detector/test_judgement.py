@@ -40,7 +40,7 @@ def codes(*macs: str, first: dict[str, object] | None = None, second: dict[str, 
     return [finding.code for finding in judge(seen)]
 
 
-def test_all_well() -> None:
+def test_a_healthy_pair_has_no_findings() -> None:
     assert codes(MAC1) == []
 
 
@@ -166,5 +166,5 @@ def test_what_is_told_changes_when_it_is_confirmed(
         ([State.UNKNOWN, State.SPLIT_BRAIN, State.WARNING], State.SPLIT_BRAIN),
     ],
 )
-def test_the_worst_state(states: list[State], expected: State) -> None:
+def test_the_worst_state_of_all_judgements_counts(states: list[State], expected: State) -> None:
     assert worst([Judgement(state=state, code="x", subject="", what="") for state in states]) is expected

@@ -115,7 +115,7 @@ def both(one: str, other: str) -> list[str]:
     return [finding.code for finding in compare({"n1": parse(one, "n1"), "n2": parse(other, "n2")})]
 
 
-def test_files_that_match() -> None:
+def test_files_that_match_have_no_findings() -> None:
     assert both(FILE, FILE) == []
 
 

@@ -40,7 +40,7 @@ def lines(**took: Took) -> list[str]:
     ({"deep": Took(runs=2, longest_ms=900)}, []),  # too few to say it
     ({"deep": Took(runs=900, longest_ms=900_000)}, []),  # it is needed
 ])  # fmt: skip
-def test_what_fits(took: dict[str, Took], told: list[str]) -> None:
+def test_timeouts_are_advised_from_the_measured_durations(took: dict[str, Took], told: list[str]) -> None:
     assert lines(**took) == told
 
 
@@ -86,7 +86,7 @@ def test_what_is_kept_of_many_runs() -> None:
     assert with_cut_off(with_cut_off(took, 20_000), 10_000) == Took(runs=3, longest_ms=900, at=86_400, cut_off=2, cut_off_ms=20_000)
 
 
-def test_the_file() -> None:
+def test_the_file_of_durations_is_read_back_and_merged() -> None:
     found = {key("db", "start"): Took(runs=1, longest_ms=5, at=7)}
     assert parse(render(found)) == found
     assert parse(b"?") == parse(b"[]") == {}

@@ -220,7 +220,7 @@ BITES: list[tuple[str, Severity, Facts]] = [
 @pytest.mark.parametrize(
     ("code", "severity", "given"), BITES, ids=[f"{code}-{n}" for n, (code, _, _) in enumerate(BITES)]
 )
-def test_it_bites(code: str, severity: Severity, given: Facts) -> None:
+def test_each_defect_is_found_with_its_severity_and_a_remedy(code: str, severity: Severity, given: Facts) -> None:
     found = [finding for finding in diagnosed(given).findings if finding.code == code]
     assert [finding.severity for finding in found[:1]] == [severity]
     assert all(in_words(said) for each in found for said in (each.what, each.remedy, each.where))

@@ -79,7 +79,7 @@ def test_ufw_gets_the_name_of_a_default_port_and_the_number_of_another() -> None
         ("! -s 10.0.0.2/32 -j ACCEPT", True), ("-i eth1 -j ACCEPT", True), ("-m limit --limit 3/min -j DROP", True),
     ],
 )  # fmt: skip
-def test_rules_of_iptables(rule: str, is_closed: bool) -> None:
+def test_a_port_closed_by_iptables_is_found(rule: str, is_closed: bool) -> None:
     assert bool(found({"iptables-save": f"{UFW}-A ufw-user-input {rule}\n"})) is is_closed
 
 
@@ -101,7 +101,7 @@ def test_firewalld_gets_the_zone_of_the_card() -> None:
         ("policy drop; udp dport vmap { 5405 : accept }", False),
     ],
 )  # fmt: skip
-def test_rules_of_nftables(rules: str, is_closed: bool) -> None:
+def test_a_port_closed_by_nftables_is_found_and_the_remedy_opens_it(rules: str, is_closed: bool) -> None:
     problems = found(listed(OWN % rules))
     assert bool(problems) is is_closed
     assert not found(listed(OWN % rules, *(line for each in problems for line in each.lines)))

@@ -67,7 +67,7 @@ def test_an_action_for_a_remote_node_is_run_there() -> None:
         ({"reason": "because"}, 9, 0, "because"),
     ],
 )
-def test_how_it_ended(event: dict[str, object], rc: int, status: int, text: str) -> None:
+def test_the_result_says_how_the_agent_ended(event: dict[str, object], rc: int, status: int, text: str) -> None:
     told = result(ExecutorRig().done(request("stop"), rc=9, **event))
     assert (told.rc, told.status) == (rc, status) and text in told.reason
 
@@ -131,7 +131,7 @@ def test_a_result_for_which_the_log_has_no_room_is_said_again_after_a_moment() -
     assert result(rig.give(ev.TimerFired(name=timer.name))) == told
 
 
-def test_start_delay() -> None:
+def test_an_operation_waits_for_its_start_delay() -> None:
     rig = ExecutorRig()
     effects = rig.commit(request(start_delay_ms=3_000))
     timer = only(effects, fx.SetTimer)

@@ -53,7 +53,7 @@ WATCHDOG = {"stonith-watchdog-timeout": "10s", "have-watchdog": "true"}
         (device("f", pcmk_host_list="n1 n2 n3", pcmk_delay_base="n1:5;n2:0", pcmk_delay_max="10s"), "", {}, []),
     ],
 )  # fmt: skip
-def test_one_sentence_each(resources: str, topology: str, options: dict[str, str], words: list[str]) -> None:
+def test_each_defect_of_fencing_gets_one_sentence(resources: str, topology: str, options: dict[str, str], words: list[str]) -> None:
     said = [in_words(each) for each in fencing_findings(cib_with(options, resources=resources, topology=topology), 0)]
     assert len(said) == len(words), said
     for text, wanted in zip(sorted(said), sorted(words, key=lambda each: each), strict=True):

@@ -122,7 +122,7 @@ def test_the_name_of_the_target(options: dict[str, str], parameters: str, expect
     assert {name: value for name, value in told.items() if name not in ("action", "nodename")} == expected
 
 
-def test_timeouts_and_tries() -> None:
+def test_timeouts_and_tries_are_set_for_each_action() -> None:
     (found,) = read_devices(cib_with(resources=device("f", pcmk_off_timeout="7s", pcmk_off_retries="4")))
     assert (found.action_timeout_ms("off", 60_000), found.action_timeout_ms("on", 60_000)) == (7_000, 60_000)
     assert (found.tries("off"), found.tries("reboot")) == (4, 2)
@@ -136,7 +136,7 @@ def test_delays_are_bounded_and_follow_from_the_request() -> None:
     assert delay_ms(found, "n2", "request-1") == drawn[1]
 
 
-def test_delays_by_node() -> None:
+def test_the_base_delay_may_differ_by_node() -> None:
     (found,) = read_devices(cib_with(resources=device("f", pcmk_delay_base="n1:0s;n2:10s")))
     assert [delay_ms(found, node, "r") for node in ("n1", "n2", "n3")] == [0, 10_000, 0]
 
@@ -251,7 +251,7 @@ def test_the_node_that_runs_the_device_does_it() -> None:
     assert chosen(started_on_n3(), "n1") == "n3"
 
 
-def test_never_the_target() -> None:
+def test_the_target_is_never_chosen_to_fence_itself() -> None:
     assert chosen(started_on_n3(), "n3") == "n2"
     assert chosen(started_on_n3(), "n3", online=("n3",)) is None
 

@@ -506,7 +506,7 @@ def shown(house: House) -> str:
     return done.output
 
 
-def test_show_and_check(house: House) -> None:
+def test_show_lists_the_slots_and_check_names_short_timeouts(house: House) -> None:
     house.start("n1")
     house.granted("n1")
     text = shown(house)
@@ -677,7 +677,7 @@ def loop_device(tmp_path: Path) -> Iterator[Path]:
     subprocess.run(["losetup", "-d", str(device)], check=False)
 
 
-def test_a_loop_device(loop_device: Path) -> None:
+def test_a_loop_device_is_made_a_quorum_disk_only_once(loop_device: Path) -> None:
     keys = (form.derive_key(b"s" * 32),)
     header = disk_setup.make_disk(loop_device, "c", (1, 2), keys)
     assert header.block_bytes == 512

@@ -48,7 +48,7 @@ def test_no_controller_is_switched_on(name: str) -> None:
 
 
 @pytest.mark.skipif(shutil.which("systemd-analyze") is None, reason="systemd-analyze is not installed")
-def test_systemd_reads_it(tmp_path: Path) -> None:
+def test_systemd_finds_no_fault_in_the_unit(tmp_path: Path) -> None:
     copy = tmp_path / UNIT.name
     copy.write_text(UNIT.read_text().replace("=/usr/sbin/quorate", f"={sys.executable}"))
     command = ["systemd-analyze", "verify", "--man=no", str(copy)]

@@ -43,7 +43,7 @@ def test_the_children_count(hungry: subprocess.Popen[str]) -> None:
     assert found is not None and found.memory_mib > 100
 
 
-def test_nothing_that_runs() -> None:
+def test_a_place_without_processes_has_no_usage() -> None:
     assert usage_of(Place()) is None
     assert usage_of(Place(group="/sys/fs/cgroup/nothing", first=(2**22 + 1,))) is None
 
@@ -136,7 +136,7 @@ def test_a_service_that_has_left_is_told_of_with_what_it_needed(
     assert told[-1].services == ()
 
 
-def test_processor_time(look: UsageLook, told: list[NodeUsage], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_processor_time_becomes_a_percentage(look: UsageLook, told: list[NodeUsage], monkeypatch: pytest.MonkeyPatch) -> None:
     now = clock.now()
     for minute, spent in enumerate((100, 130, 160)):
         monkeypatch.setattr(clock, "now", lambda minute=minute: now + minute * 60 * SECOND)

@@ -25,12 +25,12 @@ PORTS = {
 
 
 @pytest.mark.parametrize("name", PORTS)
-def test_firewalld(name: str) -> None:
+def test_the_services_for_firewalld_list_the_right_ports(name: str) -> None:
     (file,) = FILES.glob(f"*/firewalld/{name}.xml")
     assert {f"{port.get('port')}/{port.get('protocol')}" for port in etree.parse(file).iter("port")} == PORTS[name]
 
 
-def test_ufw() -> None:
+def test_the_profiles_for_ufw_list_the_right_ports() -> None:
     profiles = configparser.ConfigParser()
     profiles.read(FILES.glob("*/ufw/*"))
     assert {name: set(profiles[name]["ports"].split("|")) for name in profiles.sections()} == PORTS

@@ -33,7 +33,7 @@ SILENT = Sight(is_heard=False, carrier=True, peer_macs=NOBODY, echo=False)
         (msgspec.structs.replace(SILENT, peer_macs=None, echo=None), Cause.UNKNOWN),
     ],
 )
-def test_each_cause(seen: Sight, cause: Cause) -> None:
+def test_the_cause_follows_from_what_was_seen(seen: Sight, cause: Cause) -> None:
     assert cause_of(seen) is cause
 
 

@@ -34,7 +34,7 @@ def test_all_when_all_hear_each_other() -> None:
     assert wanted(3, said) == (1, 2, 3, 4, 5)
 
 
-def test_alone() -> None:
+def test_a_node_that_hears_nobody_wants_a_view_of_itself() -> None:
     assert wanted(1, {1: Hearing(frozenset(), NO_KEY)}) == (1,)
 
 

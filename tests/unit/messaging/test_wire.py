@@ -18,7 +18,7 @@ from quorate.model.engine import wire
     st.integers(0, 2**128 - 1),
     st.integers(0, 2**48 - 1),
 )
-def test_header_survives(cluster: int, source: int, link: int, epoch: int, incarnation: int, sequence: int) -> None:
+def test_a_header_is_the_same_after_packing(cluster: int, source: int, link: int, epoch: int, incarnation: int, sequence: int) -> None:
     header = wire.Header(
         cluster=cluster, source=source, link=link, key_epoch=epoch, incarnation=incarnation, sequence=sequence
     )
@@ -78,7 +78,7 @@ PACKETS: tuple[wire.Packet, ...] = (
 
 
 @pytest.mark.parametrize("packet", PACKETS, ids=lambda packet: type(packet).__name__)
-def test_packets_survive(packet: wire.Packet) -> None:
+def test_a_packet_is_the_same_after_encoding(packet: wire.Packet) -> None:
     assert wire.decode(wire.encode(packet)) == packet
     assert wire.sealed_bytes(packet) == len(wire.encode(packet)) + 48
 

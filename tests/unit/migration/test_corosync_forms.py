@@ -73,7 +73,7 @@ def addresses(found: Imported) -> list[dict[str, str]]:
     return [dict(link.addresses) for link in found.settings.links if isinstance(link, UdpLink)]
 
 
-def test_the_usual_one() -> None:
+def test_a_usual_corosync_conf_is_imported() -> None:
     found = take(PLAIN)
     settings = found.settings
     assert (settings.cluster, settings.node, settings.token_ms) == ("shop", "n1", 1000)

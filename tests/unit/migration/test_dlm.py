@@ -30,7 +30,7 @@ def resource(agent: str, **values: str) -> bytes:
         (resource("LVM-activate", vg_access_mode="system_id"), ""),
     ],
 )
-def test_what_is_named(xml: bytes, begins: str) -> None:
+def test_resources_that_need_the_dlm_are_named(xml: bytes, begins: str) -> None:
     told = [in_words(said) for _, said in unsupported.dlm_resources(parse_fragment(xml))]
     assert [text[: len(begins)] for text in told] == ([begins] if begins else [])
 

@@ -57,5 +57,5 @@ def test_a_token_gets_there_without_the_name_of_a_user(tmp_path: Path, kind: typ
         frame(hostile.no_text(protocol.encode(protocol.AnswerGiven(serial=1, token="t")), "token")),
     ],
 )
-def test_nothing_else_does(tmp_path: Path, question: bytes) -> None:
+def test_no_other_question_is_passed_on(tmp_path: Path, question: bytes) -> None:
     assert passed(tmp_path, question) == ([], b"")

@@ -72,7 +72,7 @@ def test_pieces_of_strangers_do_not_count(desk: OpenPeerRequests) -> None:
     assert not desk.is_complete("k")
 
 
-def test_what_is_refused(desk: OpenPeerRequests) -> None:
+def test_unknown_nodes_and_too_many_requests_are_refused(desk: OpenPeerRequests) -> None:
     with pytest.raises(ValueError, match="n9: no such node; the cluster has n1, n2, n3"):
         desk.begin("k", ("n1", "n9"))
     for number in range(ERRANDS_MAX):

@@ -37,7 +37,7 @@ from quorate.model.posix.program import STATES_MAX
         ("^.$", ["ä", "."], ["", "ab"]),
     ],
 )
-def test_what_is_found(pattern: str, found: list[str], missed: list[str]) -> None:
+def test_a_pattern_finds_the_names_that_match(pattern: str, found: list[str], missed: list[str]) -> None:
     assert [name for name in found + missed if compiled(pattern).search(name)] == found
 
 
@@ -58,7 +58,7 @@ def test_case_and_the_beginning() -> None:
         ("(([a-z])+)-", "abc-", ["abc-", "abc", "c"]),
     ],
 )
-def test_what_groups_hold(pattern: str, name: str, held: list[str]) -> None:
+def test_groups_hold_the_parts_that_they_matched(pattern: str, name: str, held: list[str]) -> None:
     match = compiled(pattern).search(name)
     assert match is not None and [match[number] for number in range(len(held))] == held
 
@@ -90,7 +90,7 @@ def test_references_are_replaced() -> None:
         ("((a{255}){255}){255}", "too large"),
     ],
 )
-def test_what_is_refused(pattern: str, text: str) -> None:
+def test_a_bad_pattern_is_refused_with_its_reason(pattern: str, text: str) -> None:
     with pytest.raises(PatternError) as caught:
         compiled(pattern)
     assert text in str(caught.value)

@@ -66,7 +66,7 @@ def with_connection(*histories: str, wish: str = "", resources: str = CONNECTION
         (with_connection(FAILED, UP), None),
     ],
 )
-def test_who_is_called(document: Cib, found: tuple[bool, bool] | None) -> None:
+def test_a_remote_node_is_called_only_while_it_is_away(document: Cib, found: tuple[bool, bool] | None) -> None:
     assert [(each.name, each.address, each.port, each.has_left, each.has_failed) for each in away(document)] == (
         [("far", "10.0.0.9", remote.PORT, *found)] if found else []
     )

@@ -176,7 +176,7 @@ def test_frozen_ticket_leaves_the_unpromoted_instance_managed() -> None:
 
 
 @pytest.mark.parametrize(("loss", "stopped"), [("stop", 2), ("demote", 0)])
-def test_ticket_in_standby(loss: str, stopped: int) -> None:
+def test_a_ticket_in_standby_stops_what_its_loss_policy_says(loss: str, stopped: int) -> None:
     done = actions(promotable(loss, 'granted="true" standby="true"'))
     assert len([key for key, node in done if key.endswith("_stop_0") and node is not None]) == stopped
 

@@ -84,7 +84,7 @@ def test_without_quorum_nothing_starts() -> None:
     assert not {key for key, _ in actions(root) if key.endswith("_start_0")}
 
 
-def test_target_role_stopped() -> None:
+def test_a_resource_with_target_role_stopped_is_not_started() -> None:
     stopped = '<meta_attributes id="m"><nvpair id="s" name="target-role" value="Stopped"/></meta_attributes>'
     ws = unpack(live_cib(primitive("a", stopped)), NOW)
     assert ws.resource_by_id["a"].next_role is Role.STOPPED
@@ -119,7 +119,7 @@ def test_bad_input_is_told() -> None:
     assert {"constraint-resource", "score"} <= codes
 
 
-def test_scores() -> None:
+def test_scores_are_added_parsed_and_written_with_infinity() -> None:
     assert add_scores(INFINITY, -INFINITY) == -INFINITY
     assert add_scores(INFINITY, -5) == INFINITY
     assert parse_score("-INFINITY") == -INFINITY and parse_score("x") is None and parse_score(None, 3) == 3

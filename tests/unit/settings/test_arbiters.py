@@ -71,7 +71,7 @@ def test_mistakes_are_told_with_the_remedy(text: str, words: str) -> None:
     assert words in refused(WHOLE + text)
 
 
-def test_too_many_arbiters() -> None:
+def test_more_than_eight_arbiters_are_refused() -> None:
     many = "".join(LOCK.replace("office", f"a{i}").replace("votes", "votes") for i in range(9))
     assert "9 arbiters are more than 8" in refused(WHOLE + many)
 

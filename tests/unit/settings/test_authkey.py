@@ -43,7 +43,7 @@ def test_a_damaged_file_is_refused_without_showing_it(text: str) -> None:
     assert "AAEC" not in str(caught.value)
 
 
-def test_an_empty_file() -> None:
+def test_a_file_without_a_key_is_refused() -> None:
     with pytest.raises(AuthKeyError, match="there is no key in this file"):
         parse("# nothing\n", "authkey")
 
@@ -75,6 +75,6 @@ def test_the_readers_own_and_roots_files_are_accepted() -> None:
         assert accept(TEXT.encode(), mode=stat.S_IFREG | 0o600, owner=owner, reader=1000, source="k") == (KEY,)
 
 
-def test_a_huge_file() -> None:
+def test_a_huge_file_is_refused() -> None:
     with pytest.raises(AuthKeyError, match="too long"):
         accept(b"#" * 5000, mode=stat.S_IFREG | 0o600, owner=0, reader=0, source="authkey")

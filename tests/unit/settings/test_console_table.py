@@ -17,7 +17,7 @@ def parsed(table: str) -> Settings:
     return build.settings(f"[console]\n{table}\n")
 
 
-def test_what_it_says() -> None:
+def test_addresses_and_names_are_read_from_the_table() -> None:
     chosen = parsed('listen = "0.0.0.0:7480"\nnames = ["db1.example.org"]\nmetrics_listen = "[::1]:9664"')
     assert (chosen.console.listen, chosen.console.metrics) == (("0.0.0.0", 7480), ("::1", 9664))
     assert chosen.console.is_on and not chosen.console.is_plain
@@ -39,7 +39,7 @@ def test_what_it_says() -> None:
         ("port = 7480", "port"),
     ],
 )
-def test_mistakes(line: str, said: str) -> None:
+def test_a_mistake_in_the_table_is_named_once(line: str, said: str) -> None:
     with pytest.raises(SettingsError) as raised:
         parsed(line)
     assert said in str(raised.value) and len(raised.value.mistakes) == 1

@@ -35,7 +35,7 @@ def message(text: str) -> str:
     return str(caught.value)
 
 
-def test_a_whole_file() -> None:
+def test_a_whole_file_is_read() -> None:
     settings = Settings.parse(WHOLE, "quorate.toml")
     assert (settings.cluster, settings.node, settings.node_id) == ("demo", "n1", 1)
     assert [(node.name, node.id, node.votes) for node in settings.nodes] == [("n1", 1, 1), ("n2", 2, 1)]
@@ -91,7 +91,7 @@ def test_too_many_nodes_are_the_only_mistake() -> None:
     assert message(text) == "quorate.toml, line 3: nodes: 33 nodes are more than the 32 that a cluster may have; remove some"
 
 
-def test_did_you_mean() -> None:
+def test_a_misspelt_or_misplaced_name_gets_a_suggestion() -> None:
     assert "did you mean 'token_ms'?" in message("token = 1000\n" + WHOLE)
     renamed = WHOLE.replace('"n1"', '"alpha"').replace("n1 =", "alpha =")
     assert "did you mean 'alpha'?" in message(renamed.replace('node = "alpha"', 'node = "alhpa"'))
@@ -132,7 +132,7 @@ def test_did_you_mean() -> None:
         ("id = 1", "id = 1\nvotes = -1", "use 0 to 255"),
     ],
 )
-def test_one_mistake(old: str, new: str, words: str) -> None:
+def test_each_mistake_is_named(old: str, new: str, words: str) -> None:
     assert old in WHOLE
     assert words in message(WHOLE.replace(old, new, 1))
 
@@ -226,7 +226,7 @@ def test_the_digest_is_over_what_must_be_equal() -> None:
         assert Settings.parse(WHOLE.replace(old, new, 1), "f").digest() != base.digest()
 
 
-def test_warnings() -> None:
+def test_risky_settings_give_warnings() -> None:
     def warned(text: str) -> str:
         return "\n".join(Settings.parse(text, "f").warnings())
 

@@ -202,7 +202,7 @@ def test_check_of_addresses_and_ports(home: Path, capsys: pytest.CaptureFixture[
         assert "is in use by another program" in findings(home, capsys)
 
 
-def test_check_of_devices(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_check_finds_a_missing_serial_device(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
     port = free_port()
     init(home, "--port", port, "--serial", f"n1={home}/none,n2=/dev/ttyS0")
     quorate("keygen")
@@ -218,7 +218,7 @@ def test_check_of_devices(home: Path, capsys: pytest.CaptureFixture[str]) -> Non
         os.close(slave)
 
 
-def test_check_of_places(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_check_finds_a_file_in_place_of_a_directory(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (home / "lib").write_text("")
     init(home, "--port", free_port())
     quorate("keygen")

@@ -22,7 +22,7 @@ from .shells import CIB, Shell
         ("collocation c inf: a b", "old word for colocation"),
     ],
 )
-def test_notes(shell: Shell, line: str, note: str) -> None:
+def test_a_doubtful_line_is_accepted_with_a_note(shell: Shell, line: str, note: str) -> None:
     done = shell.run("configure", *line.split())
     assert done.code == 0, done.err
     assert note in done.err

@@ -18,7 +18,7 @@ from .shells import Shell
         (["rsc_template t Dummy", "primitive x @t meta allow-migrate=true"], "cannot be moved while it runs"),
     ],
 )
-def test_it_is_named(shell: Shell, lines: list[str], note: str) -> None:
+def test_an_action_that_the_agent_lacks_is_named(shell: Shell, lines: list[str], note: str) -> None:
     done = shell.configure(*lines)
     assert done.code == 0, done.err
     said = [line for line in (done.err + done.out).splitlines() if "no action" in line or "allow-migrate" in line]

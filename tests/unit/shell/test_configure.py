@@ -212,7 +212,7 @@ def test_an_alert_cannot_choose_code_by_a_variable(shell: Shell) -> None:
     assert "LD_PRELOAD is not given to the agent" in done.out and "PYTHONPATH" in done.out and "smtp_host" not in done.out
 
 
-def test_modgroup(shell: Shell) -> None:
+def test_modgroup_adds_and_removes_members(shell: Shell) -> None:
     done = shell.configure("modgroup g add a before m2", "modgroup g remove m1")
     assert [e.get("id") for e in done.find("resources/group")] == ["a", "m2"]
 
@@ -257,7 +257,7 @@ def test_push_takes_out_what_is_not_in_the_file(shell: Shell) -> None:
     assert len(done.find("constraints")) == 0
 
 
-def test_load_xml(shell: Shell) -> None:
+def test_load_xml_adds_the_objects_of_a_file(shell: Shell) -> None:
     primitive = '<primitive id="x" class="ocf" provider="heartbeat" type="Dummy"/>'
     (shell.directory / "f").write_text(f"<cib><configuration><resources>{primitive}</resources></configuration></cib>")
     assert shell.run("configure", "load", "xml", "update", "f").find("resources/primitive[@id='x']") is not None
@@ -269,7 +269,7 @@ def test_filter_changes_objects(shell: Shell) -> None:
     assert failed.code == 1 and 'score="200"' in failed.text
 
 
-def test_set_and_monitor(shell: Shell) -> None:
+def test_set_changes_a_value_and_monitor_adds_an_operation(shell: Shell) -> None:
     done = shell.configure("primitive x Dummy fake=1", "set x.fake 2", "monitor x 20s:30s", "set x.monitor.timeout 40s")
     x = done.find("resources/primitive[@id='x']")
     assert x.find("instance_attributes/nvpair[@value='2']") is not None
@@ -284,7 +284,7 @@ def test_a_time_out_is_set_where_nobody_has_written_the_operation(shell: Shell) 
     assert shell.configure("primitive x Dummy", "set x.monitor.timeout 90s").code != 0  # how often is not said
 
 
-def test_diff_and_verify(shell: Shell) -> None:
+def test_diff_shows_the_pending_change_and_verify_accepts_it(shell: Shell) -> None:
     done = shell.configure("location l b 5: node1", "diff", "verify")
     assert "+location l b 5: node1" in done.out
     assert done.code == 0
@@ -304,21 +304,21 @@ def test_timeouts_below_the_agents_advice_are_said(shell: Shell) -> None:
     assert "WARNING: x: specified timeout 5s for start is smaller than the advised 20s" in done.out
 
 
-def test_assist(shell: Shell) -> None:
+def test_assist_makes_a_template_and_a_weak_bond(shell: Shell) -> None:
     done = shell.configure("assist template a b")
     assert done.find("resources/primitive[@id='a']").get("template") == "template-dummy-1"
     bond = shell.configure("assist weak-bond a b")
     assert len(bond.find("constraints/rsc_colocation[@id='place-constraint-1']")) == 2
 
 
-def test_templates(shell: Shell) -> None:
+def test_a_template_is_checked_like_any_other_change(shell: Shell) -> None:
     done = shell.run("configure", "template", "apply", "virtual-ip", "id=v", "ip=10.0.0.9", "netmask=24")
     assert done.code == 1  # the test's agent has no cidr_netmask: refused as any other
     assert "cidr_netmask" in done.err and done.text == CIB
     assert "needs ip=" in shell.run("configure", "template", "apply", "virtual-ip", "id=v", "netmask=24").err
 
 
-def test_shadow_configurations(shell: Shell) -> None:
+def test_a_shadow_configuration_is_made_committed_and_deleted(shell: Shell) -> None:
     done = shell.run(stdin="cib new trial\nconfigure location l b 5: node1\ncib diff\ncib commit trial\ncib use\n")
     assert done.code == 0, done.err
     assert done.find("constraints/rsc_location[@id='l']") is not None
@@ -327,7 +327,7 @@ def test_shadow_configurations(shell: Shell) -> None:
     assert shell.run("cib", "use", "trial").code == 1
 
 
-def test_get_property(shell: Shell) -> None:
+def test_get_property_gives_the_value_or_the_default(shell: Shell) -> None:
     assert shell.run("configure", "get-property", "stonith-enabled").out == "false\n"
     assert shell.run("configure", "get-property", "no-quorum-policy").out == "stop\n"
     assert shell.run("configure", "get-property", "-t", "maintenance-mode").out == "false\n"

@@ -27,7 +27,7 @@ def grouped(count: int) -> list[str]:
 
 @pytest.mark.parametrize("lines", [alone, grouped])
 @pytest.mark.parametrize("way", ["load", "typed"])
-def test_a_long_script(shell: Shell, lines: Callable[[int], list[str]], way: str) -> None:
+def test_the_work_for_a_script_grows_linearly(shell: Shell, lines: Callable[[int], list[str]], way: str) -> None:
     def work(count: int) -> Callable[[], object]:
         script = shell.directory / f"{count}.crm"
         if way == "load":

@@ -124,7 +124,7 @@ def test_what_is_parsed_is_shown_the_same(line: str) -> None:
         ("tag $id=t a b", "tag t a b"),
     ],
 )
-def test_other_spellings(line: str, same: str) -> None:
+def test_other_spellings_are_shown_in_the_usual_one(line: str, same: str) -> None:
     assert shown(line) == same
 
 
@@ -183,7 +183,7 @@ def test_what_is_wrong_is_said(line: str, complaint: str) -> None:
     ("text", "value"),
     [("inf", "INFINITY"), ("-inf", "-INFINITY"), ("+INFINITY", "+INFINITY"), ("Mandatory", "INFINITY"), ("5", "5")],
 )
-def test_scores(text: str, value: str) -> None:
+def test_scores_are_read_in_each_spelling(text: str, value: str) -> None:
     assert score_value(text) == ("score", value)
 
 

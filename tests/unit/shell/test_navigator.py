@@ -53,12 +53,12 @@ def test_names_of_a_level_are_told_apart() -> None:
 
 
 @pytest.mark.parametrize("words", [["help"], ["help", "configure"], ["configure", "help", "primitive"], ["help", "node", "standby"]])
-def test_help(shell: Shell, words: list[str]) -> None:
+def test_each_way_to_ask_for_help_prints_some(shell: Shell, words: list[str]) -> None:
     done = shell.run(*words)
     assert done.code == 0 and done.out
 
 
-def test_help_for_nothing(shell: Shell) -> None:
+def test_help_for_a_misspelt_word_suggests_the_right_one(shell: Shell) -> None:
     done = shell.run("help", "configur")
     assert done.code == 1 and "did you mean configure?" in done.err
 
@@ -71,7 +71,7 @@ def test_lines_from_a_file(shell: Shell) -> None:
     assert done.find("resources/primitive[@id='a']/meta_attributes/nvpair").get("value") == "4"
 
 
-def test_a_missing_file(shell: Shell) -> None:
+def test_a_missing_script_exits_with_2(shell: Shell) -> None:
     assert shell.run("-f", "nosuch").code == 2
 
 
@@ -83,13 +83,13 @@ def test_options_of_the_command_line() -> None:
             parse_line(bad)
 
 
-def test_version_and_usage(shell: Shell) -> None:
+def test_version_and_usage_are_printed_and_unknown_options_refused(shell: Shell) -> None:
     assert shell.run("--version").out.startswith("crm ")
     assert shell.run("-h").out.startswith("usage: crm")
     assert shell.run("--nosuch").code == 2
 
 
-def test_uppercase_display(shell: Shell) -> None:
+def test_the_display_uppercase_shows_keywords_in_capitals(shell: Shell) -> None:
     assert shell.run("-D", "uppercase", "configure", "show", "g").out == "GROUP g m1 m2\n"
 
 
@@ -160,7 +160,7 @@ def test_which_calls_need_their_own_process(args: list[str], local: bool) -> Non
         ('configure show "m', []),
     ],
 )
-def test_completion(shell: Shell, text: str, found: list[str]) -> None:
+def test_completion_offers_the_words_that_fit(shell: Shell, text: str, found: list[str]) -> None:
     assert complete(navigator_on(shell), text) == found
 
 

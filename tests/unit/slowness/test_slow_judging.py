@@ -48,7 +48,7 @@ def look(*processes: Process, **device: object) -> Look:
         (look(changed(CAT, functions=("do_swap_page",))), "cat (PID 2) waited for memory that was swapped out to a disk"),
     ],
 )
-def test_the_sentence(seen: Look, text: str) -> None:
+def test_the_cause_of_slowness_has_its_sentence(seen: Look, text: str) -> None:
     found = slowness(seen)
     assert found is not None and in_words(found.said) == text
 
@@ -93,5 +93,5 @@ def test_a_process_of_which_not_all_moments_are_known() -> None:
         Look(first=99, window_ms=1000, processes=(SHELL, CURL)),
     ],
 )
-def test_no_sentence(seen: Look) -> None:
+def test_no_cause_is_named_without_evidence(seen: Look) -> None:
     assert slowness(seen) is None

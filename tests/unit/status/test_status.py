@@ -63,7 +63,7 @@ def records(cib: Cib, resource: str = "ip") -> dict[str, dict[str, str]]:
     return {str(record.get("id")): {str(k): str(v) for k, v in record.items()} for record in found}
 
 
-def test_a_successful_start(cib: Cib) -> None:
+def test_a_successful_start_is_recorded_once(cib: Cib) -> None:
     assert status.record_result(cib, result())
     state = cib.status[0]
     assert etree.tostring(state).decode() == (
@@ -217,7 +217,7 @@ def test_the_instance_and_the_target_are_apart_from_the_executor(cib: Cib) -> No
         (result("monitor", 10_000, rc=1, status=status.CANCELLED), None),
     ],
 )
-def test_failures_count(cib: Cib, failed: ActionResult, count: str | None) -> None:
+def test_a_failure_sets_the_fail_count_and_the_time_if_it_counts(cib: Cib, failed: ActionResult, count: str | None) -> None:
     assert status.count_failure(cib, failed) == (count is not None)
     suffix = f"ip#{failed.operation}_{failed.interval_ms}"
     assert status.get_attribute(cib, "a", f"fail-count-{suffix}") == count
@@ -312,7 +312,7 @@ def cleared(**more: object) -> HistoryCleared:
 # ---- nodes and attributes ---------------------------------------------------------------------------------------
 
 
-def test_node_state(cib: Cib) -> None:
+def test_a_node_state_changes_only_in_what_is_given(cib: Cib) -> None:
     first = {"in_ccm": True, "crmd": "online", "join": "member", "expected": "member"}
     assert status.set_node_state(cib, "a", "1", origin="x", **first)  # type: ignore[arg-type]
     assert not status.set_node_state(cib, "a", "1", **first)  # type: ignore[arg-type]
@@ -347,7 +347,7 @@ def test_a_node_brings_its_own_history(cib: Cib) -> None:
         status.replace_node_state(cib, b"<lrm/>")
 
 
-def test_attributes(cib: Cib) -> None:
+def test_node_attributes_are_set_and_deleted(cib: Cib) -> None:
     assert status.set_attribute(cib, "a", "master-de2:0", "10") and not status.set_attribute(
         cib, "a", "master-de2:0", "10"
     )
@@ -371,7 +371,7 @@ def test_attributes(cib: Cib) -> None:
     )
 
 
-def test_delete_by_pattern(cib: Cib) -> None:
+def test_attributes_are_deleted_by_a_pattern(cib: Cib) -> None:
     for name in ("fail-count-ip#monitor_10000", "last-failure-ip#monitor_10000", "fail-count-ip2#start_0", "x"):
         status.set_attribute(cib, "a", name, "1")
     assert status.delete_attributes(cib, "a", r"^(fail-count|last-failure)-ip(#.+_[0-9]+)?$")

@@ -42,7 +42,7 @@ def test_a_power_switch_and_a_person_are_believed() -> None:
 @pytest.mark.parametrize(
     "reply", [status("down", "disks"), status("lapsed"), status("lost"), status("down", state="failed"), status("down", boot="b1")]
 )
-def test_nothing_else_is(reply: StatusReply) -> None:
+def test_no_other_state_counts_as_off(reply: StatusReply) -> None:
     assert not is_off(reply)
 
 

@@ -53,7 +53,7 @@ def test_one_question_for_one_update(manager: FakeManager) -> None:
     )
 
 
-def test_queries(manager: FakeManager) -> None:
+def test_attrd_updater_shows_the_values_of_one_node_or_of_all(manager: FakeManager) -> None:
     run(manager, "attrd_updater", "-n", "a", "-U", "1")
     run(manager, "attrd_updater", "-n", "a", "-U", "2", "-N", "node2")
     assert run(manager, "attrd_updater", "-n", "a", "-Q")[1] == 'name="a" host="node1" value="1"\n'
@@ -66,7 +66,7 @@ def test_queries(manager: FakeManager) -> None:
     assert run(manager, "attrd_updater", "-n", "a", "-B", "1")[0] == 64
 
 
-def test_patterns(manager: FakeManager) -> None:
+def test_attrd_updater_deletes_by_a_pattern(manager: FakeManager) -> None:
     run(manager, "attrd_updater", "-P", "ping.*", "-D")
     assert sets(manager)[0].pattern is True and sets(manager)[0].value is None
 
@@ -106,7 +106,7 @@ def test_a_failure_in_xml_stands_in_the_document(manager: FakeManager) -> None:
     assert (code, err) == (64, "") and "Invalid node ID" in out
 
 
-def test_nodes_and_controller(manager: FakeManager) -> None:
+def test_crm_node_and_crmadmin_show_nodes_and_controllers(manager: FakeManager) -> None:
     assert run(manager, "crm_node", "-l")[1] == "1 node1 member\n2 node2 member\n"
     assert run(manager, "crm_node", "-p")[1] == "node1 node2 \n"
     assert run(manager, "crm_node", "-q")[1] == "1\n"

@@ -76,7 +76,7 @@ with socket.socket(socket.AF_UNIX) as listener, Connection(sys.argv[1], client="
     assert (done.returncode, done.stdout) == (0, "_Lost\n"), done.stderr
 
 
-def test_query_and_change(manager: FakeManager, backend: LiveBackend) -> None:
+def test_a_change_is_seen_by_the_next_query_of_the_same_user(manager: FakeManager, backend: LiveBackend) -> None:
     backend.change("create", section="resources", xml=b'<primitive id="r9" class="ocf" provider="p" type="T"/>')
     assert b'id="r9"' in (backend.query(xpath="//primitive[@id='r9']") or b"")
     assert backend.query(xpath="//nosuch") is None

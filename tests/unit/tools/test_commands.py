@@ -62,7 +62,7 @@ def shell(tmp_path: Path) -> Shell:
 # ---- cibadmin --------------------------------------------------------------------------------------------------------
 
 
-def test_create_modify_delete(shell: Shell) -> None:
+def test_cibadmin_creates_modifies_and_deletes(shell: Shell) -> None:
     new = '<primitive id="n1" class="ocf" provider="pacemaker" type="Dummy"/>'
     shell.ok("cibadmin", "-C", "-o", "resources", "-X", new)
     code, out, err = shell.run("cibadmin", "-C", "-o", "resources", "-X", new)
@@ -113,11 +113,11 @@ def test_a_patch_without_versions_is_for_a_configuration_that_others_have_change
         (["-B"], 0),
     ],
 )
-def test_exit_codes(shell: Shell, args: list[str], code: int) -> None:
+def test_cibadmin_exits_with_the_code_of_each_error(shell: Shell, args: list[str], code: int) -> None:
     assert shell.run("cibadmin", *args)[0] == code
 
 
-def test_paths_of_matches(shell: Shell) -> None:
+def test_cibadmin_shows_the_paths_of_matches(shell: Shell) -> None:
     assert shell.ok("cibadmin", "-Q", "--xpath", "//primitive[@id='r4']", "--node-path") == (
         "/cib/configuration/resources/clone[@id='cl']/primitive[@id='r4']\n"
     )
@@ -153,7 +153,7 @@ def test_options_and_node_attributes(shell: Shell) -> None:
         (["-p", "-v", "3"], 64),
     ],
 )
-def test_attribute_exit_codes(shell: Shell, args: list[str], code: int) -> None:
+def test_crm_attribute_exits_with_the_code_of_each_error(shell: Shell, args: list[str], code: int) -> None:
     assert shell.run("crm_attribute", *args)[0] == code
 
 
@@ -178,7 +178,7 @@ def test_node_attributes_by_pattern(shell: Shell) -> None:
     assert shell.run("crm_attribute", "-P", ".", "-v", "2")[0] == 64  # not all cluster options at once
 
 
-def test_standby(shell: Shell) -> None:
+def test_crm_standby_sets_shows_and_deletes(shell: Shell) -> None:
     assert shell.ok("crm_standby", "-G", "-N", "node1") == "scope=status  name=standby value=off\n"
     shell.ok("crm_standby", "-v", "on", "-N", "node1")
     assert shell.ok("crm_standby", "-G", "-N", "node1") == "scope=nodes  name=standby value=on\n"
@@ -188,7 +188,7 @@ def test_standby(shell: Shell) -> None:
 # ---- resources -------------------------------------------------------------------------------------------------------
 
 
-def test_parameters(shell: Shell) -> None:
+def test_crm_resource_sets_shows_and_deletes_parameters(shell: Shell) -> None:
     assert shell.ok("crm_resource", "-r", "r1", "-p", "foo", "-v", "bar") == (
         "Set 'r1' option: id=r1-instance_attributes-foo set=r1-instance_attributes name=foo value=bar\n"
     )
@@ -202,7 +202,7 @@ def test_parameters(shell: Shell) -> None:
     assert shell.run("crm_resource", "-r", "r1", "-p", "foo")[0] == 64
 
 
-def test_move_ban_clear(shell: Shell) -> None:
+def test_crm_resource_moves_bans_and_clears(shell: Shell) -> None:
     shell.ok("crm_resource", "-r", "r1", "-M", "-N", "node2")
     assert '<rsc_location id="cli-prefer-r1" rsc="r1" role="Started" node="node2" score="INFINITY"/>' in shell.text
     assert shell.run("crm_resource", "-r", "r1", "-M", "-N", "node1")[0] == 108
@@ -232,7 +232,7 @@ def test_a_move_for_a_while_becomes_a_rule(shell: Shell) -> None:
     assert shell.ok("crm_resource", "-r", "r1", "-U", "--expired") == "Removing constraint: cli-prefer-r1\n"
 
 
-def test_locations_and_constraints(shell: Shell) -> None:
+def test_crm_resource_shows_locations_and_constraints(shell: Shell) -> None:
     assert shell.ok("crm_resource", "-r", "r1", "-W") == "resource r1 is running on: node1\n"
     assert shell.ok("crm_resource", "-r", "cl", "-W") == "resource cl is running on: node1 Promoted\n"
     code, out, err = shell.run("crm_resource", "-r", "g", "-W")
@@ -253,7 +253,7 @@ exit 0
 """
 
 
-def test_agents_by_hand(shell: Shell, tmp_path: Path) -> None:
+def test_crm_resource_runs_agents_by_hand(shell: Shell, tmp_path: Path) -> None:
     agent = tmp_path / "ocf" / "resource.d" / "pacemaker" / "Dummy"
     agent.parent.mkdir(parents=True)
     agent.write_text(AGENT)
@@ -274,7 +274,7 @@ def test_agents_by_hand(shell: Shell, tmp_path: Path) -> None:
     assert shell.run("crm_resource", "-r", "g", "--force-check")[0] == 3
 
 
-def test_digests(shell: Shell) -> None:
+def test_crm_resource_shows_the_digest_that_pacemaker_records(shell: Shell) -> None:
     """The md5 that Pacemaker records for a resource without parameters."""
     assert shell.ok("crm_resource", "-r", "r1", "--digests", "-N", "node1").startswith(
         "f2317cad3d54cec5d7d7aa7d0bf35cf8 (all parameters)\n"
@@ -293,7 +293,7 @@ def test_a_damaged_file_can_be_read_but_not_changed(shell: Shell) -> None:
 # ---- status ----------------------------------------------------------------------------------------------------------
 
 
-def test_crm_mon_text(shell: Shell) -> None:
+def test_crm_mon_lists_nodes_and_resources_as_text(shell: Shell) -> None:
     out = shell.ok("crm_mon", "-1", "-r")
     assert "Node List:\n  * Online: [ node1 node2 ]\n" in out
     assert "  * r1\t(ocf:pacemaker:Dummy):\t Started node1\n" in out
@@ -301,7 +301,7 @@ def test_crm_mon_text(shell: Shell) -> None:
     assert "(Pacemaker is running)" not in out
 
 
-def test_crm_mon_forms(shell: Shell) -> None:
+def test_crm_mon_writes_xml_html_and_files(shell: Shell) -> None:
     assert shell.ok("crm_mon", "--as-xml").startswith('<crm_mon version="')
     assert shell.ok("crm_mon", "--output-as=xml").startswith("<pacemaker-result ")
     assert shell.ok("crm_mon", "-1", "--output-as=html").startswith("<!DOCTYPE html>")
@@ -324,7 +324,7 @@ def test_what_needs_a_cluster_says_so(shell: Shell) -> None:
     assert shell.ok("crmadmin", "-N") == "cluster node: node1 (1)\ncluster node: node2 (2)\n"
 
 
-def test_tickets_and_rules(shell: Shell) -> None:
+def test_crm_ticket_grants_only_by_force_and_unknown_names_exit_with_105(shell: Shell) -> None:
     assert shell.run("crm_ticket", "-t", "T", "-g")[0] == 4
     shell.ok("crm_ticket", "-t", "T", "-g", "--force")
     assert shell.ok("crm_ticket", "-t", "T", "-G", "granted") == "true\n"
@@ -367,7 +367,7 @@ def test_a_rule_with_a_duration_begins_and_ends(shell: Shell, date: str, code: i
     assert shell.run("crm_rule", "--check", "--rule=r", "--date", date, "--xml-text", xml)[0] == code
 
 
-def test_shadow_copies(shell: Shell, tmp_path: Path) -> None:
+def test_crm_shadow_exits_with_the_code_of_each_step(shell: Shell, tmp_path: Path) -> None:
     environ = {"CIB_file": str(shell.path), "CIB_shadow_dir": str(tmp_path / "shadows")}
     for args, code in (
         (["-b", "-c", "s1"], 0),

@@ -31,7 +31,7 @@ def run(path: Path, *words: str) -> tuple[int, str, str]:
      ("crm", "resource", "status"), ("crm_simulate", "-x", "pe-input-7.bz2"), ("crm_attribute", "-n", "x", "-G", "-d", "1")],
 )  # fmt: skip
 @pytest.mark.parametrize("name", ["pe-input-7.bz2", "saved.xml"])
-def test_it_is_read(saved: Path, words: tuple[str, ...], name: str) -> None:
+def test_a_compressed_scheduler_input_is_read(saved: Path, words: tuple[str, ...], name: str) -> None:
     path = saved.rename(saved.with_name(name))
     code, out, err = run(path, *(str(path) if word == "pe-input-7.bz2" else word for word in words))
     assert code == 0 and ("web" in out or "1" in out), err

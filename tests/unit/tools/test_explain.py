@@ -106,7 +106,7 @@ def test_a_reached_limit_says_what_the_last_failure_was() -> None:
                     "a_start_0 failed on n1: rc=1 no such address"]
 
 
-def test_stickiness_and_standby() -> None:
+def test_stickiness_preference_and_standby_are_named_as_reasons() -> None:
     standby = '<instance_attributes id="i"><nvpair id="s" name="standby" value="on"/></instance_attributes>'
     root = scenario(primitive("a", meta("a", resource_stickiness="50")), '<rsc_location id="like" rsc="a" node="n2" score="20"/>',
                status={1: history("a", 1)}, nodes=3, configured={3: standby})
@@ -308,7 +308,7 @@ def test_answers_as_text_and_values() -> None:
         command.answer(root, NOW, "a", "x", False)
 
 
-def test_the_commands(tmp_path) -> None:  # type: ignore[no-untyped-def]
+def test_explain_and_dot_work_on_a_file(tmp_path) -> None:  # type: ignore[no-untyped-def]
     file = tmp_path / "cib.xml"
     file.write_bytes(etree.tostring(scenario(primitive("a") + primitive("b"), '<rsc_order id="o" first="a" then="b"/>')))
     told = CliRunner().invoke(command.explain, ["b", "-x", str(file)])

@@ -72,7 +72,7 @@ def test_whatever_does_not_run_has_a_cause(name: str) -> None:
             assert view.node is not None or causes.main_cause(view) is not None, view.resource
 
 
-def test_of_a_file(tmp_path: Path) -> None:
+def test_the_overview_of_a_file_says_where_each_resource_runs_and_why_not(tmp_path: Path) -> None:
     root = scenario(primitive("a") + primitive("b") + primitive("c") + primitive("d", meta("d", target_role="Stopped")),
                status={1: histories(1, a=("start", 0, 0), b=("stop", 1, 0)), 2: failed(2, "a", "c")})
     file = tmp_path / "cib.xml"

@@ -31,5 +31,5 @@ def test_it_says_what_was_done_and_no_secret(words: str, kept: str | None) -> No
     assert kept is None or text == kept
 
 
-def test_it_is_bounded() -> None:
+def test_a_long_command_line_is_cut() -> None:
     assert len(typed("crm", ["x" * 10_000])) == CHARACTERS_MAX

@@ -209,7 +209,7 @@ def test_html_is_escaped() -> None:
     ("value", "shown"),
     [(0, "0s"), (33, "33ms"), (10_000, "10s"), (15_001, "15.001s"), (90_000, "1m30s"), (3_600_000, "1h")],
 )
-def test_intervals(value: int, shown: str) -> None:
+def test_intervals_are_shown_in_their_units(value: int, shown: str) -> None:
     assert words.interval(value) == shown
 
 

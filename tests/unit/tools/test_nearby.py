@@ -56,7 +56,7 @@ def places(text: bytes, name: str, *, narrowed: bool) -> list[resources.Location
 @pytest.mark.parametrize(
     "name", ["single", "group", "first", "second", "clone", "member", "member:0", "far", "borrows"]
 )
-def test_where_it_runs(name: str) -> None:
+def test_a_narrowed_cib_gives_the_same_places(name: str) -> None:
     found = places(CIB.encode(), name, narrowed=True)
     assert found == places(CIB.encode(), name, narrowed=False)
     assert bool(found) == (name != "borrows")

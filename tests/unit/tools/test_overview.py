@@ -18,7 +18,7 @@ LINKS = (
 )
 
 
-def test_status_and_links(tmp_path: Path) -> None:
+def test_status_and_links_show_what_the_manager_says(tmp_path: Path) -> None:
     with FakeManager(str(tmp_path)) as manager:
         manager.banners = ("FENCING IS SWITCHED OFF",)
         manager.links = LINKS
@@ -41,6 +41,6 @@ def test_the_status_names_services_that_are_only_polled() -> None:
     assert "d9 and 2 more;" in overview.describe(protocol.StatusReply(serial=1, polled=tuple(f"d{number}" for number in range(12))))
 
 
-def test_without_a_cluster(tmp_path: Path) -> None:
+def test_without_a_cluster_status_exits_with_102(tmp_path: Path) -> None:
     result = CliRunner(env={"QUORATE_RUN": str(tmp_path)}).invoke(overview.status)
     assert result.exit_code == 102

@@ -77,7 +77,7 @@ def test_secrets_are_hidden_by_their_names() -> None:
         ("token_ms = 3000", "token_ms = 3000"),
     ],
 )
-def test_secrets_in_text(given: str, shown: str) -> None:
+def test_secrets_in_text_are_masked(given: str, shown: str) -> None:
     assert Masks().text(given) == shown
 
 
@@ -170,7 +170,7 @@ def test_only_what_is_asked_for_is_collected(tmp_path: Path) -> None:
     assert list(material.collect(node(tmp_path), asked)) == ["log.txt"]
 
 
-def test_one_time_line() -> None:
+def test_the_logs_of_all_nodes_are_merged_by_time() -> None:
     lines = material.timeline({
         "n2": "2026-11-21T11:00:00.200Z n2 a\n2026-11-21T11:00:01+01:00 n2 an hour earlier\n",
         "n1": "2026-11-21T11:00:00.100Z n1 b\nits second line\n2026-11-21T11:00:00.200Z n1 c\n",
@@ -241,7 +241,7 @@ def test_what_a_node_sends_lies_in_the_report(tmp_path: Path, monkeypatch: pytes
     assert [each.name for each in (tmp_path / "tree/n2").iterdir()] == ["MISSING.txt"]
 
 
-def test_as_a_directory(tmp_path: Path) -> None:
+def test_a_report_is_written_as_a_directory_on_request(tmp_path: Path) -> None:
     node(tmp_path)
     assert report(tmp_path, "-f", "2h", "-S", "-d", "--dest", "tree", "-Q") == (0, f"{tmp_path}/tree\n", "")
     assert (tmp_path / "tree" / "n1" / "system.txt").is_file()

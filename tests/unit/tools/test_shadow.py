@@ -70,7 +70,7 @@ def test_without_force_nothing_is_written_over(sandbox: Sandbox) -> None:
     assert (sandbox.shadows / "shadow.s").exists()
 
 
-def test_as_xml(sandbox: Sandbox) -> None:
+def test_crm_shadow_answers_in_xml_on_request(sandbox: Sandbox) -> None:
     sandbox.run("crm_shadow", "--batch", "--create", "s")
     sandbox.run("cibadmin", "-C", "-o", "resources", "-X", NEW, CIB_shadow="s")
 

@@ -136,7 +136,7 @@ def test_the_cluster_level_needs_one_that_runs_and_says_who_does_what_it_does_no
     assert "run `crm cluster start`" in place.crm("cluster", "start", "node2")[2]
 
 
-def test_tickets(place: Place) -> None:
+def test_site_grants_and_shows_tickets(place: Place) -> None:
     assert place.crm("site", "ticket", "grant", "t1")[0] == 0
     assert "t1" in place.crm("site", "ticket", "show", "t1")[1]
     assert "did you mean grant?" in place.crm("site", "ticket", "gramt", "t1")[2]

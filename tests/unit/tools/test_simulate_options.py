@@ -102,7 +102,7 @@ def test_a_cancelled_monitor_has_a_result(tmp_path: Path) -> None:
     assert found.get("rc-code") == "0"
 
 
-def test_artifacts(tmp_path: Path) -> None:
+def test_input_output_graph_and_dot_files_are_written(tmp_path: Path) -> None:
     run(tmp_path, "-S", "-Q", "-I", "in.xml", "-O", "out.xml", "-G", "graph.xml", "-D", "some.dot", "-d", "n2")
     assert etree.parse(str(tmp_path / "graph.xml")).getroot().tag == "transition_graph"
     assert '"a_start_0 n1" [ style=bold color="green" fontcolor="black"]' in (tmp_path / "some.dot").read_text()
@@ -115,7 +115,7 @@ def test_artifacts(tmp_path: Path) -> None:
     assert part(run(tmp_path, "-R"), "Transition Summary") == []
 
 
-def test_scores_and_utilization(tmp_path: Path) -> None:
+def test_scores_are_shown_with_utilization_only_on_request(tmp_path: Path) -> None:
     text = run(tmp_path, "-sU")
     rows = part(text, "Assignment Scores and Utilization Information")
     assert rows[:2] == ["* Original: n1 capacity: memory=10", "* Original: n2 capacity:"]
@@ -145,12 +145,12 @@ def test_xml_says_the_same(tmp_path: Path) -> None:
     assert root.find("status").get("code") == "0"
 
 
-def test_json(tmp_path: Path) -> None:
+def test_the_actions_are_shown_as_json(tmp_path: Path) -> None:
     values = json.loads(run(tmp_path, "-R", "--json"))
     assert any(action["key"] == "a_start_0" and action["node"] == "n1" for action in values["actions"])
 
 
-def test_profile(tmp_path: Path) -> None:
+def test_profile_times_the_files_of_a_folder(tmp_path: Path) -> None:
     run(tmp_path, "-Q")
     call, out, err = captured("crm_simulate", "--profile", str(tmp_path), "-N", "2")
     assert execute(call) == 0 and out.getvalue().startswith("Timings:\n  * Testing ") and "cib.xml ... 0." in out.getvalue()

@@ -74,7 +74,7 @@ def test_it_says_what_would_not_fit(file: Path) -> None:
     ]
 
 
-def test_as_json(file: Path) -> None:
+def test_json_lists_the_services_and_the_losses_that_do_not_fit(file: Path) -> None:
     code, text = asked("--json")
     told = json.loads(text)
     assert code == 1 and [each["lost"] for each in told["too_full"]] == ["n2", "n1"]
@@ -93,7 +93,7 @@ def test_utilization_is_filled_on_request(file: Path) -> None:
     assert found == {"n1": str(60 * GIB), "n2": str(60 * GIB), "app": str(30 * GIB), "db": str(37 * GIB)}
 
 
-def test_without_a_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_without_a_cluster_it_exits_with_102(monkeypatch: pytest.MonkeyPatch) -> None:
     """Exit code 1 would mean that memory is short."""
 
     def refuse(_: object) -> None:

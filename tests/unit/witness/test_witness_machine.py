@@ -49,7 +49,7 @@ def together(one: Witness, at: int = 0) -> None:
         ),  # how much does not count, only whether
     ],
 )
-def test_the_better_side(states: list[NodeState], sides: list[tuple[str, ...]], winner: str) -> None:
+def test_the_better_side_wins_in_any_order_of_asking(states: list[NodeState], sides: list[tuple[str, ...]], winner: str) -> None:
     fresh = {each.node: each for each in states}
     asking = [Side(holder=members[0], members=members) for members in sides]
     for order in itertools.permutations(asking):
