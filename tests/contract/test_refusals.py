@@ -18,7 +18,7 @@ from .networks import Network, address, address6
 PORT = 5405
 
 
-def settings(version: int) -> Any:
+def three_nodes(version: int) -> Any:
     place = address if version == 4 else address6
     nodes = tuple(SimpleNamespace(name=name, id=number) for number, name in enumerate(("one", "two", "three"), 1))
     link = UdpLink(name="net", port=PORT, addresses={node.name: place(node.id) for node in nodes})
@@ -32,7 +32,7 @@ def test_a_kernel_without_an_engine_is_heard_and_a_busy_port_is_not(version: int
     heard: list[group.Diagnosis] = []
 
     async def listen() -> None:
-        refusals = Refusals(settings(version), heard.append)
+        refusals = Refusals(three_nodes(version), heard.append)
         assert refusals.begin() == ""
         with socket.socket(family, socket.SOCK_DGRAM) as sender:
             sender.sendto(b"to a port that is not the engine's", (place(2), PORT + 1))

@@ -29,12 +29,12 @@ from quorate.model.values import expand_score, score
 RICH = (Path(__file__).parents[2] / "golden" / "cib" / "rich.xml").read_bytes()
 
 
-def cib() -> Cib:
+def rich() -> Cib:
     return Cib.parse(RICH)
 
 
 def test_stamps_go_with_configuration_changes_only() -> None:
-    document = cib()
+    document = rich()
     stamp = {"written": "now", "origin": "n2", "client": "crm", "user": "root"}
     apply(document, Operation(kind="modify", section="status", xml=b'<node_state id="1" crmd="x"/>', **stamp))
     assert document.root.get("update-client") == "cibadmin"
@@ -76,15 +76,15 @@ def test_a_missing_section_is_made() -> None:
     ],
 )
 def test_refusals_change_nothing(operation: Operation, rc: int, words: str) -> None:
-    document = cib()
+    document = rich()
     outcome = apply(document, operation)
     assert (outcome.rc, outcome.changed, outcome.patch) == (rc, False, None)
     assert words in outcome.message
-    assert document.serialize() == cib().serialize()
+    assert document.serialize() == rich().serialize()
 
 
 def test_schema_refusals_name_element_line_and_remedy() -> None:
-    document = cib()
+    document = rich()
     xml = b'<constraints>\n<rsc_location id="z"\n rsc="none" node="n1" score="lots"/></constraints>'
     outcome = apply(document, Operation(kind="create", section="constraints", xml=xml))
     assert outcome.rc == ExitCode.CONFIG
@@ -95,7 +95,7 @@ def test_schema_refusals_name_element_line_and_remedy() -> None:
 
 
 def test_a_new_element_may_not_take_an_id_that_stands_further_down() -> None:
-    document = cib()
+    document = rich()
     taken = next(pair for pair in document.root.iterfind("configuration/resources//nvpair")).get("id")
     xml = f'<cluster_property_set id="new"><nvpair id="{taken}" name="a" value="b"/></cluster_property_set>'.encode()
     outcome = apply(document, Operation(kind="create", section="crm_config", xml=xml))
@@ -103,15 +103,15 @@ def test_a_new_element_may_not_take_an_id_that_stands_further_down() -> None:
 
 
 def test_unchecked_documents_take_anything() -> None:
-    document = cib()
+    document = rich()
     document.root.set("validate-with", "none")
     assert apply(document, Operation(kind="create", section="resources", xml=b"<foo/>")).rc == 0
     assert validate(document) == []
 
 
 def test_a_replacement_without_status_keeps_it() -> None:
-    document = cib()
-    new = cib()
+    document = rich()
+    new = rich()
     new.root.remove(new.status)
     new.root.attrib.pop("validate-with")
     new.root.set("epoch", "9")
@@ -124,10 +124,10 @@ def test_a_replacement_without_status_keeps_it() -> None:
 
 
 def test_a_patch_applied_as_an_operation_counts_up_once_more() -> None:
-    document, target = cib(), cib()
+    document, target = rich(), rich()
     changed = apply(target, Operation(kind="modify", xml=b'<primitive id="w1" description="d"/>'))
     assert changed.patch is not None
-    replica = cib()
+    replica = rich()
     assert patch(replica, changed.patch).rc == 0
     assert replica.version == target.version
     assert apply(document, Operation(kind="patch", xml=changed.patch)).rc == 0
@@ -137,7 +137,7 @@ def test_a_patch_applied_as_an_operation_counts_up_once_more() -> None:
 
 @pytest.mark.parametrize("indexed", [False, True])
 def test_a_patch_may_put_another_configuration_in_the_place_of_the_whole(indexed: bool) -> None:
-    document = cib()
+    document = rich()
     assert options_at(document, 0).stop_all_resources is False
     digest = document.config_digest()
     if indexed:
@@ -176,7 +176,7 @@ def test_words_and_large_numbers_are_read_as_scores() -> None:
 
 
 def test_a_query_finds_sections_and_xpath_matches() -> None:
-    document = cib()
+    document = rich()
     assert query(document, section="tags", no_children=True) == b"<tags/>"
     assert query(Cib.empty("3.20.1"), section="tags") is None
     assert query(document, xpath="//nothing") is None
@@ -195,7 +195,7 @@ def test_a_query_finds_sections_and_xpath_matches() -> None:
 
 
 def restricted() -> Cib:
-    document = cib()
+    document = rich()
     apply(document, Operation(kind="modify", section="crm_config", xml=(
         b'<cluster_property_set id="cib-bootstrap-options"><nvpair id="o-acl" name="enable-acl" value="true"/>'
         b"</cluster_property_set>"
@@ -204,7 +204,7 @@ def restricted() -> Cib:
 
 
 def test_access_is_free_for_root_or_when_not_enabled() -> None:
-    assert acl.readable(document := cib(), "ann") is document
+    assert acl.readable(document := rich(), "ann") is document
     assert acl.readable(document := restricted(), "root") is document
     assert not acl.is_restricted(restricted(), None)
 
@@ -303,7 +303,7 @@ def test_delete_all_of_the_status_empties_it_and_ends() -> None:
 def test_no_deletion_takes_away_the_configuration_or_names_a_section_within_itself(
     kind: str, section: str | None, xml: bytes, rc: int
 ) -> None:
-    document = cib()
+    document = rich()
     before = document.serialize()
     assert apply(document, Operation(kind=kind, section=section, xml=xml)).rc == rc
     assert document.serialize() == before
