@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from quorate.core import slowness
+from quorate.core.slowness import cause
 from quorate.host.agents.looks import Looks, Subject
 from quorate.model.words import in_words
 from tests.waiting import growing
@@ -25,7 +25,7 @@ def test_what_an_agent_waits_for_is_seen_in_time(rig: AgentRig, operation: str) 
         assert rig.exited(agent(operation, timeout_ms=timeout_ms)).timed_out
         if rig.looks:
             break
-    found = slowness(rig.looks[-1])
+    found = cause(rig.looks[-1])
     assert found is not None, rig.looks
     assert found.code == "fifo" and f"{rig.root}/fifo" in in_words(found.said)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from quorate.core import slowness
+from quorate.core.slowness import cause
 from quorate.model.agents.waits import Device, Look, Place, Process, Socket
 from quorate.model.words import in_words
 
@@ -49,7 +49,7 @@ def look(*processes: Process, **device: object) -> Look:
     ],
 )
 def test_the_cause_of_slowness_has_its_sentence(seen: Look, text: str) -> None:
-    found = slowness(seen)
+    found = cause(seen)
     assert found is not None and in_words(found.said) == text
 
 
@@ -64,16 +64,16 @@ def readers(*more: Process) -> Look:
 
 def test_processes_that_all_wait_for_each_other_are_judged_once() -> None:
     """One after the other, there are more ways through them than anybody can go."""
-    assert slowness(readers()) is None
-    found = slowness(readers(changed(CAT, pid=30, parent=10)))
+    assert cause(readers()) is None
+    found = cause(readers(changed(CAT, pid=30, parent=10)))
     assert found is not None and found.code == "disk-suspended" and found.subject == ("disk-suspended", "/dev/mapper/data")
 
 
 def test_a_process_of_which_not_all_moments_are_known() -> None:
     """It was found at the end of a socket before it was known to belong to the operation."""
     child = Process(pid=2, parent=1, name="sh", states="RR", ran_ms=900)
-    assert slowness(look(child)) is None
-    found = slowness(look(child, changed(child, pid=3, states="RRRR")))
+    assert cause(look(child)) is None
+    found = cause(look(child, changed(child, pid=3, states="RRRR")))
     assert found is not None and found.code == "busy"
 
 
@@ -94,4 +94,4 @@ def test_a_process_of_which_not_all_moments_are_known() -> None:
     ],
 )
 def test_no_cause_is_named_without_evidence(seen: Look) -> None:
-    assert slowness(seen) is None
+    assert cause(seen) is None

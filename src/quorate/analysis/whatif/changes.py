@@ -14,7 +14,7 @@ from lxml import etree
 
 from quorate.core.manager import ManagerConfiguration
 from quorate.model.cib import Cib
-from quorate.model.options import CLUSTER, OPERATION, RESOURCE, cluster
+from quorate.model.options import CLUSTER, OPERATION, RESOURCE, without_effect
 from quorate.model.settings import Quorum
 from quorate.model.settings.agreed import agreed_in
 from quorate.model.settings.changes import options_set
@@ -82,7 +82,7 @@ def parsed(text: str, cib: Cib) -> Wish:
     if name not in table:
         kind = "of operations" if operation else "of resources" if resource else "of the cluster"
         raise _wrong(f"there is no option {name} {kind}{_meant(name, table if owner else (*table, *SETTINGS))}")
-    if not owner and (answer := cluster(name)) is not None:
+    if not owner and (answer := without_effect(name)) is not None:
         raise _wrong(f"{name} has no effect here: {answer}")
     try:
         table[name].parse(value)

@@ -18,7 +18,7 @@ from quorate.model.cib.remotes import names_in
 from quorate.model.fencing.advice import fencing_findings
 from quorate.model.migration.configuration import calls_program, unsure_dates
 from quorate.model.migration.old_defaults import NEW_PLACES
-from quorate.model.options import CLUSTER, RESOURCE, check_cluster_options, check_resource_option, cluster
+from quorate.model.options import CLUSTER, RESOURCE, check_cluster_options, check_resource_option, without_effect
 from quorate.model.options.cluster import SILENT
 from quorate.model.options.lookup import half_read, overruled_options
 from quorate.model.posix import PatternError, compiled
@@ -299,7 +299,7 @@ def _unknown(found: Object, known: set[str]) -> Iterator[Remark]:
         name = pair.get("name")
         if name is None or name in known:
             continue
-        answer = cluster(name) if found.keyword == "property" else None
+        answer = without_effect(name) if found.keyword == "property" else None
         if (place := NEW_PLACES.get(name.replace("_", "-"))) is not None and answer is not None:
             yield warning(f"{found.id}: {name} is old and counts only until `crm configure upgrade`; set {place[1]} in {place[0]}")
             continue
