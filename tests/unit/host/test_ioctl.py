@@ -83,6 +83,6 @@ def test_the_hop_limit_of_a_neighbour_is_in_the_order_of_the_machine(order: Orde
     ancillary = [(socket.IPPROTO_IPV6, socket.IPV6_HOPLIMIT, (255).to_bytes(4, order))]
     limits = []
     monkeypatch.setattr(neighbour, "sys", SimpleNamespace(byteorder=order))
-    monkeypatch.setattr(neighbour.neighbours, "parse_advertisement", lambda message, hops: limits.append(hops))
+    monkeypatch.setattr(neighbour.network, "parse_advertisement", lambda message, hops: limits.append(hops))
     neighbour._Discovery._receive(SimpleNamespace(_socket=SimpleNamespace(recvmsg=lambda *_: (b"", ancillary, 0, None))))  # type: ignore[arg-type]
     assert limits == [255]

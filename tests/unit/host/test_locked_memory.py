@@ -11,9 +11,9 @@ import pytest
 
 PROGRAM = """
 import json, sys
-from quorate.host import locked_memory
+from quorate.host import realtime
 from quorate.host.engine import seal
-refused = locked_memory.lock(seal.rehearse if "rehearse" in sys.argv else None)
+refused = realtime._lock_memory(seal.rehearse if "rehearse" in sys.argv else None)
 seal.rehearse()
 code, locked = {}, 0
 for line in open("/proc/self/smaps"):
@@ -32,8 +32,8 @@ PRECISE = """
 import ctypes
 libc = ctypes.CDLL(None)
 libc.madvise.argtypes = (ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int)
-for begin, size, rights, path in list(locked_memory._files()):
-    if locked_memory._is_large(path) and rights == "r-xp":
+for begin, size, rights, path in list(realtime._files()):
+    if realtime._is_large(path) and rights == "r-xp":
         for place in range(begin, begin + size, 8192):
             assert libc.madvise(place, 4096, 1) == 0
 """
