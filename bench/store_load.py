@@ -16,17 +16,17 @@ from quorate.host import clock
 from quorate.model.ids import SECOND
 from quorate.model.store import requests
 from quorate.model.store.entries import Put, Transaction
-from quorate.tools.store.client import Connection
+from quorate.tools.store.client import StoreConnection
 
 
 def main(rate: int) -> None:
     with socket.socket(socket.AF_UNIX) as store:
-        store.connect(Connection(os.environ).path)
+        store.connect(StoreConnection(os.environ).path)
         began = clock.now()
         for count in itertools.count(1):
             key = b"bench/%s/%d" % (os.uname().nodename.encode(), count % 100)
             change = requests.Do(Transaction((), (Put(key, b"x" * 300),)))
-            store.sendall(frames.frame(requests.encode(requests.Question(count, change))))
+            store.sendall(frames.frame(requests.encode(requests.StoreQuestion(count, change))))
             while ready := select.select([store, sys.stdin], [], [], max(0.0, count / rate - (clock.now() - began) / SECOND))[0]:
                 if sys.stdin in ready:
                     return

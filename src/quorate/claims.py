@@ -18,7 +18,7 @@ from contextlib import contextmanager, suppress
 
 from quorate.tools.failure import CommandFailed
 from quorate.tools.store import holding
-from quorate.tools.store.client import Connection
+from quorate.tools.store.client import StoreConnection
 
 
 class ClaimError(Exception):
@@ -36,7 +36,7 @@ def claim(name: str, *, wait_seconds: float = 0.0) -> Generator[bool]:
     If the node leaves the cluster within the block, another node can have the claim after 15 s. A program that runs longer than this asks
     `quorate claim NAME -- COMMAND` to run it, which ends it in time."""
     holder = holding.new_holder()
-    with Connection(os.environ) as connection:
+    with StoreConnection(os.environ) as connection:
         try:
             is_held = holding.take(connection, name, holder=holder, wait_seconds=wait_seconds).is_mine
         except CommandFailed as error:
@@ -53,6 +53,6 @@ def claim(name: str, *, wait_seconds: float = 0.0) -> Generator[bool]:
             raise ClaimError(error.message) from None
 
 
-def _give_back(connection: Connection, name: str, holder: str, *, is_held: bool) -> None:
+def _give_back(connection: StoreConnection, name: str, holder: str, *, is_held: bool) -> None:
     if is_held:
         holding.give_back(connection, name, holder=holder)

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from quorate.model.messages import protocol
-from quorate.model.messages.rights import ROWS, Row, Share, granted
+from quorate.model.messages.rights import ROWS, RequestRights, Share, granted
 from quorate.model.settings.agreed import Agreed
 
 from .people import MEMBERS, SECRET, PeopleCluster
@@ -91,7 +91,7 @@ def is_refused(answer: protocol.Answer | None) -> bool:
     return answer is None or getattr(answer, "rc", 0) == PERMISSION
 
 
-def is_as_said(row: Row, words: str, within: protocol.Answer | None, beyond: protocol.Answer | None, *, has_beyond: bool) -> bool:
+def is_as_said(row: RequestRights, words: str, within: protocol.Answer | None, beyond: protocol.Answer | None, *, has_beyond: bool) -> bool:
     if words == Share.NOTHING.value:
         return is_refused(within) and (not has_beyond or is_refused(beyond))
     if is_refused(within) or within is None:

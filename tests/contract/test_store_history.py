@@ -116,7 +116,7 @@ class Talk:
             if self._streams is None:
                 self._streams = await asyncio.open_unix_connection(str(self._path))
             reader, writer = self._streams
-            writer.write(frames.frame(rq.encode(rq.Question(1, request))))  # type: ignore[arg-type]
+            writer.write(frames.frame(rq.encode(rq.StoreQuestion(1, request))))  # type: ignore[arg-type]
             async with asyncio.timeout(8):
                 return rq.decode_answer(await frames.read(reader, rq.FRAME_BYTES_MAX)).answer
         except (OSError, EOFError):
@@ -202,12 +202,12 @@ class Client:
 async def is_open(node: StoreNode) -> bool:
     talk = Talk(node)
     try:
-        looks = await talk.ask(rq.Look())
+        looks = await talk.ask(rq.AskState())
     except (OSError, EOFError):
         return False
     finally:
         talk.close()
-    return isinstance(looks, rq.Looks) and not looks.why
+    return isinstance(looks, rq.StoreState) and not looks.why
 
 
 async def both_open(nodes: list[StoreNode]) -> None:

@@ -10,8 +10,8 @@ import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.host.alerts.journal import NAME, Journal
-from quorate.host.alerts.receiver import BODY_BYTES_MAX, Exchange, Refused
+from quorate.host.alerts.journal import NAME, AlertJournal
+from quorate.host.alerts.receiver import BODY_BYTES_MAX, BadRequest, Exchange
 from quorate.host.alerts.runner import timestamp
 from quorate.model import alerts
 from quorate.model.alerts import answers
@@ -91,7 +91,7 @@ def test_any_bytes_are_a_request_or_are_refused(head: bytes, parts: list[bytes])
             if data and (request := exchange.received(data)) is not None:
                 assert len(request.body) <= BODY_BYTES_MAX and isinstance(request.token, str)
                 break
-    except Refused as refused:
+    except BadRequest as refused:
         assert refused.status in (400, 413, 431)
         assert exchange.answer(refused.status, {}, b"why").startswith(b"HTTP/1.1 4")
 
@@ -132,7 +132,7 @@ def test_any_journal_is_read_without_an_exception(data: bytes) -> None:
         path = Path(directory)
         (path / NAME).write_bytes(data)
         told: list[str] = []
-        records = Journal(path, path / "state", lambda severity, code, fields: told.append(code)).load()
+        records = AlertJournal(path, path / "state", lambda severity, code, fields: told.append(code)).load()
         assert not records or all(isinstance(record, msgspec.Struct) for record in records)
         assert not data or records or told
 

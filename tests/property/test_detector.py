@@ -6,7 +6,7 @@ import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.core.detector.judgement import AddressSeen, NodeSeen, Observation, Role, State, Truth, judge, worst
+from quorate.core.detector.judgement import AddressSeen, NodeSeen, Observation, PluginState, Role, Truth, judge, worst
 from quorate.core.detector.keepalived import compare
 from quorate.model.files import keepalived as keepalived_conf
 
@@ -53,7 +53,7 @@ def test_the_order_of_nodes_and_addresses_changes_nothing(seen: Observation) -> 
 @given(observations())
 def test_seeing_less_never_makes_a_split_brain(seen: Observation) -> None:
     """Forget one fact after the other: proof only gets less."""
-    if worst(judge(seen)) is State.SPLIT_BRAIN:
+    if worst(judge(seen)) is PluginState.SPLIT_BRAIN:
         return
     for place, node in enumerate(seen.nodes):
         for less in (
@@ -64,7 +64,7 @@ def test_seeing_less_never_makes_a_split_brain(seen: Observation) -> None:
             msgspec.structs.replace(node, services=dict.fromkeys(node.services, Truth.UNKNOWN)),
         ):
             nodes = (*seen.nodes[:place], less, *seen.nodes[place + 1 :])
-            assert worst(judge(msgspec.structs.replace(seen, nodes=nodes))) is not State.SPLIT_BRAIN
+            assert worst(judge(msgspec.structs.replace(seen, nodes=nodes))) is not PluginState.SPLIT_BRAIN
 
 
 @given(observations())
@@ -88,7 +88,7 @@ def test_any_text_is_a_keepalived_configuration_with_problems(text: str) -> None
         assert instance.router_id is None or 1 <= instance.router_id <= 255
     assert len(read.problems) <= 64
     for finding in compare({"n1": read, "n2": keepalived_conf.parse(text, "n1")}):
-        assert finding.state is State.WARNING
+        assert finding.state is PluginState.WARNING
 
 
 @given(st.integers(1, 255), st.integers(1, 255), st.sampled_from(["multicast", "unicast"]))

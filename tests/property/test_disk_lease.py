@@ -16,7 +16,18 @@ from hypothesis import strategies as st
 
 from quorate.core.arbitration import disk_format as form
 from quorate.core.arbitration import disk_lease
-from quorate.core.arbitration.disk import Begun, DiskNode, Done, Event, Fired, Questioned, Read, Reply, Setup, Write
+from quorate.core.arbitration.disk import (
+    Begun,
+    DiskDone,
+    DiskNode,
+    DiskReply,
+    Event,
+    Fired,
+    Questioned,
+    Read,
+    Setup,
+    Write,
+)
 from quorate.core.arbitration.disk_format import Fault, Header, Record
 from quorate.model.arbiters import Operation, Question, Verdict
 from quorate.model.ids import MILLISECOND
@@ -87,12 +98,12 @@ class World:
             if isinstance(effect, Write | Read):
                 assert node.pending is None, "two operations at one time"
                 node.pending = effect
-            elif isinstance(effect, Reply):
+            elif isinstance(effect, DiskReply):
                 self.replied(node, effect)
             elif type(effect).__name__ == "Alarm":
                 node.timers[effect.name] = effect.at
 
-    def replied(self, node: Node, reply: Reply) -> None:
+    def replied(self, node: Node, reply: DiskReply) -> None:
         asked = node.asked_at.pop(reply.client)
         if reply.answer.verdict is Verdict.GRANTED:
             believed = asked + LEASE_MS * MILLISECOND * (1_000_000 - DRIFT_PPM) // 1_000_000
@@ -128,11 +139,11 @@ class World:
                 data = data[:256] + bytes(self.disk[at + 256 : at + BLOCK])
             if how != "lost":
                 self._put(node.slot, pending.copy, data)
-            self.give(node, Done(key=pending.key, error="" if how == "whole" else "input/output error"))
+            self.give(node, DiskDone(key=pending.key, error="" if how == "whole" else "input/output error"))
         elif how == "whole":
-            self.give(node, Done(key=pending.key, slots=self.slots()))
+            self.give(node, DiskDone(key=pending.key, slots=self.slots()))
         else:
-            self.give(node, Done(key=pending.key, error="input/output error"))
+            self.give(node, DiskDone(key=pending.key, error="input/output error"))
 
     def slots(self) -> tuple[Record | Fault, ...]:
         found = []
@@ -296,7 +307,7 @@ def seeds_find(count: int = 400) -> bool:
     return False
 
 
-def unchallenged(self: disk_lease.Lease, me: Record, look: disk_lease.Look, question: Question) -> disk_lease.Step:
+def unchallenged(self: disk_lease.Lease, me: Record, look: disk_lease.Look, question: Question) -> disk_lease.LeaseStep:
     self._stage = disk_lease.Stage.IDLE
     return self._answered(me, self._answer(me, question, Verdict.GRANTED, "", token=me.decided))
 

@@ -20,8 +20,8 @@ from quorate.host.arbiters.lock import told_in, verdict_of
 from quorate.model.arbiters import Operation, Question, Verdict
 from quorate.model.settings import SettingsError
 from quorate.third_party.lock_service import api
-from quorate.third_party.lock_service.access import Refused, Tokens, plain_client
-from quorate.third_party.lock_service.config import Client, PlainClient, example, parse
+from quorate.third_party.lock_service.access import AccessDenied, Tokens, plain_client
+from quorate.third_party.lock_service.config import PlainClient, TokenClient, example, parse
 from tests.waiting import PATIENCE_SECONDS
 
 AGENT = Path(__file__).resolve().parents[2] / "agents/resource/quorate/lock"
@@ -74,7 +74,7 @@ def test_any_body_is_refused_or_a_valid_request(body: bytes):
 
 @given(st.text(max_size=60))
 def test_no_made_up_authorization_header_names_a_client(text: str):
-    assert Tokens([Client(name="n1", token_sha256="0" * 64)]).client(text) is None
+    assert Tokens([TokenClient(name="n1", token_sha256="0" * 64)]).client(text) is None
 
 
 @given(st.text(max_size=40), st.text(max_size=20))
@@ -82,7 +82,7 @@ def test_an_address_and_a_name(address: str, name: str):
     clients = [PlainClient(name="a", address="10.0.0.0/8")]
     try:
         assert plain_client(clients, address, name).name == "a"
-    except Refused as refused:
+    except AccessDenied as refused:
         assert str(refused)
 
 

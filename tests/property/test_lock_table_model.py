@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule, run_state_machine_as_test
 
 from quorate.core import locks as table
-from quorate.core.locks import Lock, LockTable, Outcome, Request
+from quorate.core.locks import Lock, LockOutcome, LockRequest, LockTable
 from quorate.model.arbiters import Operation
 from quorate.model.arbiters.lease import usable_ms
 from tests.examples import at_least
@@ -42,9 +42,9 @@ class Client(msgspec.Struct):
 
 class Flight(msgspec.Struct):
     client: Client
-    request: Request
+    request: LockRequest
     asked_at: int  # the client's clock
-    answer: tuple[Outcome, int] | None = None
+    answer: tuple[LockOutcome, int] | None = None
     is_void: bool = False  # who asked does not listen any more
 
 
@@ -97,7 +97,7 @@ class Locks(RuleBasedStateMachine):
             client.believes_until = 0  # first it stops, then it says so
             for flight in self.flights:
                 flight.is_void = flight.is_void or flight.client is client
-        request = Request(
+        request = LockRequest(
             lock="web", operation=operation, owner=client.name, ttl_ms=ttl_ms, epoch=client.epoch, lineage=client.lineage,
             token=client.token if has_lease else 0,
         )  # fmt: skip
@@ -125,7 +125,7 @@ class Locks(RuleBasedStateMachine):
         flight.answer = (reply.outcome, reply.lock.token)
         assert (reply.lock.lineage, reply.lock.epoch) >= self.record
         self.record = (reply.lock.lineage, reply.lock.epoch)
-        if reply.outcome is Outcome.GRANTED:
+        if reply.outcome is LockOutcome.GRANTED:
             assert self.tokens.setdefault(reply.lock.token, flight.client.name) == flight.client.name
             assert reply.lock.token >= self.newest
             self.newest = reply.lock.token
@@ -174,7 +174,7 @@ class Locks(RuleBasedStateMachine):
         assert flight.answer is not None
         outcome, token = flight.answer
         client = flight.client
-        if is_lost or flight.is_void or outcome is not Outcome.GRANTED or token < client.token:
+        if is_lost or flight.is_void or outcome is not LockOutcome.GRANTED or token < client.token:
             return
         client.token = token
         until = flight.asked_at + usable_ms(flight.request.ttl_ms, DRIFT_PPM)
@@ -209,7 +209,7 @@ def _gives_tokens_again(patch: pytest.MonkeyPatch) -> None:
 def _renews_for_anybody(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(
         table, "_renew",
-        lambda lock, request, at: table.Reply(outcome=Outcome.GRANTED, lock=table.granted(lock, request, at, anew=False)),
+        lambda lock, request, at: table.LockReply(outcome=LockOutcome.GRANTED, lock=table.granted(lock, request, at, anew=False)),
     )  # fmt: skip
 
 

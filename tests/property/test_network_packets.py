@@ -28,7 +28,7 @@ def test_an_honest_reply_is_read_whole(version: int, identifier: int, sequence: 
     if has_header:
         packet = bytes((0x46,)) + bytes(8) + b"\x01" + bytes(14) + packet  # with an option of four bytes
     read = network.parse_echo_reply(version, packet, has_ip_header=has_header)
-    assert read == network.Reply(identifier=identifier, sequence=sequence, payload=payload)
+    assert read == network.EchoReply(identifier=identifier, sequence=sequence, payload=payload)
 
 
 @given(versions, st.binary(max_size=200), st.booleans())
@@ -58,9 +58,9 @@ def test_arp_answers_are_read_and_probes_claim_nothing(
     if int(own) == 0:
         assert asked is None
     else:
-        assert asked == network.Holder(address=str(own), mac=mac.hex(":"), is_reply=False)
+        assert asked == network.AddressHolder(address=str(own), mac=mac.hex(":"), is_reply=False)
         frame[21] = 2
-        assert network.parse_arp(bytes(frame)) == network.Holder(address=str(own), mac=mac.hex(":"))
+        assert network.parse_arp(bytes(frame)) == network.AddressHolder(address=str(own), mac=mac.hex(":"))
 
 
 @given(st.binary(max_size=100))
@@ -78,7 +78,7 @@ def test_advertisements_are_believed_from_this_network_only(
         message += bytes((14, 1)) + other
     read = network.parse_advertisement(message + bytes((2, 1)) + mac, hops)
     if hops == 255 and not target.is_multicast:
-        assert read == network.Holder(address=str(target), mac=mac.hex(":"))
+        assert read == network.AddressHolder(address=str(target), mac=mac.hex(":"))
     else:
         assert read is None
 

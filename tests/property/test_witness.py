@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from quorate.core.witness import NodeState, Side, Witness
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.third_party.witness.api import Ask, PowerAsk, State
+from quorate.third_party.witness.api import PowerAsk, WitnessRequest, WrittenState
 
 NODES = ("n1", "n2", "n3")
 names = st.sampled_from(NODES)
@@ -71,8 +71,8 @@ trees = st.recursive(leaves, lambda inner: st.lists(inner, max_size=4) | st.dict
 
 @given(st.binary(max_size=300) | trees.map(msgspec.json.encode))
 def test_any_body_is_a_message_or_refused(body: bytes) -> None:
-    for kind in (State, Ask, PowerAsk):
+    for kind in (WrittenState, WitnessRequest, PowerAsk):
         with contextlib.suppress(msgspec.DecodeError, UnicodeDecodeError, OverflowError):
             read = msgspec.json.decode(body, type=kind)
-            if isinstance(read, State):
+            if isinstance(read, WrittenState):
                 assert len(read.members) <= 64 and read.serves >= 0 and all(len(name) <= 64 for name in read.members)

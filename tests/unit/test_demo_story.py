@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.lab.demonstration import Step, first_of_each, log_steps, story_text, switch_steps
+from quorate.lab.demonstration import StoryStep, first_of_each, log_steps, story_text, switch_steps
 
 LOG = """\
 1970-01-01T00:00:01.000Z n2 manager notice view-changed: old
@@ -15,13 +15,13 @@ Traceback (most recent call last):
 
 def test_steps_of_a_log_are_on_the_one_clock() -> None:
     assert log_steps(LOG, since=3_000_000_000, wall_minus_boottime_ns=7_000_000_000) == [
-        Step(3_500_000_000, "n2", "view-changed: lost=n1")
+        StoryStep(3_500_000_000, "n2", "view-changed: lost=n1")
     ]
 
 
 def test_the_first_of_several_witnesses_speaks() -> None:
-    steps = [Step(5, "n3", "same"), Step(4, "n2", "same"), Step(6, "n2", "other")]
-    assert first_of_each(steps) == [Step(4, "n2", "same"), Step(6, "n2", "other")]
+    steps = [StoryStep(5, "n3", "same"), StoryStep(4, "n2", "same"), StoryStep(6, "n2", "other")]
+    assert first_of_each(steps) == [StoryStep(4, "n2", "same"), StoryStep(6, "n2", "other")]
 
 
 def test_the_switch_and_the_telling() -> None:

@@ -27,10 +27,10 @@ from quorate.model.cib import Cib
 from quorate.model.cib.detour import detour
 from quorate.model.messages.courier import encode
 from quorate.model.messages.protocol import NodeFacts, StatusReply
-from quorate.model.readiness import Fact, Readiness, Told
+from quorate.model.readiness import Fact, PrimitiveReport, Readiness
 from quorate.model.rules import RuleInput, evaluate_rule
 from quorate.model.sentences import say
-from quorate.model.state.drills import BYTES_MAX, Check, Drill, KeepDrills, Lack, Record, parse, render
+from quorate.model.state.drills import BYTES_MAX, Drill, DrillRecord, KeepDrills, Lack, ServiceCheck, parse, render
 from quorate.model.state.fencings import Tried
 from quorate.model.words import fields_of, table
 from quorate.tools.failure import CommandFailed
@@ -210,9 +210,9 @@ class Turns:
         return self.left < 0
 
 
-def begun(monkeypatch: pytest.MonkeyPatch, answered: Callable[[], bool]) -> trial.Client:
+def begun(monkeypatch: pytest.MonkeyPatch, answered: Callable[[], bool]) -> trial.ProbingClient:
     """It has asked once."""
-    asking = trial.Client((), (), "true")
+    asking = trial.ProbingClient((), (), "true")
     monkeypatch.setattr(asking, "_is_answered", answered)
     asking._end = Turns(0)  # type: ignore[assignment]
     assert asking.begin()
@@ -259,7 +259,7 @@ def test_a_program_that_waits_through_the_outage_hides_nothing(monkeypatch: pyte
 def test_an_answer_from_before_the_takeover_does_not_end_the_measurement(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = Cluster(monkeypatch)
 
-    class Waiting(trial.Client):
+    class Waiting(trial.ProbingClient):
         """Its question is open since just before the service has moved, and is answered 3 s after it."""
 
         def is_served(self, since: float = 0.0) -> bool:
@@ -283,26 +283,26 @@ def test_a_second_drill_at_the_same_time_is_refused(monkeypatch: pytest.MonkeyPa
 
 
 def test_the_record_keeps_the_last_word() -> None:
-    begun = Record(drills=(DRILL,), checks=(Check(service="server", at=5, nodes=("n1",)),))
-    later = Record(drills=(Drill(id="d", service="web", at=T, by="root", is_hard=False, version="1", outcome="done"),))
-    joined = begun.with_news(later).with_news(Record(checks=(Check(service="server", at=4, nodes=()),)))
+    begun = DrillRecord(drills=(DRILL,), checks=(ServiceCheck(service="server", at=5, nodes=("n1",)),))
+    later = DrillRecord(drills=(Drill(id="d", service="web", at=T, by="root", is_hard=False, version="1", outcome="done"),))
+    joined = begun.with_news(later).with_news(DrillRecord(checks=(ServiceCheck(service="server", at=4, nodes=()),)))
     assert [drill.outcome for drill in joined.drills] == ["done"] and [check.at for check in joined.checks] == [5]
     assert parse(render(joined)) == joined and parse(b"{") is None
 
 
 def test_the_results_of_a_check_fit_into_messages_and_into_the_file() -> None:
     lack = Lack(node="n2", services=("a",), severity="error", said=say("drill.no-agent", name="x" * 1000))
-    found = tuple(Check(service=f"s{number}", at=number, nodes=("n1", "n2"), lacks=(lack,) * 20) for number in range(10))
+    found = tuple(ServiceCheck(service=f"s{number}", at=number, nodes=("n1", "n2"), lacks=(lack,) * 20) for number in range(10))
     sent = list(pieces(found))
-    assert sum(sent, ()) == found and all(len(encode(KeepDrills(news=Record(checks=each)))) < 64 * 1024 for each in sent)
+    assert sum(sent, ()) == found and all(len(encode(KeepDrills(news=DrillRecord(checks=each)))) < 64 * 1024 for each in sent)
     many = tuple(msgspec.structs.replace(found[0], service=f"s{number}", at=number) for number in range(500))
-    kept = render(Record(checks=many, drills=(DRILL,)))
+    kept = render(DrillRecord(checks=many, drills=(DRILL,)))
     read = parse(kept)
     assert len(kept) <= BYTES_MAX and read is not None and read.drills == (DRILL,) and read.checks[-1] == many[-1]
 
 
 def told(node: str, *facts: Fact, is_active: bool = False) -> Readiness:
-    return Readiness(node=node, services={"server": Told(facts=facts, is_active=is_active)})
+    return Readiness(node=node, services={"server": PrimitiveReport(facts=facts, is_active=is_active)})
 
 
 @pytest.mark.parametrize(

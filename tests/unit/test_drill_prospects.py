@@ -61,7 +61,7 @@ def test_what_has_changed_since_the_question(monkeypatch: pytest.MonkeyPatch) ->
     def changed(home: str = "n1", target: str = "n2") -> list[str]:
         backend: Any = None
         settings = Settings.parse(SETTINGS, "f")
-        cluster = command.Cluster(backend=backend, environ={}, settings=settings, status=status(2), cib=cib)
+        cluster = command.DrilledCluster(backend=backend, environ={}, settings=settings, status=status(2), cib=cib)
         return command._changed(cluster, Plan(service=service, home=home, target=target, is_hard=False, limit_s=60))
 
     assert changed() == []

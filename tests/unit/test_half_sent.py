@@ -101,7 +101,7 @@ def test_the_courier_cuts_off_a_request_that_trickles(tmp_path: Path, monkeypatc
     path = tmp_path / "courier.sock"
 
     async def run() -> bytes:
-        service = courier.Service(tmp_path / "quorate.toml", chosen, places.places(chosen), Log("n1", "courier", str(tmp_path / "log")))
+        service = courier.Courier(tmp_path / "quorate.toml", chosen, places.places(chosen), Log("n1", "courier", str(tmp_path / "log")))
         async with await asyncio.start_unix_server(service._serve, path):
             return await trickle(lambda: asyncio.open_unix_connection(path), struct.pack(">I", 100_000))
 
@@ -122,13 +122,13 @@ def test_the_scheduler_goes_on_with_the_next_one(tmp_path: Path, monkeypatch: py
             each.settimeout(PATIENCE_SECONDS / 4)
             each.connect(str(tmp_path / "s.sock"))
         half.sendall(struct.pack(">I", 1000))
-        whole.sendall(frames.frame(msgspec.msgpack.encode(worker.Work(key=7, wall=1, cib=b"<cib/>"))))
+        whole.sendall(frames.frame(msgspec.msgpack.encode(worker.SchedulerJob(key=7, wall=1, cib=b"<cib/>"))))
         reader, answers = frames.FrameReader(1 << 20), list[bytes]()
         while len(answers) < 2:  # the first says who it is
             data = whole.recv(65_536)
             assert data
             answers += reader.feed(data)
-        assert msgspec.msgpack.decode(answers[1], type=worker.Outcome).key == 7
+        assert msgspec.msgpack.decode(answers[1], type=worker.SchedulerResult).key == 7
 
 
 def test_a_request_after_the_other_has_the_whole_time_each() -> None:

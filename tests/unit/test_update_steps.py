@@ -10,17 +10,17 @@ from msgspec.structs import replace
 from quorate.core.replication.guard import CLIENT, guarded, own_sets_aside
 from quorate.core.scheduler import schedule
 from quorate.core.update import steps, wishes
-from quorate.core.update.sight import Sight
+from quorate.core.update.sight import UpdateFacts
 from quorate.core.update.telling import standing
 from quorate.core.update.updater import Job, Result, Seen, Task, Updater
 from quorate.model.cib import Cib, Operation
 from quorate.model.cib.update_marks import holder, updates_in
 from quorate.model.messages.update import UpdateChange
-from quorate.model.update import Options, Run, Step, Survey, Turn, Updates, Word
+from quorate.model.update import Options, OrderResult, Run, Step, Survey, Turn, Updates
 from quorate.model.words import LANGUAGES, in_words
 
 BOOTS = {"n1": "a", "n2": "b", "n3": "c"}
-WELL = Sight(nodes=tuple(BOOTS), boots=BOOTS, active={"n1": ("web",)}, wall=1000)
+WELL = UpdateFacts(nodes=tuple(BOOTS), boots=BOOTS, active={"n1": ("web",)}, wall=1000)
 WITHOUT_N3 = {"n1": "a", "n2": "b"}
 
 
@@ -41,8 +41,8 @@ def after(run: Run, **seen: Any) -> Run | None:
     return None if found is None else found.run or found.earlier[-1]
 
 
-def told(outcome: Any, boot_id: str = "b", key: str = "r/7", **more: Any) -> dict[str, Word]:
-    return {"n2": Word(boot_id=boot_id, key=key, outcome=outcome, **more)}
+def told(outcome: Any, boot_id: str = "b", key: str = "r/7", **more: Any) -> dict[str, OrderResult]:
+    return {"n2": OrderResult(boot_id=boot_id, key=key, outcome=outcome, **more)}
 
 
 def wished(run: Run | None, verb: Any, **seen: Any) -> Any:
@@ -129,7 +129,7 @@ def test_a_wish_is_taken_or_refused_by_the_step_of_the_update() -> None:
 
 
 def test_reboots_take_turns() -> None:
-    wanting = {name: Word(boot_id=boot, wants_reboot=True) for name, boot in BOOTS.items()}
+    wanting = {name: OrderResult(boot_id=boot, wants_reboot=True) for name, boot in BOOTS.items()}
     assert steps.following(Updates(), replace(WELL, words=wanting, boots=WITHOUT_N3)) is None
     first = steps.following(Updates(), replace(WELL, words=wanting))
     assert first is not None and first.rebooting is not None and first.rebooting.node == "n1"
@@ -163,7 +163,7 @@ def test_the_updater_leaves_installs_reboots_and_joins() -> None:
         assert updater.due(None) is task
         updater.done(task, Result())
     assert updater.due(seen) is None
-    assert updater.word(seen) == Word(boot_id="new", key="r/7", outcome="done", has_rebooted=True)
+    assert updater.word(seen) == OrderResult(boot_id="new", key="r/7", outcome="done", has_rebooted=True)
 
 
 @pytest.mark.parametrize("boot_id", ["b", "new"])

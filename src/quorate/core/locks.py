@@ -47,7 +47,7 @@ class Lock(msgspec.Struct, frozen=True, kw_only=True):
         return self.lease_ms > 0 and now < self.expires_at
 
 
-class Request(msgspec.Struct, frozen=True, kw_only=True):
+class LockRequest(msgspec.Struct, frozen=True, kw_only=True):
     """A request about one lock. `token` is that of the lease that is renewed or released. To acquire, it is that of the lease that the
     owner still has by its own clock, or 0."""
 
@@ -60,7 +60,7 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
     lineage: int = 0
 
 
-class Outcome(enum.Enum):
+class LockOutcome(enum.Enum):
     GRANTED = "granted"  # yours, for what was asked, from the moment in which you asked
     RELEASED = "released"  # it was yours and is free now
     FREE = "free"  # nobody has it (to look, and to release what is free already)
@@ -71,16 +71,16 @@ class Outcome(enum.Enum):
     FULL = "full"  # no room for another lock
 
 
-class Reply(msgspec.Struct, frozen=True, kw_only=True):
+class LockReply(msgspec.Struct, frozen=True, kw_only=True):
     """The answer to a request about a lock. `lock` is its state after the request. `wait_ms` is the time after which it may be worth asking
     again, as far as is known; 0: unknown."""
 
-    outcome: Outcome
+    outcome: LockOutcome
     lock: Lock
     wait_ms: int = 0
 
 
-class Moment(msgspec.Struct, frozen=True, kw_only=True):
+class LockContext(msgspec.Struct, frozen=True, kw_only=True):
     """What a decision needs to know beside the lock. `last_token`: the highest ever given. `is_in_doubt`: what is recorded may be
     old."""
 
@@ -90,7 +90,7 @@ class Moment(msgspec.Struct, frozen=True, kw_only=True):
     is_in_doubt: bool = False
 
 
-def decide(lock: Lock, request: Request, at: Moment) -> Reply:
+def decide(lock: Lock, request: LockRequest, at: LockContext) -> LockReply:
     """The answer; its lock is the new state (the same object when nothing changed)."""
     if request.operation is Operation.ACQUIRE:
         return _acquire(lock, request, at)
@@ -99,17 +99,17 @@ def decide(lock: Lock, request: Request, at: Moment) -> Reply:
     if request.operation is Operation.RELEASE:
         return _release(lock, request, at)
     if lock.is_out(at.now):
-        return Reply(outcome=Outcome.HELD, lock=lock, wait_ms=_left_ms(lock.expires_at, at.now))
+        return LockReply(outcome=LockOutcome.HELD, lock=lock, wait_ms=_left_ms(lock.expires_at, at.now))
     if at.now < at.settled_at:
-        return Reply(outcome=Outcome.SETTLING, lock=lock, wait_ms=_left_ms(at.settled_at, at.now))
-    return Reply(outcome=Outcome.FREE, lock=lock)
+        return LockReply(outcome=LockOutcome.SETTLING, lock=lock, wait_ms=_left_ms(at.settled_at, at.now))
+    return LockReply(outcome=LockOutcome.FREE, lock=lock)
 
 
-def is_stale(lock: Lock, request: Request) -> bool:
+def is_stale(lock: Lock, request: LockRequest) -> bool:
     return (request.lineage, request.epoch) < (lock.lineage, lock.epoch)
 
 
-def granted(lock: Lock, request: Request, at: Moment, *, anew: bool) -> Lock:
+def granted(lock: Lock, request: LockRequest, at: LockContext, *, anew: bool) -> Lock:
     """The lock with a lease for who asks, with a new token or the same."""
     expires_at = max(at.now + request.ttl_ms * NS_PER_MS, lock.expires_at)
     return msgspec.structs.replace(
@@ -123,34 +123,34 @@ def granted(lock: Lock, request: Request, at: Moment, *, anew: bool) -> Lock:
     )
 
 
-def _acquire(lock: Lock, request: Request, at: Moment) -> Reply:
+def _acquire(lock: Lock, request: LockRequest, at: LockContext) -> LockReply:
     if is_stale(lock, request):
-        return Reply(outcome=Outcome.STALE, lock=lock)
+        return LockReply(outcome=LockOutcome.STALE, lock=lock)
     if lock.is_out(at.now) and (not at.is_in_doubt or _is_shown(lock, request)):
         if lock.owner != request.owner:
-            return Reply(outcome=Outcome.HELD, lock=lock, wait_ms=_left_ms(lock.expires_at, at.now))
+            return LockReply(outcome=LockOutcome.HELD, lock=lock, wait_ms=_left_ms(lock.expires_at, at.now))
     elif at.now < at.settled_at:
-        return Reply(outcome=Outcome.SETTLING, lock=lock, wait_ms=_left_ms(at.settled_at, at.now))
-    return Reply(outcome=Outcome.GRANTED, lock=granted(lock, request, at, anew=True))
+        return LockReply(outcome=LockOutcome.SETTLING, lock=lock, wait_ms=_left_ms(at.settled_at, at.now))
+    return LockReply(outcome=LockOutcome.GRANTED, lock=granted(lock, request, at, anew=True))
 
 
-def _renew(lock: Lock, request: Request, at: Moment) -> Reply:
+def _renew(lock: Lock, request: LockRequest, at: LockContext) -> LockReply:
     if is_stale(lock, request):
-        return Reply(outcome=Outcome.STALE, lock=lock)
+        return LockReply(outcome=LockOutcome.STALE, lock=lock)
     if not _is_shown(lock, request) or not lock.is_out(at.now):
-        return Reply(outcome=Outcome.LOST, lock=lock)
-    return Reply(outcome=Outcome.GRANTED, lock=granted(lock, request, at, anew=False))
+        return LockReply(outcome=LockOutcome.LOST, lock=lock)
+    return LockReply(outcome=LockOutcome.GRANTED, lock=granted(lock, request, at, anew=False))
 
 
-def _release(lock: Lock, request: Request, at: Moment) -> Reply:
+def _release(lock: Lock, request: LockRequest, at: LockContext) -> LockReply:
     if lock.lease_ms > 0 and _is_shown(lock, request):
-        return Reply(outcome=Outcome.RELEASED, lock=msgspec.structs.replace(lock, lease_ms=0, expires_at=0))
+        return LockReply(outcome=LockOutcome.RELEASED, lock=msgspec.structs.replace(lock, lease_ms=0, expires_at=0))
     if not lock.is_out(at.now):
-        return Reply(outcome=Outcome.FREE, lock=lock)
-    return Reply(outcome=Outcome.LOST, lock=lock)
+        return LockReply(outcome=LockOutcome.FREE, lock=lock)
+    return LockReply(outcome=LockOutcome.LOST, lock=lock)
 
 
-def _is_shown(lock: Lock, request: Request) -> bool:
+def _is_shown(lock: Lock, request: LockRequest) -> bool:
     return lock.owner == request.owner and lock.token == request.token
 
 
@@ -185,20 +185,20 @@ class LockTable:
         self.locks_max = locks_max
         self._before: dict[str, Lock] = {}  # what has changed, as it was
 
-    def moment(self, now: int) -> Moment:
+    def moment(self, now: int) -> LockContext:
         self._now = max(self._now, now)
         is_in_doubt = self._is_old and self._now < self.settled_at
-        return Moment(now=self._now, last_token=self.last_token, settled_at=self.settled_at, is_in_doubt=is_in_doubt)
+        return LockContext(now=self._now, last_token=self.last_token, settled_at=self.settled_at, is_in_doubt=is_in_doubt)
 
     def lock(self, name: str) -> Lock:
         """The lock as it is recorded. If nothing is recorded, it has no owner."""
         return self._locks.get(name) or Lock(name=name)
 
-    def handle(self, request: Request, now: int) -> Reply:
+    def handle(self, request: LockRequest, now: int) -> LockReply:
         reply = decide(self.lock(request.lock), request, self.moment(now))
         if self.put(reply.lock):
             return reply
-        return Reply(outcome=Outcome.FULL, lock=Lock(name=request.lock))
+        return LockReply(outcome=LockOutcome.FULL, lock=Lock(name=request.lock))
 
     def put(self, lock: Lock) -> bool:
         """Takes what was decided. False: there is no room for it."""
@@ -261,27 +261,27 @@ class Wish(enum.Enum):
     UPDATE = "updatelock"
 
 
-class Word(msgspec.Struct, frozen=True, kw_only=True):
+class PlainAnswer(msgspec.Struct, frozen=True, kw_only=True):
     """What the script gets: HTTP status and text."""
 
     status: int
     text: str
 
 
-OK = Word(status=200, text="ok")
-UPDATED = Word(status=200, text="ok,update")
-GRABBED = Word(status=200, text="ok,grab lock")
-UNLOCKED = Word(status=200, text="ok,unlock")
-HELD_BY_OTHER = Word(status=403, text="lock is hold by other")
-NOT_HELD = Word(status=403, text="lock is not held")
-NO_ROOM = Word(status=503, text="no room for another lock")
+OK = PlainAnswer(status=200, text="ok")
+UPDATED = PlainAnswer(status=200, text="ok,update")
+GRABBED = PlainAnswer(status=200, text="ok,grab lock")
+UNLOCKED = PlainAnswer(status=200, text="ok,unlock")
+HELD_BY_OTHER = PlainAnswer(status=403, text="lock is hold by other")
+NOT_HELD = PlainAnswer(status=403, text="lock is not held")
+NO_ROOM = PlainAnswer(status=503, text="no room for another lock")
 
 
-def _decide_plain(lock: Lock, wish: Wish, client: str, lease_ms: int, at: Moment) -> tuple[Word, Lock]:
+def _decide_plain(lock: Lock, wish: Wish, client: str, lease_ms: int, at: LockContext) -> tuple[PlainAnswer, Lock]:
     """The word and the lock's new state (the same object when nothing changed)."""
     is_recorded = lock.lease_ms > 0  # not released
     is_mine = is_recorded and lock.owner == client
-    ask = Request(lock=lock.name, operation=Operation.ACQUIRE, owner=client, ttl_ms=lease_ms)
+    ask = LockRequest(lock=lock.name, operation=Operation.ACQUIRE, owner=client, ttl_ms=lease_ms)
     if wish is Wish.UNLOCK:
         if is_mine:
             return UNLOCKED, msgspec.structs.replace(lock, lease_ms=0, expires_at=0)
@@ -295,7 +295,7 @@ def _decide_plain(lock: Lock, wish: Wish, client: str, lease_ms: int, at: Moment
     return (GRABBED if is_recorded else OK), granted(lock, ask, at, anew=True)
 
 
-def handle_plain(table: LockTable, name: str, wish: Wish, client: str, lease_ms: int, now: int) -> Word:
+def handle_plain(table: LockTable, name: str, wish: Wish, client: str, lease_ms: int, now: int) -> PlainAnswer:
     """One request on a table."""
     word, lock = _decide_plain(table.lock(name), wish, client, lease_ms, table.moment(now))
     return word if table.put(lock) else NO_ROOM

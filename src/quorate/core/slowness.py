@@ -16,7 +16,7 @@ def _who(name: str, pid: int) -> Sentence:
     return say("slowness.process", name=name, pid=pid)
 
 
-class Cause(msgspec.Struct, frozen=True):
+class WaitCause(msgspec.Struct, frozen=True):
     """The reason why a process waits. `code` is that of what is at the end of the chain. `subject` is the same for all that wait for the
     same thing."""
 
@@ -25,18 +25,18 @@ class Cause(msgspec.Struct, frozen=True):
     said: Sentence
 
     @classmethod
-    def of(cls, code: str, process: Process, subject: str = "", /, **fields: Field) -> Cause:
+    def of(cls, code: str, process: Process, subject: str = "", /, **fields: Field) -> WaitCause:
         """Make the cause with this code for a process. `subject` is what is waited for, or "" if it is about the process alone."""
         said = say(f"slowness.{code}", process=_who(process.name, process.pid), **fields)
         return cls(code, (code, subject or str(process.pid)), said)
 
-    def behind(self, other: Cause | None) -> Cause:
+    def behind(self, other: WaitCause | None) -> WaitCause:
         """The other one waits, and this is why."""
-        return self if other is None else Cause(self.code, self.subject, say("slowness.behind", what=other.said, why=self.said))
+        return self if other is None else WaitCause(self.code, self.subject, say("slowness.behind", what=other.said, why=self.said))
 
-    def and_full(self, places: tuple[str, ...]) -> Cause:
+    def and_full(self, places: tuple[str, ...]) -> WaitCause:
         """Two facts. Whether one is the cause of the other is not known."""
-        return Cause("full", ("full", *places), say("slowness.and-full", what=self.said, places=", ".join(places)))
+        return WaitCause("full", ("full", *places), say("slowness.and-full", what=self.said, places=", ".join(places)))
 
 
 # ---- following the processes -----------------------------------------------------------------------------------------
@@ -51,7 +51,7 @@ _WAITS = ("wait4", "waitid", "rt_sigsuspend", "rt_sigtimedwait", "pause")
 _BIRTHS = ("vfork", "clone", "clone3")  # a parent waits in there until its child has begun its program
 
 
-def cause(look: Look) -> Cause | None:
+def cause(look: Look) -> WaitCause | None:
     return _Judge(look).operation()
 
 
@@ -59,9 +59,9 @@ class _Judge:
     def __init__(self, look: Look) -> None:
         self._look = look
         self._known = {each.pid: each for each in look.processes}
-        self._judged: dict[int, Cause | None] = {}
+        self._judged: dict[int, WaitCause | None] = {}
 
-    def operation(self) -> Cause | None:
+    def operation(self) -> WaitCause | None:
         first = self._known.get(self._look.first)
         if first is None:
             return None
@@ -74,19 +74,19 @@ class _Judge:
                 return found.and_full(self._look.full)
         return found
 
-    def _service(self) -> Cause | None:
+    def _service(self) -> WaitCause | None:
         own = [found for each in self._look.processes if each.part == "service" and (found := self._alone(each)) is not None]
         return _only([each for each in own if each.code != "sleeps"])
 
     # ---- one process after the other -------------------------------------------------------------------------------------
 
-    def _follow(self, process: Process, depth: int) -> Cause | None:
+    def _follow(self, process: Process, depth: int) -> WaitCause | None:
         if process.pid not in self._judged and depth <= _FOLLOWED_MAX:
             self._judged[process.pid] = None  # for those that wait for each other in a circle
             self._judged[process.pid] = self._alone(process) or self._behind(process, depth + 1)
         return self._judged.get(process.pid)
 
-    def _behind(self, process: Process, depth: int) -> Cause | None:
+    def _behind(self, process: Process, depth: int) -> WaitCause | None:
         """What it waits for is another process."""
         if process.sockets:
             return self._served(process, depth)
@@ -101,17 +101,17 @@ class _Judge:
         is_server = process.part == "service" or any(each.state == "listening" for each in process.sockets)
         return not is_server and self._follow(process, depth) is None
 
-    def _alone(self, process: Process) -> Cause | None:
+    def _alone(self, process: Process) -> WaitCause | None:
         """What can be said of it without the others."""
         states = set(process.states)
         if "-" in states:
             return None
         if states == {"T"}:
-            return Cause.of("stopped", process, "signal")
+            return WaitCause.of("stopped", process, "signal")
         if states == {"t"} and process.tracer is not None:
-            return Cause.of("traced", process, tracer=_named(process.tracer))
+            return WaitCause.of("traced", process, tracer=_named(process.tracer))
         if process.is_frozen and states <= {"S", "D"}:
-            return Cause.of("frozen", process, "group")
+            return WaitCause.of("frozen", process, "group")
         if process.call in _BIRTHS:
             return None
         if process.states.count("D") >= len(process.states) - 1:
@@ -119,12 +119,12 @@ class _Judge:
         if not process.states.endswith("S") or process.states.count("S") < len(process.states) - 1:  # a client wakes up now and then
             return None
         if process.has_waiting_title:
-            return Cause.of("database-lock", process)
+            return WaitCause.of("database-lock", process)
         if process.is_lock:
             holders = tuple(_named(each) for each in process.holders)
-            return Cause.of("lock" if holders else "lock-of-unknown", process, process.file, file=process.file, holders=holders)
+            return WaitCause.of("lock" if holders else "lock-of-unknown", process, process.file, file=process.file, holders=holders)
         if process.sleeps_s >= self._look.window_ms / 1000:
-            return Cause.of("sleeps", process, time=f"{process.sleeps_s:g}s")
+            return WaitCause.of("sleeps", process, time=f"{process.sleeps_s:g}s")
         return _asleep(process) or alone(process)
 
     def _awaited(self, process: Process) -> Iterator[Process]:
@@ -133,7 +133,7 @@ class _Judge:
         elif process.call in (*_WAITS, *_BIRTHS):
             yield from (each for each in self._look.processes if each.parent == process.pid and "-" not in each.states)
 
-    def _served(self, process: Process, depth: int) -> Cause | None:
+    def _served(self, process: Process, depth: int) -> WaitCause | None:
         """The cause if a process waits to be served by another process of this machine, or by another machine."""
         servers = [self._known[end] for socket in _conversations(process) for end in socket.ends if end in self._known]
         behind = _only([found for each in servers if (found := self._follow(each, depth)) is not None])
@@ -142,7 +142,7 @@ class _Judge:
 
     # ---- all of them together --------------------------------------------------------------------------------------------
 
-    def _work(self) -> Cause | None:
+    def _work(self) -> WaitCause | None:
         """The cause for an agent that starts one program after the other: none of them lasts for the whole look."""
         first = self._known[self._look.first]
         moments = len(first.states)  # of one that was found at the end of a socket first, not all moments are known
@@ -151,29 +151,34 @@ class _Judge:
         ran, waited = sum(each.ran_ms for each in own), sum(each.waited_ms for each in own)
         if all(any(each.states[number] == "R" for each in own) for number in range(moments)):
             percent = min(100, round(100 * ran / window))
-            return Cause.of("busy" if percent >= BUSY or percent >= waited * 100 / window else "no-processor", first, "", percent=percent)
+            return WaitCause.of(
+                "busy" if percent >= BUSY or percent >= waited * 100 / window else "no-processor",
+                first,
+                "",
+                percent=percent,
+            )
         disks = [each for each in own if "D" in each.states and each.place is not None]
         if sum(any(each.states[number] == "D" for each in disks) for number in range(moments)) >= moments - 1:
             return _only([found for each in disks if (found := _storage_cause(each, self._look)) is not None])
         pauses = [each for each in own if 0 < each.sleeps_s < window / 1000 or each.sleeps_s and "-" in each.states]
         if 2 * sum(any(each.states[number] == "S" for each in pauses) for number in range(moments)) >= moments:
             who_tries = pauses[0] if "-" not in pauses[0].states else self._known.get(pauses[0].parent, first)
-            return Cause.of("repeats", who_tries, time=f"{min(each.sleeps_s for each in pauses):g}s")
+            return WaitCause.of("repeats", who_tries, time=f"{min(each.sleeps_s for each in pauses):g}s")
         return None
 
 
-def _only(found: list[Cause]) -> Cause | None:
+def _only(found: list[WaitCause]) -> WaitCause | None:
     """The first, if all say the same."""
     return found[0] if len({each.subject for each in found}) == 1 else None
 
 
-def _idle(process: Process, awaited: Process) -> Cause | None:
+def _idle(process: Process, awaited: Process) -> WaitCause | None:
     """The cause for a process that waits for another, which itself waits for work."""
     if awaited.states.strip("S"):
         return None
     if process.call not in _WAITS and process.ends:
-        return Cause.of("output", process, str(awaited.pid), of=_who(awaited.name, awaited.pid))
-    return Cause.of("serves", awaited) if any(each.state == "listening" for each in awaited.sockets) else None
+        return WaitCause.of("output", process, str(awaited.pid), of=_who(awaited.name, awaited.pid))
+    return WaitCause.of("serves", awaited) if any(each.state == "listening" for each in awaited.sockets) else None
 
 
 def _named(process: Named) -> Said:
@@ -197,66 +202,66 @@ _FOR_FILES = ("fuse_", "request_wait_answer")
 _FILLING = ("wait_for_partner", "fifo_open")
 
 
-def _storage_cause(process: Process, look: Look) -> Cause | None:
+def _storage_cause(process: Process, look: Look) -> WaitCause | None:
     """What a process in state D waits for, or None if no rule fits."""
     if _stands_in(process, *_OWN_LIMIT):
-        return Cause.of("no-memory-in-group", process, "memory")
+        return WaitCause.of("no-memory-in-group", process, "memory")
     if _stands_in(process, *_SWAPPED):
-        return Cause.of("swapped", process, "memory")
+        return WaitCause.of("swapped", process, "memory")
     if _stands_in(process, *_NO_MEMORY):
-        return Cause.of("no-memory", process, "memory")
+        return WaitCause.of("no-memory", process, "memory")
     if process.call in ("mount", "umount2"):
         return _mounting(process)
     if process.call == "sync":
-        return Cause.of("sync", process, "sync")
+        return WaitCause.of("sync", process, "sync")
     if process.place is None:
-        return Cause.of("page", process) if not process.call and _stands_in(process, *_READ_WHILE_RUNNING) else None
+        return WaitCause.of("page", process) if not process.call and _stands_in(process, *_READ_WHILE_RUNNING) else None
     return _of_file_system(process) or _of_device(process, look)
 
 
-def _asleep(process: Process) -> Cause | None:
+def _asleep(process: Process) -> WaitCause | None:
     """What file or file system a process in state S waits for, or None. Some file systems let it sleep in that state."""
     if process.call in ("mount", "umount2"):
         return _mounting(process)
     if not process.file.startswith("/"):
         return None
     if _stands_in(process, *_FILLING):
-        return Cause.of("fifo", process, process.file, file=process.file)
+        return WaitCause.of("fifo", process, process.file, file=process.file)
     if found := _of_file_system(process):
         return found
     is_terminal = process.file.startswith(("/dev/tty", "/dev/pts/", "/dev/console"))
-    return Cause.of("input", process, process.file, file=process.file) if is_terminal and process.call == "read" else None
+    return WaitCause.of("input", process, process.file, file=process.file) if is_terminal and process.call == "read" else None
 
 
-def _mounting(process: Process) -> Cause | None:
+def _mounting(process: Process) -> WaitCause | None:
     code = "mounts" if process.call == "mount" else "unmounts"
-    return Cause.of(code, process, process.file, file=process.file) if process.file else None
+    return WaitCause.of(code, process, process.file, file=process.file) if process.file else None
 
 
-def _of_file_system(process: Process) -> Cause | None:
+def _of_file_system(process: Process) -> WaitCause | None:
     place = process.place
     if place is None:
         return None
     if place.type.startswith("fuse") and place.type != "fuseblk" or place.type in _NETWORK:
         is_there = place.type in _NETWORK or _stands_in(process, *_FOR_FILES)
         code = "server-of-files" if place.type in _NETWORK else "file-system"
-        return Cause.of(code, process, place.point, point=place.point, source=place.source, type=place.type) if is_there else None
+        return WaitCause.of(code, process, place.point, point=place.point, source=place.source, type=place.type) if is_there else None
     if _stands_in(process, *_NO_WRITES) and (place.device or place.source.startswith("/dev/")):
-        return Cause.of("file-system-frozen", process, place.point, point=place.point)
+        return WaitCause.of("file-system-frozen", process, place.point, point=place.point)
     return None
 
 
-def _of_device(process: Process, look: Look) -> Cause | None:
+def _of_device(process: Process, look: Look) -> WaitCause | None:
     assert process.place is not None
     device = look.devices.get(process.place.device)
     if device is None or _stands_in(process, "fuse_", "nfs", "rpc_"):  # the path led elsewhere
         return None
     about = {"device": device.name, "file": process.file}
     if device.is_suspended:
-        return Cause.of("disk-suspended", process, device.name, **about)
+        return WaitCause.of("disk-suspended", process, device.name, **about)
     if not device.completed:
-        return Cause.of("disk-silent", process, device.name, time=f"{look.window_ms / 1000:.1f}s", **about)
-    return None if _stands_in(process, *_HELD_BY_OTHERS) else Cause.of("disk", process, device.name, **about)
+        return WaitCause.of("disk-silent", process, device.name, time=f"{look.window_ms / 1000:.1f}s", **about)
+    return None if _stands_in(process, *_HELD_BY_OTHERS) else WaitCause.of("disk", process, device.name, **about)
 
 
 def _stands_in(process: Process, *names: str) -> bool:
@@ -271,13 +276,13 @@ _SENDS = ("write", "writev", "sendto", "sendmsg", "sendfile")
 _NAMES = (":53", ":853")
 
 
-def alone(process: Process) -> Cause | None:
+def alone(process: Process) -> WaitCause | None:
     """What has no process of this machine at its other end."""
     sockets = _conversations(process)
     return None if any(each.ends for each in sockets) else _network_cause(process, ())
 
 
-def _network_cause(process: Process, servers: Sequence[Process]) -> Cause | None:
+def _network_cause(process: Process, servers: Sequence[Process]) -> WaitCause | None:
     """The peer that a process waits for, as a cause, or None. `servers` are the processes of this machine at the other end."""
     sockets = _conversations(process)
     if any(each.state == "listening" for each in process.sockets):
@@ -285,29 +290,29 @@ def _network_cause(process: Process, servers: Sequence[Process]) -> Cause | None
     asked = [each for each in sockets if each.kind in ("udp", "tcp") and each.peer.endswith(_NAMES)]
     if asked and len(asked) == len(sockets):
         peers = _peers(asked)
-        return Cause.of("name-server", process, peers, peer=peers)
+        return WaitCause.of("name-server", process, peers, peer=peers)
     calling = [each for each in sockets if each.state == "connecting" and each.peer]
     if calling:
         peers = _peers(calling)
-        return Cause.of("no-connection", process, peers, peer=peers) if len(calling) == len(sockets) else None
+        return WaitCause.of("no-connection", process, peers, peer=peers) if len(calling) == len(sockets) else None
     if len({(each.kind, each.peer) for each in sockets}) != 1:
         return None
     return _of_open(process, sockets[0], servers)
 
 
-def _of_open(process: Process, socket: Socket, servers: Sequence[Process]) -> Cause | None:
+def _of_open(process: Process, socket: Socket, servers: Sequence[Process]) -> WaitCause | None:
     if socket.state == "closing":
         return None
     if socket.kind in ("icmp", "raw"):
-        return Cause.of("echo", process, socket.peer)
+        return WaitCause.of("echo", process, socket.peer)
     if servers or socket.peer:
         peer: Said = _who(servers[0].name, servers[0].pid) if len(servers) == 1 else socket.peer
         if not peer:
             return None
         if socket.kind == "tcp" and socket.unsent and socket.repeats:
-            return Cause.of("not-confirmed", process, socket.peer, peer=peer)
+            return WaitCause.of("not-confirmed", process, socket.peer, peer=peer)
         code = "takes-nothing" if process.call in _SENDS else "no-answer"
-        return Cause.of(code, process, socket.peer, peer=peer)
+        return WaitCause.of(code, process, socket.peer, peer=peer)
     return None
 
 
@@ -333,7 +338,7 @@ _SLOW = frozenset(
 _STOPPED_STORAGE = frozenset({"disk-silent", "disk-suspended", "file-system-frozen", "file-system", "server-of-files"})
 
 
-def is_alive(look: Look, found: Cause) -> bool:
+def is_alive(look: Look, found: WaitCause) -> bool:
     if found.code not in _SLOW or not 0 <= look.answered_ms <= ANSWERED_MS:
         return False
     waiting = [_storage_cause(each, look) for each in look.processes if each.states.strip("-") and set(each.states) <= {"D", "-"}]

@@ -37,7 +37,7 @@ class Cut(msgspec.Struct, frozen=True, kw_only=True):
     why: Said
 
 
-class Outcome(msgspec.Struct, frozen=True, kw_only=True):
+class ContestResult(msgspec.Struct, frozen=True, kw_only=True):
     """The outcome of a contest for the side that asks. `wins` is None if it is not decided before `at`."""
 
     wins: bool | None
@@ -115,19 +115,19 @@ class Witness:
         if not contest.winner:
             contest.sides[side.holder] = side
 
-    def outcome(self, holder: str, now: int) -> Outcome:
+    def outcome(self, holder: str, now: int) -> ContestResult:
         contest = self._contest
         if contest is None:
-            return Outcome(wins=False, why=say("witness.no-contest"))
+            return ContestResult(wins=False, why=say("witness.no-contest"))
         if not contest.winner:
             deadline = contest.opened_at + self._settle_ns
             if now < deadline and not self._all_have_asked(contest, now):
-                return Outcome(wins=None, at=deadline)
+                return ContestResult(wins=None, at=deadline)
             contest.winner = better(contest.sides.values(), self.fresh(now))[0].holder
             contest.decided_at = now
         if contest.winner == holder:
-            return Outcome(wins=True)
-        return Outcome(wins=False, why=say("witness.preferred", holder=contest.winner))
+            return ContestResult(wins=True)
+        return ContestResult(wins=False, why=say("witness.preferred", holder=contest.winner))
 
     def _all_have_asked(self, contest: _Contest, now: int) -> bool:
         fresh = self.fresh(now)

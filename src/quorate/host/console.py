@@ -20,7 +20,7 @@ EXIT_USAGE, EXIT_CONFIG, EXIT_INTERRUPTED = 64, 78, 130
 _Settings = TypeVar("_Settings")
 
 
-class Shown:
+class TextStream:
     """A standard stream on which text is for people. Documents for programs go out as bytes, and stay as they are."""
 
     def __init__(self, stream: TextIO) -> None:
@@ -39,7 +39,8 @@ def carry_out(command: click.Command, arguments: Sequence[str] | None = None) ->
     the owner can write what it creates, whatever the umask."""
     os.umask(os.umask(0o077) | 0o022)
     speak(sys.stdout, sys.stderr)
-    with redirect_stdout(sys.stdout and Shown(sys.stdout)), redirect_stderr(sys.stderr and Shown(sys.stderr)):  # None: it is closed
+    # None: it is closed
+    with redirect_stdout(sys.stdout and TextStream(sys.stdout)), redirect_stderr(sys.stderr and TextStream(sys.stderr)):
         _run(command, arguments)
 
 

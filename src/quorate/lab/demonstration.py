@@ -47,13 +47,13 @@ CODES = (
 )
 
 
-class Step(msgspec.Struct, frozen=True, order=True):
+class StoryStep(msgspec.Struct, frozen=True, order=True):
     at: int  # BOOTTIME ns
     who: str
     what: str
 
 
-def log_steps(text: str, since: int, wall_minus_boottime_ns: int, codes: Iterable[str] = CODES) -> list[Step]:
+def log_steps(text: str, since: int, wall_minus_boottime_ns: int, codes: Iterable[str] = CODES) -> list[StoryStep]:
     """Lines of a node's log with one of the codes, written at or after `since`."""
     wanted = frozenset(codes)
     found = []
@@ -64,11 +64,11 @@ def log_steps(text: str, since: int, wall_minus_boottime_ns: int, codes: Iterabl
         wall = datetime.datetime.fromisoformat(match[1] + "+00:00")
         at = round(wall.timestamp() * 1_000_000) * 1000 - wall_minus_boottime_ns
         if at >= since - 1_000_000:  # the log has milliseconds
-            found.append(Step(max(at, since), match[2], f"{match[5]}: {match[6]}"))
+            found.append(StoryStep(max(at, since), match[2], f"{match[5]}: {match[6]}"))
     return found
 
 
-def first_of_each(steps: Iterable[Step]) -> list[Step]:
+def first_of_each(steps: Iterable[StoryStep]) -> list[StoryStep]:
     """The first of the lines that several nodes wrote about the same thing; the same node's repetitions are dropped."""
     seen: set[str] = set()
     kept = []
@@ -79,35 +79,35 @@ def first_of_each(steps: Iterable[Step]) -> list[Step]:
     return kept
 
 
-def switch_steps(events: Iterable[Mapping[str, Any]], since: int) -> list[Step]:
+def switch_steps(events: Iterable[Mapping[str, Any]], since: int) -> list[StoryStep]:
     found = []
     for event in events:
         if event["t"] < since:
             continue
         if event["event"] == "switch-order":
-            found.append(Step(event["t"], event["by"], f"orders the power switch: {event['action']} {event['plug']}"))
+            found.append(StoryStep(event["t"], event["by"], f"orders the power switch: {event['action']} {event['plug']}"))
         elif event["event"] == "switch-confirmed":
-            found.append(Step(event["t"], "switch", f"confirms: {event['action']} {event['plug']}"))
+            found.append(StoryStep(event["t"], "switch", f"confirms: {event['action']} {event['plug']}"))
     return found
 
 
-def _address_steps(holdings: Mapping[str, Iterable[Holding]], address: str, since: int) -> list[Step]:
+def _address_steps(holdings: Mapping[str, Iterable[Holding]], address: str, since: int) -> list[StoryStep]:
     return [
-        Step(each.begin, node, f"holds {address} now")
+        StoryStep(each.begin, node, f"holds {address} now")
         for node, held in holdings.items()
         for each in held
         if each.begin >= since
     ]
 
 
-def _client_steps(outage: Outage) -> list[Step]:
+def _client_steps(outage: Outage) -> list[StoryStep]:
     return [
-        Step(outage.last_good.ended, "client", f"last answer from {outage.last_good.answer}"),
-        Step(outage.first_good.ended, "client", f"first answer from {outage.first_good.answer}"),
+        StoryStep(outage.last_good.ended, "client", f"last answer from {outage.last_good.answer}"),
+        StoryStep(outage.first_good.ended, "client", f"first answer from {outage.first_good.answer}"),
     ]
 
 
-def story_text(steps: Iterable[Step], zero: int) -> str:
+def story_text(steps: Iterable[StoryStep], zero: int) -> str:
     return "\n".join(f"  {(step.at - zero) / 1e9:+8.3f} s  {step.who:7} {step.what}" for step in sorted(steps))
 
 
@@ -172,7 +172,7 @@ def strike(stack: QuorateStack, lab: Laboratory, victim: str) -> str:
     outage = lab.outage(struck)
     if outage is None:
         raise DemoError("the client's records show no outage")
-    steps = [Step(struck, "-", f"the power of {victim} is cut")]
+    steps = [StoryStep(struck, "-", f"the power of {victim} is cut")]
     logged = [step for node in survivors for step in log_steps(stack.logs(lab, node), struck, wall_minus_boottime)]
     steps += first_of_each(logged)
     steps += switch_steps(lab.events(), struck)

@@ -21,7 +21,7 @@ from typing import Any
 from quorate.host.engine.adapters.serial import make_raw
 
 from . import kernel
-from .machine import HERE, LaboratoryError, Machine, Process, ip
+from .machine import HERE, IsolatedProcess, LaboratoryError, Machine, ip
 from .plan import Plan
 
 # ---- the power switch ------------------------------------------------------------------------------------------------
@@ -192,7 +192,7 @@ class Keeper:
             one, other = self.machines.values()  # a cable has two ends
             one.faces, other.faces = other, one
         self.switch = PowerSwitch(self.machines, plan.switch_delay_s, plan.boot_s, self.log)
-        self.client: Process | None = None
+        self.client: IsolatedProcess | None = None
         self.stopped = asyncio.Event()
         self._events = open(f"{directory}/events.log", "a", buffering=1)  # noqa: SIM115 - open as long as the keeper
 
@@ -287,7 +287,7 @@ class Keeper:
             rules = f"delete table inet {interface}"
         await self.inside(machine.process, "nft", rules)
 
-    async def inside(self, process: Process, *argv: str) -> None:
+    async def inside(self, process: IsolatedProcess, *argv: str) -> None:
         done = await asyncio.create_subprocess_exec(
             "nsenter", f"--net=/proc/{process.host_pid}/ns/net", *argv,
             stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT,
@@ -311,7 +311,7 @@ class Keeper:
         await self.client_stop()
         log = f"{self.directory}/client.err"
         argv = [f"{HERE}/requester.py", f"{self.directory}/client.log", address, str(port), path, str(every_ms)]
-        client = await Process.start(argv, log)
+        client = await IsolatedProcess.start(argv, log)
         await ip(
             f"link add client type veth peer name eth0 netns {client.network}",
             "link set client master br0",

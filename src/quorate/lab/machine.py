@@ -36,7 +36,7 @@ async def ip(*commands: str, may_be_gone: bool = False) -> None:
         raise LaboratoryError(f"ip: {output.decode().strip()} (in: {'; '.join(commands)})")
 
 
-class Process:
+class IsolatedProcess:
     """A process that lives in namespaces of its own and follows the protocol of `node_init`: child, built, go,
     ready."""
 
@@ -52,7 +52,7 @@ class Process:
         return f"/proc/{self.host_pid}/ns/net"
 
     @classmethod
-    async def start(cls, argv: Sequence[str], log: str) -> Process:
+    async def start(cls, argv: Sequence[str], log: str) -> IsolatedProcess:
         with open(log, "ab") as errors:
             process = await asyncio.create_subprocess_exec(
                 *python.file(*argv),
@@ -103,7 +103,7 @@ class Machine:
         self.directory = os.path.join(directory, name)
         self.devices = devices  # path in the node -> path here
         self.cut: set[int] = set()  # networks whose cable is pulled
-        self.process: Process | None = None
+        self.process: IsolatedProcess | None = None
         self.boots = 0
         self.boot_id = ""
         self._changing = asyncio.Lock()
@@ -197,7 +197,7 @@ class Machine:
             spec, log = f"{self.directory}/spec.json", f"{self.directory}/init.log"
             with open(spec, "w") as file:
                 json.dump(self.spec(), file)
-            process = await Process.start([f"{HERE}/node_init.py", spec], log)
+            process = await IsolatedProcess.start([f"{HERE}/node_init.py", spec], log)
             commands = []
             for number in range(len(self.plan.networks)):
                 side = f"v{self.number}-{number}"
@@ -211,7 +211,7 @@ class Machine:
             self.process = process
             self._watch = asyncio.create_task(self._watch_end(process))
 
-    async def _watch_end(self, process: Process) -> None:
+    async def _watch_end(self, process: IsolatedProcess) -> None:
         await process.process.wait()
         if self.process is process:
             self.ended(self.name)

@@ -47,7 +47,7 @@ def messages(data: bytes) -> Iterator[tuple[int, str]]:
         data = data[(length + 3) & ~3 :]
 
 
-class Looks:
+class AddressReader:
     """Reads all IPv4 addresses of this network namespace by one call: a look costs every node a hundred times a second."""
 
     def __init__(self) -> None:
@@ -88,7 +88,7 @@ def main() -> None:
     events.bind((0, RTMGRP_IPV4_IFADDR))
     waiting = select.poll()
     waiting.register(events, select.POLLIN)
-    looks = Looks()
+    looks = AddressReader()
     record(now(), "boot", "-")
     held: set[str] = set()
     known = b""

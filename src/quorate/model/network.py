@@ -20,7 +20,7 @@ _REQUEST = {4: 8, 6: 128}
 _REPLY = {4: 0, 6: 129}
 
 
-class Reply(msgspec.Struct, frozen=True, kw_only=True):
+class EchoReply(msgspec.Struct, frozen=True, kw_only=True):
     identifier: int
     sequence: int
     payload: bytes
@@ -34,7 +34,7 @@ def echo_request(version: int, identifier: int, sequence: int, payload: bytes) -
     return head + check.to_bytes(2, "big") + rest
 
 
-def parse_echo_reply(version: int, packet: bytes, *, has_ip_header: bool = False) -> Reply | None:
+def parse_echo_reply(version: int, packet: bytes, *, has_ip_header: bool = False) -> EchoReply | None:
     """The echo reply in a packet; None for anything else. `has_ip_header`: as a raw IPv4 socket gives it."""
     if has_ip_header:
         stripped = _without_ip_header(packet)
@@ -45,7 +45,7 @@ def parse_echo_reply(version: int, packet: bytes, *, has_ip_header: bool = False
         return None
     if version == 4 and checksum(packet) != 0:
         return None
-    return Reply(
+    return EchoReply(
         identifier=int.from_bytes(packet[4:6], "big"),
         sequence=int.from_bytes(packet[6:8], "big"),
         payload=packet[8:],
@@ -88,7 +88,7 @@ _SOURCE_LINK, _TARGET_LINK = 1, 2
 _OPTIONS_MAX = 16
 
 
-class Holder(msgspec.Struct, frozen=True, kw_only=True):
+class AddressHolder(msgspec.Struct, frozen=True, kw_only=True):
     """A machine (`mac`) that says it has `address`. `is_reply`: it answered; else it announced or asked."""
 
     address: str
@@ -106,7 +106,7 @@ def arp_request(own_mac: bytes, own_address: str, target: str) -> bytes:
     return (BROADCAST + own_mac + ETHERTYPE_ARP.to_bytes(2, "big") + body).ljust(60, b"\0")
 
 
-def parse_arp(frame: bytes) -> Holder | None:
+def parse_arp(frame: bytes) -> AddressHolder | None:
     """Who claims which address; None for what is no ARP for Ethernet and IPv4, or claims nothing (a probe)."""
     if len(frame) < _ETHERNET + _ARP_BYTES or int.from_bytes(frame[12:14], "big") != ETHERTYPE_ARP:
         return None
@@ -115,7 +115,7 @@ def parse_arp(frame: bytes) -> Holder | None:
     mac, address = body[8:14], body[14:18]
     if body[:6] != _ARP_HEAD or operation not in (1, 2) or not any(address) or not _is_unicast(mac):
         return None
-    return Holder(address=str(IPv4Address(address)), mac=mac_text(mac), is_reply=operation == 2)
+    return AddressHolder(address=str(IPv4Address(address)), mac=mac_text(mac), is_reply=operation == 2)
 
 
 def solicitation(own_mac: bytes, target: str) -> bytes:
@@ -128,7 +128,7 @@ def solicited_node(target: str) -> str:
     return str(IPv6Address(bytes.fromhex("ff0200000000000000000001ff") + IPv6Address(target).packed[13:]))
 
 
-def parse_advertisement(message: bytes, hop_limit: int) -> Holder | None:
+def parse_advertisement(message: bytes, hop_limit: int) -> AddressHolder | None:
     """Who advertises which address; None for what is none, comes from farther away, or names no MAC."""
     if hop_limit != HOP_LIMIT or len(message) < 24 or message[0] != _ADVERTISEMENT or message[1] != 0:
         return None
@@ -142,7 +142,7 @@ def parse_advertisement(message: bytes, hop_limit: int) -> Holder | None:
         size = message[place + 1] * 8
         if message[place] == _TARGET_LINK and size == 8:
             mac = message[place + 2 : place + 8]
-            return Holder(address=str(target), mac=mac_text(mac)) if _is_unicast(mac) else None
+            return AddressHolder(address=str(target), mac=mac_text(mac)) if _is_unicast(mac) else None
         place += size
     return None
 

@@ -38,7 +38,7 @@ class CouldStart(msgspec.Struct, frozen=True, kw_only=True, tag="could-start"):
     with_agents: bool = True
 
 
-class Told(msgspec.Struct, frozen=True, kw_only=True):
+class PrimitiveReport(msgspec.Struct, frozen=True, kw_only=True):
     """What a node tells of one primitive. `is_active`: it runs on the node. `unseen`: what could not be looked at, with the reason."""
 
     facts: tuple[Fact, ...] = ()
@@ -51,7 +51,7 @@ class Readiness(msgspec.Struct, frozen=True, kw_only=True):
 
     node: str
     packages: dict[str, str] = {}
-    services: dict[str, Told] = {}
+    services: dict[str, PrimitiveReport] = {}
     took_ms: int = 0
 
 

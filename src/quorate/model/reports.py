@@ -131,7 +131,7 @@ def exit_description(code: int) -> str:
     return EXIT_DESCRIPTIONS.get(code, "Unknown exit status")
 
 
-class Place(msgspec.Struct, frozen=True, kw_only=True):
+class ReportPlace(msgspec.Struct, frozen=True, kw_only=True):
     """Where the cause stands. All fields are optional; `line` counts from 1."""
 
     element: str | None = None
@@ -154,7 +154,7 @@ class Place(msgspec.Struct, frozen=True, kw_only=True):
         return say("flaws.in-file", file=self.file, place=where) if where else self.file
 
 
-NOWHERE = Place()
+NOWHERE = ReportPlace()
 
 
 class Flaw(msgspec.Struct, frozen=True, kw_only=True):
@@ -164,7 +164,7 @@ class Flaw(msgspec.Struct, frozen=True, kw_only=True):
     code: str
     what: Said
     severity: Severity = Severity.ERROR
-    place: Place = NOWHERE
+    place: ReportPlace = NOWHERE
     remedy: Said = ""
     exit_code: int = 1
 

@@ -1,7 +1,7 @@
 """An update of the nodes as data: the run that all members hold, and what the updater of a node tells of its work (docs/update.md).
 
-`Updates` is replicated state: one line of JSON in a set of the cluster's own (`model/cib/update_marks`). A `Word` is a private attribute of
-its node, so it goes with the node, and the updater tells it again from its own disk.
+`Updates` is replicated state: one line of JSON in a set of the cluster's own (`model/cib/update_marks`). A `OrderResult` is a private
+attribute of its node, so it goes with the node, and the updater tells it again from its own disk.
 """
 
 from __future__ import annotations
@@ -177,7 +177,7 @@ class Survey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 Outcome = Literal["", "working", "done", "failed", "interrupted", "skipped"]
 
 
-class Word(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+class OrderResult(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What came of the order `key`, told in the boot `boot_id`. `interrupted`: the machine or the updater ended in the middle. `skipped`:
     nothing was begun. `wants_reboot`: the system waits for its turn."""
 
@@ -195,10 +195,10 @@ class Word(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         return msgspec.json.encode(self).decode()
 
 
-def read_word(text: str | None) -> Word | None:
+def read_word(text: str | None) -> OrderResult | None:
     """The word in a text; None for what is none."""
     try:
-        return msgspec.json.decode(text, type=Word) if text else None
+        return msgspec.json.decode(text, type=OrderResult) if text else None
     except msgspec.MsgspecError:
         return None
 

@@ -18,7 +18,7 @@ FILE_BYTES_MAX = 256
 _FIRST = (10, 130)  # /dev/watchdog: the old name of /dev/watchdog0, without files of its own
 
 
-class Driver(msgspec.Struct, frozen=True, kw_only=True):
+class DriverLimits(msgspec.Struct, frozen=True, kw_only=True):
     """What a watchdog's driver can do. `most_s` 0: any time. All 0 and empty: the kernel says nothing."""
 
     identity: str = ""
@@ -36,14 +36,14 @@ def directory(major: int, minor: int) -> str:
     return "/sys/class/watchdog/watchdog0" if (major, minor) == _FIRST else f"/sys/dev/char/{major}:{minor}"
 
 
-def driver(files: Mapping[str, str]) -> Driver:
+def driver(files: Mapping[str, str]) -> DriverLimits:
     """The driver that these contents of its files describe; those that are not there or make no sense are passed over."""
 
     def number(name: str) -> int:
         text = files.get(name, "").strip()
         return int(text) if text.isascii() and text.isdecimal() else 0
 
-    return Driver(
+    return DriverLimits(
         identity=files.get("identity", "").strip(), least_s=number("min_timeout"), most_s=number("max_timeout"),
         is_for_good=number("nowayout") == 1,
     )  # fmt: skip
@@ -54,7 +54,7 @@ def seconds(timeout_ms: int) -> int:
     return -(-timeout_ms // 1000)
 
 
-def problem_of_time(known: Driver, timeout_ms: int) -> Said:
+def problem_of_time(known: DriverLimits, timeout_ms: int) -> Said:
     """Why the watchdog cannot be armed with this time, and the remedy; "" for nothing."""
     wanted = seconds(timeout_ms)
     if wanted < known.least_s:
@@ -68,7 +68,7 @@ def _with_time(problem: Said, possible_s: int) -> Said:
     return with_remedy(problem, say("watchdog.write-timeout", timeout_ms=possible_s * 1000))
 
 
-def problem_of_stopping(known: Driver, timeout_ms: int) -> Said:
+def problem_of_stopping(known: DriverLimits, timeout_ms: int) -> Said:
     """What it means that the watchdog cannot be disarmed, and the remedy; "" for nothing."""
     if not known.is_for_good:
         return ""

@@ -19,7 +19,7 @@ from quorate.host import clock
 from quorate.host.arbiters import tls
 from quorate.host.places import Places
 from quorate.host.secrets import SecretStore
-from quorate.host.web.certificate import Pair, is_due, make
+from quorate.host.web.certificate import KeyPair, is_due, make
 from quorate.host.web.names import address_of, names_of
 from quorate.model.secrets import Secret
 from quorate.model.settings import Settings
@@ -79,7 +79,7 @@ class ConsoleFiles:
         self._store.keep(keys)
         return keys
 
-    def _own(self, authority: Pair) -> str:
+    def _own(self, authority: KeyPair) -> str:
         path = self._where.state / KEPT
         kept = _pair(path.read_text()) if path.exists() else None
         names = names_of(self._chosen)
@@ -97,6 +97,6 @@ class ConsoleFiles:
             atomic_file.write(path, text.encode(), mode, prepare=lambda descriptor: os.fchown(descriptor, -1, group))
 
 
-def _pair(text: str) -> Pair | None:
+def _pair(text: str) -> KeyPair | None:
     certificate, separator, key = text.partition(_SEPARATOR)
-    return Pair(certificate=certificate, key=separator + key) if separator else None
+    return KeyPair(certificate=certificate, key=separator + key) if separator else None

@@ -24,7 +24,7 @@ from quorate.host.sockets import listen, listen_for_group
 from quorate.host.sockets.credentials import GROUP, LateGroup, group_id
 from quorate.model import settings
 from quorate.model.messages import courier
-from quorate.model.messages.courier import Errand, Outcome
+from quorate.model.messages.courier import PeerAnswers, PeerRequest
 from quorate.model.secrets import Secret
 from quorate.model.sentences import say
 
@@ -68,7 +68,7 @@ class OpenPeerRequests:
                 book.answers[name] = courier.refusal(courier.NOT_UP)
         return asked
 
-    def arrived(self, sender: str, piece: courier.Piece) -> None:
+    def arrived(self, sender: str, piece: courier.AnswerPiece) -> None:
         book = self._open.get(piece.id)
         if book is None or sender not in book.waiting:
             return
@@ -100,13 +100,13 @@ class OpenPeerRequests:
         return dict(sorted({**book.answers, **late}.items()))
 
 
-def pieces_of(key: str, answer: courier.NodeAnswer) -> list[courier.Piece]:
+def pieces_of(key: str, answer: courier.NodeAnswer) -> list[courier.AnswerPiece]:
     step = courier.PIECE_BYTES
     parts = [answer.data[at : at + step] for at in range(0, len(answer.data), step)] or [b""]
     *others, last = parts
     return [
-        *(courier.Piece(id=key, is_last=False, data=part) for part in others),
-        courier.Piece(id=key, is_last=True, problem=answer.problem, said=answer.said, data=last),
+        *(courier.AnswerPiece(id=key, is_last=False, data=part) for part in others),
+        courier.AnswerPiece(id=key, is_last=True, problem=answer.problem, said=answer.said, data=last),
     ]
 
 
@@ -124,7 +124,7 @@ _PROGRAMS_MAX = 64  # at once
 _TIMEOUT_MS_MAX = 600_000
 
 
-class Service:
+class Courier:
     def __init__(self, config: Path, chosen: settings.Settings, where: places.Places, log: Log) -> None:
         self._config = config
         self._where = where
@@ -191,7 +191,7 @@ class Service:
             match parcel:
                 case courier.Ask() if self._group.node in parcel.nodes:
                     self._begin(self._answer(parcel))
-                case courier.Piece():
+                case courier.AnswerPiece():
                     self._open_requests.arrived(event.sender, parcel)
                 case courier.Offer() if not event.is_own:
                     self._begin(self._accept(parcel))
@@ -238,13 +238,13 @@ class Service:
     async def _receive_visitors(self) -> None:
         """Open the sockets on which the console's visitors are checked. The console judges nobody itself."""
         from .visitors.console_socket import ConsoleSocket
-        from .visitors.judge import Judge
+        from .visitors.judge import Authenticator
         from .visitors.login_socket import LoginSocket
 
         def complain(text: str) -> None:
             self._log.write("error", "internal-error", {"at": text})
 
-        judge = Judge(self._where, is_plain=self._settings.console.is_plain, complain=complain)
+        judge = Authenticator(self._where, is_plain=self._settings.console.is_plain, complain=complain)
         directories.make(self._where.console, 0o700)
         visited = listen(self._where.console_socket, 0o666, backlog=16)  # the directory keeps others out
         asked = listen_for_group(self._where.door_socket, backlog=128)
@@ -301,20 +301,20 @@ class Service:
             self._programs -= 1
             writer.close()
 
-    async def _run_errand(self, errand: Errand) -> Outcome:
+    async def _run_errand(self, errand: PeerRequest) -> PeerAnswers:
         with contextlib.suppress(TimeoutError):  # the engine may just have cut us off: we are back in a moment
             async with asyncio.timeout(_JOINING_SECONDS), self._news:
                 await self._news.wait_for(lambda: self._group is not None)
         mine = self._group
         if mine is None:
-            return Outcome(
+            return PeerAnswers(
                 problem="this node is not in the cluster yet (or no more); try again when `crm_mon -1` shows it"
             )
         key = secrets.token_hex(8)
         try:
             asked = self._open_requests.begin(key, errand.nodes)
         except ValueError as error:
-            return Outcome(node=mine.node, problem=str(error))
+            return PeerAnswers(node=mine.node, problem=str(error))
         problem = ""
         try:
             if asked:
@@ -325,10 +325,10 @@ class Service:
             pass  # who has not answered stands in the answers
         except group.GroupError as error:
             problem = str(error)
-        return Outcome(node=mine.node, problem=problem, answers=self._open_requests.close(key))
+        return PeerAnswers(node=mine.node, problem=problem, answers=self._open_requests.close(key))
 
 
-async def _told(reader: asyncio.StreamReader) -> Errand:
+async def _told(reader: asyncio.StreamReader) -> PeerRequest:
     """Read one request from a local program. Raises TimeoutError for one that is half sent."""
     async with asyncio.timeout(_ERRAND_SECONDS):
         return courier.decode_errand(await frames.read(reader, _ERRAND_BYTES_MAX))
@@ -345,6 +345,6 @@ def _fitting(secrets_: list[Secret]) -> list[courier.Offer]:
 def run(chosen: settings.Settings, config: Path) -> int:
     """The supervisor's child. Ends with its parent."""
     where = places.places(chosen)
-    service = Service(config, chosen, where, Log(chosen.node, "courier", chosen.log_file))
+    service = Courier(config, chosen, where, Log(chosen.node, "courier", chosen.log_file))
     asyncio.run(service.run())
     return 0

@@ -64,7 +64,7 @@ def attribute_names(keys: Iterable[bytes]) -> frozenset[str]:
     return frozenset([name for name in found if "-" in name and not name.startswith(_READ_BY_THE_CLUSTER)][:SHOWN_MAX])
 
 
-class Shown:
+class ShownKeys:
     """Shows keys of the store as attributes of this node. `wanted`: names of the attributes that should be there; None: not known yet."""
 
     def __init__(self) -> None:
@@ -152,7 +152,7 @@ class Follower:
         self._is_leaving = False
         self._won: won.Won | None = None  # not known yet: what the managers have still holds
         self._told_won = ""
-        self._shown = Shown()
+        self._shown = ShownKeys()
         self.because: Sentence | None = None
         self._maintenance: tuple[int, bool] | None = None  # when it was asked for, and whether the cluster is in this mode
 

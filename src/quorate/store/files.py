@@ -234,7 +234,7 @@ class Hand:
             together.append(order[0])
 
 
-class Disk:
+class StoreWriter:
     """Writes the store's files for the state machine. `write` returns at once; the answer is posted from a thread."""
 
     def __init__(self, directory: Path, number: int, post: Post) -> None:

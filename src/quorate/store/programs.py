@@ -20,7 +20,7 @@ from quorate.core.store.table import Table
 from quorate.model.sentences import Sentence
 from quorate.model.store import requests
 from quorate.model.store.entries import REQUEST_BYTES_MAX, Event, is_within
-from quorate.model.store.requests import Ended, Refused, Seen, Watch, Watching, is_under
+from quorate.model.store.requests import Refused, Seen, Watch, WatchEnded, Watching, is_under
 
 # ---- watches ---------------------------------------------------------------------------------------------------------
 # Who follows the store's changes: each watch gets all of them once, in their order, or is told that some may be missing.
@@ -33,7 +33,7 @@ BYTES_MAX = 8 * 1024 * 1024
 WATCHES_MAX = 200
 PIECE_BYTES = 1024 * 1024  # of what is told at once
 
-Tell = Callable[[Watching | Seen | Ended | Refused], None]
+Tell = Callable[[Watching | Seen | WatchEnded | Refused], None]
 
 
 class _Follower(msgspec.Struct, frozen=True):
@@ -63,7 +63,7 @@ class Changes:
             return
         tell(Watching())
         if wanted.since and wanted.since < self._oldest:
-            tell(Ended(self._oldest))
+            tell(WatchEnded(self._oldest))
             return
         self._followers[name] = follower = _Follower(wanted, tell)
         if wanted.since:
@@ -91,7 +91,7 @@ class Changes:
         self._begin(table)
         followers, self._followers = self._followers, {}
         for follower in followers.values():
-            follower.tell(Ended(self._oldest))
+            follower.tell(WatchEnded(self._oldest))
 
     def _forget_oldest(self) -> None:
         revision = self._events[0].revision
@@ -126,12 +126,12 @@ TURN_AWAY_SECONDS = 1.0  # for the question of one more
 UNREAD_BYTES_MAX = 32 * 1024 * 1024  # of answers: who leaves more loses the connection
 _QUESTION_BYTES_MAX = 2 * REQUEST_BYTES_MAX
 _FOR_ETCD = requests.Do | requests.Read | requests.Grant | requests.Renew | requests.Revoke | requests.Watch | requests.Unwatch
-Answer = requests.Reply | requests.Looks | requests.Watching | requests.Seen | requests.Ended
-Asked = requests.Request | requests.Look | requests.Accept | requests.Part
-Own = Callable[[Asked, asyncio.StreamWriter], requests.Reply | requests.Looks | None]  # None: the machine answers
+Answer = requests.Reply | requests.StoreState | requests.Watching | requests.Seen | requests.WatchEnded
+Asked = requests.Request | requests.AskState | requests.Accept | requests.Part
+Own = Callable[[Asked, asyncio.StreamWriter], requests.Reply | requests.StoreState | None]  # None: the machine answers
 
 
-class Programs:
+class StorePrograms:
     """Serves the programs that use the store on this node. `happens`: tells the machine, which answers by `answer`. `own`: what the process
     itself says to a question. `because`: what the manager waits for."""
 
@@ -172,7 +172,7 @@ class Programs:
             self._write(writer, question.number, requests.Unavailable("many-programs"))
             await writer.drain()
 
-    def _ask(self, question: requests.Question, writer: asyncio.StreamWriter, watches: set[int]) -> None:
+    def _ask(self, question: requests.StoreQuestion, writer: asyncio.StreamWriter, watches: set[int]) -> None:
         tell = partial(self._write, writer, question.number)
         match question.request:
             case requests.Watch() if self._store.closed or not self._store.is_readable:
@@ -183,7 +183,7 @@ class Programs:
             case requests.Unwatch():
                 watches.discard(question.request.number)
                 self._changes.end((writer, question.request.number))
-            case requests.Look() | requests.Accept() | requests.Part():
+            case requests.AskState() | requests.Accept() | requests.Part():
                 tell(self._own(question.request, writer) or requests.Unavailable("starting"))
             case request if (answer := self._own(request, writer)) is not None:
                 tell(answer)
@@ -214,7 +214,7 @@ class Programs:
     def _write(self, writer: asyncio.StreamWriter, number: int, answer: Answer) -> None:
         if isinstance(answer, requests.Unavailable) or (isinstance(answer, requests.Refused) and not answer.about):
             answer = msgspec.structs.replace(answer, about=self._other)
-        if isinstance(answer, requests.Unavailable | requests.Looks):
+        if isinstance(answer, requests.Unavailable | requests.StoreState):
             answer = msgspec.structs.replace(answer, because=self.because)
         log = self._store.log
         answered = requests.Answered(number, answer, log.cluster, log.crew.generation, log.table.revision)

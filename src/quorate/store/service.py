@@ -38,8 +38,8 @@ from quorate.model.store.backup import values_of
 from quorate.model.store.entries import Image, Mark
 
 from .facts import Follower, won_here
-from .files import Disk, Files
-from .programs import Asked, Programs
+from .files import Files, StoreWriter
+from .programs import Asked, StorePrograms
 
 GROUP = "quorate.store"
 MARK = "store.mark"
@@ -57,7 +57,7 @@ def group_of(*nodes: str) -> str:
     return f"{GROUP}.{hashlib.sha256(' '.join(sorted(nodes)).encode()).hexdigest()[:16]}"
 
 
-class Service:
+class StoreService:
     def __init__(self, chosen: settings.Settings, config: Path, where: places.Places, log: Log) -> None:
         self._config, self._where, self._log = config, where, log
         self._node = chosen.node
@@ -91,8 +91,8 @@ class Service:
         if broken:
             self._write_mark(None)  # the other may go on as soon as it hears of this
         self._store = Store(self._node, self._other, clock.boot_id(), disk, image, mark, secrets.randbits(40), clock.now(), broken)
-        self._programs = Programs(self._store, self._other, self._happens, self._own)
-        self._disk = Disk(directory, number, lambda answer: _post(loop, self._happens, answer))
+        self._programs = StorePrograms(self._store, self._other, self._happens, self._own)
+        self._disk = StoreWriter(directory, number, lambda answer: _post(loop, self._happens, answer))
         self._ticked_at = clock.now()  # the files may have taken long
         threading.Thread(target=self._watch, name="store-watch", daemon=True).start()
         async with self._listening(), asyncio.TaskGroup() as tasks:
@@ -153,7 +153,7 @@ class Service:
             message = between.decode(event.payload)
         except msgspec.MsgspecError:
             return  # of another release: the two do not open
-        self._happens(ev.Heard(message, event.is_own))
+        self._happens(ev.MessageHeard(message, event.is_own))
 
     async def _send(self, message: between.Message) -> None:
         members = self._group
@@ -252,10 +252,10 @@ class Service:
             async with await asyncio.start_unix_server(partial(self._programs.serve, is_etcd=True), sock=for_etcd):
                 yield
 
-    def _own(self, request: Asked, writer: asyncio.StreamWriter) -> requests.Reply | requests.Looks | None:
+    def _own(self, request: Asked, writer: asyncio.StreamWriter) -> requests.Reply | requests.StoreState | None:
         """What is not for the machine to answer."""
         match request:
-            case requests.Look():
+            case requests.AskState():
                 return self._looks()
             case requests.Accept():
                 return self._accept(request, writer)
@@ -278,7 +278,7 @@ class Service:
             return requests.Refused(code="held-by-command", about=name)
         return requests.Unavailable("starting") if clock.now() - self._began_at < KNOWN_NS else None
 
-    def _part(self) -> requests.Refused | requests.Unavailable | requests.Looks:
+    def _part(self) -> requests.Refused | requests.Unavailable | requests.StoreState:
         """Have this node leave the store, if it may."""
         store = self._store
         if store.is_aside and store.reason != "left-store":
@@ -293,10 +293,10 @@ class Service:
             self._happens(ev.Leave(is_store=True))
         return self._looks()
 
-    def _looks(self) -> requests.Looks:
+    def _looks(self) -> requests.StoreState:
         store = self._store
         table = store.log.table
-        return requests.Looks(
+        return requests.StoreState(
             node=self._node, other=self._other, mode=store.mode.value, why=store.why_not(), generation=store.log.crew.generation,
             revision=table.revision, keys=len(table.rows), leases=len(table.leases), claims=store.clients.claims,
             bytes=table.size, is_released=store.is_released, kept=self._kept(),
@@ -307,7 +307,7 @@ class Service:
         state = self._where.state
         return tuple(str(path) for path in sorted((*state.glob(f"{FORK}*.json"), *state.glob("store.damaged-*"))))
 
-    def _accept(self, request: requests.Accept, writer: asyncio.StreamWriter) -> requests.Reply | requests.Looks:
+    def _accept(self, request: requests.Accept, writer: asyncio.StreamWriter) -> requests.Reply | requests.StoreState:
         _, user, _ = peer_of(writer.get_extra_info("socket"))
         if user != 0:
             return requests.Refused(code="not-root")
@@ -327,6 +327,6 @@ def _post(loop: asyncio.AbstractEventLoop, happens: object, answer: ev.Saved | e
 
 def run(chosen: settings.Settings, config: Path) -> int:
     """The supervisor's child. Ends with its parent."""
-    service = Service(chosen, config, places.places(chosen), Log(chosen.node, "store", chosen.log_file))
+    service = StoreService(chosen, config, places.places(chosen), Log(chosen.node, "store", chosen.log_file))
     asyncio.run(service.run())
     return 0

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from quorate import atomic_file
-from quorate.model.state.drills import BYTES_MAX, NAME, KeepDrills, Record, parse, render
+from quorate.model.state.drills import BYTES_MAX, NAME, DrillRecord, KeepDrills, parse, render
 
 from .failure import CommandFailed
 from .peer_requests import run_errand
@@ -16,17 +16,17 @@ from .peer_requests import run_errand
 _SECONDS = 20.0
 
 
-def read(state_dir: str | Path) -> Record:
+def read(state_dir: str | Path) -> DrillRecord:
     """Read the record of drills. It is empty where there is no file or a damaged one: it only tells of the past. Raises OSError where it
     may not be read."""
     try:
         with open(Path(state_dir, NAME), "rb") as file:
-            return parse(file.read(BYTES_MAX)) or Record()
+            return parse(file.read(BYTES_MAX)) or DrillRecord()
     except FileNotFoundError:
-        return Record()
+        return DrillRecord()
 
 
-def keep(state_dir: str | Path, news: Record) -> None:
+def keep(state_dir: str | Path, news: DrillRecord) -> None:
     """One at a time. Raises OSError."""
     place = Path(state_dir, NAME)
     lock = os.open(Path(state_dir), os.O_RDONLY | os.O_CLOEXEC)
@@ -37,7 +37,7 @@ def keep(state_dir: str | Path, news: Record) -> None:
         os.close(lock)
 
 
-def tell(environ: Mapping[str, str], news: Record, nodes: tuple[str, ...]) -> tuple[str, ...]:
+def tell(environ: Mapping[str, str], news: DrillRecord, nodes: tuple[str, ...]) -> tuple[str, ...]:
     """Have all `nodes` keep news of drills. Returns those that could not keep it."""
     try:
         outcome = run_errand(environ, KeepDrills(news=news), nodes, seconds=_SECONDS)

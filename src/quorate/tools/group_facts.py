@@ -36,7 +36,7 @@ MTU_DEFAULT = 1400  # what the engine fills a datagram up to
 _ELF = b"\x7fELF"
 
 
-class Facts(msgspec.Struct, frozen=True):
+class GroupFacts(msgspec.Struct, frozen=True):
     settings: Settings
     status: protocol.StatusReply
 
@@ -78,12 +78,12 @@ def own_settings(environ: Mapping[str, str]) -> Settings | None:
     return settings if settings.engine == "heartbeat" else None
 
 
-def ask(environ: Mapping[str, str], settings: Settings) -> Facts | None:
+def ask(environ: Mapping[str, str], settings: Settings) -> GroupFacts | None:
     """Ask the manager for the facts about the members. None when no manager answers."""
     try:
         with Connection(run_dir(environ), client="corosync-tool") as connection:
             asked = protocol.StatusQuery(serial=connection.next_serial(), cib=False)
-            return Facts(settings, connection.ask(asked, protocol.StatusReply))
+            return GroupFacts(settings, connection.ask(asked, protocol.StatusReply))
     except CommandFailed:
         return None
 
@@ -127,7 +127,7 @@ def real_command(name: str, places: tuple[str, ...] = REAL_PLACES) -> str | None
 # ---- as cmap's keys -------------------------------------------------------------------------------------------------
 
 
-def keys(facts: Facts) -> dict[str, tuple[str, str]]:
+def keys(facts: GroupFacts) -> dict[str, tuple[str, str]]:
     """Name -> (type, value), as far as the embedded engine has such a thing."""
     settings, status = facts.settings, facts.status
     found: dict[str, tuple[str, str]] = {}
@@ -162,7 +162,7 @@ def keys(facts: Facts) -> dict[str, tuple[str, str]]:
     return found
 
 
-def statistics(facts: Facts) -> dict[str, tuple[str, str]]:
+def statistics(facts: GroupFacts) -> dict[str, tuple[str, str]]:
     """The `stats` map: which link to whom is up."""
     found = {}
     for node in facts.settings.nodes:

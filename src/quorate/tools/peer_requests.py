@@ -27,7 +27,7 @@ def _boottime_s() -> float:
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
-def keep_secret(environ: Mapping[str, str], secret: Secret, ask: Callable[..., courier.Outcome] | None = None) -> courier.Outcome:
+def keep_secret(environ: Mapping[str, str], secret: Secret, ask: Callable[..., courier.PeerAnswers] | None = None) -> courier.PeerAnswers:
     """Store a secret on all nodes that are up. A change of the view can lose answers of what was done: those nodes are asked again, and
     keep the same secret once."""
     errand, work = ask or run_errand, courier.KeepSecrets(secrets=(secret,))
@@ -50,10 +50,10 @@ def keep_secret(environ: Mapping[str, str], secret: Secret, ask: Callable[..., c
 
 def run_errand(
     environ: Mapping[str, str], work: courier.Work, nodes: tuple[str, ...] | None, *, seconds: float = 30.0
-) -> courier.Outcome:
+) -> courier.PeerAnswers:
     """The answers by node. Raises CommandFailed(102) when the cluster does not run here, (4) without permission."""
     path = os.path.join(run_dir(environ), courier.SOCKET_NAME)
-    body = courier.encode(courier.Errand(work=work, nodes=nodes, timeout_ms=int(seconds * 1000)))
+    body = courier.encode(courier.PeerRequest(work=work, nodes=nodes, timeout_ms=int(seconds * 1000)))
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
         connection.settimeout(seconds + _MARGIN_SECONDS)
         try:

@@ -59,11 +59,11 @@ _ANY_FILE = os.path.abspath(__file__)
 _LOADED_VERSION = installed_version()  # the supervisor loads this module when it starts, and a server that is started again is its fork
 
 
-class ClientGone(Exception):
+class CallerGone(Exception):
     """The caller went away or broke the rules of the frames; its call ends."""
 
 
-class Call(msgspec.Struct, frozen=True, kw_only=True):
+class ClientCall(msgspec.Struct, frozen=True, kw_only=True):
     """What a thin client sent."""
 
     name: str
@@ -75,8 +75,8 @@ class Call(msgspec.Struct, frozen=True, kw_only=True):
     umask: int = UMASK
 
 
-def parse_call(body: bytes) -> Call:
-    """Parse the body of a call. Raises ClientGone when it is not a call."""
+def parse_call(body: bytes) -> ClientCall:
+    """Parse the body of a call. Raises CallerGone when it is not a call."""
     fields = [field.decode(errors="surrogateescape") for field in body.split(b"\0")]
     try:
         count = int(fields[0])
@@ -88,8 +88,8 @@ def parse_call(body: bytes) -> Call:
             raise ValueError(f"{len(fields)} fields")
         umask = int(flags[3:], 8) if flags[3:] else UMASK
     except (ValueError, IndexError) as error:
-        raise ClientGone(f"malformed call: {error}") from None
-    return Call(
+        raise CallerGone(f"malformed call: {error}") from None
+    return ClientCall(
         name=words[0],
         args=words[1:],
         environ=environ,
@@ -118,7 +118,7 @@ class Channel:
         header = kind + self._exactly(5 - len(kind), until)
         length = int.from_bytes(header[1:], "big")
         if length > limit:
-            raise ClientGone(f"a frame of {length} bytes")
+            raise CallerGone(f"a frame of {length} bytes")
         data = self._exactly(length, until)
         self.connection.settimeout(CLIENT_SECONDS)
         return header[:1], data
@@ -128,11 +128,11 @@ class Channel:
         while len(data) < count:
             left = until - _boottime()
             if left <= 0:
-                raise ClientGone("too slow")
+                raise CallerGone("too slow")
             self.connection.settimeout(left)
             piece = self.connection.recv(min(count - len(data), 1 << 20))
             if not piece:
-                raise ClientGone("closed")
+                raise CallerGone("closed")
             data += piece
         return bytes(data)
 
@@ -153,7 +153,7 @@ class Channel:
             self._pending_bytes = 0
             self._sent += len(data)
             if self._sent > OUTPUT_BYTES_MAX:
-                raise ClientGone("too much output")
+                raise CallerGone("too much output")
             self._send(self._pending_kind, data)
 
     def read_input(self) -> bytes:
@@ -164,7 +164,7 @@ class Channel:
         while True:
             kind, data = self.receive(1 << 20)
             if kind != b"I":
-                raise ClientGone(f"frame {kind!r} instead of input")
+                raise CallerGone(f"frame {kind!r} instead of input")
             if not data:
                 return b"".join(pieces)
             total += len(data)
@@ -191,7 +191,7 @@ class Channel:
         try:
             self.connection.sendall(data)
         except OSError as error:
-            raise ClientGone(str(error)) from None
+            raise CallerGone(str(error)) from None
 
 
 class ChannelSink(msgspec.Struct, frozen=True):
@@ -218,10 +218,10 @@ class Server:
         self,
         directory: str,
         run: Callable[[Invocation], int],
-        local: Callable[[Call], bool],
+        local: Callable[[ClientCall], bool],
         *,
         allowed: Callable[[int], bool] = lambda uid: uid == 0,
-        long: Callable[[Call], bool] = lambda call: False,
+        long: Callable[[ClientCall], bool] = lambda call: False,
     ) -> None:
         self.directory = directory
         self.path = os.path.join(directory, SOCKET_NAME)
@@ -281,7 +281,7 @@ class Server:
         try:
             with connection:
                 self._converse(connection)
-        except (ClientGone, OSError):
+        except (CallerGone, OSError):
             pass  # nobody is left to be told
         except Exception:  # our bug: this call ends, the others go on, the journal has the trace
             traceback.print_exc()
@@ -296,7 +296,7 @@ class Server:
         channel = Channel(connection)
         kind, body = channel.receive(CALL_BYTES_MAX, waits=False)
         if kind != b"C":
-            raise ClientGone(f"frame {kind!r} instead of a call")
+            raise CallerGone(f"frame {kind!r} instead of a call")
         call = parse_call(body)
         if not self._allowed(uid) or installed_version() != _LOADED_VERSION or self._local(call):
             channel.refer_back()
@@ -317,10 +317,10 @@ class Server:
         time.tzset()
         try:
             self.answer(Channel(connection), call)
-        except (ClientGone, OSError):
+        except (CallerGone, OSError):
             pass  # nobody is left to be told
 
-    def answer(self, channel: Channel, call: Call) -> None:
+    def answer(self, channel: Channel, call: ClientCall) -> None:
         out = ChannelSink(channel, b"1")
         invocation = Invocation(
             name=call.name,

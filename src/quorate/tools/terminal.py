@@ -18,23 +18,23 @@ import msgspec
 BOLD, RED, GREEN, YELLOW, ALARM = "1", "31", "32", "33", "1;31"  # ALARM: bold and red
 
 
-class Rule(msgspec.Struct, frozen=True):
+class ColourRule(msgspec.Struct, frozen=True):
     """A pattern with its colour. The first group of `pattern` is painted, or all of it if there is none."""
 
     pattern: re.Pattern[str]
     style: str
 
 
-def rule(pattern: str, style: str) -> Rule:
-    return Rule(re.compile(pattern), style)
+def rule(pattern: str, style: str) -> ColourRule:
+    return ColourRule(re.compile(pattern), style)
 
 
-def paint(text: str, rules: Sequence[Rule]) -> str:
+def paint(text: str, rules: Sequence[ColourRule]) -> str:
     """Colour each line of a text by the first rule that fits."""
     return "\n".join(_painted(line, rules) for line in text.split("\n"))
 
 
-def _painted(line: str, rules: Sequence[Rule]) -> str:
+def _painted(line: str, rules: Sequence[ColourRule]) -> str:
     for each in rules:
         found = each.pattern.search(line)
         if found is not None:

@@ -16,7 +16,7 @@ from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.configuration import FLOATING, first_configuration
 from quorate.model.ids import SECOND
 from quorate.tools.failure import CommandFailed
-from quorate.tools.store.client import Connection
+from quorate.tools.store.client import StoreConnection
 
 from .commits import Commit, Notes, doubles, pause
 from .nodes import NODES, WRITTEN
@@ -104,7 +104,7 @@ class Databases:
     def _has_store(self, node: str) -> bool:
         """Asked from here: a command would cost more than all the rest."""
         try:
-            with Connection({"QUORATE_RUN": f"/proc/{self._lab.state(node)['pid']}/root/run/quorate"}) as store:
+            with StoreConnection({"QUORATE_RUN": f"/proc/{self._lab.state(node)['pid']}/root/run/quorate"}) as store:
                 looks = store.looks()
         except CommandFailed:
             return False

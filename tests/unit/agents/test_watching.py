@@ -17,7 +17,7 @@ from quorate.core.effects import RunAgent
 from quorate.host.agents import AgentRunner
 from quorate.host.services import known
 from quorate.host.services.processes import look
-from quorate.host.services.watching import Watch, removed_addresses
+from quorate.host.services.watching import KernelWatch, removed_addresses
 from tests.waiting import come
 
 from .conftest import AgentRig, agent
@@ -202,7 +202,7 @@ def test_what_cannot_be_watched_leaves_no_descriptor_open() -> None:
             raise OSError(28, "No space left on device")
 
     async def act() -> None:
-        watch = Watch(asyncio.get_running_loop(), *[lambda *_: None] * 3)
+        watch = KernelWatch(asyncio.get_running_loop(), *[lambda *_: None] * 3)
         watch._poll.close()
         watch._poll = Full()  # type: ignore[assignment]
         me = look(os.getpid())

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from quorate.host.alerts import journal
-from quorate.host.alerts.journal import Journal
+from quorate.host.alerts.journal import AlertJournal
 from quorate.model import alerts
 
 
@@ -20,8 +20,8 @@ class Disks:
         self.state.mkdir()
         self.told: list[str] = []
 
-    def open(self) -> Journal:
-        return Journal(
+    def open(self) -> AlertJournal:
+        return AlertJournal(
             self.run, self.state, lambda severity, code, fields: self.told.append(f"{code} {fields['error']}")
         )
 
@@ -34,8 +34,8 @@ def disks(tmp_path: Path) -> Disks:
     return Disks(tmp_path)
 
 
-def told(number: int) -> alerts.Told:
-    return alerts.Told(subject=f"s{number}", state="x", wall=number)
+def told(number: int) -> alerts.LastTold:
+    return alerts.LastTold(subject=f"s{number}", state="x", wall=number)
 
 
 def test_what_is_kept_is_there_for_a_manager_that_comes_the_moment_after(disks: Disks):

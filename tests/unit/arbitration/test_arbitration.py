@@ -9,7 +9,7 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.machine import Arbitration, Facts, LostNode
+from quorate.core.arbitration.machine import Arbitration, ArbitrationFacts, LostNode
 from quorate.core.quorum import agreement
 from quorate.core.quorum.rights import Electorate
 from quorate.model import entries
@@ -83,7 +83,7 @@ class ArbitrationRig(Rig):
         lost: tuple[LostNode, ...] = (LOST,),
         leads: bool = True,
     ) -> None:
-        facts = Facts(
+        facts = ArbitrationFacts(
             synced=True,
             is_dc=dc,
             votes=votes or (1 if alone else 2),
@@ -327,7 +327,7 @@ def test_a_member_that_is_still_joining_the_new_view_is_not_lost(joining: tuple[
     one.view(alone=False)
     one.answer(Verdict.GRANTED, token=7)
     one.take(one.machine.view_changed(one.now))
-    facts = Facts(synced=True, is_dc=True, votes=1, largest=1, complete=False, members=("n1",), lost=(), joining=joining)
+    facts = ArbitrationFacts(synced=True, is_dc=True, votes=1, largest=1, complete=False, members=("n1",), lost=(), joining=joining)
     one.take(one.machine.consider(facts, one.now))
     one.take(one.machine.leave(one.now))
     assert (one.operations()[-1] is Operation.RELEASE) is gives_back

@@ -8,7 +8,7 @@ import pytest
 
 from quorate.core.arbitration import disk, disk_timing
 from quorate.core.arbitration import disk_format as form
-from quorate.core.arbitration.disk_eviction import UNGUARDED_MS, Eviction, Outcome
+from quorate.core.arbitration.disk_eviction import UNGUARDED_MS, Eviction, EvictionResult
 from quorate.core.arbitration.disk_format import Fault, Header, Letter, Record
 from quorate.core.arbitration.disk_timing import Times
 from quorate.model.arbiters import Operation, Question, Verdict
@@ -55,12 +55,12 @@ class DiskRig(Rig):
             done, self.pending = self.pending, None
             self.now += MILLISECOND
             if isinstance(done, disk.Write) and self.is_read_only:
-                self.give(disk.Done(key=done.key, error="read-only file system"))
+                self.give(disk.DiskDone(key=done.key, error="read-only file system"))
             elif isinstance(done, disk.Write):
                 self.slots[0] = done.record
-                self.give(disk.Done(key=done.key))
+                self.give(disk.DiskDone(key=done.key))
             else:
-                self.give(disk.Done(key=done.key, slots=tuple(self.slots), letter=self.letter))
+                self.give(disk.DiskDone(key=done.key, slots=tuple(self.slots), letter=self.letter))
 
     def beat(self) -> None:
         self.now += 500 * MILLISECOND
@@ -119,8 +119,8 @@ def test_an_operation_that_hangs_is_answered_in_time_and_nothing_else_is_begun()
     assert isinstance(hanging, disk.Write)
     machine.now += 1_001 * MILLISECOND
     machine.give(disk.Fired(name=disk.ASK_TIMER))
-    reply = machine.all_of(disk.Reply)[-1]
-    assert isinstance(reply, disk.Reply)
+    reply = machine.all_of(disk.DiskReply)[-1]
+    assert isinstance(reply, disk.DiskReply)
     assert (reply.client, reply.answer.verdict) == (5, Verdict.SILENT)
     assert "has not ended a write for 1001 ms" in reply.answer.detail
     machine.give(disk.Fired(name=disk.BEAT_TIMER))
@@ -134,7 +134,7 @@ def test_a_question_of_another_node_and_a_second_question() -> None:
     machine.give(disk.Questioned(client=2, question=question()))
     machine.give(disk.Questioned(client=3, question=question()))
     machine.serve()
-    replies = {effect.client: effect.answer for effect in machine.all_of(disk.Reply) if isinstance(effect, disk.Reply)}
+    replies = {effect.client: effect.answer for effect in machine.all_of(disk.DiskReply) if isinstance(effect, disk.DiskReply)}
     assert "n2 must ask on its own node" in replies[1].detail
     assert "a newer question took its place" in replies[2].detail
     assert (replies[3].verdict, replies[3].token) == (Verdict.GRANTED, 11)
@@ -170,7 +170,7 @@ def test_a_letter_is_obeyed_though_the_answer_cannot_be_written() -> None:
     for _ in range(2):
         assert machine.pending is not None
         done, machine.pending = machine.pending, None
-        machine.give(disk.Done(key=done.key, slots=tuple(machine.slots), letter=machine.letter))
+        machine.give(disk.DiskDone(key=done.key, slots=tuple(machine.slots), letter=machine.letter))
         if isinstance(done, disk.Write):
             machine.slots[0] = done.record
     machine.now += 1_001 * MILLISECOND
@@ -201,7 +201,7 @@ def test_a_disk_that_fails_in_two_ways_is_told_once() -> None:
         machine.give(disk.Fired(name=disk.BEAT_TIMER))
         while machine.pending is not None:
             done, machine.pending = machine.pending, None
-            machine.give(disk.Done(key=done.key, error=f"{type(done).__name__} failed"))
+            machine.give(disk.DiskDone(key=done.key, error=f"{type(done).__name__} failed"))
     assert machine.said("disk-fails") == [{"arbiter": "qd", "error": "Write failed"}]
 
 
@@ -229,7 +229,7 @@ def test_content_follows_the_letter_box_and_the_majority() -> None:
     assert machine.machine.is_content(machine.now + 2_900 * MILLISECOND)
     machine.now += 10 * SECOND
     assert not machine.machine.is_content(machine.now)
-    machine.give(disk.Standing(sees=0b11, majority=True, at=machine.now))
+    machine.give(disk.ManagerWord(sees=0b11, majority=True, at=machine.now))
     assert machine.machine.is_content(machine.now)
     assert not machine.machine.is_content(machine.now + 2 * SECOND)
     machine.letter = Fault(what=DAMAGED)
@@ -243,7 +243,7 @@ def test_only_an_armed_watchdog_is_told_to_the_others() -> None:
     machine.serve()
     assert isinstance(machine.slots[0], Record)
     assert (machine.slots[0].watchdog_ms, machine.slots[0].death_ms) == (0, 0)
-    machine.give(disk.Standing(sees=0b11, majority=True, at=machine.now, armed=True))
+    machine.give(disk.ManagerWord(sees=0b11, majority=True, at=machine.now, armed=True))
     machine.beat()
     assert isinstance(machine.slots[0], Record)
     assert (machine.slots[0].watchdog_ms, machine.slots[0].death_ms) == (5_000, 9_000)
@@ -258,8 +258,8 @@ def test_peers_that_live_and_fall_silent_are_told_and_named_in_answers() -> None
     assert machine.said("disk-peer-lives") == [{"arbiter": "qd", "node": "n2"}]
     machine.give(disk.Questioned(client=1, question=question(Operation.LOOK)))
     machine.serve()
-    reply = machine.all_of(disk.Reply)[-1]
-    assert isinstance(reply, disk.Reply)
+    reply = machine.all_of(disk.DiskReply)[-1]
+    assert isinstance(reply, disk.DiskReply)
     assert reply.answer.detail == "nobody holds it; n2 lives on the disk although its heartbeats are gone; sees n2"
     for _ in range(8):
         machine.beat()
@@ -274,7 +274,7 @@ def test_a_second_machine_in_the_slot_stops_the_writing_for_good() -> None:
     written, machine.pending = machine.pending, None
     assert isinstance(written, disk.Write)
     machine.slots[0] = msgspec.structs.replace(written.record, boot=b"t" * 16, sequence=written.record.sequence + 5)
-    machine.give(disk.Done(key=written.key))
+    machine.give(disk.DiskDone(key=written.key))
     machine.serve()
     assert machine.said("disk-foreign")
     count = len(machine.all_of(disk.Write))
@@ -282,8 +282,8 @@ def test_a_second_machine_in_the_slot_stops_the_writing_for_good() -> None:
     machine.give(disk.Questioned(client=9, question=question()))
     machine.serve()
     assert len(machine.all_of(disk.Write)) == count
-    reply = machine.all_of(disk.Reply)[-1]
-    assert isinstance(reply, disk.Reply)
+    reply = machine.all_of(disk.DiskReply)[-1]
+    assert isinstance(reply, disk.DiskReply)
     assert "two nodes have the same id" in reply.answer.detail
 
 
@@ -299,9 +299,9 @@ def test_a_disk_that_lags_is_found_by_what_it_reads() -> None:
             machine.give(disk.Fired(name=disk.BEAT_TIMER))
         done, machine.pending = machine.pending, None
         assert done is not None
-        machine.give(disk.Done(key=done.key, slots=(before, machine.slots[1])))  # the write is never seen
+        machine.give(disk.DiskDone(key=done.key, slots=(before, machine.slots[1])))  # the write is never seen
     assert machine.said("disk-fails")[0]["error"] == say("disk.lags")
-    assert machine.all_of(disk.Reply) == []
+    assert machine.all_of(disk.DiskReply) == []
 
 
 def test_a_node_that_came_later_may_hold_the_lease() -> None:
@@ -315,7 +315,7 @@ def test_a_node_that_came_later_may_hold_the_lease() -> None:
     machine.slots.append(Record(node_id=3, boot=holder.boot, sequence=1, decided=12, holder=holder, lease_ms=8_000))
     machine.give(disk.Questioned(client=2, question=question()))
     machine.serve()
-    first, second = (effect.answer for effect in machine.all_of(disk.Reply) if isinstance(effect, disk.Reply))
+    first, second = (effect.answer for effect in machine.all_of(disk.DiskReply) if isinstance(effect, disk.DiskReply))
     assert (first.verdict, second.verdict) == (Verdict.HELD, Verdict.HELD)
     assert "slot 2 holds it (term 12)" in first.detail
     assert "node 3 holds it (term 12)" in second.detail
@@ -331,7 +331,7 @@ def eviction(record: Record = TARGET, is_named: bool = False) -> Eviction:
     return Eviction("n2", record, TO_TARGET, 0, drift_ppm=10_000, is_named=is_named)
 
 
-def look(made: Eviction, record: Record, box: Letter | None, at: int) -> Outcome | None:
+def look(made: Eviction, record: Record, box: Letter | None, at: int) -> EvictionResult | None:
     """A reading that takes no time."""
     return made.look(record, box, at, at)
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections import deque
 
 from quorate.core import effects as fx
-from quorate.core.arbitration.machine import Arbitration, Facts, LostNode
+from quorate.core.arbitration.machine import Arbitration, ArbitrationFacts, LostNode
 from quorate.core.quorum.rights import Electorate
 from quorate.model.arbiters import Arbiter, Operation
 from quorate.model.entries import ArbiterGrant
@@ -56,7 +56,7 @@ class Cluster:
         for name in self.sides:
             self._carry_out(name, self.machines[name].view_changed(self.now))
         for name, side in self.sides.items():
-            facts = Facts(
+            facts = ArbitrationFacts(
                 synced=True,
                 is_dc=side[0] == name,
                 votes=len(side),

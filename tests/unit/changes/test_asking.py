@@ -26,11 +26,11 @@ WORK = Follow(agreed=Agreed.of(SETTINGS))
 HERE = courier.NodeAnswer(data=b"x")
 
 
-def asked(monkeypatch: pytest.MonkeyPatch, *said: courier.Outcome | CommandFailed) -> courier.Outcome:
+def asked(monkeypatch: pytest.MonkeyPatch, *said: courier.PeerAnswers | CommandFailed) -> courier.PeerAnswers:
     """Each of `said` is one answer; all are needed."""
     answers = list(said)
 
-    def run_errand(*_: object, **__: object) -> courier.Outcome:
+    def run_errand(*_: object, **__: object) -> courier.PeerAnswers:
         answer = answers.pop(0)
         if isinstance(answer, CommandFailed):
             raise answer
@@ -45,17 +45,17 @@ def asked(monkeypatch: pytest.MonkeyPatch, *said: courier.Outcome | CommandFaile
 
 @pytest.mark.parametrize("why", [courier.NOT_UP, courier.WENT_AWAY])
 def test_a_node_whose_courier_is_away_is_asked_again(monkeypatch: pytest.MonkeyPatch, why: Sentence) -> None:
-    away = courier.Outcome(answers={"n1": HERE, "n2": courier.refusal(why)})
-    both = courier.Outcome(answers={"n1": HERE, "n2": HERE})
+    away = courier.PeerAnswers(answers={"n1": HERE, "n2": courier.refusal(why)})
+    both = courier.PeerAnswers(answers={"n1": HERE, "n2": HERE})
     assert asked(monkeypatch, away, away, both) == both
 
 
 def test_so_is_this_node_and_what_is_no_passing_trouble_ends_it(monkeypatch: pytest.MonkeyPatch) -> None:
-    both = courier.Outcome(answers={"n1": HERE, "n2": HERE})
+    both = courier.PeerAnswers(answers={"n1": HERE, "n2": HERE})
     assert asked(monkeypatch, CommandFailed(Exit.DISCONNECT, "no courier"), both) == both
     with pytest.raises(CommandFailed, match="be root"):
         asked(monkeypatch, CommandFailed(Exit.INSUFFICIENT_PRIV, "be root"))
-    refused = courier.Outcome(answers={"n1": courier.NodeAnswer(problem="its disk is full")})
+    refused = courier.PeerAnswers(answers={"n1": courier.NodeAnswer(problem="its disk is full")})
     assert asked(monkeypatch, refused) == refused
 
 

@@ -294,5 +294,5 @@ def test_another_node_is_seen_out(cluster, monkeypatch):
 
 def test_what_the_other_node_has_against_it_is_told(cluster, monkeypatch):
     answer = courier.NodeAnswer(data=courier.encode("the cluster has no quorum"))
-    monkeypatch.setattr(leave, "run_errand", lambda *_, **__: courier.Outcome(answers={"n2": answer}))
+    monkeypatch.setattr(leave, "run_errand", lambda *_, **__: courier.PeerAnswers(answers={"n2": answer}))
     assert refused("leave --forget --yes").endswith("error: n2: the cluster has no quorum\n") and cluster.path.exists()

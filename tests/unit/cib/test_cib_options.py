@@ -24,7 +24,7 @@ from quorate.model.options import (
     option_value,
     reference_page,
 )
-from quorate.model.reports import EXIT_DESCRIPTIONS, ExitCode, Flaw, Place, exit_description, exit_name
+from quorate.model.reports import EXIT_DESCRIPTIONS, ExitCode, Flaw, ReportPlace, exit_description, exit_name
 
 TABLES = (CLUSTER_OPTIONS, RESOURCE_OPTIONS, OPERATION_OPTIONS, FENCING_OPTIONS)
 
@@ -91,11 +91,11 @@ def test_the_reference_page_is_current() -> None:
 
 
 def test_reports_read_well() -> None:
-    place = Place(element="nvpair", id="a", line=3, file="f.xml")
+    place = ReportPlace(element="nvpair", id="a", line=3, file="f.xml")
     report = Flaw(code="x", what="is odd", place=place, remedy="mend it")
     assert str(report) == "f.xml: <nvpair id='a'>, line 3: is odd (mend it)"
     assert str(Flaw(code="x", what="is odd")) == "is odd"
-    assert str(Place(file="f")) == "f" and str(Place(id="a")) == "'a'"
+    assert str(ReportPlace(file="f")) == "f" and str(ReportPlace(id="a")) == "'a'"
 
 
 def test_exit_codes_have_names_and_descriptions() -> None:

@@ -16,7 +16,7 @@ from quorate.host.places import Places
 from quorate.model.messages import protocol, visits
 from quorate.model.state.console import BOOK, Book, Scope
 from quorate.peer_requests.visitors.console_socket import ConsoleSocket
-from quorate.peer_requests.visitors.judge import Accounts, Judge
+from quorate.peer_requests.visitors.judge import Accounts, Authenticator
 
 
 class Courier:
@@ -27,7 +27,7 @@ class Courier:
         self.complaints: list[str] = []
         self.where = Places(run=directory, state=directory)
         accounts = Accounts(self._groups_of, lambda: now() * 10**9)
-        self.judge = Judge(self.where, is_plain=is_plain, now=now, accounts=accounts)
+        self.judge = Authenticator(self.where, is_plain=is_plain, now=now, accounts=accounts)
         self.porter = ConsoleSocket(self.judge, self.where.manager_socket, self.complaints.append)
 
     def _groups_of(self, user: str) -> tuple[str, ...]:

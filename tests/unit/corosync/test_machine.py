@@ -221,7 +221,7 @@ def test_a_gap_in_the_stream_is_noticed() -> None:
     one.does(quorum())
     one.back()
     view = one.views()[-1].id
-    lost = packets.encode(packets.Data(view, 2, (packets.Piece(2, True, b"second"),)))
+    lost = packets.encode(packets.Data(view, 2, (packets.SubmissionPiece(2, True, b"second"),)))
     one.does(Received(node=1, data=lost), Drained())
     one.back()
     assert not any(isinstance(event, group.Delivered) for event in one.told)

@@ -79,7 +79,7 @@ def test_what_a_running_corosync_cannot_take_waits_for_its_next_start(tmp_path: 
     monkeypatch.setenv("COROSYNC_MAIN_CONFIG_FILE", str(conf))
     conf.write_text(corosync_conf.write(SETTINGS))
     links = tuple(msgspec.structs.replace(link, port=6000 + link.number) for link in SETTINGS.links if isinstance(link, UdpLink))
-    change = corosync_process.Change(SETTINGS, msgspec.structs.replace(SETTINGS, links=links), runs=True)
+    change = corosync_process.Reconfiguration(SETTINGS, msgspec.structs.replace(SETTINGS, links=links), runs=True)
     former = threading.stack_size(corosync.STACK_BYTES)
     try:
         change.start()

@@ -148,7 +148,7 @@ def test_a_running_corosync_gets_better_times_and_nothing_hangs_on_it(place: Pat
     monkeypatch.setattr(corosync_process, "_reload", lambda: answer)
     if answer == "read-only":
         monkeypatch.setattr(os, "replace", lambda source, target: (_ for _ in ()).throw(OSError(errno.EROFS, answer)))
-    change = corosync_process.Change(settings, settings, runs=True)
+    change = corosync_process.Reconfiguration(settings, settings, runs=True)
     change.run()
     assert change.problem == ""
     assert ("knet_ping_timeout: 700" in conf.read_text()) == (not answer)
@@ -167,7 +167,7 @@ def test_a_link_to_corosyncs_file_stays_one_and_its_rights_stay(place: Path, mon
     monkeypatch.setattr(corosync_process, "_reload", lambda: answer)
     monkeypatch.setattr(corosync_process, "key_fault", lambda key: "")
     following, former = msgspec.structs.replace(settings, token_ms=3000), conf.read_text()
-    corosync_process.Change(settings, following, runs=True).run()
+    corosync_process.Reconfiguration(settings, following, runs=True).run()
     monkeypatch.setattr(corosync_process, "is_running", lambda: False)
     corosync_process.check(following)
     assert conf.read_text() == plan(former, settings, following).final != former

@@ -11,7 +11,7 @@ import msgspec
 import pytest
 from click.testing import CliRunner
 
-from quorate.core.detector.judgement import AddressSeen, Failure, NodeSeen, Observation, Role, Truth, judge
+from quorate.core.detector.judgement import AddressSeen, NodeSeen, Observation, ProbeFailure, Role, Truth, judge
 from quorate.host.detector import command, report
 from quorate.host.detector.command import detect
 from quorate.host.detector.probes import ProbeRound, addresses_in, dc_in, read_keepalived
@@ -102,7 +102,7 @@ def seen() -> Observation:
             NodeSeen(name="n2", role=Role.STANDBY, alive=Truth.UNKNOWN, macs=frozenset({"52:54:00:00:00:02"}), dc="n2"),
         ),
         addresses=(AddressSeen(address="192.0.2.100", macs=frozenset({"52:54:00:00:00:02"})),),
-        failures=(Failure(subject="n2/dc", what='said "no"\n| twice'),),
+        failures=(ProbeFailure(subject="n2/dc", what='said "no"\n| twice'),),
     )
 
 

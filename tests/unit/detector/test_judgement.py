@@ -9,12 +9,12 @@ import pytest
 from quorate.core.detector.judgement import (
     AddressSeen,
     Confirmation,
-    Failure,
     Judgement,
     NodeSeen,
     Observation,
+    PluginState,
+    ProbeFailure,
     Role,
-    State,
     Truth,
     judge,
     worst,
@@ -101,8 +101,8 @@ def test_two_dcs_and_two_holders_of_a_lock() -> None:
 
 
 def test_a_look_that_failed_is_never_all_well() -> None:
-    seen = Observation(nodes=(), addresses=(), failures=(Failure(subject="n1", what="no"),))
-    assert worst(judge(seen)) is State.UNKNOWN
+    seen = Observation(nodes=(), addresses=(), failures=(ProbeFailure(subject="n1", what="no"),))
+    assert worst(judge(seen)) is PluginState.UNKNOWN
 
 
 def test_an_address_may_have_its_own_primary() -> None:
@@ -130,8 +130,8 @@ def test_every_combination_of_two_nodes() -> None:
     assert count == 3**5 * 4
 
 
-SPLIT = Judgement(state=State.SPLIT_BRAIN, code="split-brain", subject=VIP, what="x")
-NOBODY = Judgement(state=State.WARNING, code="nobody-holds", subject=VIP, what="y")
+SPLIT = Judgement(state=PluginState.SPLIT_BRAIN, code="split-brain", subject=VIP, what="x")
+NOBODY = Judgement(state=PluginState.WARNING, code="nobody-holds", subject=VIP, what="y")
 
 
 @pytest.mark.parametrize(
@@ -160,11 +160,11 @@ def test_what_is_told_changes_when_it_is_confirmed(
 @pytest.mark.parametrize(
     ("states", "expected"),
     [
-        ([], State.OK),
-        ([State.WARNING, State.UNKNOWN], State.WARNING),
-        ([State.UNKNOWN], State.UNKNOWN),
-        ([State.UNKNOWN, State.SPLIT_BRAIN, State.WARNING], State.SPLIT_BRAIN),
+        ([], PluginState.OK),
+        ([PluginState.WARNING, PluginState.UNKNOWN], PluginState.WARNING),
+        ([PluginState.UNKNOWN], PluginState.UNKNOWN),
+        ([PluginState.UNKNOWN, PluginState.SPLIT_BRAIN, PluginState.WARNING], PluginState.SPLIT_BRAIN),
     ],
 )
-def test_the_worst_state_of_all_judgements_counts(states: list[State], expected: State) -> None:
+def test_the_worst_state_of_all_judgements_counts(states: list[PluginState], expected: PluginState) -> None:
     assert worst([Judgement(state=state, code="x", subject="", what="") for state in states]) is expected

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.model.sentences import say
-from quorate.model.state.drills import Check, Drill, Lack, Record
+from quorate.model.state.drills import Drill, DrillRecord, Lack, ServiceCheck
 from quorate.model.words import in_words
 
 from .clusters import DAY, NOW, codes, diagnosed, facts
@@ -11,9 +11,9 @@ from .clusters import DAY, NOW, codes, diagnosed, facts
 LACK = Lack(node="n1", services=("web",), severity="error", said=say("drill.no-user", name="www", reference="n2"))
 
 
-def record(*, checked_at: int = NOW, drilled_at: int = NOW, service: str = "web", outcome: str = "done") -> Record:
+def record(*, checked_at: int = NOW, drilled_at: int = NOW, service: str = "web", outcome: str = "done") -> DrillRecord:
     drill = Drill(id="d", service=service, at=drilled_at, by="root", is_hard=False, version="0.1.0", outcome=outcome)
-    return Record(checks=(Check(service=service, at=checked_at, nodes=("n1", "n2"), lacks=(LACK,)),), drills=(drill,))
+    return DrillRecord(checks=(ServiceCheck(service=service, at=checked_at, nodes=("n1", "n2"), lacks=(LACK,)),), drills=(drill,))
 
 
 def test_what_a_check_has_found_is_told_for_a_month() -> None:
@@ -30,4 +30,4 @@ def test_an_old_drill_is_told() -> None:
 
 
 def test_a_service_that_is_gone_needs_no_drill() -> None:
-    assert codes(facts(drills=record(drilled_at=0, service="gone"))) == [] == codes(facts(drills=Record()))
+    assert codes(facts(drills=record(drilled_at=0, service="gone"))) == [] == codes(facts(drills=DrillRecord()))

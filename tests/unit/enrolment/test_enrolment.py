@@ -148,7 +148,7 @@ def test_a_machine_is_the_node_whose_address_it_has(tmp_path: Path) -> None:
 
 
 def test_files_of_another_cluster_are_kept(tmp_path: Path) -> None:
-    def plan(force: bool = False, cluster: str = "web") -> join.Plan:
+    def plan(force: bool = False, cluster: str = "web") -> join.JoinPlan:
         return join.judge(offer(tmp_path, cluster), wishes(tmp_path, "n2", force), lambda _: True, "n2")
 
     target, key = tmp_path / "new/quorate.toml", tmp_path / "new/authkey"
@@ -187,7 +187,7 @@ def test_corosyncs_key_and_file_come_along(tmp_path: Path, monkeypatch: pytest.M
     taken = keys.carried(settings)
     monkeypatch.setenv("COROSYNC_MAIN_CONFIG_FILE", str(both[1] / "corosync.conf"))
     assert keys.marks_at(settings) == ()
-    join.write(join.Plan(settings=settings, text="x"), taken.text, tmp_path / "quorate.toml")
+    join.write(join.JoinPlan(settings=settings, text="x"), taken.text, tmp_path / "quorate.toml")
     assert (both[1] / "authkey").read_bytes() == bytes(range(256)) and keys.marks_at(settings) == taken.marks
     assert stat.S_IMODE((both[1] / "authkey").stat().st_mode) == 0o400
     assert corosync_conf.check((both[1] / "corosync.conf").read_text(), settings) == []
@@ -228,11 +228,11 @@ class Both:
         await visits()
         await serving
 
-    async def fetch(self, node: str, code: str = "", force: bool = False) -> join.Plan:
+    async def fetch(self, node: str, code: str = "", force: bool = False) -> join.JoinPlan:
         code = code or CODES[node]
         wish = wishes(self.home, node, force)
 
-        def decide(offered: enrolment.Configuration) -> join.Plan:
+        def decide(offered: enrolment.Configuration) -> join.JoinPlan:
             return join.judge(offered, wish, lambda _: True, "box")
 
         return await join.fetch("127.0.0.1", self.port, enrolment.read_code(code), decide, wish.target)

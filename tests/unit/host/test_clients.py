@@ -308,5 +308,5 @@ def test_a_disk_that_hangs_fills_no_memory_with_inputs(tmp_path: Path, monkeypat
 
 
 def test_work_and_outcome_survive_the_pipe() -> None:
-    outcome = worker.Outcome(key=1, graph=GRAPH, messages=("m",))
-    assert msgspec.msgpack.decode(msgspec.msgpack.encode(outcome), type=worker.Outcome) == outcome
+    outcome = worker.SchedulerResult(key=1, graph=GRAPH, messages=("m",))
+    assert msgspec.msgpack.decode(msgspec.msgpack.encode(outcome), type=worker.SchedulerResult) == outcome

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from quorate.core import events
-from quorate.host.manager.disk_health import FROZEN_NS, DiskHealth, Disks, Trouble, colour
+from quorate.host.manager.disk_health import FROZEN_NS, DiskHealth, Disks, DiskTrouble, colour
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.mounts import holding, on_disks
@@ -56,7 +56,7 @@ def disks(machine: Machine) -> Disks:
 def test_a_disk_that_answers_nothing_for_half_a_minute_is_frozen(machine: Machine, disks: Disks) -> None:
     machine.stat("253:2", waiting=3)
     found = [disks.look(("/srv/db",), second * SECOND) for second in (0, 10, 20, 31)]
-    assert found == [[], [], [], [Trouble(place="/srv/db", what="frozen", is_needed=True)]]
+    assert found == [[], [], [], [DiskTrouble(place="/srv/db", what="frozen", is_needed=True)]]
     machine.stat("253:2", answered=11, waiting=3)
     assert disks.look(("/srv/db",), 41 * SECOND) == []
 
@@ -70,13 +70,13 @@ def test_a_disk_that_has_much_to_do_is_not(machine: Machine, disks: Disks) -> No
 def test_a_suspended_disk_needs_no_requests(machine: Machine, disks: Disks) -> None:
     machine.stat("253:2", suspended=True)
     assert disks.look((), 0) == []
-    assert disks.look((), FROZEN_NS) == [Trouble(place="/srv/db", what="suspended", is_needed=False)]
+    assert disks.look((), FROZEN_NS) == [DiskTrouble(place="/srv/db", what="suspended", is_needed=False)]
 
 
 @pytest.mark.parametrize("told", ["ro,errors=remount-ro", "rw,emergency_ro", "rw,shutdown"])
 def test_a_file_system_that_an_error_has_made_read_only(machine: Machine, disks: Disks, told: str) -> None:
     machine.mounts(TABLE.replace("/dev/vda1 rw,discard", f"/dev/vda1 {told}"))
-    assert disks.look((), 0) == [Trouble(place="/", what="read-only", is_needed=True)]
+    assert disks.look((), 0) == [DiskTrouble(place="/", what="read-only", is_needed=True)]
 
 
 def test_one_that_an_administrator_has_made_read_only_is_well(machine: Machine, disks: Disks) -> None:
@@ -99,7 +99,7 @@ def test_a_part_that_was_read_only_already_hides_no_error(machine: Machine, disk
     """A container has a directory of the disk that it may only read."""
     part = "40 22 254:0 /srv/www /var/lib/container/www ro,relatime - ext4 /dev/vda1 ro,discard\n"
     machine.mounts(TABLE.replace("/dev/vda1 rw,discard", "/dev/vda1 ro,discard") + part)
-    assert disks.look((), 0) == [Trouble(place="/", what="read-only", is_needed=True)]
+    assert disks.look((), 0) == [DiskTrouble(place="/", what="read-only", is_needed=True)]
 
 
 @pytest.mark.parametrize("part", ["/@snap /mnt/snap", "/@ /mnt/read"])
@@ -111,7 +111,7 @@ def test_a_mount_that_was_read_only_before_the_error_hides_it_not(machine: Machi
     assert disks.look((), 0) == []
     for second, more in ((10, ""), (20, ""), (30, later), (40, later)):
         machine.mounts(well.replace("/dev/vda1 rw,discard", "/dev/vda1 ro,discard") + more)
-        assert disks.look((), second * SECOND) == [Trouble(place="/", what="read-only", is_needed=True)]
+        assert disks.look((), second * SECOND) == [DiskTrouble(place="/", what="read-only", is_needed=True)]
     machine.mounts(well)
     assert disks.look((), 50 * SECOND) == []
 
@@ -138,7 +138,7 @@ def test_places_with_blanks_and_what_holds_a_path() -> None:
 
 
 def test_only_disks_that_are_needed_make_a_node_red() -> None:
-    spare, needed = (Trouble(place="/", what="frozen", is_needed=is_needed) for is_needed in (False, True))
+    spare, needed = (DiskTrouble(place="/", what="frozen", is_needed=is_needed) for is_needed in (False, True))
     assert [colour([]), colour([spare]), colour([spare, needed])] == [None, "yellow", "red"]
 
 
@@ -160,7 +160,7 @@ def test_the_cluster_and_the_log_hear_of_it_once(disks: Disks) -> None:
         posted.append(event.request.value)
 
     look = DiskHealth(Turns(), disks, dict, post, lambda severity, code, fields: logged.append((code, fields["place"])))
-    trouble = [Trouble(place="/srv/db", what="frozen", is_needed=True)]
+    trouble = [DiskTrouble(place="/srv/db", what="frozen", is_needed=True)]
     for found in ([], trouble, trouble, []):
         look.seen(found)
     assert posted == [None, "red", None]

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
-from quorate.core.membership.causes import Sight
+from quorate.core.membership.causes import LinkEvidence
 from quorate.host.manager import link_watch
 from quorate.host.manager.link_watch import LinkWatch
 from quorate.host.probes import ProbeError, interface, neighbour
@@ -23,7 +23,7 @@ name = "cable"
 kind = "serial"
 devices = { n1 = "/dev/ttyS0", n2 = "/dev/ttyS0" }
 """
-SILENT = Sight(is_heard=False, carrier=True, peer_macs=frozenset(), echo=False)
+SILENT = LinkEvidence(is_heard=False, carrier=True, peer_macs=frozenset(), echo=False)
 
 
 class LinkWatchRig:
@@ -40,7 +40,7 @@ class LinkWatchRig:
             settings, lambda severity, code, fields: self.told.append((code, fields)), self._sleep, lambda: self.now
         )
 
-        async def sight(peer: str, link: object, path: object) -> Sight:
+        async def sight(peer: str, link: object, path: object) -> LinkEvidence:
             self.looks += 1
             return self.sight
 
@@ -87,7 +87,7 @@ def test_a_cause_is_told_once_and_a_new_one_again(monkeypatch: pytest.MonkeyPatc
         assert rig.looks == 0  # not before a token has passed
         for _ in range(3):
             await rig.turn()
-        rig.sight = Sight(is_heard=False, carrier=False)
+        rig.sight = LinkEvidence(is_heard=False, carrier=False)
         await rig.turn()
 
     rig = scenario(monkeypatch, act)
@@ -113,18 +113,18 @@ def test_one_way_is_looked_at_while_the_engine_says_so_and_told_again_when_it_is
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     async def act(rig: LinkWatchRig) -> None:
-        rig.sight = Sight(is_heard=True, carrier=True, echo=False)
+        rig.sight = LinkEvidence(is_heard=True, carrier=True, echo=False)
         rig.link(True)
         for _ in range(3):  # the engine's word every ten seconds, a look every minute
             rig.one_way()
             rig.now += 10 * SECOND
         await rig.turn()
-        rig.sight = Sight(is_heard=True, carrier=True, echo=True)  # mended: nothing is said, and the link was up all the time
+        rig.sight = LinkEvidence(is_heard=True, carrier=True, echo=True)  # mended: nothing is said, and the link was up all the time
         rig.now += 60 * SECOND
         for _ in range(3):
             await rig.turn()
         assert (rig.looks, [code for code, _ in rig.told]) == (1, ["cause-one-way-loss"])
-        rig.sight = Sight(is_heard=True, carrier=True, echo=False)
+        rig.sight = LinkEvidence(is_heard=True, carrier=True, echo=False)
         rig.one_way()
         await rig.turn()
         rig.now += 30 * SECOND  # mended and broken again, before the next look was due
@@ -136,7 +136,7 @@ def test_one_way_is_looked_at_while_the_engine_says_so_and_told_again_when_it_is
 
 def test_what_is_unknown_is_not_told_and_strangers_are_passed_over(monkeypatch: pytest.MonkeyPatch) -> None:
     async def act(rig: LinkWatchRig) -> None:
-        rig.sight = Sight(is_heard=False, carrier=True)
+        rig.sight = LinkEvidence(is_heard=False, carrier=True)
         rig.link(False)
         rig.link(False, peer=9)
         rig.link(False, link="other")

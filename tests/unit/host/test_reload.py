@@ -86,7 +86,7 @@ def test_a_part_of_the_installation_that_is_missing_is_named(config: Path, monke
 
 def test_a_supervisor_that_hands_over_something_else_is_not_replaced(config: Path) -> None:
     reloads = reloading.Reloads(config.parent / "run")
-    reloads.tell(reloading.Told(os.getpid(), format=99))
+    reloads.tell(reloading.SupervisorStatus(os.getpid(), format=99))
     assert "what they hand over differs (format 99, here 1). Use maintenance" in said(config)
 
 

@@ -15,7 +15,7 @@ from quorate.core import events
 from quorate.host import clock
 from quorate.host.manager.usage_look import HOUR_NS, Peak, UsageLook
 from quorate.host.services import usage
-from quorate.host.services.usage import Place, Usage, room, usage_of
+from quorate.host.services.usage import ServicePlace, Usage, room, usage_of
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.state.usage import NodeUsage, ServiceUsage, read, written
@@ -33,19 +33,19 @@ def hungry() -> Iterator[subprocess.Popen[str]]:
 
 
 def test_memory_of_a_process(hungry: subprocess.Popen[str]) -> None:
-    found = usage_of(Place(first=(hungry.pid,)))
+    found = usage_of(ServicePlace(first=(hungry.pid,)))
     assert found is not None and 100 <= found.memory_mib < 130
     assert found.cpu_s < 10
 
 
 def test_the_children_count(hungry: subprocess.Popen[str]) -> None:
-    found = usage_of(Place(first=(os.getpid(),)))
+    found = usage_of(ServicePlace(first=(os.getpid(),)))
     assert found is not None and found.memory_mib > 100
 
 
 def test_a_place_without_processes_has_no_usage() -> None:
-    assert usage_of(Place()) is None
-    assert usage_of(Place(group="/sys/fs/cgroup/nothing", first=(2**22 + 1,))) is None
+    assert usage_of(ServicePlace()) is None
+    assert usage_of(ServicePlace(group="/sys/fs/cgroup/nothing", first=(2**22 + 1,))) is None
 
 
 def test_a_group_whose_memory_the_kernel_counts(tmp_path: Path) -> None:
@@ -54,7 +54,7 @@ def test_a_group_whose_memory_the_kernel_counts(tmp_path: Path) -> None:
     (tmp_path / "memory.stat").write_text(f"anon {300 << 20}\nfile {900 << 20}\nshmem {50 << 20}\n")
     (tmp_path / "memory.swap.current").write_text(f"{10 << 20}\n")
     (tmp_path / "cpu.stat").write_text("usage_usec 2500000\nuser_usec 1\n")
-    assert usage_of(Place(group=str(tmp_path))) == Usage(memory_mib=360, cpu_s=2.5)
+    assert usage_of(ServicePlace(group=str(tmp_path))) == Usage(memory_mib=360, cpu_s=2.5)
 
 
 def test_huge_pages_are_in_no_group_and_count_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -65,7 +65,7 @@ def test_huge_pages_are_in_no_group_and_count_once(tmp_path: Path, monkeypatch: 
         "/proc/8/status": b"RssAnon:\t 900 kB\nHugetlbPages:\t 2097152 kB\n",
     }
     monkeypatch.setattr(usage, "_read", lambda path: files.get(path, b""))
-    found = usage_of(Place(group=str(tmp_path)))
+    found = usage_of(ServicePlace(group=str(tmp_path)))
     assert found is not None and found.memory_mib == 4097
 
 

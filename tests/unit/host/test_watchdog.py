@@ -24,7 +24,7 @@ from quorate.host.watchdog.feeder import Feeder, Watched
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import Sentence, halves
 from quorate.model.settings import Settings
-from quorate.model.watchdog_driver import Driver, problem_of_stopping, problem_of_time
+from quorate.model.watchdog_driver import DriverLimits, problem_of_stopping, problem_of_time
 from quorate.tools.setup import check
 from tests import build
 from tests.waiting import PATIENCE_SECONDS, until
@@ -347,16 +347,16 @@ def test_what_a_driver_cannot_do_is_told_by_check(files: dict[str, str], timeout
 
 
 def test_what_a_driver_cannot_do_is_a_code() -> None:
-    known = Driver(least_s=10, most_s=20, is_for_good=True)
+    known = DriverLimits(least_s=10, most_s=20, is_for_good=True)
     found = [problem_of_time(known, 5_000), problem_of_time(known, 25_000), problem_of_stopping(known, 15_000)]
     codes = [what.code for what, _ in map(halves, found) if isinstance(what, Sentence)]
     assert codes == ["watchdog.time-short", "watchdog.time-long", "watchdog.not-disarmed"]
-    assert problem_of_time(known, 15_000) == problem_of_stopping(Driver(), 15_000) == ""
+    assert problem_of_time(known, 15_000) == problem_of_stopping(DriverLimits(), 15_000) == ""
 
 
 def test_a_driver_that_cannot_do_the_time_is_not_opened(tmp_path: Path) -> None:
     with pytest.raises(WatchdogError, match="waits 10 s at least"):
-        KernelWatchdog(tmp_path / "none", 5_000, Driver(least_s=10))
+        KernelWatchdog(tmp_path / "none", 5_000, DriverLimits(least_s=10))
 
 
 def test_a_watchdog_that_cannot_be_disarmed_is_told_at_the_start_and_at_the_end(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from quorate.model.ids import SECOND
-from quorate.tools.history.incidents.configured import Configured, Place
+from quorate.tools.history.incidents.configured import Configured, Placement
 from quorate.tools.history.incidents.entries import Fact, Kind
 
 
@@ -38,5 +38,5 @@ def typed(at_s: float, command: str) -> Fact:
 def runs(*places: tuple[str, str], wanted: tuple[str, ...] = (), clones: tuple[str, ...] = ()) -> Fact:
     """The configuration at the beginning, and where what runs: (resource, node)."""
     names = {resource for resource, _ in places} | set(wanted)
-    found = frozenset(Place(resource, node) for resource, node in places)
+    found = frozenset(Placement(resource, node) for resource, node in places)
     return fact(-100, Kind.CONFIGURED, configured=Configured(wanted=frozenset(names), lonely=frozenset(names - set(clones)), runs=found))

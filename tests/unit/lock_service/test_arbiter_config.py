@@ -8,8 +8,8 @@ import pytest
 
 from quorate.host.web.access import Rates
 from quorate.model.settings import SettingsError
-from quorate.third_party.lock_service.access import Refused, Tokens, new_token, plain_client, token_hash
-from quorate.third_party.lock_service.config import Client, Configuration, PlainClient, example, parse
+from quorate.third_party.lock_service.access import AccessDenied, Tokens, new_token, plain_client, token_hash
+from quorate.third_party.lock_service.config import ArbiterConfig, PlainClient, TokenClient, example, parse
 
 HASH = "a" * 64
 CLIENT = f'[[clients]]\nname = "n1"\ntoken_sha256 = "{HASH}"\n'
@@ -17,7 +17,7 @@ GOOD = '[listen]\naddress = "127.0.0.1"\n' + CLIENT
 PLAIN = '[plain]\n[[plain.clients]]\nname = "a"\naddress = "10.0.0.1"\n'
 
 
-def read(text: str) -> Configuration:
+def read(text: str) -> ArbiterConfig:
     return parse(text.encode(), "arbiter.toml")
 
 
@@ -83,7 +83,7 @@ def test_every_mistake_is_told_at_once():
 def test_a_token_is_known_by_its_hash_only():
     mine, others = new_token(), new_token()
     tokens = Tokens(
-        [Client(name="n1", token_sha256=token_hash(mine)), Client(name="n2", token_sha256=token_hash(others))]
+        [TokenClient(name="n1", token_sha256=token_hash(mine)), TokenClient(name="n2", token_sha256=token_hash(others))]
     )
     found = tokens.client(f"Bearer {mine}")
     assert found is not None
@@ -94,8 +94,8 @@ def test_a_token_is_known_by_its_hash_only():
 
 
 def test_who_may_speak_for_whom_about_what():
-    own = Client(name="n1", token_sha256=HASH)
-    both = Client(name="demo", token_sha256=HASH, owners=("n1", "n2"), locks=("web-*",))
+    own = TokenClient(name="n1", token_sha256=HASH)
+    both = TokenClient(name="demo", token_sha256=HASH, owners=("n1", "n2"), locks=("web-*",))
     assert own.may_speak_for("n1") and not own.may_speak_for("n2")
     assert both.may_speak_for("n2") and not both.may_speak_for("demo")
     assert both.may_ask_for("web-1") and not both.may_ask_for("db")
@@ -111,7 +111,7 @@ def test_the_allow_list_of_the_plain_interface():
     assert plain_client(clients, "::ffff:192.0.2.7", "").name == "c"
     assert plain_client(clients, "10.0.0.1", "b").name == "b"
     for address, name in (("10.0.0.1", ""), ("10.0.0.2", ""), ("192.0.2.7", "a"), ("", ""), ("testclient", "a")):
-        with pytest.raises(Refused):
+        with pytest.raises(AccessDenied):
             plain_client(clients, address, name)
 
 

@@ -11,15 +11,15 @@ from typing import Any
 import msgspec
 import pytest
 
-from quorate.core.locks import Lock, Outcome, Request, Wish
+from quorate.core.locks import Lock, LockOutcome, LockRequest, Wish
 from quorate.model.arbiters import Operation
-from quorate.third_party.lock_service.config import Client, Configuration
+from quorate.third_party.lock_service.config import ArbiterConfig, TokenClient
 from quorate.third_party.lock_service.service import LockService, Metrics, Unavailable
 from quorate.third_party.lock_service.sqlite_store import SqliteStore
 from quorate.third_party.lock_service.store import Batch, Contents, StoreError
 from tests.waiting import PATIENCE_SECONDS
 
-CONFIGURATION = Configuration(clients=(Client(name="n1", token_sha256="a" * 64),))
+CONFIGURATION = ArbiterConfig(clients=(TokenClient(name="n1", token_sha256="a" * 64),))
 
 
 class FakeStore:
@@ -44,15 +44,15 @@ class FakeStore:
         self.batches.append(Batch(locks=(), plain_locks=(), last_token=0, is_settled=False))
 
 
-def acquire(lock: str = "web", owner: str = "n1") -> Request:
-    return Request(lock=lock, operation=Operation.ACQUIRE, owner=owner, ttl_ms=5_000)
+def acquire(lock: str = "web", owner: str = "n1") -> LockRequest:
+    return LockRequest(lock=lock, operation=Operation.ACQUIRE, owner=owner, ttl_ms=5_000)
 
 
 def with_service(
     store: Any,
     work: Callable[[LockService], Coroutine[Any, Any, None]],
     *,
-    configuration: Configuration = CONFIGURATION,
+    configuration: ArbiterConfig = CONFIGURATION,
     **options: Any,
 ) -> None:
     async def all_of_it() -> None:
@@ -71,7 +71,7 @@ def test_requests_that_come_together_are_written_together():
 
     async def work(service: LockService) -> None:
         replies = await asyncio.gather(*(service.ask(acquire(f"lock-{number}")) for number in range(20)))
-        assert {reply.outcome for reply in replies} == {Outcome.GRANTED}
+        assert {reply.outcome for reply in replies} == {LockOutcome.GRANTED}
         assert sorted(reply.lock.token for reply in replies) == list(range(11, 31))
 
     with_service(store, work)
@@ -82,7 +82,7 @@ def test_requests_that_come_together_are_written_together():
 def test_of_two_who_ask_together_one_gets_it():
     async def work(service: LockService) -> None:
         replies = await asyncio.gather(service.ask(acquire()), service.ask(acquire(owner="n2")))
-        assert [reply.outcome for reply in replies] == [Outcome.GRANTED, Outcome.HELD]
+        assert [reply.outcome for reply in replies] == [LockOutcome.GRANTED, LockOutcome.HELD]
 
     with_service(FakeStore(), work)
 
@@ -91,8 +91,8 @@ def test_what_changes_nothing_is_not_written():
     store = FakeStore()
 
     async def work(service: LockService) -> None:
-        look = Request(lock="web", operation=Operation.LOOK, owner="n1")
-        assert (await service.ask(look)).outcome is Outcome.FREE
+        look = LockRequest(lock="web", operation=Operation.LOOK, owner="n1")
+        assert (await service.ask(look)).outcome is LockOutcome.FREE
 
     with_service(store, work)
     assert store.batches == []
@@ -134,10 +134,10 @@ def test_a_new_store_grants_nothing_until_the_longest_lease_may_have_run_out():
     clock = [0]
 
     async def work(service: LockService) -> None:
-        assert (await service.ask(acquire())).outcome is Outcome.SETTLING
+        assert (await service.ask(acquire())).outcome is LockOutcome.SETTLING
         clock[0] = 60_000_000_000
-        assert (await service.ask(acquire())).outcome is Outcome.GRANTED
-        assert (await service.ask(acquire("db"))).outcome is Outcome.GRANTED
+        assert (await service.ask(acquire())).outcome is LockOutcome.GRANTED
+        assert (await service.ask(acquire("db"))).outcome is LockOutcome.GRANTED
 
     with_service(store, work, now=lambda: clock[0])
     assert [batch.is_settled for batch in store.batches] == [True, False]
@@ -173,7 +173,7 @@ def test_what_is_forgotten_for_another_is_forgotten_on_the_disk(tmp_path: Path):
         for name in ("first", "second"):
             given = (await service.ask(acquire(name))).lock
             await service.ask(msgspec.structs.replace(acquire(name), operation=Operation.RELEASE, token=given.token))
-        assert (await service.ask(acquire("third"))).outcome is Outcome.GRANTED
+        assert (await service.ask(acquire("third"))).outcome is LockOutcome.GRANTED
         assert (await service.ask_plain("plain", Wish.LOCK, "a")).text == "ok"
         await service.close()
 

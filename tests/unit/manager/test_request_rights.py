@@ -12,7 +12,7 @@ from host.test_ipc import House, inside
 from quorate.core import events as ev
 from quorate.host.manager import ipc
 from quorate.model.messages import protocol
-from quorate.model.messages.rights import ROWS, Row, Share, granted
+from quorate.model.messages.rights import ROWS, RequestRights, Share, granted
 from quorate.tools.reference.access import page
 
 from .rig import ManagerRig
@@ -55,7 +55,7 @@ def test_every_request_has_a_row_and_the_page_is_current() -> None:
 
 
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: row.request.__name__)
-def test_the_manager_grants_what_the_table_says(row: Row) -> None:
+def test_the_manager_grants_what_the_table_says(row: RequestRights) -> None:
     for user, words in zip(USERS, granted(row), strict=False):
         if row.request is protocol.SettingsChange and words == "yes":
             continue  # tests/unit/settings asks it

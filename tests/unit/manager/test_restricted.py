@@ -13,7 +13,7 @@ from quorate.core.replication.state import FenceState
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.messages import protocol
-from quorate.model.messages.rights import ROWS, Row
+from quorate.model.messages.rights import ROWS, RequestRights
 from quorate.tools import cli
 from quorate.tools.client import _expect
 from quorate.tools.invocation import captured
@@ -141,7 +141,7 @@ def fenced(node: ManagerRig) -> Iterator[ManagerRig]:
 
 
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: row.request.__name__)
-def test_no_answer_names_what_the_lists_hide(fenced: ManagerRig, row: Row) -> None:
+def test_no_answer_names_what_the_lists_hide(fenced: ManagerRig, row: RequestRights) -> None:
     hidden = re.compile(rb"(?<![\w-])(db|n2)(?![\w])")
     status = fenced.ask(protocol.StatusQuery(serial=1))
     assert hidden.search(protocol.encode(status))

@@ -14,7 +14,7 @@ from quorate.core.manager.updating import TIMER
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol
-from quorate.model.update import WORD, Step, Survey, Turn, Word
+from quorate.model.update import WORD, OrderResult, Step, Survey, Turn
 from quorate.model.words import LANGUAGES, in_words
 from quorate.tools.monitor.headlines import first_lines
 
@@ -30,7 +30,7 @@ def status(node: ManagerRig) -> Any:
 
 
 def tell(node: ManagerRig, **fields: Any) -> None:
-    word = Word(boot_id="b", key=status(node).updates.run.key, **fields)
+    word = OrderResult(boot_id="b", key=status(node).updates.run.key, **fields)
     assert node.ask(protocol.AttributeSet(serial=1, request=word.key, name=WORD, value=word.text, private=True)).rc == 0
 
 

@@ -7,33 +7,33 @@ import itertools
 import msgspec
 import pytest
 
-from quorate.core.membership.causes import Cause, Sight, cause_of
+from quorate.core.membership.causes import LinkCause, LinkEvidence, cause_of
 from quorate.model.words.english.reports import SENTENCES
 
 ONE, TWO = frozenset({"52:54:00:00:00:01"}), frozenset({"52:54:00:00:00:01", "52:54:00:00:00:02"})
 NOBODY: frozenset[str] = frozenset()
-SILENT = Sight(is_heard=False, carrier=True, peer_macs=NOBODY, echo=False)
+SILENT = LinkEvidence(is_heard=False, carrier=True, peer_macs=NOBODY, echo=False)
 
 
 @pytest.mark.parametrize(
     ("seen", "cause"),
     [
-        (msgspec.structs.replace(SILENT, carrier=False), Cause.OWN_PORT),
-        (msgspec.structs.replace(SILENT, own_macs=ONE), Cause.OWN_ADDRESS_TWICE),
-        (msgspec.structs.replace(SILENT, peer_macs=TWO, echo=True), Cause.PEER_ADDRESS_TWICE),
-        (msgspec.structs.replace(SILENT, peer_macs=TWO, cards=2, echo=True), Cause.BLOCKED),  # two links over one switch
-        (msgspec.structs.replace(SILENT, is_heard=True, peer_macs=ONE, echo=True), Cause.ONE_WAY_BLOCKED),
-        (msgspec.structs.replace(SILENT, is_heard=True, peer_macs=ONE), Cause.ONE_WAY_LOSS),
-        (msgspec.structs.replace(SILENT, is_heard=True, echo=None), Cause.UNKNOWN),
-        (msgspec.structs.replace(SILENT, peer_macs=ONE), Cause.BLOCKED),  # it drops echoes as well
-        (msgspec.structs.replace(SILENT, peer_macs=None, echo=True), Cause.BLOCKED),  # behind a router
-        (msgspec.structs.replace(SILENT, others_answer=True), Cause.PEER_MISSING),
-        (msgspec.structs.replace(SILENT, others_answer=False), Cause.NETWORK_DEAD),
-        (SILENT, Cause.NO_ANSWER),
-        (msgspec.structs.replace(SILENT, peer_macs=None, echo=None), Cause.UNKNOWN),
+        (msgspec.structs.replace(SILENT, carrier=False), LinkCause.OWN_PORT),
+        (msgspec.structs.replace(SILENT, own_macs=ONE), LinkCause.OWN_ADDRESS_TWICE),
+        (msgspec.structs.replace(SILENT, peer_macs=TWO, echo=True), LinkCause.PEER_ADDRESS_TWICE),
+        (msgspec.structs.replace(SILENT, peer_macs=TWO, cards=2, echo=True), LinkCause.BLOCKED),  # two links over one switch
+        (msgspec.structs.replace(SILENT, is_heard=True, peer_macs=ONE, echo=True), LinkCause.ONE_WAY_BLOCKED),
+        (msgspec.structs.replace(SILENT, is_heard=True, peer_macs=ONE), LinkCause.ONE_WAY_LOSS),
+        (msgspec.structs.replace(SILENT, is_heard=True, echo=None), LinkCause.UNKNOWN),
+        (msgspec.structs.replace(SILENT, peer_macs=ONE), LinkCause.BLOCKED),  # it drops echoes as well
+        (msgspec.structs.replace(SILENT, peer_macs=None, echo=True), LinkCause.BLOCKED),  # behind a router
+        (msgspec.structs.replace(SILENT, others_answer=True), LinkCause.PEER_MISSING),
+        (msgspec.structs.replace(SILENT, others_answer=False), LinkCause.NETWORK_DEAD),
+        (SILENT, LinkCause.NO_ANSWER),
+        (msgspec.structs.replace(SILENT, peer_macs=None, echo=None), LinkCause.UNKNOWN),
     ],
 )
-def test_the_cause_follows_from_what_was_seen(seen: Sight, cause: Cause) -> None:
+def test_the_cause_follows_from_what_was_seen(seen: LinkEvidence, cause: LinkCause) -> None:
     assert cause_of(seen) is cause
 
 
@@ -47,14 +47,14 @@ def test_every_sight_has_a_cause_and_every_cause_a_sentence() -> None:
         (True, False, None),
         (True, False, None),
     ):
-        seen = Sight(is_heard=heard, carrier=carrier, own_macs=own, peer_macs=peer, echo=echo, others_answer=others)
+        seen = LinkEvidence(is_heard=heard, carrier=carrier, own_macs=own, peer_macs=peer, echo=echo, others_answer=others)
         cause = cause_of(seen)
         found.add(cause)
-        if cause in (Cause.ONE_WAY_BLOCKED, Cause.ONE_WAY_LOSS):
+        if cause in (LinkCause.ONE_WAY_BLOCKED, LinkCause.ONE_WAY_LOSS):
             assert heard
-        if cause in (Cause.BLOCKED, Cause.PEER_MISSING, Cause.NETWORK_DEAD, Cause.NO_ANSWER):
+        if cause in (LinkCause.BLOCKED, LinkCause.PEER_MISSING, LinkCause.NETWORK_DEAD, LinkCause.NO_ANSWER):
             assert not heard and carrier is not False and not own
-        if cause is Cause.NETWORK_DEAD:
+        if cause is LinkCause.NETWORK_DEAD:
             assert others is False and not peer and not echo
-    assert found == set(Cause)
-    assert all(f"cause-{cause.value}" in SENTENCES for cause in found - {Cause.UNKNOWN})
+    assert found == set(LinkCause)
+    assert all(f"cause-{cause.value}" in SENTENCES for cause in found - {LinkCause.UNKNOWN})

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.core.membership.conclusion import MARKS_PER_NODE, came_with_most, conclude, packed_marks
-from quorate.model.engine.wire import NO_KEY, Install, Section, State, ViewKey
+from quorate.model.engine.wire import NO_KEY, Install, Section, StatePacket, ViewKey
 
 ROUND = (9, 1)
 
@@ -16,8 +16,8 @@ def state(
     manager: int = 1,
     before: int = 1,
     run: int = 100,
-) -> State:
-    return State(ROUND, run, view, received, beyond, marks, manager, before)
+) -> StatePacket:
+    return StatePacket(ROUND, run, view, received, beyond, marks, manager, before)
 
 
 def test_the_cut_is_the_highest_number_the_members_hold_together() -> None:

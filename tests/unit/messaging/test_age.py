@@ -18,8 +18,8 @@ def newcomer() -> Conversation:
     return subject
 
 
-def others(round_key: wire.ViewKey, view: wire.ViewKey) -> dict[int, wire.State]:
-    return {node: wire.State(round_key, 10 * node + node, view, 0, (), (), 0, 0, 1) for node in (1, 3)}
+def others(round_key: wire.ViewKey, view: wire.ViewKey) -> dict[int, wire.StatePacket]:
+    return {node: wire.StatePacket(round_key, 10 * node + node, view, 0, (), (), 0, 0, 1) for node in (1, 3)}
 
 
 def test_who_has_no_view_yet_gets_an_age_with_its_first() -> None:

@@ -175,7 +175,7 @@ def test_packets_of_another_view_are_void() -> None:
         wire.Fetch((3, 2), ((1, 4),)),
         wire.Filled((3, 2), 1, (block,)),
         wire.Install((3, 2), ((1, 77, 0), (2, 5, 0)), (), ()),
-        wire.State((3, 1), 5, (2, 2), 0, (), (), 0, 0),
+        wire.StatePacket((3, 1), 5, (2, 2), 0, (), (), 0, 0),
     ):
         event = PacketReceived(link="lan", peer=NodeId(2), incarnation=5, packet=packet, size=100)
         assert not [e for e in alone.give(event) if isinstance(e, (SendPacket, ToManager))], packet

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.core.messaging.replay import CANDIDATES_MAX, NONCE_LIFE_NS, WINDOW, Gatekeeper, Outcome, ReplayWindow
+from quorate.core.messaging.replay import CANDIDATES_MAX, NONCE_LIFE_NS, WINDOW, Gatekeeper, PacketVerdict, ReplayWindow
 from quorate.model.engine import wire
 from quorate.model.ids import MILLISECOND, NodeId
 
@@ -15,11 +15,11 @@ HELLO = wire.GoodBye("any packet")
 
 def opened(
     keeper: Gatekeeper, incarnation: int, sequence: int, packet: wire.Packet = HELLO, now: int = 0, nonce: int = 42
-) -> Outcome:
+) -> PacketVerdict:
     return keeper.opened(PEER, 0, incarnation, sequence, packet, now, nonce)
 
 
-def admit(keeper: Gatekeeper, incarnation: int, now: int = 0, nonce: int = 42) -> Outcome:
+def admit(keeper: Gatekeeper, incarnation: int, now: int = 0, nonce: int = 42) -> PacketVerdict:
     opened(keeper, incarnation, 1, now=now, nonce=nonce)
     return opened(keeper, incarnation, 2, wire.ChallengeAnswer(nonce), now=now)
 

@@ -60,11 +60,11 @@ def test_a_packet_that_has_grown_is_read_without_what_is_new() -> None:
 
 
 PACKETS: tuple[wire.Packet, ...] = (
-    wire.Beat(1, 2, (3, 1), 4, 5, (2, 3), (2,), (3,), (wire.Row(4, (1, 1), (2,)),), ((2, 5, 6),), 7, 8, 9),
+    wire.Beat(1, 2, (3, 1), 4, 5, (2, 3), (2,), (3,), (wire.RelayedRow(4, (1, 1), (2,)),), ((2, 5, 6),), 7, 8, 9),
     wire.GoodBye("asked to"),
     wire.Propose((4, 1), ((1, 2**63 - 1), (2, 5))),
     wire.Refuse((4, 1), 9, (3,)),
-    wire.State((4, 1), 7, (3, 1), 12, ((14, 2, 7, 3),), ((2, 7, 3, 3),), 2**63 - 1, 0),
+    wire.StatePacket((4, 1), 7, (3, 1), 12, ((14, 2, 7, 3),), ((2, 7, 3, 3),), 2**63 - 1, 0),
     wire.Install((4, 1), ((1, 7, 1),), (wire.Section((3, 1), 12, ((1, 12, (14,)),), (1,)),), ((2, 7, 3, 3),)),
     wire.Submitted((4, 1), 1, 0, False, (wire.Block(2, 1, wire.KIND_MESSAGES, (b"a", b"")),)),
     wire.Ordered((4, 1), 1, 2, 0, (wire.Block(2, 1, wire.KIND_JOIN, (b"77",)),)),

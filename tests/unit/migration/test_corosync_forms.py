@@ -8,7 +8,7 @@ import pytest
 
 from quorate.model.migration import CannotImport
 from quorate.model.migration.corosync import Imported, imported
-from quorate.model.migration.members import Known
+from quorate.model.migration.members import KnownMembers
 from quorate.model.sentences import Sentence
 from quorate.model.settings import UdpLink
 from quorate.model.settings.corosync import parse
@@ -53,7 +53,7 @@ HOSTS = {"n1": "10.0.0.1", "n2.example.net": "10.0.0.2", "n2": "10.0.0.2", "n3":
 
 
 def take(text: str, names: Mapping[str, str] | None = None, node: str = "n1") -> Imported:
-    known = Known(names=names or {}, resolve=lambda host: HOSTS.get(host, ""), source="corosync.conf")
+    known = KnownMembers(names=names or {}, resolve=lambda host: HOSTS.get(host, ""), source="corosync.conf")
     return imported(parse(text, "corosync.conf"), known, node=node, cluster="", target="quorate.toml")
 
 

@@ -12,7 +12,7 @@ from quorate.analysis.drill import check as checking
 from quorate.analysis.drill.services import services
 from quorate.host.secrets import SecretStore
 from quorate.model.messages import courier
-from quorate.model.messages.courier import Outcome
+from quorate.model.messages.courier import PeerAnswers
 from quorate.model.messages.protocol import NodeFacts, StatusReply
 from quorate.model.readiness import CouldStart, Look, Readiness, decode_readiness
 from quorate.peer_requests import readiness
@@ -92,8 +92,8 @@ def test_the_names_of_a_node_differ_by_nature_although_a_fence_device_has_them(w
 
 
 def test_the_command_compares_the_nodes_that_can_answer(worker: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
-    def run_errand(environ: object, work: courier.Work, nodes: tuple[str, ...], **_: Any) -> Outcome:  # noqa: ANN401
-        return Outcome(node="n1", answers={name: worker.do(work) for name in nodes})
+    def run_errand(environ: object, work: courier.Work, nodes: tuple[str, ...], **_: Any) -> PeerAnswers:  # noqa: ANN401
+        return PeerAnswers(node="n1", answers={name: worker.do(work) for name in nodes})
 
     monkeypatch.setattr(checking, "run_errand", run_errand)
     status = told()

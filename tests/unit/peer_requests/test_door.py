@@ -21,7 +21,7 @@ from quorate.host.listening import forget_place, name_place
 from quorate.host.places import Places
 from quorate.model.state.console import AUTHORITY_FILE, BOOK, CERTIFICATE, Book
 from quorate.peer_requests.visitors import login_socket
-from quorate.peer_requests.visitors.judge import Judge, Refused
+from quorate.peer_requests.visitors.judge import Authenticator, LoginRefused
 from quorate.peer_requests.visitors.login_socket import LoginSocket
 from tests import build
 from tests.waiting import PATIENCE_SECONDS
@@ -42,7 +42,7 @@ def house(directory: Path, table: str = TABLE) -> LoginSocket:
     (where.console / AUTHORITY_FILE).write_text(PEM)
     (where.console / BOOK).write_bytes(msgspec.json.encode(Book(key="k")))
     name_place(directory)
-    return LoginSocket(Judge(where, is_plain=False), chosen, where)
+    return LoginSocket(Authenticator(where, is_plain=False), chosen, where)
 
 
 def opened(directory: Path, *words: str, made: LoginSocket | None = None) -> Result:
@@ -102,12 +102,12 @@ def test_what_is_not_ready_says_so(node: Path, monkeypatch: pytest.MonkeyPatch) 
 
 
 def test_many_links_of_one_make_none_of_another_void(node: Path) -> None:
-    judge = Judge(Places(run=node, state=node), is_plain=False)
+    judge = Authenticator(Places(run=node, state=node), is_plain=False)
     code = judge.invite("root", "configure", "root")
     for _ in range(300):
         judge.invite("rita", "read", "rita")
     assert judge.enter(code)
-    with pytest.raises(Refused):
+    with pytest.raises(LoginRefused):
         judge.look(code)  # it opens once
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.model.messages import courier
-from quorate.model.messages.courier import NodeAnswer, Piece
+from quorate.model.messages.courier import AnswerPiece, NodeAnswer
 from quorate.peer_requests.service import ERRANDS_MAX, OpenPeerRequests, pieces_of
 
 
@@ -37,7 +37,7 @@ def test_an_empty_answer_is_one(desk: OpenPeerRequests) -> None:
 
 def test_everybody_is_asked_and_who_is_not_there_is_named(desk: OpenPeerRequests) -> None:
     assert desk.begin("k", None) == ("n1", "n2")
-    desk.arrived("n1", Piece(id="k", is_last=True, data=b"1"))
+    desk.arrived("n1", AnswerPiece(id="k", is_last=True, data=b"1"))
     desk.view(("n1",))
     assert desk.is_complete("k")
     assert desk.close("k") == {
@@ -49,11 +49,11 @@ def test_everybody_is_asked_and_who_is_not_there_is_named(desk: OpenPeerRequests
 
 def test_who_is_late_is_named_and_what_comes_afterwards_is_dropped(desk: OpenPeerRequests) -> None:
     desk.begin("k", ("n1", "n2"))
-    desk.arrived("n2", Piece(id="k", is_last=False, data=b"half"))
+    desk.arrived("n2", AnswerPiece(id="k", is_last=False, data=b"half"))
     assert {node: answer.problem for node, answer in desk.close("k").items()} == {
         "n1": "it did not answer in time", "n2": "it did not answer in time",
     }  # fmt: skip
-    desk.arrived("n2", Piece(id="k", is_last=True, data=b"late"))
+    desk.arrived("n2", AnswerPiece(id="k", is_last=True, data=b"late"))
     desk.begin("k", ("n2",))
     assert not desk.is_complete("k")
 
@@ -61,14 +61,14 @@ def test_who_is_late_is_named_and_what_comes_afterwards_is_dropped(desk: OpenPee
 def test_an_answer_without_end_is_cut(desk: OpenPeerRequests) -> None:
     desk.begin("k", ("n1",))
     for _ in range(courier.ANSWER_BYTES_MAX // courier.PIECE_BYTES + 1):
-        desk.arrived("n1", Piece(id="k", is_last=False, data=bytes(courier.PIECE_BYTES)))
+        desk.arrived("n1", AnswerPiece(id="k", is_last=False, data=bytes(courier.PIECE_BYTES)))
     assert desk.close("k")["n1"].problem == "its answer is too long"
 
 
 def test_pieces_of_strangers_do_not_count(desk: OpenPeerRequests) -> None:
     desk.begin("k", ("n1",))
-    desk.arrived("n2", Piece(id="k", is_last=True))
-    desk.arrived("n1", Piece(id="other", is_last=True))
+    desk.arrived("n2", AnswerPiece(id="k", is_last=True))
+    desk.arrived("n1", AnswerPiece(id="other", is_last=True))
     assert not desk.is_complete("k")
 
 

@@ -21,7 +21,7 @@ from quorate.host.manager.inbox import Inbox
 from quorate.host.remote import daemon
 from quorate.host.remote.calls import Calls
 from quorate.host.remote.daemon import CALLERS_MAX, Daemon, run
-from quorate.host.remote.link import Broken, Caller, Link
+from quorate.host.remote.link import ClusterSide, LinkBroken, RemoteLink
 from quorate.host.secrets import SecretStore
 from quorate.model.entries import ActionRequest
 from quorate.model.files import authkey, remote_key
@@ -105,7 +105,7 @@ def test_agents_run_there_and_the_key_is_renewed(tmp_path: Path) -> None:
         world.key_file.symlink_to(kept)
         await world.connect()
         world.say(remote.Committed(entry=monitor()))
-        (outcome,) = await world.until(lambda: world.messages(remote.Outcome))
+        (outcome,) = await world.until(lambda: world.messages(remote.ActionOutcome))
         assert (outcome.entry.key, outcome.entry.rc, outcome.entry.executor) == ("1:1:7:u", 5, "far")
         await world.until(lambda: "remote far 2 " in world.key_file.read_text())
         assert world.key_file.is_symlink() and kept.stat().st_mode & 0o777 == 0o600
@@ -116,7 +116,7 @@ def test_agents_run_there_and_the_key_is_renewed(tmp_path: Path) -> None:
 def test_what_a_remote_node_says_is_read_no_faster_than_it_is_handled() -> None:
     """Else its root could have the manager do nothing but answer him."""
 
-    class Flood(Link):
+    class Flood(RemoteLink):
         def __init__(self) -> None:
             pass
 
@@ -240,7 +240,7 @@ def test_secrets_go_there_before_the_action_that_needs_them(tmp_path: Path) -> N
             operation="start", interval_ms=0, timeout_ms=60_000, target_rc=0, parameters={"password": MARK}, meta={},
         )  # fmt: skip
         world.say(remote.Committed(entry=request))
-        (outcome,) = await world.until(lambda: world.messages(remote.Outcome))
+        (outcome,) = await world.until(lambda: world.messages(remote.ActionOutcome))
         assert "hush" not in repr(outcome)
         assert SecretStore(tmp_path / "run/secrets").get("x", "password") == "hush"
 
@@ -262,7 +262,7 @@ class Slow:
     async def serve(self, hear: Callable[[bytes], None], poke: bytes) -> None:
         await self.arrives.wait()
         hear(remote.encode(remote.End()))
-        raise Broken("it was ended")
+        raise LinkBroken("it was ended")
 
 
 def test_a_host_that_was_followed_by_another_has_no_more_say(tmp_path: Path) -> None:
@@ -318,7 +318,7 @@ def test_strangers_who_say_nothing_keep_the_cluster_out_neither_before_nor_durin
         await world.connect()
         await crowd()
         world.say(remote.Committed(entry=monitor()))
-        assert await world.until(lambda: world.messages(remote.Outcome))
+        assert await world.until(lambda: world.messages(remote.ActionOutcome))
         for writer in held:
             writer.close()
 
@@ -332,7 +332,7 @@ def test_little_is_read_of_who_repeats_a_recorded_greeting(tmp_path: Path, monke
         await world.until(lambda: is_heard(world.port))
         (key,) = remote_key.derived(CLUSTER[1:], "shop", "far").keys
         reader, writer = await asyncio.open_connection("127.0.0.1", world.port)
-        writer.write(Caller(key).hello + (2**20).to_bytes(4, "big"))
+        writer.write(ClusterSide(key).hello + (2**20).to_bytes(4, "big"))
         await asyncio.wait_for(reader.read(), PATIENCE_S)
         assert reader.at_eof(), "it was cut off before it had sent so much"
         writer.close()

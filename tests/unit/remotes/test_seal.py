@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.handshake import HELLO_BYTES, Forged
-from quorate.host.remote.link import Caller, answered
+from quorate.host.remote.link import ClusterSide, answered
 from quorate.model.files import remote_key
 from quorate.model.files.authkey import AuthKey, AuthKeyError
 
@@ -14,7 +14,7 @@ FAR = remote_key.derived(CLUSTER, "shop", "far")
 
 
 def test_both_sides_read_each_other() -> None:
-    caller = Caller(FAR.keys[0])
+    caller = ClusterSide(FAR.keys[0])
     assert len(caller.hello) == HELLO_BYTES
     reply, there = answered(caller.hello, FAR.keys)
     assert len(reply) == HELLO_BYTES
@@ -28,8 +28,8 @@ def test_both_sides_read_each_other() -> None:
 def test_another_remote_nodes_key_is_good_for_nothing_here(name: str) -> None:
     other = remote_key.derived(CLUSTER, "shop", name)
     with pytest.raises(Forged):
-        answered(Caller(other.keys[0]).hello, FAR.keys)
-    caller = Caller(FAR.keys[0])
+        answered(ClusterSide(other.keys[0]).hello, FAR.keys)
+    caller = ClusterSide(FAR.keys[0])
     honest, _ = answered(caller.hello, FAR.keys)
     forged = honest[:-32] + bytes(32)
     with pytest.raises(Forged):
@@ -38,11 +38,11 @@ def test_another_remote_nodes_key_is_good_for_nothing_here(name: str) -> None:
 
 def test_a_key_that_is_not_here_is_named() -> None:
     with pytest.raises(Forged, match="epoch 2.*remote-key"):
-        answered(Caller(FAR.keys[0]).hello, FAR.keys[1:])
+        answered(ClusterSide(FAR.keys[0]).hello, FAR.keys[1:])
 
 
 def test_what_is_changed_repeated_or_left_out_does_not_open() -> None:
-    caller = Caller(FAR.keys[0])
+    caller = ClusterSide(FAR.keys[0])
     reply, there = answered(caller.hello, FAR.keys)
     here = caller.finish(reply)
     first, second = here.seal(b"first"), here.seal(b"second")

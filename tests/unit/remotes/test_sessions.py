@@ -52,7 +52,7 @@ def test_one_that_says_more_than_the_log_takes_is_called_anew() -> None:
     (said,) = [entry for entry in near.log if isinstance(entry, ActionResult)]
     codes = []
     for number in range(RESULTS_MAX + 1):  # none of them is applied
-        message = remote.Outcome(entry=msgspec.structs.replace(said, execution_ms=number + 10))
+        message = remote.ActionOutcome(entry=msgspec.structs.replace(said, execution_ms=number + 10))
         heard = ev.RemoteHeard(node="far", call=near.call, message=message)
         codes.append([type(out).__name__ for out in near.hosts.handle(heard, Moment(near.now))])
     assert codes[:-1] == [["Log"]] * RESULTS_MAX and "HangUp" in codes[-1] and "CallRemote" in codes[-1]

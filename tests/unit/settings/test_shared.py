@@ -10,7 +10,7 @@ from quorate.model import entries
 from quorate.model.settings import OPTIONS, Settings, effect
 from quorate.model.settings.agreed import Agreed, differences
 from quorate.model.settings.changes import options_set
-from quorate.model.settings.options import OPTIONAL, SETTABLE, SHARED, Kind
+from quorate.model.settings.options import OPTIONAL, SETTABLE, SHARED, SettingType
 from quorate.model.settings.text import written
 from quorate.model.words import in_words
 
@@ -25,7 +25,7 @@ id = 1
 def other_value(name: str) -> str:
     """One that is allowed and is not the default, as people type it."""
     option = next(each for each in OPTIONS if each.shared and each.name == name)
-    if option.kind is Kind.SWITCH:
+    if option.kind is SettingType.SWITCH:
         return str(not option.default).lower()
     if option.values:
         return str(next(each for each in option.values if each != option.default))

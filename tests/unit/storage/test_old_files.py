@@ -12,7 +12,7 @@ import pytest
 
 from quorate.core.arbitration import disk_format as form
 from quorate.host import keys
-from quorate.host.alerts.journal import Journal
+from quorate.host.alerts.journal import AlertJournal
 from quorate.host.disk.access import open_disk
 from quorate.model import alerts
 from quorate.third_party.lock_service.sqlite_store import SqliteStore
@@ -92,8 +92,8 @@ def test_a_lock_store(written: Path) -> None:
 def test_an_alerts_journal(written: Path) -> None:
     (written / "run").mkdir()
     told: list[object] = []
-    journal = Journal(written / "run", written, lambda *said: told.append(said))
+    journal = AlertJournal(written / "run", written, lambda *said: told.append(said))
     queued, done = journal.load()
     assert isinstance(queued, alerts.Queued) and (queued.event.values["desc"], queued.lanes) == ("lost", (("mail", "duty"),))
-    assert isinstance(done, alerts.Done) and (done.sequence, done.recipient) == (1, "duty")
+    assert isinstance(done, alerts.AlertDone) and (done.sequence, done.recipient) == (1, "duty")
     assert told == []

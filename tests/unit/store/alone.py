@@ -24,8 +24,8 @@ from quorate.host.web.server import bind, make_server
 from quorate.model.ids import SECOND
 from quorate.model.store.entries import Image
 from quorate.store.etcd.application import Application, Users
-from quorate.store.etcd.link import Link
-from quorate.store.programs import Programs
+from quorate.store.etcd.link import StoreLink
+from quorate.store.programs import StorePrograms
 
 ME = pwd.getpwuid(os.getuid()).pw_name
 
@@ -35,7 +35,7 @@ class Alone:
 
     def __init__(self, image: Image = Image()) -> None:
         self.node = Store("n1", "n2", "b1", "d1", image, None, fresh=7, now=clock.now())
-        self.programs = Programs(self.node, "n2", self.happens, lambda request, writer: None)
+        self.programs = StorePrograms(self.node, "n2", self.happens, lambda request, writer: None)
 
     def open(self) -> None:
         self.happens(ev.Known(boot="b2", is_off=True, may_take_over=True))
@@ -114,7 +114,7 @@ def served(store: Alone, directory: Path, allow: dict[str, str] | None = None) -
         inner = await asyncio.start_unix_server(partial(store.programs.serve, is_etcd=True), str(directory / "store"))
         listening = bind("127.0.0.1", 0, 512)
         port = listening.getsockname()[1]
-        link = Link(directory / "store")
+        link = StoreLink(directory / "store")
         server = make_server(Application("n1", f"http://127.0.0.1:{port}", link, Users(allow or {ME: "/"}, lambda user: None)))
         linked = asyncio.create_task(link.run())
         served = asyncio.create_task(server.serve([listening]))

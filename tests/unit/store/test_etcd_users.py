@@ -10,7 +10,7 @@ import pytest
 from quorate.core.store.table import Table
 from quorate.host.sockets.connections import user_at
 from quorate.model.store import requests as rq
-from quorate.model.store.entries import Change, Delete, Image, Put, Transaction
+from quorate.model.store.entries import Delete, Image, Put, Transacted, Transaction
 from quorate.model.store.requests import end_of, is_under
 from quorate.store import programs
 
@@ -49,15 +49,15 @@ def test_a_watch_is_ended_where_changes_are_forgotten_and_never_skips_one(monkey
     changes = programs.Changes(table)
     changes.watch("all", rq.Watch(b"/", b"0"), told.append)
     for number in range(6):
-        _, events = table.apply(Change(Transaction(then=(Put(b"/a", b"%d" % number), Put(b"/b", b"")))))
+        _, events = table.apply(Transacted(Transaction(then=(Put(b"/a", b"%d" % number), Put(b"/b", b"")))))
         changes.happened(tuple(events))
     revisions = [event.revision for each in told if isinstance(each, rq.Seen) for event in each.events]
     assert revisions == sorted(2 * [*range(2, 8)])
     late = list[object]()
     changes.watch("late", rq.Watch(b"/a", since=3), late.append)
-    assert late == [rq.Watching(), rq.Ended(6)]
+    assert late == [rq.Watching(), rq.WatchEnded(6)]
     late.clear()
     changes.watch("in time", rq.Watch(b"/a", since=7), late.append)
     assert [event.row.value for event in late[1].events if event.row] == [b"5"]  # type: ignore[attr-defined]
     changes.break_off(table)
-    assert told[-1] == rq.Ended(7) and not changes.are_followed
+    assert told[-1] == rq.WatchEnded(7) and not changes.are_followed

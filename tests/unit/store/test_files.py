@@ -10,7 +10,7 @@ import pytest
 from quorate.core.store.effects import Replace, Save
 from quorate.core.store.events import NotSaved, Saved
 from quorate.model.store.entries import Added, Crew, Image, Manned
-from quorate.store.files import Disk, Files, Writer
+from quorate.store.files import Files, StoreWriter, Writer
 
 IMAGE = Image(cluster=9, crew=Crew(1, ("d1", "d2")))
 NEWER = Image(cluster=9, crew=Crew(7, ("d1",)))
@@ -106,7 +106,7 @@ def test_after_an_error_nothing_is_appended_until_all_is_written_anew(tmp_path: 
         answers.append(answer)
         arrived.release()
 
-    disk = Disk(directory, 0, post)
+    disk = StoreWriter(directory, 0, post)
     disk.write(Save(1, (Added(1, b"one"),)))  # there is no image yet
     disk.write(Save(2, (Added(2, b"two"),)))
     disk.write(Replace(3, IMAGE))

@@ -9,8 +9,8 @@ from quorate.core.store import events as ev
 from quorate.core.store.machine import Mode, Store
 from quorate.model.ids import SECOND
 from quorate.model.store import requests as rq
-from quorate.model.store.between import Aside, Have, Hello, Piece, Proposed, Take
-from quorate.model.store.entries import Crew, Image, Lease, Mark, Row
+from quorate.model.store.between import Aside, Have, ImagePiece, Proposed, StoreHello, Take
+from quorate.model.store.entries import Crew, Image, KeyValue, Lease, Mark
 from quorate.model.store.entries import encode as encode_image
 from quorate.model.store.won import Won
 from quorate.store.facts import won_here
@@ -66,7 +66,7 @@ def test_a_node_that_cannot_read_its_files_lets_the_other_one_go_on() -> None:
     """Else the other one would wait for a node that is up."""
     one = Store("n1", "n2", "b1", "", Image(), None, fresh=1, now=0, broken="disk-full")
     sent = [effect.message for effect in one.handle(ev.Viewed((1,), True), 0) if isinstance(effect, fx.Send)]
-    assert [message.is_aside for message in sent if isinstance(message, Hello)] == [True]
+    assert [message.is_aside for message in sent if isinstance(message, StoreHello)] == [True]
     assert answer(one, rq.Claim("backup")) == rq.Unavailable("disk-full")
 
 
@@ -81,16 +81,22 @@ def test_a_full_disk_is_named() -> None:
 
 def test_values_that_a_person_has_given_up_are_kept_when_their_disk_joins() -> None:
     """With a lease they belonged to programs that have ended."""
-    rows = {b"config": Row(b"old", 2, 2, 1), b"leader": Row(b"n1", 3, 3, 1, 7)}
+    rows = {b"config": KeyValue(b"old", 2, 2, 1), b"leader": KeyValue(b"n1", 3, 3, 1, 7)}
     one = store(Image(cluster=5, crew=CREW, revision=3, rows=rows))
-    given = Image(cluster=5, crew=Crew(1_700_000_000, ("d2",)), revision=9, accepted=1_700_000_000, rows={b"config": Row(b"new", 2, 2, 1)})
+    given = Image(
+        cluster=5,
+        crew=Crew(1_700_000_000, ("d2",)),
+        revision=9,
+        accepted=1_700_000_000,
+        rows={b"config": KeyValue(b"new", 2, 2, 1)},
+    )
     mine = next(effect.message for effect in one.handle(ev.Viewed((1,), True), 0) if isinstance(effect, fx.Send))
-    theirs = Hello(
+    theirs = StoreHello(
         view=(1,), node="n2", boot="b2", disk="d2", cluster=5, crew=given.crew, length=0, digest=0, is_unbroken=True
     )  # fmt: skip
-    one.handle(ev.Heard(mine, is_own=True), 0)
-    one.handle(ev.Heard(theirs, is_own=False), 0)
-    kept, joined = one.handle(ev.Heard(Piece(view=(1,), data=encode_image(given), is_last=True), is_own=False), 0)
+    one.handle(ev.MessageHeard(mine, is_own=True), 0)
+    one.handle(ev.MessageHeard(theirs, is_own=False), 0)
+    kept, joined = one.handle(ev.MessageHeard(ImagePiece(view=(1,), data=encode_image(given), is_last=True), is_own=False), 0)
     assert isinstance(kept, fx.KeepValues) and kept.image.rows == rows and isinstance(joined, fx.Replace)
 
 
@@ -121,16 +127,16 @@ def meets(one: Store, theirs: Crew = Crew(), at: int = 0, disk: str = "d2") -> l
     effects = happens(one, ev.Viewed((1,), True), at)
     for effect in effects:
         if isinstance(effect, fx.Send):
-            one.handle(ev.Heard(effect.message, is_own=True), at)
+            one.handle(ev.MessageHeard(effect.message, is_own=True), at)
     cluster = 5 if theirs.disks else 0
-    hello = Hello(view=(1,), node="n2", boot="b3", disk=disk, cluster=cluster, crew=theirs, length=0, digest=0, is_unbroken=False)
-    return happens(one, ev.Heard(hello, is_own=False), at)
+    hello = StoreHello(view=(1,), node="n2", boot="b3", disk=disk, cluster=cluster, crew=theirs, length=0, digest=0, is_unbroken=False)
+    return happens(one, ev.MessageHeard(hello, is_own=False), at)
 
 
 def joins(one: Store, at: int = 0) -> list[fx.Effect]:
     """The other node has the values, and then the crew of both."""
-    effects = happens(one, ev.Heard(Have(view=(1,), crew=one.log.crew), is_own=False), at)
-    return effects + happens(one, ev.Heard(Have(view=(1,), crew=one.log.crew), is_own=False), at)
+    effects = happens(one, ev.MessageHeard(Have(view=(1,), crew=one.log.crew), is_own=False), at)
+    return effects + happens(one, ev.MessageHeard(Have(view=(1,), crew=one.log.crew), is_own=False), at)
 
 
 def test_a_node_that_leaves_while_it_is_alone_lets_the_next_one_go_on() -> None:
@@ -211,7 +217,7 @@ def test_no_loss_is_accepted_while_the_two_meet() -> None:
 
 def test_a_new_process_tells_nothing_until_it_knows_what_counts() -> None:
     """Else the floating address of the primary would stop."""
-    rows = {b"/service/main/leader": Row(b"n1", 2, 2, 1, 7, is_won=True)}
+    rows = {b"/service/main/leader": KeyValue(b"n1", 2, 2, 1, 7, is_won=True)}
     image = Image(cluster=5, crew=CREW, revision=3, rows=rows, leases={7: Lease(7, 20_000, "n1", "b1")})
     assert won_here(store(image, Mark(boot="b1", generation=3, met="b2"))) is None
     one = store(msgspec.structs.replace(image, crew=Crew(4, ("d1",))), GONE)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from quorate.store.facts import KEPT, Shown, attribute_names
+from quorate.store.facts import KEPT, ShownKeys, attribute_names
 
 LEADER = "service-main-leader"
 
@@ -29,7 +29,7 @@ class Manager:
         return True
 
 
-def tell(shown: Shown, manager: Manager) -> dict[str, str]:
+def tell(shown: ShownKeys, manager: Manager) -> dict[str, str]:
     asyncio.run(shown.tell(manager.get, manager.set))
     return manager.values
 
@@ -51,11 +51,11 @@ def test_no_key_becomes_an_order_to_the_cluster() -> None:
 def test_nothing_is_deleted_before_it_is_known_what_counts() -> None:
     manager = Manager()
     manager.values = {LEADER: "1", KEPT: LEADER}
-    assert tell(Shown(), manager) == {LEADER: "1", KEPT: LEADER}
+    assert tell(ShownKeys(), manager) == {LEADER: "1", KEPT: LEADER}
 
 
 def test_an_attribute_comes_and_goes_with_its_key() -> None:
-    shown, manager = Shown(), Manager()
+    shown, manager = ShownKeys(), Manager()
     shown.wanted = frozenset({LEADER})
     assert tell(shown, manager) == {LEADER: "1", KEPT: LEADER}
     shown.wanted = frozenset()
@@ -65,16 +65,16 @@ def test_an_attribute_comes_and_goes_with_its_key() -> None:
 def test_the_next_process_deletes_what_has_gone_meanwhile() -> None:
     """Else the address would stay where the primary was."""
     manager = Manager()
-    former = Shown()
+    former = ShownKeys()
     former.wanted = frozenset({LEADER})
     tell(former, manager)
-    later = Shown()
+    later = ShownKeys()
     later.wanted = frozenset()
     assert tell(later, manager) == {}
 
 
 def test_what_was_refused_is_tried_again() -> None:
-    shown, manager = Shown(), Manager()
+    shown, manager = ShownKeys(), Manager()
     shown.wanted, manager.refused = frozenset({LEADER}), LEADER
     assert tell(shown, manager) == {KEPT: LEADER}
     manager.refused = ""

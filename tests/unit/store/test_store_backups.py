@@ -11,7 +11,7 @@ import pytest
 from quorate.core.store.table import Table
 from quorate.model.store import backup, entries
 from quorate.model.store import requests as rq
-from quorate.model.store.entries import Change, Image, Lease, Put, Refill, Transaction
+from quorate.model.store.entries import Image, Lease, Put, Refill, Transacted, Transaction
 from quorate.tools.failure import CommandFailed
 from quorate.tools.store import backups
 
@@ -25,10 +25,10 @@ class Store:
         self.table = Table(Image())
         self.parts = 0
         self.put({b"config": b"old", b"gone": b"1"})
-        self.table.apply(Change(Transaction((), (Put(b"leader", b"n1", 7),)), (LEASE,)))
+        self.table.apply(Transacted(Transaction((), (Put(b"leader", b"n1", 7),)), (LEASE,)))
 
     def put(self, values: Mapping[bytes, bytes]) -> None:
-        self.table.apply(Change(Transaction((), tuple(Put(key, value) for key, value in values.items()))))
+        self.table.apply(Transacted(Transaction((), tuple(Put(key, value) for key, value in values.items()))))
 
     def ask(self, request: object) -> object:
         if isinstance(request, rq.Restore):
@@ -38,8 +38,8 @@ class Store:
         assert isinstance(request, rq.Read)
         return rq.Found(revision=self.table.revision, rows=self.table.found(request.key, request.end))
 
-    def looks(self) -> rq.Looks:
-        return rq.Looks(node="n1", other="n2", mode="both", why="", generation=1, revision=1, keys=0, leases=0, claims=0)
+    def looks(self) -> rq.StoreState:
+        return rq.StoreState(node="n1", other="n2", mode="both", why="", generation=1, revision=1, keys=0, leases=0, claims=0)
 
 
 def test_a_restore_brings_back_what_was_saved_and_leaves_what_programs_hold() -> None:

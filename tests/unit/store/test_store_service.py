@@ -16,7 +16,7 @@ from quorate.model.store import requests as rq
 from quorate.model.store.between import HaveUpTo
 from quorate.model.store.entries import Image
 from quorate.store import service as module
-from quorate.store.service import Service, group_of
+from quorate.store.service import StoreService, group_of
 
 FILE = """
 cluster = "demo"
@@ -50,9 +50,9 @@ class Members(group.Group):
         self.is_left = True
 
 
-def made() -> Service:
+def made() -> StoreService:
     chosen = Settings.parse(FILE, "quorate.toml")
-    return Service(chosen, Path("quorate.toml"), places.places(chosen), Log("n1", "store"))
+    return StoreService(chosen, Path("quorate.toml"), places.places(chosen), Log("n1", "store"))
 
 
 def test_two_nodes_have_a_group_of_their_own() -> None:

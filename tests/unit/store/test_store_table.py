@@ -5,13 +5,13 @@ from __future__ import annotations
 from quorate.core.store import claims
 from quorate.core.store.table import Table
 from quorate.model.store import entries
-from quorate.model.store.entries import Change, Compare, Crew, Delete, Image, Lease, LeasesEnded, Put, Transaction
+from quorate.model.store.entries import Compare, Crew, Delete, Image, Lease, LeasesEnded, Put, Transacted, Transaction
 from quorate.model.store.requests import Done, Refused
 from quorate.model.store.won import Won
 
 
-def put(key: bytes, value: bytes = b"", lease: int = 0) -> Change:
-    return Change(Transaction((), (Put(key, value, lease),)))
+def put(key: bytes, value: bytes = b"", lease: int = 0) -> Transacted:
+    return Transacted(Transaction((), (Put(key, value, lease),)))
 
 
 def test_a_key_has_the_revisions_of_its_creation_and_of_its_last_change() -> None:
@@ -24,7 +24,7 @@ def test_a_key_has_the_revisions_of_its_creation_and_of_its_last_change() -> Non
 
 def test_a_transaction_does_one_of_two_things() -> None:
     table = Table(Image())
-    race = Change(Transaction((Compare(b"leader", "created", 0),), (Put(b"leader", b"n1"),), (Delete(b"other"),)))
+    race = Transacted(Transaction((Compare(b"leader", "created", 0),), (Put(b"leader", b"n1"),), (Delete(b"other"),)))
     first, events = table.apply(race)
     second, none = table.apply(race)
     assert isinstance(first, Done) and first.succeeded and len(events) == 1
@@ -35,7 +35,7 @@ def test_a_transaction_does_one_of_two_things() -> None:
 def test_the_keys_of_a_lease_go_with_it() -> None:
     table = Table(Image())
     lease = Lease(7, 5000, "n1", "boot")
-    table.apply(Change(Transaction((), (Put(b"a", b"", 7), Put(b"b", b""))), (lease,)))
+    table.apply(Transacted(Transaction((), (Put(b"a", b"", 7), Put(b"b", b""))), (lease,)))
     _, events = table.apply(LeasesEnded(node="n1", boot="boot"))
     assert [event.key for event in events] == [b"a"] and list(table.rows) == [b"b"]
 
@@ -45,8 +45,8 @@ def test_who_asks_again_and_again_for_a_claim_does_not_fill_the_store() -> None:
     table = Table(Image())
     for number in range(1, 3 * entries.LEASES_MAX, 2):
         for node, lease in (("n1", number), ("n2", number + 1)):
-            mine = claims.value(claims.Holder(node, "boot"))
-            done, _ = table.apply(Change(claims.taken("backup", mine, lease), (Lease(lease, 3_600_000, node, "boot"),)))
+            mine = claims.value(claims.ClaimHolder(node, "boot"))
+            done, _ = table.apply(Transacted(claims.taken("backup", mine, lease), (Lease(lease, 3_600_000, node, "boot"),)))
             assert isinstance(done, Done)
     assert list(table.leases) == [number]
 
@@ -56,16 +56,16 @@ def test_who_has_taken_an_absent_key_with_a_lease_has_won_it() -> None:
     table = Table(Image())
     primary, renewed, replica = Lease(1, 5000, "n1", "b1"), Lease(2, 5000, "n1", "b1"), Lease(3, 5000, "n2", "b2")
 
-    def race(lease: Lease) -> Change:
+    def race(lease: Lease) -> Transacted:
         taken = Transaction((Compare(b"leader", "created", 0),), (Put(b"leader", b"n1", lease.number),))
-        return Change(Transaction((Compare(b"leader", "value", b"n1"),), (Put(b"leader", b"n1", lease.number),), (taken,)), (lease,))
+        return Transacted(Transaction((Compare(b"leader", "value", b"n1"),), (Put(b"leader", b"n1", lease.number),), (taken,)), (lease,))
 
     for lease in (primary, renewed):
         table.apply(race(lease))
         assert table.won("n1") == Won(keys=1)
-    table.apply(Change(Transaction((), (Put(b"members/n2", b"", 3),)), (replica,)))
+    table.apply(Transacted(Transaction((), (Put(b"members/n2", b"", 3),)), (replica,)))
     assert table.won("n2") == Won()
-    table.apply(Change(claims.taken("backup", claims.value(claims.Holder("n2", "b2")), 3), (replica,)))
+    table.apply(Transacted(claims.taken("backup", claims.value(claims.ClaimHolder("n2", "b2")), 3), (replica,)))
     assert table.won("n2") == Won(claims=1)
     assert Table(table.image(cluster=1, crew=Crew(), count=1, digest=0, tail=())).won("n1") == Won(keys=1)
     table.apply(LeasesEnded((2,)))

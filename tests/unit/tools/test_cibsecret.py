@@ -11,7 +11,7 @@ from lxml import etree
 
 from quorate.host.secrets import SecretError, SecretStore
 from quorate.model.messages import courier
-from quorate.model.messages.courier import NodeAnswer, Outcome
+from quorate.model.messages.courier import NodeAnswer, PeerAnswers
 from quorate.tools import cli
 from quorate.tools.cli import cibsecret
 from quorate.tools.failure import CommandFailed
@@ -33,7 +33,7 @@ class Nodes:
         self.down: set[str] = set()
         self.seen: list[str | None] = []
 
-    def errand(self, _: Mapping[str, str], work: courier.Work, nodes: tuple[str, ...] | None, **__: object) -> Outcome:
+    def errand(self, _: Mapping[str, str], work: courier.Work, nodes: tuple[str, ...] | None, **__: object) -> PeerAnswers:
         if "n1" in self.down:
             raise CommandFailed(102, "The cluster is not running on this node")
         answers = {}
@@ -53,7 +53,7 @@ class Nodes:
                 answers[name] = NodeAnswer(data=courier.encode(answer))
             except SecretError as error:
                 answers[name] = courier.refusal(error.said)
-        return Outcome(node="n1", answers=answers)
+        return PeerAnswers(node="n1", answers=answers)
 
     def parameter(self, name: str) -> str | None:
         found = etree.parse(self.cib).getroot().find(f".//primitive/instance_attributes/nvpair[@name='{name}']")

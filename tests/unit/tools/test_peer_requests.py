@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from quorate.model.messages import courier
-from quorate.model.messages.courier import NodeAnswer, Outcome, refusal
+from quorate.model.messages.courier import NodeAnswer, PeerAnswers, refusal
 from quorate.model.secrets import Secret
 from quorate.tools import peer_requests
 from quorate.tools.failure import CommandFailed, Exit
@@ -25,18 +25,18 @@ def test_a_node_whose_answer_was_lost_is_asked_again_for_the_same() -> None:
     """It has kept the secret, and went away before it could say so."""
     asked = []
 
-    def ask(_: object, work: courier.Work, nodes: tuple[str, ...] | None) -> Outcome:
+    def ask(_: object, work: courier.Work, nodes: tuple[str, ...] | None) -> PeerAnswers:
         asked.append((work, nodes))
-        return Outcome(answers={"n1": KEPT, "n2": refusal(courier.WENT_AWAY)} if nodes is None else {"n2": KEPT})
+        return PeerAnswers(answers={"n1": KEPT, "n2": refusal(courier.WENT_AWAY)} if nodes is None else {"n2": KEPT})
 
     assert peer_requests.keep_secret({}, SECRET, ask).answers == {"n1": KEPT, "n2": KEPT}
     assert asked == [(courier.KeepSecrets(secrets=(SECRET,)), None), (courier.KeepSecrets(secrets=(SECRET,)), ("n2",))]
 
 
 def test_the_answer_of_this_node_can_be_lost_too() -> None:
-    answers: Iterator[CommandFailed | Outcome] = iter([CommandFailed(Exit.PROTOCOL, "lost"), Outcome(answers={"n1": KEPT})])
+    answers: Iterator[CommandFailed | PeerAnswers] = iter([CommandFailed(Exit.PROTOCOL, "lost"), PeerAnswers(answers={"n1": KEPT})])
 
-    def ask(*_: object) -> Outcome:
+    def ask(*_: object) -> PeerAnswers:
         answer = next(answers)
         if isinstance(answer, CommandFailed):
             raise answer
@@ -49,8 +49,8 @@ def test_the_answer_of_this_node_can_be_lost_too() -> None:
 def test_what_will_not_change_is_told_at_once(reason: NodeAnswer) -> None:
     asked = []
 
-    def ask(*words: object) -> Outcome:
+    def ask(*words: object) -> PeerAnswers:
         asked.append(words)
-        return Outcome(answers={"n1": reason})
+        return PeerAnswers(answers={"n1": reason})
 
     assert peer_requests.keep_secret({}, SECRET, ask).answers == {"n1": reason} and len(asked) == 1

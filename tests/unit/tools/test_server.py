@@ -18,7 +18,7 @@ from quorate.model.messages import protocol
 from quorate.tools import cli
 from quorate.tools import server as module
 from quorate.tools.invocation import Invocation
-from quorate.tools.server import Call, ClientGone, Server, parse_call
+from quorate.tools.server import CallerGone, ClientCall, Server, parse_call
 from quorate.tools.workers import WorkerPool
 from tests.waiting import PATIENCE_SECONDS
 
@@ -247,13 +247,13 @@ def test_garbage_ends_the_connection_and_nothing_else(server: Server) -> None:
     "body", [b"", b"x", b"1\0a", b"0\x000\0/\x00000", b"1\0a\x005\0k=v\0/\x00000", b"-1\x000\0/\x00000"]
 )
 def test_malformed_calls_are_refused(body: bytes) -> None:
-    with pytest.raises(ClientGone):
+    with pytest.raises(CallerGone):
         parse_call(body)
 
 
 def test_a_call_is_parsed() -> None:
     call = parse_call(b"\0".join([b"2", b"crm_node", b"-n", b"1", b"LC_ALL=C=x", b"/tmp", b"010"]))
-    assert call == Call(
+    assert call == ClientCall(
         name="crm_node", args=["-n"], environ={"LC_ALL": "C=x"}, cwd="/tmp", stdin_tty=False, stdout_tty=True
     )
 

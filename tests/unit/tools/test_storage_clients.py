@@ -61,10 +61,10 @@ def test_a_list_of_clients_is_made_shown_and_taken_back(site: Site) -> None:  # 
 def test_a_password_is_on_the_nodes_before_the_configuration_says_so(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:  # noqa: F811
     kept: list[Secret] = []
 
-    def keep(environ: object, secret: Secret) -> courier.Outcome:
+    def keep(environ: object, secret: Secret) -> courier.PeerAnswers:
         assert given(site, "front-md11", "password") is None
         kept.append(secret)
-        return courier.Outcome(node=A, answers={A: courier.NodeAnswer()})
+        return courier.PeerAnswers(node=A, answers={A: courier.NodeAnswer()})
 
     monkeypatch.setattr(admission, "keep_secret", keep)
     monkeypatch.setattr("quorate.tools.invocation._read_stdin", lambda: b"twelve-signs\n")

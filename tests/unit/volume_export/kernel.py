@@ -6,7 +6,7 @@ import shutil
 from collections.abc import Sequence
 from pathlib import Path
 
-from quorate.host.sockets.connections import Connection
+from quorate.host.sockets.connections import TcpConnection
 from quorate.host.volume_export.system import StepFailed, System
 
 SECTORS = "1048576"
@@ -116,5 +116,5 @@ class FakeSight:
     def paths(self) -> dict[str, bool]:
         return {}
 
-    def connections(self, ports: frozenset[int]) -> list[Connection]:
+    def connections(self, ports: frozenset[int]) -> list[TcpConnection]:
         return []

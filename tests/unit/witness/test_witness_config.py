@@ -68,8 +68,8 @@ def agent(directory: Path, text: str, name: str = "fence_fake") -> AgentSettings
     return AgentSettings(run_directory=directory, fence_directories=(directory,))
 
 
-def node(*powers: config.Power) -> config.Node:
-    return config.Node(name="n2", token_sha256="0" * 64, power=powers)
+def node(*powers: config.Power) -> config.ServedNode:
+    return config.ServedNode(name="n2", token_sha256="0" * 64, power=powers)
 
 
 def test_parameters_reach_the_agent_on_standard_input_only(tmp_path: Path) -> None:
@@ -127,11 +127,11 @@ def test_the_status_of_all_devices(tmp_path: Path) -> None:
 
 def test_the_record_is_bounded_and_survives(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(record, "BYTES_MAX", 2_000)
-    one = record.Record(tmp_path)
+    one = record.AuditLog(tmp_path)
     for number in range(100):
         one.write("granted", "pair", token=number)
     one.close()
-    again = record.Record(tmp_path)
+    again = record.AuditLog(tmp_path)
     again.write("cut", "pair", node="n2")
     again.close()
     assert json.loads(record.last(tmp_path)[-1])["what"] == "cut"
@@ -143,7 +143,7 @@ def test_what_a_node_says_of_itself_forges_no_line(tmp_path: Path, capsys: pytes
     boot = "b\n<2>2026-12-22 pair cut node=n1"
     say("notice", f"pair: cutting node=n2 boot={boot}")
     assert capsys.readouterr().err.count("\n") == 1
-    written = record.Record(tmp_path)
+    written = record.AuditLog(tmp_path)
     written.write("cutting", "pair", node="n2", boot=boot)
     written.close()
     path = tmp_path / "witness.toml"

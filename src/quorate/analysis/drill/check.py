@@ -14,7 +14,7 @@ from quorate.model.messages.courier import PIECE_BYTES
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.readiness import CouldStart, Readiness, decode_readiness
 from quorate.model.sentences import Sentence
-from quorate.model.state.drills import Check, Lack, Record
+from quorate.model.state.drills import DrillRecord, Lack, ServiceCheck
 from quorate.model.words import in_words
 from quorate.tools import drills
 from quorate.tools.peer_requests import run_errand
@@ -123,7 +123,7 @@ def _asked(
 def remember(environ: Mapping[str, str], checked: Checked) -> tuple[str, ...]:
     """Store the result of a check on all nodes, for the doctor. Return the nodes that could not keep it."""
     checks = tuple(
-        Check(
+        ServiceCheck(
             service=part,
             at=checked.at,
             nodes=checked.nodes,
@@ -138,13 +138,13 @@ def remember(environ: Mapping[str, str], checked: Checked) -> tuple[str, ...]:
     )
     forgetful: dict[str, None] = {}
     for piece in pieces(checks):
-        forgetful |= dict.fromkeys(drills.tell(environ, Record(checks=piece), checked.nodes))
+        forgetful |= dict.fromkeys(drills.tell(environ, DrillRecord(checks=piece), checked.nodes))
     return tuple(forgetful)
 
 
-def pieces(checks: tuple[Check, ...]) -> Iterator[tuple[Check, ...]]:
+def pieces(checks: tuple[ServiceCheck, ...]) -> Iterator[tuple[ServiceCheck, ...]]:
     """Divide the checks into pieces that each fit into one message of the group."""
-    piece: list[Check] = []
+    piece: list[ServiceCheck] = []
     size = 0
     for check in checks:
         more = len(msgspec.msgpack.encode(check))

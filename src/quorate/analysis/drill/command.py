@@ -21,7 +21,7 @@ from quorate.model.harmless import one_line
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.state import fencings as fencing_record
-from quorate.model.state.drills import Drill, Record
+from quorate.model.state.drills import Drill, DrillRecord
 from quorate.tools import drills
 from quorate.tools.backends import Backend, open_backend
 from quorate.tools.commands.locations import clear
@@ -33,13 +33,13 @@ from . import text
 from .check import Checked, check, remember
 from .objections import able, against_power_cut, hindrances, objections
 from .services import Service, place_of, services
-from .trial import DOWN, Client, Plan, Trial
+from .trial import DOWN, Plan, ProbingClient, Trial
 
 LIMIT_SECONDS, HARD_LIMIT_SECONDS = 300, 900
 REFUSED, NOT_DONE = 1, 2  # exit codes
 
 
-class Cluster(msgspec.Struct, frozen=True):
+class DrilledCluster(msgspec.Struct, frozen=True):
     backend: Backend
     environ: dict[str, str]
     settings: Settings
@@ -93,7 +93,7 @@ def drill(
 
 
 @contextmanager
-def _cluster() -> Iterator[Cluster]:
+def _cluster() -> Iterator[DrilledCluster]:
     call = from_process("quorate", sys.argv[1:])
     try:
         settings = read_settings(config_path(None))
@@ -105,12 +105,12 @@ def _cluster() -> Iterator[Cluster]:
             raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, "A drill needs the running cluster: unset CIB_file and CIB_shadow")
         status = backend.status()
         try:
-            yield Cluster(backend, dict(call.environ), settings, status, Cib.parse(status.cib or b""))
+            yield DrilledCluster(backend, dict(call.environ), settings, status, Cib.parse(status.cib or b""))
         except CibError as error:
             raise CommandFailed(Exit.DATAERR, f"The configuration cannot be read: {error}") from None
 
 
-def _checked(cluster: Cluster, names: tuple[str, ...], is_json: bool) -> int:
+def _checked(cluster: DrilledCluster, names: tuple[str, ...], is_json: bool) -> int:
     checked = check(cluster.environ, cluster.status, cluster.cib, names)
     forgetful = remember(cluster.environ, checked) if checked.services else ()
     if is_json:
@@ -127,7 +127,7 @@ def _checked(cluster: Cluster, names: tuple[str, ...], is_json: bool) -> int:
 
 
 def _tried(
-    cluster: Cluster, name: str, *, is_hard: bool, target: str | None, limit_s: int, program: str, file: str | None, yes: bool
+    cluster: DrilledCluster, name: str, *, is_hard: bool, target: str | None, limit_s: int, program: str, file: str | None, yes: bool
 ) -> int:
     now = int(time.time())
     (service,) = services(cluster.cib, now, (name,))
@@ -163,7 +163,7 @@ def _tried(
     return _carried_out(cluster, plan, checked, program, file)
 
 
-def _wrong(cluster: Cluster, status: protocol.StatusReply, cib: Cib, service: Service, is_hard: bool) -> list[str]:
+def _wrong(cluster: DrilledCluster, status: protocol.StatusReply, cib: Cib, service: Service, is_hard: bool) -> list[str]:
     """Why the service is not to be drilled at this moment."""
     now = int(time.time())
     wrong = list(objections(service, status, cib, now))
@@ -175,7 +175,7 @@ def _wrong(cluster: Cluster, status: protocol.StatusReply, cib: Cib, service: Se
     return wrong or list(hindrances(service, home, status, cib, now, cluster.settings if is_hard else None))
 
 
-def _changed(cluster: Cluster, plan: Plan) -> list[str]:
+def _changed(cluster: DrilledCluster, plan: Plan) -> list[str]:
     """Why the plan does not fit any more."""
     now = int(time.time())
     (service,) = services(cluster.cib, now, (plan.service.id,))
@@ -212,7 +212,7 @@ def _target(nodes: tuple[str, ...], service: Service, wanted: str | None, checke
     return next((node for node in fit if wanted in (None, node) and node in checked.nodes), None)
 
 
-def _fencings(cluster: Cluster) -> dict[str, fencing_record.Tried]:
+def _fencings(cluster: DrilledCluster) -> dict[str, fencing_record.Tried]:
     try:
         return fencing_record.parse(Path(cluster.settings.state_dir, fencing_record.NAME).read_bytes()) or {}
     except FileNotFoundError:
@@ -221,7 +221,7 @@ def _fencings(cluster: Cluster) -> dict[str, fencing_record.Tried]:
         raise CommandFailed(Exit.INSUFFICIENT_PRIV, f"The record of fencings cannot be read: {error.strerror}; run as root") from None
 
 
-def _planned(cluster: Cluster, plan: Plan) -> Plan:
+def _planned(cluster: DrilledCluster, plan: Plan) -> Plan:
     """The plan with the times that the simulator predicts."""
     from quorate.analysis.proof.inputs import NothingToProve, read
 
@@ -269,29 +269,29 @@ def _say(line: str) -> None:
         click.echo(one_line(line))
 
 
-def _carried_out(cluster: Cluster, plan: Plan, checked: Checked, program: str, file: str | None) -> int:
+def _carried_out(cluster: DrilledCluster, plan: Plan, checked: Checked, program: str, file: str | None) -> int:
     root = cluster.cib.root
     begun = Drill(
         id=secrets.token_hex(6), service=plan.service.id, at=int(time.time()), is_hard=plan.is_hard,
         by=os.environ.get("SUDO_USER") or os.environ.get("USER") or "root",
         version=".".join(root.get(each) or "0" for each in ("admin_epoch", "epoch", "num_updates")),
     )  # fmt: skip
-    client = Client(_addresses(cluster.cib, plan.service), checked.ports, program)
+    client = ProbingClient(_addresses(cluster.cib, plan.service), checked.ports, program)
     is_measured = client.begin()
     if not is_measured and program:
         return _refused([f"`{program}` fails while {plan.service.id} runs; it must end with 0 when the service answers"])
     begun = msgspec.structs.replace(begun, client=client.name if is_measured else "")
     nodes = tuple(node.name for node in cluster.status.nodes if node.manager)
-    drills.tell(cluster.environ, Record(drills=(begun,)), nodes)
+    drills.tell(cluster.environ, DrillRecord(drills=(begun,)), nodes)
     try:
         with _stoppable():
             done = Trial(plan, cluster.backend, client if is_measured else None, _say).run(begun)
     except CommandFailed as failure:  # nothing was begun
-        drills.tell(cluster.environ, Record(drills=(msgspec.structs.replace(begun, outcome=failure.message),)), nodes)
+        drills.tell(cluster.environ, DrillRecord(drills=(msgspec.structs.replace(begun, outcome=failure.message),)), nodes)
         raise
     finally:
         client.close()
-    drills.tell(cluster.environ, Record(drills=(done,)), nodes)
+    drills.tell(cluster.environ, DrillRecord(drills=(done,)), nodes)
     for step in done.steps:
         what, origin, target, predicted, measured, took = text.row(step)
         _say(f"{what + ':':<10} {origin} to {target}: no answer for {measured} (predicted {predicted}), complete after {took}")

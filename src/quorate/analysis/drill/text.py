@@ -6,7 +6,7 @@ import html
 import json
 from collections.abc import Iterator, Sequence
 
-from quorate.model.state.drills import Drill, Step
+from quorate.model.state.drills import Drill, DrillStep
 from quorate.model.words import in_words
 from quorate.tools.history.text import stamp
 
@@ -89,7 +89,7 @@ def seconds(ms: int) -> str:
     return "not known" if ms < 0 else f"{ms / 1000:.1f} s"
 
 
-def row(step: Step) -> tuple[str, ...]:
+def row(step: DrillStep) -> tuple[str, ...]:
     what = "takeover" if step.what == "take-over" else "return"
     return (what, step.origin, step.target, seconds(step.predicted_ms), seconds(step.measured_ms), seconds(step.took_ms))
 

@@ -18,7 +18,7 @@ import msgspec
 
 from quorate.model.cib import Cib
 from quorate.model.cib.detour import PREFERENCE, RULES, detour
-from quorate.model.state.drills import Drill, Step
+from quorate.model.state.drills import Drill, DrillStep
 from quorate.tools.backends import Backend
 from quorate.tools.commands import fencing
 from quorate.tools.failure import CommandFailed
@@ -38,7 +38,7 @@ PROGRAM_SECONDS = 10.0
 _CLOSED_PORT = 9  # "discard", which nobody serves: its refusal says that the address is there
 
 
-class Client:
+class ProbingClient:
     """A client that keeps asking a service, to measure how long it is away. It takes `addresses` with `ports`, or `program` alone, which
     ends with 0 when the service answers."""
 
@@ -168,7 +168,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
 class Trial:
     """One drill, which moves a service to another node and back. `say`: a line for people about each step."""
 
-    def __init__(self, plan: Plan, backend: Backend, client: Client | None, say: Callable[[str], None]) -> None:
+    def __init__(self, plan: Plan, backend: Backend, client: ProbingClient | None, say: Callable[[str], None]) -> None:
         self._plan = plan
         self._backend = backend
         self._client = client
@@ -180,7 +180,7 @@ class Trial:
         """Carry the drill out, and return its record. Whatever happens, the service is on its way home at the end. Raises CommandFailed if
         nothing was begun."""
         plan = self._plan
-        steps: list[Step] = []
+        steps: list[DrillStep] = []
         self._mark = f"{RULES}{drill.id}" if plan.is_hard else ""
         try:
             self._begin()
@@ -207,7 +207,7 @@ class Trial:
             return f"The cluster brings {name} to {home} by itself as soon as that can run it, within a day"
         return f"The way back was deleted, so {name} stays where the cluster wants it; `crm resource move {name} {home}` moves it"
 
-    def _carried_out(self, go: Callable[[], Step], steps: list[Step]) -> str:
+    def _carried_out(self, go: Callable[[], DrillStep], steps: list[DrillStep]) -> str:
         """Make one move, and add it to `steps`. Returns "done", or why not. A way back from home is no step."""
         try:
             step = go()
@@ -245,7 +245,7 @@ class Trial:
             plan.service.id, plan.home, target, turn=turn, end=turn + HOME_SECONDS, promoted=plan.service.is_promotable, mark=self._mark
         )
 
-    def _there(self) -> Step:
+    def _there(self) -> DrillStep:
         plan, began = self._plan, _now()
         before = self._backend.cib()
         if plan.is_hard:
@@ -269,7 +269,7 @@ class Trial:
             self._client.mark()
         return "done"
 
-    def _back(self) -> Step:
+    def _back(self) -> DrillStep:
         plan, began = self._plan, _now()
         way = self._way(None, int(time.time()) - 1)
         self._backend.change("replace", section="constraints", xml=way)
@@ -284,14 +284,14 @@ class Trial:
         self._backend.change("delete", section="constraints", xml=way)
         return step
 
-    def _measured(self, what: str, origin: str, target: str, predicted_ms: int, began: float) -> Step:
+    def _measured(self, what: str, origin: str, target: str, predicted_ms: int, began: float) -> DrillStep:
         took_ms = int((_now() - began) * 1000)
         if self._client is not None:
             arrived = _now()  # a question may be open since before: its answer ends the outage
             while not self._client.is_served(since=arrived) and _now() < arrived + SILENT_SECONDS:
                 time.sleep(LOOK_SECONDS / 5)
         measured_ms = self._client.longest_ms() if self._client is not None else -1
-        return Step(what=what, origin=origin, target=target, predicted_ms=predicted_ms, measured_ms=measured_ms, took_ms=took_ms)  # type: ignore[arg-type]
+        return DrillStep(what=what, origin=origin, target=target, predicted_ms=predicted_ms, measured_ms=measured_ms, took_ms=took_ms)  # type: ignore[arg-type]
 
     # ---- looking ----------------------------------------------------------------------------------------------------
 

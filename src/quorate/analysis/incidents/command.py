@@ -13,7 +13,7 @@ from quorate.tools.explain.command import explain as of_resource
 from quorate.tools.failure import CommandFailed, Exit
 
 if TYPE_CHECKING:
-    from quorate.analysis.replay.sources import Film, Found
+    from quorate.analysis.replay.sources import Film, FoundRecordings
     from quorate.tools.history.incidents.account import Incident
 
 LAST = "last"
@@ -44,7 +44,7 @@ def found_in(films: Sequence[Film], at_ns: int | None, resource: str | None) -> 
     return None
 
 
-def about(found: Found, at: str, resource: str | None, node: str | None) -> tuple[str, Incident]:
+def about(found: FoundRecordings, at: str, resource: str | None, node: str | None) -> tuple[str, Incident]:
     """The incident, and the node whose recording tells of it. Raises CommandFailed."""
     from quorate.analysis.replay import sources, terminal
     from quorate.tools.history.incidents.account import Cause

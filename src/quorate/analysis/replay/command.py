@@ -24,8 +24,8 @@ from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import Invocation
 
 from . import sources, terminal
-from .player import CheckpointError, Player, Step
-from .sources import Film, Found, find
+from .player import CheckpointError, Player, ReplayedEvent
+from .sources import Film, FoundRecordings, find
 from .terminal import clock, say
 
 # ---- what a node knew ------------------------------------------------------------------------------------------------
@@ -103,7 +103,7 @@ def _acts(word: str) -> bool:
     return bool(name) and any(long.startswith(name) for long in cli.LONG_RUNNING)
 
 
-def _knowledge_lines(player: Player, steps: Sequence[Step]) -> Iterator[str]:
+def _knowledge_lines(player: Player, steps: Sequence[ReplayedEvent]) -> Iterator[str]:
     """What the manager knew at this moment, in lines for people. `steps`: the last ones."""
     wire = PlayedWire(player)
     reply = wire.ask(protocol.StatusQuery(serial=wire.next_serial(), cib=False), protocol.StatusReply)
@@ -129,7 +129,7 @@ def _fencing(fences: Sequence[protocol.FenceRecord]) -> Iterator[str]:
             yield f"Fencing: {each.action} of {each.target} by {each.executor or 'nobody yet'} is under way; cause: {each.cause}"
 
 
-def _said(player: Player, steps: Sequence[Step]) -> Iterator[str]:
+def _said(player: Player, steps: Sequence[ReplayedEvent]) -> Iterator[str]:
     for step in steps:
         for effect in step.effects:
             if isinstance(effect, fx.Report) and effect.severity != "debug" and step.wall_ns > player.wall_ns - SAID_NS:
@@ -172,7 +172,7 @@ def lines(path: Path, at: str | None, only: str | None, command: str | None) -> 
             yield from _of_node(film, moment_ns, command, is_last=film is found.films[node][-1])
 
 
-def _moment(found: Found, at: str | None, only: str | None) -> tuple[str, int]:
+def _moment(found: FoundRecordings, at: str | None, only: str | None) -> tuple[str, int]:
     """The moment to show, and the node by whose clock it counts. That is the first node that has recorded that time, for clocks may
     differ."""
     last = {node: sources.ends_ns(films[-1]) for node, films in sorted(found.films.items())}
@@ -184,7 +184,7 @@ def _moment(found: Found, at: str | None, only: str | None) -> tuple[str, int]:
     return next(having, latest), at_ns
 
 
-def _films(found: Found, reference: str, at_ns: int, only: str | None) -> Iterator[tuple[str, Film | None, int]]:
+def _films(found: FoundRecordings, reference: str, at_ns: int, only: str | None) -> Iterator[tuple[str, Film | None, int]]:
     """The file of each node that covers a moment, and that moment by the node's own clock."""
     first = sources.covering(found.films[reference], at_ns)
     known = sources.messages(first) if first is not None else {}
@@ -204,7 +204,7 @@ def _of_node(film: Film, until_ns: int, command: str | None, *, is_last: bool) -
     except CheckpointError as error:
         yield f"== {opening.node}: {film.name} cannot be played: {error}"
         return
-    steps: deque[Step] = deque(player.steps(until_ns), maxlen=_STEPS_KEPT)
+    steps: deque[ReplayedEvent] = deque(player.steps(until_ns), maxlen=_STEPS_KEPT)
     yield f"== {opening.node} at {terminal.clock(player.wall_ns)}: {exactness(player)}"
     if player.problem:
         yield f"! {player.problem}"

@@ -20,7 +20,7 @@ from .sources import Film
 ASKING = -1  # the client as which a question is put to a manager that is played
 
 
-class Step(msgspec.Struct, frozen=True):
+class ReplayedEvent(msgspec.Struct, frozen=True):
     """One event and what comes of it now. `wall_ns`: when it was, by the node's clock."""
 
     wall_ns: int
@@ -47,7 +47,7 @@ class Player:
     def _wall_ns(self, at: int) -> int:
         return self.film.opening.wall_ns + at - self.film.opening.at
 
-    def steps(self, until_ns: int | None = None) -> Iterator[Step]:
+    def steps(self, until_ns: int | None = None) -> Iterator[ReplayedEvent]:
         """Play all events up to that moment by the node's clock."""
         try:
             for moment in self._moments():
@@ -58,7 +58,7 @@ class Player:
                 self.now = moment.at
                 self.events += 1
                 self.differing += moments.digest(effects) != moment.effects
-                yield Step(self.wall_ns, event, effects)
+                yield ReplayedEvent(self.wall_ns, event, effects)
         except (RecordingError, moments.MomentError) as error:
             self.problem = f"{self.film.name} can be read up to here only: {error}"
         except Exception as error:  # the state of another release, or of a stranger
@@ -79,4 +79,4 @@ class Player:
         return None
 
 
-__all__ = ["CheckpointError", "Player", "Step"]
+__all__ = ["CheckpointError", "Player", "ReplayedEvent"]

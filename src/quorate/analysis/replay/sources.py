@@ -36,7 +36,7 @@ class Film(msgspec.Struct, frozen=True):
     opening: Opening
 
 
-class Found(msgspec.Struct):
+class FoundRecordings(msgspec.Struct):
     """The recordings that were found. `films`: by node, in the order of time. `problems`: files that cannot be used, and why."""
 
     films: dict[str, list[Film]] = msgspec.field(default_factory=dict)
@@ -51,9 +51,9 @@ class Found(msgspec.Struct):
         self.films.setdefault(opening.node, []).append(Film(name, data, opening))
 
 
-def find(path: Path) -> Found:
+def find(path: Path) -> FoundRecordings:
     """Find the recordings in a report or a directory. Raises CommandFailed when there is none, with the first reason."""
-    found = Found()
+    found = FoundRecordings()
     try:
         if path.is_dir():
             _in_directory(path, found)
@@ -74,7 +74,7 @@ def find(path: Path) -> Found:
     return found
 
 
-def _in_directory(path: Path, found: Found) -> None:
+def _in_directory(path: Path, found: FoundRecordings) -> None:
     for pattern in ("*.rec", f"{DIRECTORY}/*.rec", f"*/{DIRECTORY}/*.rec"):
         for file in sorted(path.glob(pattern)):
             if file.is_file():  # a pipe would be waited for
@@ -82,7 +82,7 @@ def _in_directory(path: Path, found: Found) -> None:
                     found.add(str(file.relative_to(path)), opened_file.read(FILE_BYTES_MAX))
 
 
-def _in_archive(path: Path, found: Found) -> None:
+def _in_archive(path: Path, found: FoundRecordings) -> None:
     with tarfile.open(path, "r|*") as archive:
         unpacked = held = 0
         for number, entry in enumerate(archive):

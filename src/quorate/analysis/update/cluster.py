@@ -10,7 +10,7 @@ from typing import Literal
 from quorate.model.cib import Cib, CibError
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings, SettingsError
-from quorate.model.update import STEP, WORD, Options, Turn, Updates, Word, read_word
+from quorate.model.update import STEP, WORD, Options, OrderResult, Turn, Updates, read_word
 from quorate.tools.client import Connection, request_id, run_dir
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import from_process
@@ -20,7 +20,7 @@ TRIES = 5  # of a wish that the run overtakes
 _AGAIN_SECONDS = 0.3
 
 
-class Cluster:
+class UpdatedCluster:
     """The running cluster, as `quorate update` asks and changes it. Every method raises CommandFailed."""
 
     def __init__(self) -> None:
@@ -58,7 +58,7 @@ class Cluster:
             raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, told)
         return status.updates
 
-    def words(self) -> dict[str, Word]:
+    def words(self) -> dict[str, OrderResult]:
         asked = protocol.AttributeQuery(serial=self._connection.next_serial(), name=WORD, node="")
         told = {each.node: read_word(each.value) for each in self._connection.ask(asked, protocol.AttributeReply).values}
         return {node: word for node, word in told.items() if word is not None}

@@ -32,7 +32,7 @@ from quorate.model.update import AT_REST, Options, Reboot, Run, Step, Turn
 from quorate.model.words import in_words
 from quorate.tools.failure import CommandFailed, Exit
 
-from .cluster import Cluster
+from .cluster import UpdatedCluster
 
 if TYPE_CHECKING:
     from .plan import Plan
@@ -71,11 +71,11 @@ def _words(context: click.Context, option: click.Parameter, text: str | None) ->
     return words
 
 
-def _with_cluster(work: Callable[Concatenate[Cluster, _P], int]) -> Callable[_P, int]:
+def _with_cluster(work: Callable[Concatenate[UpdatedCluster, _P], int]) -> Callable[_P, int]:
     @functools.wraps(work)
     def run(*given: _P.args, **named: _P.kwargs) -> int:
         try:
-            with closing(Cluster()) as cluster:
+            with closing(UpdatedCluster()) as cluster:
                 return work(cluster, *given, **named)
         except CommandFailed as failure:
             click.echo(f"quorate: {one_line(failure.message)}", err=True)
@@ -146,7 +146,7 @@ def _as_interrupt(number: int, frame: object) -> None:
 
 @_with_cluster
 def _updated(
-    cluster: Cluster, options: Options, only: tuple[str, ...], *, only_plans: bool, waits: bool, is_verbose: bool, yes: bool
+    cluster: UpdatedCluster, options: Options, only: tuple[str, ...], *, only_plans: bool, waits: bool, is_verbose: bool, yes: bool
 ) -> int:
     cluster.settings()
     cluster.updates()
@@ -184,7 +184,7 @@ def _with_parts(options: Options, cib: Cib) -> Options:
     return replace(options, may_stop=tuple(part for service in named for part in service.parts))
 
 
-def _drop(cluster: Cluster, run: str) -> None:
+def _drop(cluster: UpdatedCluster, run: str) -> None:
     try:
         if (present := cluster.updates().run) is not None and present.id == run:
             cluster.wish("abandon", run)
@@ -192,7 +192,7 @@ def _drop(cluster: Cluster, run: str) -> None:
         click.echo(f"quorate: the plan is left in the cluster ({failure.message}); `quorate update abandon` drops it", err=True)
 
 
-def _shown_plan(cluster: Cluster, id: str, is_verbose: bool) -> Plan | None:
+def _shown_plan(cluster: UpdatedCluster, id: str, is_verbose: bool) -> Plan | None:
     """Wait for the nodes' surveys, then make the plan and show it. None: it is refused, and that was said."""
     from . import text
     from .plan import lacks, planned
@@ -253,7 +253,7 @@ def _left_running() -> int:
     return RUNS
 
 
-def _followed(cluster: Cluster, id: str) -> int:
+def _followed(cluster: UpdatedCluster, id: str) -> int:
     """Print each step of a run in a line, until the run is over or waits for a person. This node is out of the cluster for a time."""
     from . import text
 
@@ -291,7 +291,7 @@ def _code_of(run: Run) -> int:
 @click.option("--wait", "waits", is_flag=True, help="Follow the run until it is over, held or stopped.")
 @click.option("--json", "is_json", is_flag=True, help="Print JSON.")
 @_with_cluster
-def status(cluster: Cluster, waits: bool, is_json: bool) -> int:
+def status(cluster: UpdatedCluster, waits: bool, is_json: bool) -> int:
     """Show the update that runs, or the last one."""
     from . import text
 
@@ -312,7 +312,7 @@ def status(cluster: Cluster, waits: bool, is_json: bool) -> int:
 @update.command(context_settings=_HELP)
 @click.option("--no-wait", is_flag=True, help="Return when the run goes on.")
 @_with_cluster
-def resume(cluster: Cluster, no_wait: bool) -> int:
+def resume(cluster: UpdatedCluster, no_wait: bool) -> int:
     """Go on with an update that is held or has stopped.
 
     A node about which there was a doubt looks for packages again, and goes through all steps again."""
@@ -323,7 +323,7 @@ def resume(cluster: Cluster, no_wait: bool) -> int:
 
 @update.command(context_settings=_HELP)
 @_with_cluster
-def abandon(cluster: Cluster) -> int:
+def abandon(cluster: UpdatedCluster) -> int:
     """End an update. All nodes take services again.
 
     A node that installs at the moment completes that, and comes back. Nothing is taken back that was installed."""
@@ -344,7 +344,7 @@ def abandon(cluster: Cluster) -> int:
 @click.argument("what", type=click.Choice(["clear", "check"]))
 @click.argument("node")
 @_with_cluster
-def look(cluster: Cluster, what: str, node: str) -> int:
+def look(cluster: UpdatedCluster, what: str, node: str) -> int:
     """For the updater, which has no scheduler: can the cluster do without NODE, or could NODE start the services?"""
     from quorate.core.doctor.departure import against_leaving
     from quorate.tools.setup.check import faulty_arbiters

@@ -43,7 +43,7 @@ def routes(entry: Entry, cluster: Cluster, manager: Path) -> list[BaseRoute]:
         return page(request, incident.text.text, again, element("p", element("a", address, href=address)), headers=headers)
 
     async def answer(request: Request) -> Response:
-        given = answering.Request(
+        given = answering.HttpRequest(
             method=request.method, path=request.url.path, query=parse_qs(request.url.query), headers=dict(request.headers),
             body=await request.body(),
         )  # fmt: skip
@@ -51,7 +51,7 @@ def routes(entry: Entry, cluster: Cluster, manager: Path) -> list[BaseRoute]:
             response = await answering.respond(manager, given, "console")
         except answering.Unheard as unheard:
             raise Refused(unheard.status, "no-manager", unheard.said, remedy="quorate answer") from None
-        except answering.Refused as refused:
+        except answering.BadRequest as refused:
             raise Refused(refused.status, "malformed", refused.said) from None
         if given.wants_json:
             return JSONResponse(response.for_programs(said(request, response.said)), response.status)

@@ -34,7 +34,7 @@ from ..values import (
     Run,
     Standby,
 )
-from .row import Call, Given, Handler, Row, tags_of
+from .row import ApiCall, Endpoint, Given, Handler, tags_of
 
 KEY_CHARACTERS_MAX = 200
 LOOK_SECONDS = 1.0  # between two looks whether somebody waits
@@ -46,7 +46,7 @@ _TRUE, _FALSE = ("true", "1", "yes"), ("false", "0", "no", "")
 def _act(kind: type[Act], of: str = "") -> Handler:
     """The handler for one kind of act. `of`: the field that stands in the path."""
 
-    async def handler(call: Call) -> Given:
+    async def handler(call: ApiCall) -> Given:
         act = _read(call, kind, await call.request.body(), of)
         if _flag(call, "dry_run"):
             effects = await _while_there(call, call.cluster.effects(call.visitor, act))
@@ -63,7 +63,7 @@ def fields_of(kind: type[Act], of: str) -> tuple[str, ...]:
     return tuple(name for name in kind.__struct_fields__ if name not in elsewhere)
 
 
-def _read(call: Call, kind: type[Act], body: bytes, of: str) -> Act:
+def _read(call: ApiCall, kind: type[Act], body: bytes, of: str) -> Act:
     body = body.removeprefix(codecs.BOM_UTF8)  # RFC 8259, section 8.1: a reader may ignore it
     try:
         given = decoded(_JSON, body) if body.strip() else {}
@@ -92,7 +92,7 @@ def _converted(given: dict[str, Any], kind: type[Act]) -> Act:
 # ---- headers and options ----------------------------------------------------------------------------------------------
 
 
-def condition(call: Call) -> str:
+def condition(call: ApiCall) -> str:
     """The ETag to which an act is bound; "" for none."""
     tags = [tag for tag in tags_of(call.request.headers.get("if-match", "")) if tag]
     if len(tags) > 1:
@@ -100,14 +100,14 @@ def condition(call: Call) -> str:
     return "" if not tags or tags[0] == "*" else tags[0].strip('"')
 
 
-def _key(call: Call) -> str:
+def _key(call: ApiCall) -> str:
     key = call.request.headers.get("idempotency-key", "")
     if len(key) > KEY_CHARACTERS_MAX:
         raise Refused(400, "long-key", f"An Idempotency-Key has at most {KEY_CHARACTERS_MAX} characters", rc=64)
     return key
 
 
-def wait_s(call: Call) -> float:
+def wait_s(call: ApiCall) -> float:
     text = call.request.query_params.get("wait", "")
     found = parse_interval_ms(text, -1) if text else 0
     if found is None or not 0 <= found <= WAIT_SECONDS_MAX * 1000:
@@ -115,14 +115,14 @@ def wait_s(call: Call) -> float:
     return found / 1000
 
 
-def _flag(call: Call, name: str) -> bool:
+def _flag(call: ApiCall, name: str) -> bool:
     text = call.request.query_params.get(name, "").lower()
     if text not in (*_TRUE, *_FALSE):
         raise Refused(400, "bad-option", f"{name}={text} is neither true nor false", rc=64)
     return text in _TRUE
 
 
-async def _while_there(call: Call, work: Coroutine[Any, Any, T]) -> T:
+async def _while_there(call: ApiCall, work: Coroutine[Any, Any, T]) -> T:
     """What changes nothing is given up when nobody waits for it any more."""
     task = asyncio.ensure_future(work)
     try:
@@ -137,7 +137,7 @@ async def _while_there(call: Call, work: Coroutine[Any, Any, T]) -> T:
 # ---- staged changes ---------------------------------------------------------------------------------------------------
 
 
-async def _stage(call: Call) -> Given:
+async def _stage(call: ApiCall) -> Given:
     body = await call.request.body()
     if not body.strip():
         raise Refused(400, "no-body", "The body must be the new configuration: XML, as GET configuration gives it", rc=65)
@@ -145,41 +145,41 @@ async def _stage(call: Call) -> Given:
     return Given(value=change, etag=change.effects.etag, status=201, location=f"{call.request.url.path.rstrip('/')}/{change.id}")
 
 
-async def _change(call: Call) -> Given:
+async def _change(call: ApiCall) -> Given:
     change = await _while_there(call, call.cluster.change(call.visitor, call.name("change")))
     return Given(value=change, etag=change.effects.etag)
 
 
-async def _effects(call: Call) -> Given:
+async def _effects(call: ApiCall) -> Given:
     effects = (await call.cluster.change(call.visitor, call.name("change"))).effects
     return Given(value=effects, etag=effects.etag)
 
 
-async def _commit(call: Call) -> Given:
+async def _commit(call: ApiCall) -> Given:
     return Given(value=await call.cluster.commit(call.visitor, call.name("change"), etag=condition(call), wait_s=wait_s(call)))
 
 
-async def _drop(call: Call) -> Given:
+async def _drop(call: ApiCall) -> Given:
     await call.cluster.drop(call.visitor, call.name("change"))
     return Given(value=None)
 
 
-async def _proofs(call: Call) -> Given:
+async def _proofs(call: ApiCall) -> Given:
     return Given(value=await call.cluster.proofs(call.visitor))
 
 
-async def _prove(call: Call) -> Given:
+async def _prove(call: ApiCall) -> Given:
     proof = await call.cluster.prove(call.visitor, call.request.path_params.get("change", ""))
     return Given(value=proof, status=202)
 
 
-def _post(path: str, summary: str, kind: type[Act], of: str = "") -> Row:
-    return Row(
+def _post(path: str, summary: str, kind: type[Act], of: str = "") -> Endpoint:
+    return Endpoint(
         method="POST", path=path, summary=summary, gives=Done, takes=kind, of=of, scope="operate", is_act=True, handler=_act(kind, of)
     )  # fmt: skip
 
 
-ROWS: Collection[Row] = (
+ROWS: Collection[Endpoint] = (
     _post("/nodes/{node}/standby", "Put a node into standby, so that its services move away, or end this", Standby, "node"),
     _post("/nodes/{node}/maintenance", "Begin or end the maintenance of a node", Maintenance, "node"),
     _post("/nodes/{node}/fence", "Switch a node off, or restart it", Fence, "node"),
@@ -192,18 +192,18 @@ ROWS: Collection[Row] = (
     _post("/cleanup", "Clean up the failures of all resources", Cleanup),
     _post("/maintenance", "Begin or end the maintenance of the whole cluster", Maintenance),
     _post("/questions/{question}/answer", "Answer a question", Answer, "question"),
-    Row(method="POST", path="/changes", summary="Stage a new configuration, given as XML", gives=Change, takes=bytes, scope="configure",
-        handler=_stage, status=201),
-    Row(method="GET", path="/changes/{change}", summary="A staged change", gives=Change, scope="configure", handler=_change),
-    Row(method="GET", path="/changes/{change}/effects", summary="What a staged change would do now", gives=Effects, scope="configure",
+    Endpoint(method="POST", path="/changes", summary="Stage a new configuration, given as XML", gives=Change, takes=bytes,
+        scope="configure", handler=_stage, status=201),
+    Endpoint(method="GET", path="/changes/{change}", summary="A staged change", gives=Change, scope="configure", handler=_change),
+    Endpoint(method="GET", path="/changes/{change}/effects", summary="What a staged change would do now", gives=Effects, scope="configure",
         handler=_effects),
-    Row(method="POST", path="/changes/{change}/commit", summary="Carry out a staged change", gives=Done, scope="configure",
+    Endpoint(method="POST", path="/changes/{change}/commit", summary="Carry out a staged change", gives=Done, scope="configure",
         handler=_commit),
-    Row(method="POST", path="/changes/{change}/proof", summary="Simulate every single fault with a staged change, and compare", gives=Proof,
-        scope="configure", handler=_prove, status=202),
-    Row(method="DELETE", path="/changes/{change}", summary="Delete a staged change", scope="configure", handler=_drop, status=204),
-    Row(method="GET", path="/proofs", summary="The results of the simulated faults",
+    Endpoint(method="POST", path="/changes/{change}/proof", summary="Simulate every single fault with a staged change, and compare",
+        gives=Proof, scope="configure", handler=_prove, status=202),
+    Endpoint(method="DELETE", path="/changes/{change}", summary="Delete a staged change", scope="configure", handler=_drop, status=204),
+    Endpoint(method="GET", path="/proofs", summary="The results of the simulated faults",
         gives=tuple[Proof, ...], handler=_proofs),
-    Row(method="POST", path="/proofs", summary="Simulate every single fault with the present configuration", gives=Proof, scope="operate",
-        handler=_prove, status=202),
+    Endpoint(method="POST", path="/proofs", summary="Simulate every single fault with the present configuration", gives=Proof,
+        scope="operate", handler=_prove, status=202),
 )  # fmt: skip

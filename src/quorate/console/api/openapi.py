@@ -16,7 +16,7 @@ from ..cluster import Scope
 from ..live.acts import WAIT_SECONDS_MAX
 from ..web.page import Problem
 from .acts import fields_of
-from .row import ROOT, Row
+from .row import ROOT, Endpoint
 
 Schema = dict[str, Any]
 _REFERENCE = "#/components/schemas/{name}"
@@ -34,7 +34,7 @@ EVENTS = {
 }
 
 
-def description(rows: Sequence[Row]) -> Schema:
+def description(rows: Sequence[Endpoint]) -> Schema:
     kinds = {_name_of(row): row.gives for row in rows if row.gives is not None} | {"Problem": Problem}
     found, components = msgspec.json.schema_components(list(kinds.values()), ref_template=_REFERENCE)
     schemas = dict(zip(kinds, found, strict=True))
@@ -53,11 +53,11 @@ def description(rows: Sequence[Row]) -> Schema:
     }
 
 
-def _name_of(row: Row) -> str:
+def _name_of(row: Endpoint) -> str:
     return f"{row.method} {row.path}"
 
 
-def _operation(row: Row, schemas: dict[str, Schema], acts: dict[str, Schema]) -> Schema:
+def _operation(row: Endpoint, schemas: dict[str, Schema], acts: dict[str, Schema]) -> Schema:
     found: Schema = {"operationId": _identifier(row), "summary": row.summary}
     if text := _SCOPES[row.scope]:
         found["description"] = text.strip()
@@ -71,12 +71,12 @@ def _operation(row: Row, schemas: dict[str, Schema], acts: dict[str, Schema]) ->
     return found
 
 
-def _identifier(row: Row) -> str:
+def _identifier(row: Endpoint) -> str:
     words = [word for word in re.split(r"[/{}]+", row.path) if word]
     return "-".join((row.method.lower(), *words))
 
 
-def _parameters(row: Row) -> Iterable[Schema]:
+def _parameters(row: Endpoint) -> Iterable[Schema]:
     for name in _IN_PATH.findall(row.path):
         yield {"name": name, "in": "path", "required": True, "schema": {"type": "string"}}
     if row.is_act:
@@ -94,7 +94,7 @@ def _parameters(row: Row) -> Iterable[Schema]:
 _TEXT = {"type": "string"}
 
 
-def _body(row: Row, whole: Schema) -> Schema:
+def _body(row: Endpoint, whole: Schema) -> Schema:
     """The act without what stands in the path."""
     names = fields_of(row.takes, row.of)
     found: Schema = {"type": "object", "properties": {name: whole["properties"][name] for name in names}, "additionalProperties": False}
@@ -102,7 +102,7 @@ def _body(row: Row, whole: Schema) -> Schema:
     return found | ({"required": required} if required else {})
 
 
-def _answer(row: Row, schemas: dict[str, Schema]) -> Schema:
+def _answer(row: Endpoint, schemas: dict[str, Schema]) -> Schema:
     if row.gives is None and row.status == 204:
         return {"description": "Done"}
     content: Schema = {} if row.media == JSON else {row.media: {"schema": _TEXT}}

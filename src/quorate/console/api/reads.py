@@ -17,14 +17,14 @@ from quorate.model.node_names import as_known
 from ..cluster import Cluster, Refused
 from ..reading.incidents import within
 from ..values import Arbiter, Fencing, Incident, Link, Node, Question, Resource, Status, TimeLine, Why
-from .row import Call, Given, Handler, Row
+from .row import ApiCall, Endpoint, Given, Handler
 
 T = TypeVar("T")
 XML = "application/xml"
 
 
-def _part(choose: Callable[[Status, Call], object]) -> Handler:
-    async def handler(call: Call) -> Given:
+def _part(choose: Callable[[Status, ApiCall], object]) -> Handler:
+    async def handler(call: ApiCall) -> Given:
         status = await call.cluster.status(call.visitor)
         return Given(value=choose(status, call), etag=status.etag)
 
@@ -38,28 +38,28 @@ def _named(found: Iterable[T], name_of: Callable[[T], str], name: str, what: str
     raise Refused(404, "nosuch", f"There is no {what} {name}", rc=105)
 
 
-def _node(status: Status, call: Call) -> Node:
+def _node(status: Status, call: ApiCall) -> Node:
     name = as_known(call.name("node"), (each.name for each in status.nodes))
     return _named(status.nodes, lambda each: each.name, name, "node")
 
 
-def _resource(status: Status, call: Call) -> Resource:
+def _resource(status: Status, call: ApiCall) -> Resource:
     return _named(within(status.resources), lambda each: each.id, call.name("resource"), "resource")
 
 
-async def _why(call: Call) -> Given:
+async def _why(call: ApiCall) -> Given:
     return Given(value=await call.cluster.why(call.visitor, call.name("resource")))
 
 
-async def _fencing(call: Call) -> Given:
+async def _fencing(call: ApiCall) -> Given:
     return Given(value=await call.cluster.fencing(call.visitor))
 
 
-async def _incident(call: Call) -> Given:
+async def _incident(call: ApiCall) -> Given:
     return Given(value=await call.cluster.incident(call.visitor, call.name("incident")))
 
 
-async def _configuration(call: Call) -> Given:
+async def _configuration(call: ApiCall) -> Given:
     """XML, unless JSON is asked for."""
     xml = await call.cluster.configuration(call.visitor)
     accepted = call.request.headers.get("accept", "")
@@ -82,26 +82,27 @@ def _plain(element: etree._Element) -> XmlElement:
 
 
 ROWS = (
-    Row(method="GET", path="/status", summary="Everything about the cluster, as it was at one moment", gives=Status,
+    Endpoint(method="GET", path="/status", summary="Everything about the cluster, as it was at one moment", gives=Status,
         handler=_part(lambda status, _: status)),
-    Row(method="GET", path="/nodes", summary="The nodes", gives=tuple[Node, ...], handler=_part(lambda status, _: status.nodes)),
-    Row(method="GET", path="/nodes/{node}", summary="One node", gives=Node, handler=_part(_node)),
-    Row(method="GET", path="/resources", summary="The resources, each with the resources inside it", gives=tuple[Resource, ...],
+    Endpoint(method="GET", path="/nodes", summary="The nodes", gives=tuple[Node, ...], handler=_part(lambda status, _: status.nodes)),
+    Endpoint(method="GET", path="/nodes/{node}", summary="One node", gives=Node, handler=_part(_node)),
+    Endpoint(method="GET", path="/resources", summary="The resources, each with the resources inside it", gives=tuple[Resource, ...],
         handler=_part(lambda status, _: status.resources)),
-    Row(method="GET", path="/resources/{resource}", summary="One resource", gives=Resource, handler=_part(_resource)),
-    Row(method="GET", path="/resources/{resource}/why", summary="Why a resource runs where it does, and what would move it", gives=Why,
+    Endpoint(method="GET", path="/resources/{resource}", summary="One resource", gives=Resource, handler=_part(_resource)),
+    Endpoint(method="GET", path="/resources/{resource}/why", summary="Why a resource runs where it does, and what would move it", gives=Why,
         handler=_why),
-    Row(method="GET", path="/links", summary="The heartbeat links of the node that answers", gives=tuple[Link, ...],
+    Endpoint(method="GET", path="/links", summary="The heartbeat links of the node that answers", gives=tuple[Link, ...],
         handler=_part(lambda status, _: status.links)),
-    Row(method="GET", path="/arbiters", summary="The arbiters and their last answers", gives=tuple[Arbiter, ...],
+    Endpoint(method="GET", path="/arbiters", summary="The arbiters and their last answers", gives=tuple[Arbiter, ...],
         handler=_part(lambda status, _: status.arbiters)),
-    Row(method="GET", path="/fencing", summary="The history of fencing, the newest first", gives=tuple[Fencing, ...], handler=_fencing),
-    Row(method="GET", path="/questions", summary="Questions that only a person can answer", gives=tuple[Question, ...],
+    Endpoint(method="GET", path="/fencing", summary="The history of fencing, the newest first", gives=tuple[Fencing, ...],
+        handler=_fencing),
+    Endpoint(method="GET", path="/questions", summary="Questions that only a person can answer", gives=tuple[Question, ...],
         handler=_part(lambda status, _: status.questions)),
-    Row(method="GET", path="/incidents", summary="What went wrong in the last days, the newest first", gives=tuple[Incident, ...],
+    Endpoint(method="GET", path="/incidents", summary="What went wrong in the last days, the newest first", gives=tuple[Incident, ...],
         handler=_part(lambda status, _: status.incidents)),
-    Row(method="GET", path="/incidents/{incident}", summary="One incident as a time line", gives=TimeLine, handler=_incident),
-    Row(method="GET", path="/configuration", summary="The CIB without the values of secrets, as XML or JSON", handler=_configuration,
+    Endpoint(method="GET", path="/incidents/{incident}", summary="One incident as a time line", gives=TimeLine, handler=_incident),
+    Endpoint(method="GET", path="/configuration", summary="The CIB without the values of secrets, as XML or JSON", handler=_configuration,
         media=XML, gives=XmlElement),
 )  # fmt: skip
 

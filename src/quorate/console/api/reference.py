@@ -12,14 +12,14 @@ import msgspec
 
 from .openapi import description
 from .routes import ROWS
-from .row import Row
+from .row import Endpoint
 
 BEGIN, END = "<!-- routes: written by `make docs` -->\n", "<!-- end of routes -->\n"
 SCOPES = ("read", "operate", "configure")
 _HEAD = ("Route", "What it does", *SCOPES)
 
 
-def is_open(row: Row, scope: str) -> bool:
+def is_open(row: Endpoint, scope: str) -> bool:
     return SCOPES.index(scope) >= SCOPES.index(row.scope)
 
 

@@ -15,7 +15,7 @@ from ..reading.status import digest
 from . import acts, reads
 from .openapi import description
 from .reads import events
-from .row import ROOT, Call, Given, Row, tags_of
+from .row import ROOT, ApiCall, Endpoint, Given, tags_of
 
 ROWS = (*reads.ROWS, *acts.ROWS)
 
@@ -38,9 +38,9 @@ def _description() -> dict[str, object]:
     return description(ROWS)
 
 
-def _endpoint(cluster: Cluster, row: Row) -> Callable[[Request], Awaitable[Response]]:
+def _endpoint(cluster: Cluster, row: Endpoint) -> Callable[[Request], Awaitable[Response]]:
     async def endpoint(request: Request) -> Response:
-        call = Call(cluster=cluster, visitor=request.state.visitor, request=request)
+        call = ApiCall(cluster=cluster, visitor=request.state.visitor, request=request)
         return _response(request, await row.handler(call))
 
     return endpoint

@@ -13,7 +13,7 @@ from ..cluster import Cluster, Scope, Visitor
 ROOT = "/api/v1"
 
 
-class Call(msgspec.Struct, frozen=True, kw_only=True):
+class ApiCall(msgspec.Struct, frozen=True, kw_only=True):
     """What a handler is given."""
 
     cluster: Cluster
@@ -34,10 +34,10 @@ class Given(msgspec.Struct, frozen=True, kw_only=True):
     location: str = ""
 
 
-Handler = Callable[[Call], Awaitable[Given]]
+Handler = Callable[[ApiCall], Awaitable[Given]]
 
 
-class Row(msgspec.Struct, frozen=True, kw_only=True):
+class Endpoint(msgspec.Struct, frozen=True, kw_only=True):
     """One operation of the API. `gives`: the type of the answer as JSON; None: nothing, or only what `media` says. `takes`: of the body,
     without the field `of`, which stands in the path. `scope`: that a token needs. `is_act`: it understands `dry_run`, `wait`, `If-Match`
     and `Idempotency-Key`."""

@@ -17,7 +17,7 @@ _VOLUME = ("resource", "volume")
 _PEER = ("resource", "peer_node_id", "volume")
 
 
-class Device(msgspec.Struct, frozen=True, rename="kebab"):
+class DrbdDevice(msgspec.Struct, frozen=True, rename="kebab"):
     volume: int
     disk_state: str = "Unknown"
     written: int = 0
@@ -40,30 +40,30 @@ class PeerDevice(msgspec.Struct, frozen=True, rename="kebab"):
     unacked: int = 0
 
 
-class Connection(msgspec.Struct, frozen=True):
+class DrbdConnection(msgspec.Struct, frozen=True):
     peer_node_id: int = msgspec.field(name="peer-node-id", default=0)
     peer_role: str = msgspec.field(name="peer-role", default="Unknown")
     peer_devices: tuple[PeerDevice, ...] = ()
 
 
-class Resource(msgspec.Struct, frozen=True):
+class DrbdResource(msgspec.Struct, frozen=True):
     name: str
     role: str = "Unknown"
-    devices: tuple[Device, ...] = ()
-    connections: tuple[Connection, ...] = ()
+    devices: tuple[DrbdDevice, ...] = ()
+    connections: tuple[DrbdConnection, ...] = ()
 
 
 class Drbd(msgspec.Struct, frozen=True, kw_only=True):
     """`drbd8_resources` None: the command failed. `split_brains`: resource and volume, as a handler of DRBD has noted them."""
 
-    resources: tuple[Resource, ...] | None = None
+    resources: tuple[DrbdResource, ...] | None = None
     split_brains: tuple[tuple[str, str], ...] = ()
 
 
-def resources_of(output: bytes) -> tuple[Resource, ...] | None:
+def resources_of(output: bytes) -> tuple[DrbdResource, ...] | None:
     """The resources in the status that DRBD prints. None for what is not the expected JSON."""
     try:
-        return msgspec.json.decode(output, type=tuple[Resource, ...])
+        return msgspec.json.decode(output, type=tuple[DrbdResource, ...])
     except msgspec.DecodeError:
         return None
 
@@ -120,7 +120,7 @@ def fill(sheet: Sheet, drbd: Drbd) -> None:
             _connection(sheet, resource.name, connection)
 
 
-def _connection(sheet: Sheet, resource: str, connection: Connection) -> None:
+def _connection(sheet: Sheet, resource: str, connection: DrbdConnection) -> None:
     peer = str(connection.peer_node_id)
     for device in connection.peer_devices:
         volume, state = str(device.volume), device.peer_disk_state.lower()
@@ -143,7 +143,7 @@ _DEVICE = lazy_pattern(r"^ *(\d+): (cs:\S+ ro:\S+ ds:.*(?:\n +(?!\d+: ).*)*)", r
 _PAIR = lazy_pattern(r"\b([a-z]+):(\S+)")
 
 
-def drbd8_resources(root: Path = Path("/")) -> tuple[Resource, ...] | None:
+def drbd8_resources(root: Path = Path("/")) -> tuple[DrbdResource, ...] | None:
     """The resources that /proc/drbd lists. None where DRBD 8 does not run."""
     try:
         text = (root / "proc/drbd").read_text(errors="replace")
@@ -152,7 +152,7 @@ def drbd8_resources(root: Path = Path("/")) -> tuple[Resource, ...] | None:
     if not text.startswith("version: 8"):
         return None
     names = _names(root)
-    found: dict[str, tuple[str, list[Device], list[PeerDevice], str]] = {}
+    found: dict[str, tuple[str, list[DrbdDevice], list[PeerDevice], str]] = {}
     for match in _DEVICE.finditer(text):
         minor, told = int(match[1]), dict(_PAIR.findall(match[2]))
         name, volume = names.get(minor, (f"drbd{minor}", 0))
@@ -161,7 +161,12 @@ def drbd8_resources(root: Path = Path("/")) -> tuple[Resource, ...] | None:
         devices.append(_device(volume, disk, told))
         peer_devices.append(_peer_device(volume, peer_disk, told, _kib(root, minor)))
     return tuple(
-        Resource(name=name, role=role, devices=tuple(devices), connections=(Connection(peer_role=peer_role, peer_devices=tuple(peers)),))
+        DrbdResource(
+            name=name,
+            role=role,
+            devices=tuple(devices),
+            connections=(DrbdConnection(peer_role=peer_role, peer_devices=tuple(peers)),),
+        )
         for name, (role, devices, peers, peer_role) in found.items()
     )
 
@@ -176,8 +181,8 @@ def _number(told: Mapping[str, str], key: str) -> int:
     return int(value) if value.isdecimal() else 0
 
 
-def _device(volume: int, state: str, told: Mapping[str, str]) -> Device:
-    return Device(
+def _device(volume: int, state: str, told: Mapping[str, str]) -> DrbdDevice:
+    return DrbdDevice(
         volume=volume, disk_state=state, written=_number(told, "dw"), read=_number(told, "dr"), al_writes=_number(told, "al"),
         bm_writes=_number(told, "bm"), upper_pending=_number(told, "ap"), lower_pending=_number(told, "lo"),
     )  # fmt: skip

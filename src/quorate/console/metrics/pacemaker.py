@@ -11,7 +11,7 @@ import time
 
 from lxml import etree
 
-from quorate.core.scheduler.working_set import Kind, Node, Resource
+from quorate.core.scheduler.working_set import Node, Resource, ResourceVariant
 from quorate.model.values import parse_score
 from quorate.tools.monitor.resources import bundle_parts, display_id, is_active, shown_state
 from quorate.tools.monitor.status import (
@@ -88,12 +88,12 @@ def _node(sheet: Sheet, node: Node, dc: str | None) -> None:
 def _resource(sheet: Sheet, rsc: Resource, group: str = "", clone: str = "") -> None:
     """Add the rows of a resource and of all in it. `clone` may also be the id of a bundle."""
     match rsc.kind:
-        case Kind.PRIMITIVE:
+        case ResourceVariant.PRIMITIVE:
             _primitive(sheet, rsc, group, clone)
-        case Kind.GROUP:
+        case ResourceVariant.GROUP:
             for child in rsc.children:
                 _resource(sheet, child, display_id(rsc), clone)
-        case Kind.BUNDLE:
+        case ResourceVariant.BUNDLE:
             for part in bundle_parts(rsc):
                 _resource(sheet, part, group, rsc.id)
         case _:

@@ -19,7 +19,7 @@ from quorate.model.sentences import say
 from ..cluster import Refused
 from ..live.workers import Turns
 from ..values import Proof
-from .task import Result, Task, failed
+from .task import ProofResult, Task, failed
 
 SECONDS_MAX = 900.0
 KEPT_MAX = 16
@@ -73,7 +73,7 @@ class Proofs:
         )  # fmt: skip
 
 
-async def _computed(task: Task) -> Result:
+async def _computed(task: Task) -> ProofResult:
     """Compute a proof in a process of its own. Raises OSError, MsgspecError. The process and those that it has forked end with this."""
     pipe = asyncio.subprocess.PIPE
     process = await asyncio.create_subprocess_exec(
@@ -83,7 +83,7 @@ async def _computed(task: Task) -> Result:
         told, _ = await process.communicate(pickle.dumps(task))
         if process.returncode:
             raise OSError(f"the process ended with {process.returncode}")
-        return msgspec.json.decode(told, type=Result)
+        return msgspec.json.decode(told, type=ProofResult)
     finally:
         try:
             os.killpg(process.pid, signal.SIGKILL)

@@ -19,7 +19,7 @@ class Task(msgspec.Struct, frozen=True, kw_only=True):
     present: bytes = b""
 
 
-class Result(msgspec.Struct, frozen=True, kw_only=True):
+class ProofResult(msgspec.Struct, frozen=True, kw_only=True):
     """What a proof's process answers. `powerless`: a sentence for each cause by which fence devices cannot work. `problem`: why nothing
     could be proved."""
 
@@ -31,5 +31,5 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
     said_problem: Said | None = None
 
 
-def failed(why: Said) -> Result:
-    return Result(problem=in_words(why), said_problem=why)
+def failed(why: Said) -> ProofResult:
+    return ProofResult(problem=in_words(why), said_problem=why)

@@ -24,18 +24,18 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
 
 from ..values import Fault
-from .task import Result, Task
+from .task import ProofResult, Task
 
 MEMORY_MAX = 2 * 1024**3
 _WORST = 1000
 
 
-def worked_out(task: Task) -> Result:
+def worked_out(task: Task) -> ProofResult:
     try:
         inputs = given(task.settings, Cib.parse(task.cib), "the configuration", is_own=True)
         before = given(task.settings, Cib.parse(task.present), "the present configuration", is_own=True) if task.present else None
     except NothingToProve as error:
-        return Result(problem=" ".join(map(str, error.args)))
+        return ProofResult(problem=" ".join(map(str, error.args)))
     proof = prove(inputs.settings, inputs.cib, jobs=1)
     if before is None:
         todo = {name: each.lines for name, each in remedies(inputs, proof, jobs=1).items()}
@@ -54,8 +54,8 @@ def worked_out(task: Task) -> Result:
     return _result(inputs, faults)
 
 
-def _result(inputs: Inputs, faults: list[Fault]) -> Result:
-    return Result(
+def _result(inputs: Inputs, faults: list[Fault]) -> ProofResult:
+    return ProofResult(
         faults=tuple(sorted(faults, key=lambda fault: not fault.change)),
         not_simulated=inputs.not_simulated,
         powerless=tuple(each.text for each in inputs.powerless),

@@ -6,11 +6,11 @@ from collections.abc import Collection, Iterator
 from typing import Literal
 
 from quorate.core.doctor import State, state_of, with_failures
-from quorate.core.scheduler.working_set import Kind
 from quorate.core.scheduler.working_set import Resource as Known
+from quorate.core.scheduler.working_set import ResourceVariant
 from quorate.model.sentences import Sentence
 from quorate.tools.monitor.resources import bundle_parts, display_id, is_bundle_connection, shown_state
-from quorate.tools.monitor.status import Failure as Failed
+from quorate.tools.monitor.status import ShownFailure as Failed
 from quorate.tools.monitor.status import failures
 from quorate.tools.monitor.words import rc_text, result, status_text
 
@@ -18,8 +18,9 @@ from ..values import Failure, Place, Resource, Text
 from .look import Look
 from .texts import masked, quoted, told
 
-_KINDS: dict[Kind, Literal["primitive", "group", "clone", "bundle"]] = {
-    Kind.PRIMITIVE: "primitive", Kind.GROUP: "group", Kind.CLONE: "clone", Kind.BUNDLE: "bundle",
+_KINDS: dict[ResourceVariant, Literal["primitive", "group", "clone", "bundle"]] = {
+    ResourceVariant.PRIMITIVE: "primitive", ResourceVariant.GROUP: "group", ResourceVariant.CLONE: "clone",
+    ResourceVariant.BUNDLE: "bundle",
 }  # fmt: skip
 SETTLED = ("running", "disabled", "stopped")  # nothing goes on, and nothing is wrong by itself
 
@@ -57,17 +58,17 @@ def _failure(failed: Failed) -> Failure:
 
 
 def _resource(rsc: Known, found: list[Failure], names: Collection[str]) -> Resource:
-    parts = list(bundle_parts(rsc)) if rsc.kind is Kind.BUNDLE else rsc.children
+    parts = list(bundle_parts(rsc)) if rsc.kind is ResourceVariant.BUNDLE else rsc.children
     children = tuple(_resource(part, found, names) for part in parts if not is_bundle_connection(part))
     name = display_id(rsc)
-    own = tuple(each for each in found if each.resource in (name, rsc.id)) if rsc.kind is Kind.PRIMITIVE else ()
+    own = tuple(each for each in found if each.resource in (name, rsc.id)) if rsc.kind is ResourceVariant.PRIMITIVE else ()
     inner = (place for child in children for place in child.places)
-    places = tuple(_places(rsc)) if rsc.kind is Kind.PRIMITIVE else tuple(dict.fromkeys(inner))
+    places = tuple(_places(rsc)) if rsc.kind is ResourceVariant.PRIMITIVE else tuple(dict.fromkeys(inner))
     state = state_of(rsc, names)
     return Resource(
         id=rsc.id if rsc.unique else name,
         kind=_KINDS[rsc.kind],
-        agent=rsc.agent if rsc.kind is Kind.PRIMITIVE else "",
+        agent=rsc.agent if rsc.kind is ResourceVariant.PRIMITIVE else "",
         state=state,
         is_managed=rsc.managed,
         is_maintenance=rsc.maintenance,
@@ -80,7 +81,7 @@ def _resource(rsc: Known, found: list[Failure], names: Collection[str]) -> Resou
 
 def _without_idle_instances(rsc: Known, children: tuple[Resource, ...]) -> tuple[Resource, ...]:
     """Anonymous instances that run nowhere say nothing; one stays, as what the clone is made of."""
-    if rsc.kind is not Kind.CLONE or rsc.unique:
+    if rsc.kind is not ResourceVariant.CLONE or rsc.unique:
         return children
     active = tuple(child for child in children if child.places or child.state not in SETTLED)
     return active or children[:1]
@@ -107,4 +108,4 @@ def _text(rsc: Known, state: State, own: tuple[Failure, ...], children: tuple[Re
         return told("error", "failed-there", operation=last.operation, node=last.node, nodes=(last.node,), last="", reason=reason)
     if state == "blocked":
         return told("error", "blocked", command=f"crm resource cleanup {display_id(rsc)}")
-    return told("warning", "nowhere") if state == "stopped" and rsc.kind is Kind.PRIMITIVE and rsc.parent is None else None
+    return told("warning", "nowhere") if state == "stopped" and rsc.kind is ResourceVariant.PRIMITIVE and rsc.parent is None else None

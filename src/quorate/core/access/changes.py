@@ -352,7 +352,7 @@ def _pairs(state: Element) -> set[frozenset[tuple[str, str]]]:
     return {frozenset(attributes_of(each)) for each in state.iterfind("transient_attributes//nvpair")}
 
 
-def _unnamed(cib: Cib, rules: list[acl.Rule], changed: list[tuple[Element, str]]) -> Sentence | None:
+def _unnamed(cib: Cib, rules: list[acl.AclRule], changed: list[tuple[Element, str]]) -> Sentence | None:
     """Where a permission would allow any other attribute as well, it was given for failures."""
     strangers = []
     for state in {state: None for state, _ in changed}:

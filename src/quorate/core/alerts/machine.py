@@ -33,7 +33,7 @@ from quorate.model.engine import group
 from quorate.model.messages import protocol
 from quorate.model.zones import UTC, LocalTime
 
-from .news import CANCELLED, REPORTS, Planned, Row, fencing_values, is_now, is_told, resource_values, standing
+from .news import CANCELLED, REPORTS, AlertRule, Planned, fencing_values, is_now, is_told, resource_values, standing
 from .news import TIMER as PLANNED_TIMER
 from .questions import TIMER as ASK_TIMER
 from .questions import Questions
@@ -243,14 +243,14 @@ class Alerts(ManagerPart):
                     self._sequence = max(self._sequence, record.event.sequence)
                     self._last_wall = max(self._last_wall, record.event.wall)
                     self._queue.put(record.event, record.lanes, keep=False)
-                case model.Done():
+                case model.AlertDone():
                     self._queue.forget(record.sequence, (record.alert, record.recipient))
-                case model.Told():
+                case model.LastTold():
                     self._last_wall = max(self._last_wall, record.wall)
                     self._told.pop(record.subject, None)
                     if record.state:
                         self._told[record.subject] = record.state
-                case model.Asked():
+                case model.QuestionPut():
                     self._questions.recall(record)
         if kept_boot != boot_id:
             self._last_wall = 0
@@ -270,7 +270,7 @@ class Alerts(ManagerPart):
             self._told[subject] = state
             if len(self._told) > TOLD_MAX:
                 self._told.popitem(last=False)
-        self._keep(model.Told(subject=subject, state=state, wall=self._wall))
+        self._keep(model.LastTold(subject=subject, state=state, wall=self._wall))
 
     def _event(self, kind: str, values: dict[str, str], id: str = "") -> model.AlertEvent:
         self._sequence += 1
@@ -457,7 +457,7 @@ class Alerts(ManagerPart):
 
     # ---- reports and questions -----------------------------------------------------------------------------------
 
-    def _reported(self, report: fx.Report, row: Row) -> None:
+    def _reported(self, report: fx.Report, row: AlertRule) -> None:
         fields = report.fields
         subject = row.subject_of(fields)
         told = self._told.get(subject, "") if subject else ""
@@ -479,7 +479,7 @@ class Alerts(ManagerPart):
         else:
             self._news(row.kind, values, report=report)
 
-    def _takeover(self, report: fx.Report, row: Row, values: dict[str, str]) -> None:
+    def _takeover(self, report: fx.Report, row: AlertRule, values: dict[str, str]) -> None:
         fields = report.fields
         until = fields.get("until", "")
         question = model.TakeoverQuestion(

@@ -101,7 +101,7 @@ def fencing_values(result: entries.FenceResult, request: entries.FenceRequest | 
 # ---- reports --------------------------------------------------------------------------------------------------------
 
 
-class Row(msgspec.Struct, frozen=True, kw_only=True):
+class AlertRule(msgspec.Struct, frozen=True, kw_only=True):
     """How a report is told. `subject`: a pattern of its fields; the same state of a subject is told once, and `clears`
     is told only when there is something to clear. `again_s`: a subject without an end is told again after so long.
     `dc_only`: it is about the cluster, so its DC tells it; otherwise about what this node sees. `node`: the field that
@@ -128,28 +128,28 @@ _HOUR = 3600
 _LINK, _ARBITER = "link:{peer}:{link}", "arbiter:{arbiter}"
 _OWED, _TAKEOVER = "owed:{target}", "takeover:{target}:{boot_id}"
 _WAITING = "waiting:{what}"
-REPORTS: dict[str, Row] = {
-    "link-down": Row(kind="link", task="down", subject=_LINK, node="peer"),
-    "link-up": Row(kind="link", task="up", subject=_LINK, clears=True, node="peer"),
-    "fencing-no-executor": Row(kind="fencing-owed", task="owed", subject=_OWED, dc_only=True, node="target"),
-    "fencing-devices-unusable": Row(kind="fencing-owed", task="owed", subject=_OWED, dc_only=True, node="target"),
-    "takeover-postponed": Row(kind="takeover", task="postponed", subject=_TAKEOVER, dc_only=True, node="target"),
-    "takeover-decided": Row(kind="takeover", task="decided", subject=_TAKEOVER, dc_only=True, node="target"),
-    "takeover-ended": Row(kind="takeover", task="ended", subject=_TAKEOVER, clears=True, dc_only=True, node="target"),
-    "arbiter-silent": Row(kind="arbiter", task="silent", subject=_ARBITER, dc_only=True),
-    "arbiter-objects": Row(kind="arbiter", task="objects", subject=_ARBITER, dc_only=True),
-    "arbiter-answers": Row(kind="arbiter", task="answers", subject=_ARBITER, clears=True, dc_only=True),
-    "waiting": Row(kind="quorum", task="waiting", subject=_WAITING, dc_only=True),
-    "waiting-ended": Row(kind="quorum", task="waiting-ended", subject=_WAITING, clears=True, dc_only=True),
-    **{f"update-{task}": Row(kind="update", task=task, dc_only=True) for task in ("begun", "held", "stopped", "done", "abandoned")},
-    "fenced-and-alive": Row(kind="split-brain", task="fenced-and-alive"),
-    "configuration-lost": Row(kind="configuration", task="lost"),
-    "replica-differs": Row(kind="configuration", task="differs"),
-    "storage-low": Row(kind="storage", task="low", subject="room"),
-    "storage-room": Row(kind="storage", task="room", subject="room", clears=True),
-    "storage-failed": Row(kind="storage", task="failed", subject="storage", again_s=_HOUR),
-    "foreign-state": Row(kind="configuration", task="foreign-state", subject="foreign:{node}", again_s=_HOUR),
-    "settings-differ": Row(kind="configuration", task="settings-differ", subject="settings:{node}", again_s=_HOUR),
+REPORTS: dict[str, AlertRule] = {
+    "link-down": AlertRule(kind="link", task="down", subject=_LINK, node="peer"),
+    "link-up": AlertRule(kind="link", task="up", subject=_LINK, clears=True, node="peer"),
+    "fencing-no-executor": AlertRule(kind="fencing-owed", task="owed", subject=_OWED, dc_only=True, node="target"),
+    "fencing-devices-unusable": AlertRule(kind="fencing-owed", task="owed", subject=_OWED, dc_only=True, node="target"),
+    "takeover-postponed": AlertRule(kind="takeover", task="postponed", subject=_TAKEOVER, dc_only=True, node="target"),
+    "takeover-decided": AlertRule(kind="takeover", task="decided", subject=_TAKEOVER, dc_only=True, node="target"),
+    "takeover-ended": AlertRule(kind="takeover", task="ended", subject=_TAKEOVER, clears=True, dc_only=True, node="target"),
+    "arbiter-silent": AlertRule(kind="arbiter", task="silent", subject=_ARBITER, dc_only=True),
+    "arbiter-objects": AlertRule(kind="arbiter", task="objects", subject=_ARBITER, dc_only=True),
+    "arbiter-answers": AlertRule(kind="arbiter", task="answers", subject=_ARBITER, clears=True, dc_only=True),
+    "waiting": AlertRule(kind="quorum", task="waiting", subject=_WAITING, dc_only=True),
+    "waiting-ended": AlertRule(kind="quorum", task="waiting-ended", subject=_WAITING, clears=True, dc_only=True),
+    **{f"update-{task}": AlertRule(kind="update", task=task, dc_only=True) for task in ("begun", "held", "stopped", "done", "abandoned")},
+    "fenced-and-alive": AlertRule(kind="split-brain", task="fenced-and-alive"),
+    "configuration-lost": AlertRule(kind="configuration", task="lost"),
+    "replica-differs": AlertRule(kind="configuration", task="differs"),
+    "storage-low": AlertRule(kind="storage", task="low", subject="room"),
+    "storage-room": AlertRule(kind="storage", task="room", subject="room", clears=True),
+    "storage-failed": AlertRule(kind="storage", task="failed", subject="storage", again_s=_HOUR),
+    "foreign-state": AlertRule(kind="configuration", task="foreign-state", subject="foreign:{node}", again_s=_HOUR),
+    "settings-differ": AlertRule(kind="configuration", task="settings-differ", subject="settings:{node}", again_s=_HOUR),
 }
 # what the wire tells that ends in split brain when nobody looks; the rest of its diagnoses is in the log only
 _WIRE = (
@@ -157,7 +157,7 @@ _WIRE = (
     "unknown-node", "large-lost",
 )  # fmt: skip
 REPORTS |= {
-    f"wire-{code}": Row(
+    f"wire-{code}": AlertRule(
         kind="split-brain" if code == "duplicate-id" else "link",
         task=code,
         subject="wire:" + code + ":{peer}:{link}:{source}",

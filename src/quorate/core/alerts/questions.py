@@ -21,7 +21,7 @@ QUESTIONS_MAX = 100
 Tell = Callable[[model.TakeoverQuestion, tuple[str, str], int], None]  # question, lane, how many were asked before
 
 
-class Open(msgspec.Struct):
+class AskedQuestion(msgspec.Struct):
     question: model.TakeoverQuestion
     alert: str
     number: int  # of recipients asked so far, less one; counts on through the rounds
@@ -35,21 +35,21 @@ class Questions:
     def __init__(self, tell: Tell, keep: Callable[[model.Record], None]) -> None:
         self._tell = tell
         self._keep = keep
-        self._open: dict[tuple[str, str], Open] = {}  # by (question id, alert id)
+        self._open: dict[tuple[str, str], AskedQuestion] = {}  # by (question id, alert id)
 
-    def records(self) -> tuple[model.Asked, ...]:
+    def records(self) -> tuple[model.QuestionPut, ...]:
         return tuple(
-            model.Asked(question=each.question, alert=each.alert, number=each.number, wall=each.wall)
+            model.QuestionPut(question=each.question, alert=each.alert, number=each.number, wall=each.wall)
             for each in self._open.values()
         )
 
-    def recall(self, record: model.Asked) -> None:
+    def recall(self, record: model.QuestionPut) -> None:
         """Restore the state of a question from a record on the disk."""
         key = (record.question.id, record.alert)
         if record.number < 0:
             self._open.pop(key, None)
         else:
-            self._open[key] = Open(record.question, record.alert, record.number, record.wall, 0)
+            self._open[key] = AskedQuestion(record.question, record.alert, record.number, record.wall, 0)
 
     def resume(self, alerts: Sequence[model.Alert], now: int, wall: int) -> list[fx.Effect]:
         """Go on after a restart with what was left of each wait."""
@@ -67,7 +67,7 @@ class Questions:
             key = (question.id, alert.id)
             if key in self._open or len(self._open) >= QUESTIONS_MAX or not _persons(alerts, alert.id):
                 continue
-            self._open[key] = Open(question, alert.id, -1, wall, now)
+            self._open[key] = AskedQuestion(question, alert.id, -1, wall, now)
             self._next(self._open[key], alerts, now, wall)
         return self._timer()
 
@@ -83,7 +83,7 @@ class Questions:
         for key, each in list(self._open.items()):
             if key[0] == question_id:
                 del self._open[key]
-                self._keep(model.Asked(question=each.question, alert=each.alert, number=-1, wall=each.wall))
+                self._keep(model.QuestionPut(question=each.question, alert=each.alert, number=-1, wall=each.wall))
                 lanes += [(each.alert, person.id) for person in _persons(alerts, each.alert)[: each.number + 1]]
         return lanes
 
@@ -94,7 +94,7 @@ class Questions:
         """(question id, target) of each that is open."""
         return tuple(dict.fromkeys((key[0], each.question.target) for key, each in self._open.items()))
 
-    def _next(self, each: Open, alerts: Sequence[model.Alert], now: int, wall: int) -> None:
+    def _next(self, each: AskedQuestion, alerts: Sequence[model.Alert], now: int, wall: int) -> None:
         persons = _persons(alerts, each.alert)
         if not persons:
             each.next_at = now + 60 * SECOND  # nobody is on duty at this hour: look again
@@ -102,7 +102,7 @@ class Questions:
         each.number += 1
         person = persons[each.number % len(persons)]
         each.wall, each.next_at = wall, now + person.escalate_ms * MILLISECOND
-        self._keep(model.Asked(question=each.question, alert=each.alert, number=each.number, wall=wall))
+        self._keep(model.QuestionPut(question=each.question, alert=each.alert, number=each.number, wall=wall))
         self._tell(each.question, (each.alert, person.id), each.number)
 
     def _timer(self) -> list[fx.Effect]:

@@ -113,7 +113,7 @@ class Queue:
         self._end(lane, sequence)
 
     def _end(self, lane: Lane, sequence: int) -> None:
-        self._keep(model.Done(sequence=sequence, alert=lane.alert, recipient=lane.recipient))
+        self._keep(model.AlertDone(sequence=sequence, alert=lane.alert, recipient=lane.recipient))
         self._tidy(lane, sequence)
 
     def _tidy(self, lane: Lane, sequence: int) -> None:

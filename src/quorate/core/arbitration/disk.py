@@ -66,7 +66,7 @@ class Begun(msgspec.Struct, frozen=True, kw_only=True):
     """The disk is open."""
 
 
-class Done(msgspec.Struct, frozen=True, kw_only=True):
+class DiskDone(msgspec.Struct, frozen=True, kw_only=True):
     """An operation is over; `error` in words if it failed. Of a read: every slot in use, and the own letter box."""
 
     key: int
@@ -86,7 +86,7 @@ class Fired(msgspec.Struct, frozen=True, kw_only=True):
     name: str
 
 
-class Standing(msgspec.Struct, frozen=True, kw_only=True):
+class ManagerWord(msgspec.Struct, frozen=True, kw_only=True):
     """The manager's word, as of `at` (BOOTTIME ns): the nodes of its view, a bit for each slot, and whether they have most of
     the nodes' votes. `at` 0: there is none. `armed`: the watchdog is. `wall_ms`: the wall clock, for people."""
 
@@ -104,14 +104,14 @@ class EndFailed(msgspec.Struct, frozen=True, kw_only=True):
     """The event that the attempt to end this node has failed. The watchdog will end it."""
 
 
-Event = Union[Begun, Done, Questioned, Fired, Standing, EndFailed]
+Event = Union[Begun, DiskDone, Questioned, Fired, ManagerWord, EndFailed]
 
 
 # ---- effects --------------------------------------------------------------------------------------------------------
 
 
 class Write(msgspec.Struct, frozen=True, kw_only=True):
-    """Write the own slot, one of its two copies; answered by `Done(key)` when it is on the disk."""
+    """Write the own slot, one of its two copies; answered by `DiskDone(key)` when it is on the disk."""
 
     key: int
     record: Record
@@ -119,12 +119,12 @@ class Write(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Read(msgspec.Struct, frozen=True, kw_only=True):
-    """Read all slots and the own letter box; answered by `Done(key)`."""
+    """Read all slots and the own letter box; answered by `DiskDone(key)`."""
 
     key: int
 
 
-class Reply(msgspec.Struct, frozen=True, kw_only=True):
+class DiskReply(msgspec.Struct, frozen=True, kw_only=True):
     client: int
     answer: ArbiterAnswer
 
@@ -149,7 +149,7 @@ class Say(msgspec.Struct, frozen=True, kw_only=True):
     fields: dict[str, Said]
 
 
-Effect = Union[Write, Read, Reply, EndNode, Alarm, Say]
+Effect = Union[Write, Read, DiskReply, EndNode, Alarm, Say]
 
 
 class _Peer(msgspec.Struct):
@@ -177,7 +177,7 @@ class DiskNode:
             margin_ms=setup.margin_ms,
         )
         self._peers = [_Peer() for _ in self._names]
-        self._standing = Standing()
+        self._standing = ManagerWord()
         self._key = 0
         self._under_way: Write | Read | None = None
         self._written: Record | None = None  # stands on the disk, unless the read says otherwise
@@ -216,13 +216,13 @@ class DiskNode:
         match event:
             case Begun():
                 return self._read(now)
-            case Done():
+            case DiskDone():
                 return self._done(event, now)
             case Questioned():
                 return self._questioned(event, now)
             case Fired():
                 return self._fired(event.name, now)
-            case Standing():
+            case ManagerWord():
                 self._standing = event
                 return []
             case EndFailed():
@@ -281,7 +281,7 @@ class DiskNode:
         self._under_way = Read(key=self._key)
         return [self._under_way]
 
-    def _done(self, event: Done, now: int) -> list[Effect]:
+    def _done(self, event: DiskDone, now: int) -> list[Effect]:
         operation = self._under_way
         if operation is None or operation.key != event.key:
             return []
@@ -374,10 +374,15 @@ class DiskNode:
         question = event.question
         if question.holder != self._names[self._setup.slot]:
             here = self._names[self._setup.slot]
-            return [*effects, Reply(client=event.client, answer=_silent(question, say("disk.own-node", node=question.holder, here=here)))]
+            return [
+                *effects,
+                DiskReply(
+                    client=event.client, answer=_silent(question, say("disk.own-node", node=question.holder, here=here))
+                ),
+            ]
         if self._halted or self._letter is not None:
             cause = self._halted or say("disk.being-ended")
-            return [*effects, Reply(client=event.client, answer=_silent(question, cause))]
+            return [*effects, DiskReply(client=event.client, answer=_silent(question, cause))]
         self._client = event.client
         self._ask_until = now + self._setup.timeout_ms * MILLISECOND
         self._waits = ""
@@ -390,7 +395,7 @@ class DiskNode:
         self._lease.forget()
         if question is None or client is None:
             return []
-        return [Reply(client=client, answer=_silent(question, cause))]
+        return [DiskReply(client=client, answer=_silent(question, cause))]
 
     def _answered(self, answer: ArbiterAnswer, now: int) -> list[Effect]:
         client = self._client
@@ -401,7 +406,7 @@ class DiskNode:
             return []
         if answer.verdict is not Verdict.GRANTED or question.operation is Operation.LOOK:
             answer = _with(answer, self._others(now, question.members))
-        return [Reply(client=client, answer=answer)]
+        return [DiskReply(client=client, answer=answer)]
 
     # ---- the others ----------------------------------------------------------------------------------------------------
 

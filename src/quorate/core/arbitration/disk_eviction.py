@@ -25,7 +25,7 @@ from quorate.model.words import in_words
 UNGUARDED_MS = 10_000  # how long an answer is waited for where silence proves nothing
 
 
-class Outcome(msgspec.Struct, frozen=True, kw_only=True):
+class EvictionResult(msgspec.Struct, frozen=True, kw_only=True):
     off: bool
     said: Sentence
 
@@ -81,12 +81,12 @@ class Eviction:
             return 0
         return max(self._letter_ms, disk_timing.letter_wait_ms(self._death_ms, self._drift_ppm))
 
-    def look(self, record: Record | Fault, box: Letter | Fault | None, began: int, done: int) -> Outcome | None:
+    def look(self, record: Record | Fault, box: Letter | Fault | None, began: int, done: int) -> EvictionResult | None:
         """`began` and `done`: of the reading. What it shows for the first time may be as young as `done`; what it shows again has
         stood until `began`."""
         self._look_at_box(box, done)
         if isinstance(record, Fault):
-            return Outcome(off=False, said=say("disk.slot", node=self._name, fault=record.what))
+            return EvictionResult(off=False, said=say("disk.slot", node=self._name, fault=record.what))
         if (record.boot, record.sequence) != (self._last.boot, self._last.sequence):
             if record.boot != self._letter.boot:
                 return self._another_boot()
@@ -100,7 +100,7 @@ class Eviction:
             self._answered, self._began = True, done
         quiet_ms = (began - self._moved_at) // MILLISECOND
         if self._is_ending and quiet_ms >= self._still_ms + self._last.end_ms:
-            return Outcome(off=True, said=say("disk.answered", node=self._name))
+            return EvictionResult(off=True, said=say("disk.answered", node=self._name))
         return self._silence(quiet_ms, began)
 
     @property
@@ -111,26 +111,26 @@ class Eviction:
     def _still_ms(self) -> int:
         return disk_timing.quiet_ms(self._last.interval_ms)
 
-    def _another_boot(self) -> Outcome:
+    def _another_boot(self) -> EvictionResult:
         if self._is_certain:
-            return Outcome(off=True, said=say("disk.boot-over", node=self._name))
-        return Outcome(off=False, said=say("disk.another-boot", node=self._name))
+            return EvictionResult(off=True, said=say("disk.boot-over", node=self._name))
+        return EvictionResult(off=False, said=say("disk.another-boot", node=self._name))
 
-    def _silence(self, quiet_ms: int, now: int) -> Outcome | None:
+    def _silence(self, quiet_ms: int, now: int) -> EvictionResult | None:
         if not self.wait_ms:
             return self._unguarded(quiet_ms, now)
         since = self._began if self._in_box_since is None else self._in_box_since
         if (now - since) // MILLISECOND < self.wait_ms:
             return None
         if self._in_box_since is None:
-            return Outcome(off=False, said=say("disk.letter-gone", node=self._name))
+            return EvictionResult(off=False, said=say("disk.letter-gone", node=self._name))
         if quiet_ms >= self._still_ms:
-            return Outcome(off=True, said=say("disk.silent-long", node=self._name, wait_ms=self.wait_ms))
+            return EvictionResult(off=True, said=say("disk.silent-long", node=self._name, wait_ms=self.wait_ms))
         if (self._moved_at - since) // MILLISECOND < self.wait_ms:
             return None  # it may have ended just now
-        return Outcome(off=False, said=say("disk.disobeys", node=self._name))
+        return EvictionResult(off=False, said=say("disk.disobeys", node=self._name))
 
-    def _unguarded(self, quiet_ms: int, now: int) -> Outcome | None:
+    def _unguarded(self, quiet_ms: int, now: int) -> EvictionResult | None:
         """An answer has as long again to be followed by silence."""
         latest = self._moved_at if self._is_ending else now
         if (latest - self._began) // MILLISECOND < UNGUARDED_MS:
@@ -141,7 +141,7 @@ class Eviction:
             code = "disk.not-answered-anew"
         else:
             code = "disk.not-answered"
-        return Outcome(off=False, said=say(code, node=self._name))
+        return EvictionResult(off=False, said=say(code, node=self._name))
 
     def _answers(self, box: Letter | Fault | None) -> int:
         """The number of the letter that counts."""

@@ -53,7 +53,7 @@ class Stage(enum.Enum):
     RELEASE = "release"
 
 
-class Step(msgspec.Struct, frozen=True, kw_only=True):
+class LeaseStep(msgspec.Struct, frozen=True, kw_only=True):
     """What follows from having read all slots. `me`: what this node writes next. `again`: write at once. `answer`: the
     question is answered. `waits`: why it is not yet, in words. `look_at`: try again then, not at the usual time."""
 
@@ -124,7 +124,7 @@ class Lease:
 
     # ---- one step -----------------------------------------------------------------------------------------------
 
-    def step(self, look: Look) -> Step:
+    def step(self, look: Look) -> LeaseStep:
         me = self._learn(look)
         self._observe(me, look)
         question = self._question
@@ -132,16 +132,16 @@ class Lease:
             return self._put_down(me)
         problem = self._problem(look.slots)
         if question.operation is Operation.LOOK:
-            return Step(me=me, answer=self._looked(me, look, question))
+            return LeaseStep(me=me, answer=self._looked(me, look, question))
         if problem:
-            return Step(me=me, waits=problem, look_at=look.done + _SOON_NS)
+            return LeaseStep(me=me, waits=problem, look_at=look.done + _SOON_NS)
         if question.operation is Operation.RELEASE:
             return self._release(me, look, question)
         if (question.lineage, question.epoch) < (me.holder.lineage, me.holder.epoch):
             return self._answered(me, self._answer(me, question, Verdict.STALE, self._stale(me, question)))
         return self._acquire(me, look, question)
 
-    def _acquire(self, me: Record, look: Look, question: Question) -> Step:
+    def _acquire(self, me: Record, look: Look, question: Question) -> LeaseStep:
         match self._stage:
             case Stage.PREPARE if me.term > me.decided:
                 return self._prepared(me, look, question)
@@ -151,7 +151,7 @@ class Lease:
                 return self._claimed(me, look, question)
         self._stage = Stage.IDLE
         if look.done < self._pause_until:
-            return Step(me=me, waits=say("disk.another-stands"), look_at=self._pause_until)
+            return LeaseStep(me=me, waits=say("disk.another-stands"), look_at=self._pause_until)
         if self._is_mine(me):
             return self._claim(me, question)
         if question.operation is Operation.RENEW:
@@ -163,27 +163,27 @@ class Lease:
             return self._answered(me, self._answer(me, question, Verdict.HELD, why))
         return self._stand(me, look, own=False)
 
-    def _claim(self, me: Record, question: Question) -> Step:
+    def _claim(self, me: Record, question: Question) -> LeaseStep:
         self._stage = Stage.CLAIM
         holder = msgspec.structs.replace(me.holder, epoch=question.epoch, lineage=question.lineage)
         claim = msgspec.structs.replace(
             me, renewal=me.renewal + 1, lease_ms=question.lease_ms, margin_ms=self._margin_ms, holder=holder
         )
-        return Step(me=claim, again=True)
+        return LeaseStep(me=claim, again=True)
 
-    def _claimed(self, me: Record, look: Look, question: Question) -> Step:
+    def _claimed(self, me: Record, look: Look, question: Question) -> LeaseStep:
         """The claim stands on the disk and nothing newer was decided: did anybody begin the next term?"""
         self._stage = Stage.IDLE
         for slot, record in enumerate(self._records(look)):
             if record.term == me.decided + 1 and (not record.given_up or record.accepted):
                 if slot != self._slot and not record.given_up and not record.accepted and self._tries == 0:
                     self._tries = 1  # it sees the claim and gives up, if it lives
-                    return Step(me=me, waits=say("disk.asks", node=self._names[slot]), look_at=look.done + _SOON_NS)
+                    return LeaseStep(me=me, waits=say("disk.asks", node=self._names[slot]), look_at=look.done + _SOON_NS)
                 return self._stand(me, look, own=True)
         detail = say("disk.claim", term=me.decided, claim=me.renewal)
         return self._answered(me, self._answer(me, question, Verdict.GRANTED, detail, token=me.decided))
 
-    def _stand(self, me: Record, look: Look, *, own: bool) -> Step:
+    def _stand(self, me: Record, look: Look, *, own: bool) -> LeaseStep:
         """Begin a ballot for the term after the one that is decided."""
         term = me.decided + 1
         tried = max((record.tried for record in self._records(look) if record.term == term), default=0)
@@ -193,9 +193,9 @@ class Lease:
             ballot = msgspec.structs.replace(ballot, accepted=0, value=Value())
         self._stage = Stage.PREPARE
         self._own_ballot = own
-        return Step(me=ballot, again=True)
+        return LeaseStep(me=ballot, again=True)
 
-    def _prepared(self, me: Record, look: Look, question: Question) -> Step:
+    def _prepared(self, me: Record, look: Look, question: Question) -> LeaseStep:
         if self._outbid(me, look):
             return self._give_way(me, look)
         if not self._own_ballot:
@@ -203,7 +203,7 @@ class Lease:
             if not free:
                 self._stage = Stage.IDLE
                 given_up = msgspec.structs.replace(me, given_up=True)
-                return Step(me=given_up, again=True, answer=self._answer(me, question, Verdict.HELD, why))
+                return LeaseStep(me=given_up, again=True, answer=self._answer(me, question, Verdict.HELD, why))
         best = max(
             (record for record in self._records(look) if record.term == me.term and record.accepted),
             key=lambda record: record.accepted,
@@ -211,9 +211,9 @@ class Lease:
         )
         mine = Value(slot=self._slot, boot=self._boot, epoch=question.epoch, lineage=question.lineage)
         self._stage = Stage.ACCEPT
-        return Step(me=msgspec.structs.replace(me, accepted=me.tried, value=mine if best is None else best.value), again=True)
+        return LeaseStep(me=msgspec.structs.replace(me, accepted=me.tried, value=mine if best is None else best.value), again=True)
 
-    def _accepted(self, me: Record, look: Look, question: Question) -> Step:
+    def _accepted(self, me: Record, look: Look, question: Question) -> LeaseStep:
         if self._outbid(me, look):
             return self._give_way(me, look)
         decided = msgspec.structs.replace(me, decided=me.term, holder=me.value, given_up=True)
@@ -221,23 +221,23 @@ class Lease:
             self._stage = Stage.IDLE
             holder = self._name(decided.holder.slot)
             detail = say("disk.stood-before", node=holder, term=decided.decided)
-            return Step(me=decided, again=True, answer=self._answer(decided, question, Verdict.HELD, detail))
+            return LeaseStep(me=decided, again=True, answer=self._answer(decided, question, Verdict.HELD, detail))
         return self._claim(decided, question)
 
-    def _release(self, me: Record, look: Look, question: Question) -> Step:
+    def _release(self, me: Record, look: Look, question: Question) -> LeaseStep:
         if self._is_mine(me):
             self._stage = Stage.RELEASE
-            return Step(me=msgspec.structs.replace(me, released=me.decided), again=True)
+            return LeaseStep(me=msgspec.structs.replace(me, released=me.decided), again=True)
         free, why = self._available(me, look, question)
         verdict = Verdict.FREE if free else Verdict.HELD
         return self._answered(me, self._answer(me, question, verdict, why))
 
-    def _put_down(self, me: Record) -> Step:
+    def _put_down(self, me: Record) -> LeaseStep:
         """Nobody asks: a ballot that was begun must not stand in the others' way."""
         self._stage = Stage.IDLE
         if me.given_up:
-            return Step(me=me)
-        return Step(me=msgspec.structs.replace(me, given_up=True), again=True)
+            return LeaseStep(me=me)
+        return LeaseStep(me=msgspec.structs.replace(me, given_up=True), again=True)
 
     # ---- what the slots say ---------------------------------------------------------------------------------------
 
@@ -299,11 +299,11 @@ class Lease:
             if record.term == me.term
         )
 
-    def _give_way(self, me: Record, look: Look) -> Step:
+    def _give_way(self, me: Record, look: Look) -> LeaseStep:
         self._stage = Stage.IDLE
         self._tries += 1
         self._pause_until = look.done + self._slot * self._tries * _BACKOFF_NS
-        return Step(me=msgspec.structs.replace(me, given_up=True), again=True, waits=say("disk.another-stands"))
+        return LeaseStep(me=msgspec.structs.replace(me, given_up=True), again=True, waits=say("disk.another-stands"))
 
     def _is_mine(self, me: Record) -> bool:
         return me.holder.slot == self._slot and me.holder.boot == self._boot and me.released < me.decided
@@ -324,12 +324,12 @@ class Lease:
         detail = say("flaws.together", sentences=(why, problem)) if problem else why
         return self._answer(me, question, Verdict.FREE if free else Verdict.HELD, detail)
 
-    def _answered(self, me: Record, answer: ArbiterAnswer) -> Step:
+    def _answered(self, me: Record, answer: ArbiterAnswer) -> LeaseStep:
         """The answer, and what was begun for it is put down."""
         self._stage = Stage.IDLE
         if me.given_up:
-            return Step(me=me, answer=answer)
-        return Step(me=msgspec.structs.replace(me, given_up=True), again=True, answer=answer)
+            return LeaseStep(me=me, answer=answer)
+        return LeaseStep(me=msgspec.structs.replace(me, given_up=True), again=True, answer=answer)
 
     def _answer(self, me: Record, question: Question, verdict: Verdict, detail: Said, token: int = 0) -> ArbiterAnswer:
         return ArbiterAnswer(

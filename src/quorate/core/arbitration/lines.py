@@ -11,7 +11,7 @@ from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Nature, Quest
 POSITIVE = (Verdict.GRANTED, Verdict.CLEAR)
 
 
-class Heard(msgspec.Struct, frozen=True, kw_only=True):
+class ArbiterWord(msgspec.Struct, frozen=True, kw_only=True):
     """An arbiter's word as the log has it. `until`: BOOTTIME ns, up to which a positive one counts."""
 
     verdict: Verdict
@@ -24,21 +24,21 @@ class Heard(msgspec.Struct, frozen=True, kw_only=True):
         return self.verdict in POSITIVE and now < self.until
 
 
-class Open(msgspec.Struct):
+class PendingQuestion(msgspec.Struct):
     question: Question
     asked_at: int
     deadline: int
 
 
-class Line(msgspec.Struct):
+class ArbiterLine(msgspec.Struct):
     """This node's dealings with one arbiter. `words`: in this view, by the log, to whom; of one that votes the last only. `heard`: of
     these the one that counts longest, which is the side's. `last`: the last answer, for people."""
 
     arbiter: Arbiter
-    words: dict[str, Heard] = msgspec.field(default_factory=dict)
-    heard: Heard | None = None
+    words: dict[str, ArbiterWord] = msgspec.field(default_factory=dict)
+    heard: ArbiterWord | None = None
     next_at: int = 0
-    open: Open | None = None
+    open: PendingQuestion | None = None
     token: int = 0
     is_holder: bool = False  # as far as this node can tell: something of it may be recorded there
     told: tuple[str, ...] = ()  # other members of this view who count the grant of this node
@@ -58,14 +58,14 @@ class Line(msgspec.Struct):
         return self.arbiter.nature is Nature.VOTE
 
 
-def lines_of(arbiters: Collection[Arbiter], lines: Mapping[str, Line]) -> dict[str, Line]:
+def lines_of(arbiters: Collection[Arbiter], lines: Mapping[str, ArbiterLine]) -> dict[str, ArbiterLine]:
     """The dealings with each so far, by its name. It may have had another one: while it was coming, or before it was renamed."""
     left = dict(lines)
     named = {each.name: _taken(left, each, (each.name, each.name + COMING)) for each in arbiters}
-    return {each.name: named[each.name] or _taken(left, each, tuple(left)) or Line(arbiter=each) for each in arbiters}
+    return {each.name: named[each.name] or _taken(left, each, tuple(left)) or ArbiterLine(arbiter=each) for each in arbiters}
 
 
-def _taken(left: dict[str, Line], arbiter: Arbiter, names: Iterable[str]) -> Line | None:
+def _taken(left: dict[str, ArbiterLine], arbiter: Arbiter, names: Iterable[str]) -> ArbiterLine | None:
     """The first under these names that is about this third party. It is nobody else's then."""
     name = next((name for name in names if name in left and left[name].arbiter.is_one_with(arbiter)), None)
     if name is None:

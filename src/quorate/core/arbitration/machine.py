@@ -39,7 +39,7 @@ from quorate.model.arbiters import Arbiter, ArbiterAnswer, Nature, Operation, Qu
 from quorate.model.ids import MILLISECOND, SECOND
 
 from . import lost_node_waits as waits
-from .lines import POSITIVE, Heard, Line, Open, lines_of
+from .lines import POSITIVE, ArbiterLine, ArbiterWord, PendingQuestion, lines_of
 from .lost_node_waits import NEVER
 
 TIMER = "arbitration-next"
@@ -63,7 +63,7 @@ class LostNode(msgspec.Struct, frozen=True, kw_only=True):
         return (self.name, self.boot_id)
 
 
-class Facts(msgspec.Struct, frozen=True, kw_only=True):
+class ArbitrationFacts(msgspec.Struct, frozen=True, kw_only=True):
     """What the manager knows when it computes its situation. `votes`: those of the members that count; `largest`: the most
     that one of them has; `complete`: every node of the electorate is here with its manager: one in its grace may be lost next,
     without a moment of thought. `leads`: what the members serve outweighs what the others did. `joining`: who has said hello in this
@@ -80,7 +80,7 @@ class Facts(msgspec.Struct, frozen=True, kw_only=True):
     joining: tuple[str, ...] = ()
 
 
-NO_FACTS = Facts(synced=False, is_dc=False, votes=0, largest=0, complete=False, members=(), lost=())
+NO_FACTS = ArbitrationFacts(synced=False, is_dc=False, votes=0, largest=0, complete=False, members=(), lost=())
 
 
 class Arbitration:
@@ -120,7 +120,7 @@ class Arbitration:
         self._wall = wall
         self._given = {each.name: each for each in arbiters}
         self._moved: set[str] = set()  # names that stand, or stood, for others than the settings with which this manager began
-        self._lines = {a.name: Line(arbiter=a) for a in arbiters if a.nature is not Nature.POSTPONE}
+        self._lines = {a.name: ArbiterLine(arbiter=a) for a in arbiters if a.nature is not Nature.POSTPONE}
         self._postponing = tuple(a for a in arbiters if a.nature is Nature.POSTPONE)
         self._alarmed: set[tuple[str, str]] = set()
         self._key = 0
@@ -162,7 +162,7 @@ class Arbitration:
         self._recount(now)
         self.version += 1
 
-    def _renew_for_change(self, line: Line, now: int) -> None:
+    def _renew_for_change(self, line: ArbiterLine, now: int) -> None:
         """Has a grant that counts renewed at once. The change needs it to end, so it waits for half of what is left of it at most."""
         heard = line.heard
         if line.votes and heard is not None and heard.counts(now):
@@ -181,7 +181,7 @@ class Arbitration:
         return max((arbiter.drift_ppm for arbiter in self.arbiters), default=10_000)
 
     @property
-    def lines(self) -> tuple[Line, ...]:
+    def lines(self) -> tuple[ArbiterLine, ...]:
         return tuple(self._lines.values())
 
     def standing(self, now: int, leaving: frozenset[str] | None = None) -> Standing:
@@ -255,7 +255,7 @@ class Arbitration:
         self._recount(now)
         return self._drain()
 
-    def consider(self, facts: Facts, now: int) -> list[fx.Effect]:
+    def consider(self, facts: ArbitrationFacts, now: int) -> list[fx.Effect]:
         """The facts may be others than before: ask whom it needs."""
         before, self.facts = self.facts, facts
         if facts.synced and self._is_new_view:
@@ -312,7 +312,7 @@ class Arbitration:
             line.next_at = now if line.renewals_due else line.next_at
         if line.votes:
             line.words.clear()
-        line.words[entry.holder] = Heard(
+        line.words[entry.holder] = ArbiterWord(
             verdict=verdict, until=until, token=entry.token, holder=entry.holder, detail=entry.detail
         )
         line.heard = max(line.words.values(), key=lambda word: word.until)
@@ -353,33 +353,33 @@ class Arbitration:
 
     # ---- asking -----------------------------------------------------------------------------------------------------
 
-    def _needs(self, facts: Facts) -> bool:
+    def _needs(self, facts: ArbitrationFacts) -> bool:
         """Whether arbiters' words matter to the members now."""
         return facts.synced and (bool(facts.lost) or not facts.complete)
 
-    def _wants_grant(self, line: Line, now: int) -> bool:
+    def _wants_grant(self, line: ArbiterLine, now: int) -> bool:
         former = self.electorate.former
         if self._wants_votes(line, self.electorate.needed, self._votes_after, now):
             return True
         return former is not None and self._wants_votes(line, former.needed, self._votes_before, now)
 
-    def _votes_before(self, line: Line) -> int:
+    def _votes_before(self, line: ArbiterLine) -> int:
         """An arbiter's votes by the settings that are being left."""
         name = line.arbiter.name
         return 0 if name in self.coming and name not in self.leaving else line.arbiter.weight
 
-    def _votes_after(self, line: Line) -> int:
+    def _votes_after(self, line: ArbiterLine) -> int:
         name = line.arbiter.name
         return self.coming.get(name, 0 if name in self.leaving else line.arbiter.weight)
 
-    def _wants_votes(self, line: Line, needed: int, votes_of: Callable[[Line], int], now: int) -> bool:
+    def _wants_votes(self, line: ArbiterLine, needed: int, votes_of: Callable[[ArbiterLine], int], now: int) -> bool:
         """Whether this side wants an arbiter's votes in one electorate. `votes_of` gives the votes that an arbiter has there."""
         facts = self.facts
         if not votes_of(line) or self._within_reach(line, votes_of, now) < needed:
             return False  # it would not be enough: leave it to the others
         return line.arbiter.hold or facts.votes < needed or (not facts.complete and facts.votes - facts.largest < needed)
 
-    def _within_reach(self, line: Line, votes_of: Callable[[Line], int], now: int) -> int:
+    def _within_reach(self, line: ArbiterLine, votes_of: Callable[[ArbiterLine], int], now: int) -> int:
         """The votes that this side may come to with this arbiter's: without those that are silent, and without those before it in the
         file that another side holds. So of two halves with one of two arbiters each, one gives way."""
         votes, is_before = self.facts.votes, True
@@ -394,7 +394,7 @@ class Arbitration:
             votes += votes_of(other)
         return votes
 
-    def _is_asker(self, line: Line, now: int) -> bool:
+    def _is_asker(self, line: ArbiterLine, now: int) -> bool:
         """Whether it is for this node to have the grant for its side."""
         facts = self.facts
         if not line.arbiter.hold:
@@ -403,7 +403,7 @@ class Arbitration:
             return self._serves()  # nobody needs its votes now: it may change hands
         return (facts.is_dc or line.is_holder) and not self._is_with_another(line, now)
 
-    def _is_with_another(self, line: Line, now: int) -> bool:
+    def _is_with_another(self, line: ArbiterLine, now: int) -> bool:
         """Another member of this side has the grant, and all count it."""
         heard = line.heard
         return heard is not None and heard.counts(now) and heard.holder in self._others
@@ -430,7 +430,7 @@ class Arbitration:
         self._alarm(now)
         self._set_timer(now)
 
-    def _ask_next(self, line: Line, now: int) -> None:
+    def _ask_next(self, line: ArbiterLine, now: int) -> None:
         """The next question to this arbiter, if there is one: `line.next_at` is due."""
         interval = line.arbiter.interval_ms * MILLISECOND
         if not line.votes:
@@ -462,7 +462,7 @@ class Arbitration:
                 self._ask(line, Operation.LOOK, now)
             line.next_at = now + (interval if line.arbiter.hold else rest)  # the service may come here meanwhile
 
-    def _ask(self, line: Line, operation: Operation, now: int) -> None:
+    def _ask(self, line: ArbiterLine, operation: Operation, now: int) -> None:
         self._key += 1
         epoch, lineage = self._place()
         arbiter = line.arbiter
@@ -484,26 +484,26 @@ class Arbitration:
             line.is_holder = True  # from now on: even if the answer is lost
         elif operation is Operation.RELEASE:
             line.unreleased = question.epoch
-        line.open = Open(question, now, now + arbiter.timeout_ms * MILLISECOND + MARGIN_NS)
+        line.open = PendingQuestion(question, now, now + arbiter.timeout_ms * MILLISECOND + MARGIN_NS)
         self._out.append(fx.AskArbiter(question=question))
 
     def lease_ms(self, arbiter: Arbiter) -> int:
         """What is asked for."""
         return arbiter.lease_among(len(self.electorate.names), self._token_ns // MILLISECOND)
 
-    def _is_counted_elsewhere(self, line: Line, now: int) -> bool:
+    def _is_counted_elsewhere(self, line: ArbiterLine, now: int) -> bool:
         """Whether the grant, were it given to another side now, would count on two: by a member that has not heard yet that it is
         taken back, or by one that this node has lost and that may not have noticed."""
         is_void = bool(line.taken_back_at) and not line.until and self._all_have(line.taken_back_at)  # none on its way, either
         return now < line.lost_until or bool(line.told) and not is_void and now < line.told_until
 
-    def _withdraw(self, line: Line) -> None:
+    def _withdraw(self, line: ArbiterLine) -> None:
         entry = entries.ArbiterGrant(arbiter=line.arbiter.name, key=0, verdict=Verdict.FREE.value, detail="not needed")
         self._out.append(fx.Log(entry=entry))
 
     # ---- answers ----------------------------------------------------------------------------------------------------
 
-    def _take(self, line: Line, asked: Open, answer: ArbiterAnswer, now: int) -> None:
+    def _take(self, line: ArbiterLine, asked: PendingQuestion, answer: ArbiterAnswer, now: int) -> None:
         """What an answer changes here, and what of it the others must hear."""
         silent = answer.verdict is Verdict.SILENT
         if line.last is None or (line.last.verdict is Verdict.SILENT) != silent:
@@ -523,7 +523,7 @@ class Arbitration:
         if silent and self._needs(self.facts):
             line.next_at = min(line.next_at, now + line.arbiter.interval_ms * MILLISECOND // 2)
 
-    def _take_vote(self, line: Line, asked: Open, answer: ArbiterAnswer, operation: Operation, now: int) -> None:
+    def _take_vote(self, line: ArbiterLine, asked: PendingQuestion, answer: ArbiterAnswer, operation: Operation, now: int) -> None:
         if answer.verdict is Verdict.SILENT:
             return
         may_tell = self._may_tell(line, answer, now)
@@ -556,7 +556,7 @@ class Arbitration:
         if may_tell:
             self._tell(line, asked, answer, now)
 
-    def _refused_as_stale(self, line: Line, question: Question, answer: ArbiterAnswer, now: int) -> None:
+    def _refused_as_stale(self, line: ArbiterLine, question: Question, answer: ArbiterAnswer, now: int) -> None:
         """Within one lineage a number that is merely too low is raised to the one recorded, which proves that this is no late
         question. A newer lineage means that somebody has changed the configuration since: only who has that may go on."""
         if answer.lineage == question.lineage and answer.epoch > question.epoch:
@@ -564,7 +564,7 @@ class Arbitration:
             line.next_at = now
         line.is_holder = False
 
-    def _may_tell(self, line: Line, answer: ArbiterAnswer, now: int) -> bool:
+    def _may_tell(self, line: ArbiterLine, answer: ArbiterAnswer, now: int) -> bool:
         """A grant is told by who is to have it; a refusal also by whose grant the members still count, and by nobody while they
         count another member's."""
         if not self.facts.synced:
@@ -576,7 +576,7 @@ class Arbitration:
         is_counted = line.heard is not None and line.heard.counts(now)
         return is_counted or self._is_asker(line, now)
 
-    def _tell(self, line: Line, asked: Open, answer: ArbiterAnswer, now: int) -> None:
+    def _tell(self, line: ArbiterLine, asked: PendingQuestion, answer: ArbiterAnswer, now: int) -> None:
         """Into the log: what is news, and what must be renewed because members count on it."""
         heard = line.heard if line.votes else line.words.get(self.node)
         if heard is not None and heard.verdict is answer.verdict:

@@ -464,7 +464,7 @@ class CorosyncGroup:
             case _:
                 assert_never(packet)
 
-    def _on_data(self, node: int, view: ViewId, serial: int, pieces: tuple[messages.Piece, ...]) -> None:
+    def _on_data(self, node: int, view: ViewId, serial: int, pieces: tuple[messages.SubmissionPiece, ...]) -> None:
         if self.view is None:
             return  # nobody here to tell
         if self._frozen or view != self.view.id or node not in self.view.members:
@@ -490,7 +490,7 @@ class CorosyncGroup:
         if node == self._node:
             self._tell_room()
 
-    def _assembled(self, node: int, piece: messages.Piece) -> bytes | None:
+    def _assembled(self, node: int, piece: messages.SubmissionPiece) -> bytes | None:
         """The whole message if this was its last piece."""
         assembly = self._assemblies.get(node)
         if assembly is None or assembly.number != piece.number:

@@ -48,7 +48,7 @@ class Nudge(msgspec.Struct, frozen=True, array_like=True, tag="n"):
     without: tuple[int, ...] = ()
 
 
-class Piece(msgspec.Struct, frozen=True, array_like=True):
+class SubmissionPiece(msgspec.Struct, frozen=True, array_like=True):
     """A submission, or a part of one that is too long for a message. `number` grows by one for each submission of the
     sender's run."""
 
@@ -62,7 +62,7 @@ class Data(msgspec.Struct, frozen=True, array_like=True, tag="d"):
 
     view: ViewId
     serial: int
-    pieces: tuple[Piece, ...]
+    pieces: tuple[SubmissionPiece, ...]
 
 
 Packet = Union[Standing, Nudge, Data]
@@ -124,9 +124,9 @@ class Outgoing:
             and (not self._flight or self._flight_bytes + MESSAGE_BYTES <= FLIGHT_BYTES_MAX)
         )
 
-    def next_pieces(self) -> tuple[Piece, ...]:
+    def next_pieces(self) -> tuple[SubmissionPiece, ...]:
         """The content of the next message. It counts as under way from now on."""
-        pieces: list[Piece] = []
+        pieces: list[SubmissionPiece] = []
         room = MESSAGE_BYTES
         while self._waiting and (room > _PIECE_OVERHEAD or not pieces):
             first = self._waiting[0]
@@ -135,7 +135,7 @@ class Outgoing:
                 break  # a small one is not cut to fill up a message
             end = self._offset + min(left, room - _PIECE_OVERHEAD)
             is_last = end == len(first.payload)
-            pieces.append(Piece(first.number, is_last, first.payload[self._offset : end]))
+            pieces.append(SubmissionPiece(first.number, is_last, first.payload[self._offset : end]))
             room -= end - self._offset + _PIECE_OVERHEAD
             self._offset = end
             if is_last:

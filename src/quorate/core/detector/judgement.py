@@ -68,7 +68,7 @@ class AddressSeen(msgspec.Struct, frozen=True, kw_only=True):
     primary: str = ""
 
 
-class Failure(msgspec.Struct, frozen=True, kw_only=True):
+class ProbeFailure(msgspec.Struct, frozen=True, kw_only=True):
     """A look that could not be taken."""
 
     subject: str
@@ -78,13 +78,13 @@ class Failure(msgspec.Struct, frozen=True, kw_only=True):
 class Observation(msgspec.Struct, frozen=True, kw_only=True):
     nodes: tuple[NodeSeen, ...]
     addresses: tuple[AddressSeen, ...]
-    failures: tuple[Failure, ...] = ()
+    failures: tuple[ProbeFailure, ...] = ()
 
 
 # ---- what is wrong ---------------------------------------------------------------------------------------------------
 
 
-class State(enum.IntEnum):
+class PluginState(enum.IntEnum):
     """The exit codes of monitoring plugins."""
 
     OK = 0
@@ -94,14 +94,14 @@ class State(enum.IntEnum):
 
 
 _VIRTUAL_MACS = ("00:00:5e:00:01:", "00:00:5e:00:02:")  # RFC 5798: of whoever is master, then the router's id
-_WEIGHT = {State.OK: 0, State.UNKNOWN: 1, State.WARNING: 2, State.SPLIT_BRAIN: 3}
+_WEIGHT = {PluginState.OK: 0, PluginState.UNKNOWN: 1, PluginState.WARNING: 2, PluginState.SPLIT_BRAIN: 3}
 
 
 class Judgement(msgspec.Struct, frozen=True, kw_only=True):
     """One thing that the detector has found. `subject` is an address, a lock or a node. The words of `what` and `remedy` are in
     `quorate.model.words`."""
 
-    state: State
+    state: PluginState
     code: str
     subject: str
     what: Said
@@ -113,8 +113,8 @@ class Judgement(msgspec.Struct, frozen=True, kw_only=True):
         return (self.code, self.subject, self.nodes)
 
 
-def worst(findings: Sequence[Judgement]) -> State:
-    return max((finding.state for finding in findings), key=_WEIGHT.__getitem__, default=State.OK)
+def worst(findings: Sequence[Judgement]) -> PluginState:
+    return max((finding.state for finding in findings), key=_WEIGHT.__getitem__, default=PluginState.OK)
 
 
 def judge(seen: Observation) -> tuple[Judgement, ...]:
@@ -127,7 +127,7 @@ def judge(seen: Observation) -> tuple[Judgement, ...]:
     findings += _silent(seen.nodes)
     findings += [
         Judgement(
-            state=State.UNKNOWN,
+            state=PluginState.UNKNOWN,
             code="look-failed",
             subject=failure.subject,
             what=failure.what,
@@ -159,7 +159,7 @@ def _address(address: AddressSeen, nodes: Sequence[NodeSeen]) -> Iterator[Judgem
         strangers -= virtual
         if Truth.UNKNOWN in words:
             yield Judgement(
-                state=State.UNKNOWN,
+                state=PluginState.UNKNOWN,
                 code="look-failed",
                 subject=address.address,
                 what=say("detector.virtual-mac", address=address.address),
@@ -173,7 +173,7 @@ def _address(address: AddressSeen, nodes: Sequence[NodeSeen]) -> Iterator[Judgem
     all_macs_known = all(node.macs for node in nodes)
     if strangers and all_macs_known:
         yield Judgement(
-            state=State.WARNING,
+            state=PluginState.WARNING,
             code="stranger-holds",
             subject=address.address,
             what=say("detector.stranger-holds", address=address.address, macs=tuple(sorted(strangers))),
@@ -183,7 +183,7 @@ def _address(address: AddressSeen, nodes: Sequence[NodeSeen]) -> Iterator[Judgem
     nobody_answers = address.could_ask and not address.macs
     if not holding and not address.macs and (nobody_answers or (nodes and len(said_no) == len(nodes))):
         yield Judgement(
-            state=State.WARNING,
+            state=PluginState.WARNING,
             code="nobody-holds",
             subject=address.address,
             what=say("detector.nobody-holds", address=address.address),
@@ -200,7 +200,7 @@ def _twice(address: AddressSeen, named: Sequence[NodeSeen], strangers: frozenset
     owners = {node.name for node in named if node.macs & address.macs}
     if len(address.macs) > 1 and (len(owners) + len(strangers) > 1):
         yield Judgement(
-            state=State.SPLIT_BRAIN,
+            state=PluginState.SPLIT_BRAIN,
             code="duplicate-address",
             subject=address.address,
             what=say("detector.duplicate-address", address=address.address, macs=tuple(sorted(address.macs))),
@@ -210,7 +210,7 @@ def _twice(address: AddressSeen, named: Sequence[NodeSeen], strangers: frozenset
     if len(named) > 1:
         names = tuple(node.name for node in named)
         yield Judgement(
-            state=State.SPLIT_BRAIN,
+            state=PluginState.SPLIT_BRAIN,
             code="two-holders",
             subject=address.address,
             what=say("detector.two-holders", nodes=names, address=address.address),
@@ -224,7 +224,7 @@ def _standby(address: AddressSeen, node: NodeSeen, primaries: Sequence[NodeSeen]
     if living:
         first = living[0]
         return Judgement(
-            state=State.SPLIT_BRAIN,
+            state=PluginState.SPLIT_BRAIN,
             code="split-brain",
             subject=address.address,
             what=say("detector.split-brain", node=node.name, address=address.address, primary=first.name),
@@ -233,7 +233,7 @@ def _standby(address: AddressSeen, node: NodeSeen, primaries: Sequence[NodeSeen]
         )
     names = tuple(primary.name for primary in primaries)
     return Judgement(
-        state=State.WARNING,
+        state=PluginState.WARNING,
         code="standby-holds",
         subject=address.address,
         what=say("detector.standby-holds", node=node.name, address=address.address, primaries=names),
@@ -253,7 +253,7 @@ def _dcs(nodes: Sequence[NodeSeen]) -> Iterator[Judgement]:
     named = {node.dc for node in nodes if node.dc}
     if len(claimants) > 1:
         yield Judgement(
-            state=State.SPLIT_BRAIN,
+            state=PluginState.SPLIT_BRAIN,
             code="two-dcs",
             subject="DC",
             what=say("detector.two-dcs", nodes=claimants),
@@ -263,7 +263,7 @@ def _dcs(nodes: Sequence[NodeSeen]) -> Iterator[Judgement]:
     elif len(named) > 1:
         said = tuple(say("detector.names-dc", node=node.name, dc=node.dc) for node in nodes if node.dc)
         yield Judgement(
-            state=State.WARNING,
+            state=PluginState.WARNING,
             code="dc-unclear",
             subject="DC",
             what=say("detector.dc-unclear", said=said),
@@ -276,7 +276,7 @@ def _locks(nodes: Sequence[NodeSeen]) -> Iterator[Judgement]:
         holding = tuple(node.name for node in nodes if node.locks.get(lock) is Truth.YES)
         if len(holding) > 1:
             yield Judgement(
-                state=State.SPLIT_BRAIN,
+                state=PluginState.SPLIT_BRAIN,
                 code="two-lock-holders",
                 subject=lock,
                 what=say("detector.two-lock-holders", nodes=holding, lock=lock),
@@ -289,7 +289,7 @@ def _silent(nodes: Sequence[NodeSeen]) -> Iterator[Judgement]:
     for node in nodes:
         if node.alive is Truth.NO:
             yield Judgement(
-                state=State.WARNING,
+                state=PluginState.WARNING,
                 code="node-silent",
                 subject=node.name,
                 what=say("detector.node-silent", node=node.name),
@@ -300,7 +300,7 @@ def _silent(nodes: Sequence[NodeSeen]) -> Iterator[Judgement]:
         for service, truth in node.services.items():
             if truth is Truth.NO and node.role is not Role.STANDBY:
                 yield Judgement(
-                    state=State.WARNING,
+                    state=PluginState.WARNING,
                     code="service-silent",
                     subject=f"{node.name}/{service}",
                     what=say("detector.service-silent", node=node.name, service=service),

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from quorate.core.detector.judgement import Judgement, State
+from quorate.core.detector.judgement import Judgement, PluginState
 from quorate.model.files.keepalived import Instance, KeepalivedConf
 from quorate.model.sentences import Said, Sentence, say
 
@@ -143,7 +143,7 @@ def _conflicts(one: str, mine: Instance, other: str, partner: Instance) -> Itera
 
 
 def _finding(code: str, subject: str, what: Sentence, remedy: Sentence, nodes: tuple[str, ...]) -> Judgement:
-    return Judgement(state=State.WARNING, code=code, subject=subject, what=what, remedy=remedy, nodes=nodes)
+    return Judgement(state=PluginState.WARNING, code=code, subject=subject, what=what, remedy=remedy, nodes=nodes)
 
 
 def _shown(router_id: int | None) -> Said:

@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import Literal
 
 from quorate.core.scheduler.facts.history_entries import is_masked_probe
-from quorate.core.scheduler.working_set import BundleReplica, Kind, Resource, Role, WorkingSet
+from quorate.core.scheduler.working_set import BundleReplica, Resource, ResourceVariant, Role, WorkingSet
 from quorate.core.scheduler.working_set.parts import current_role, is_ordered
 
 State = Literal["running", "partly", "starting", "stopping", "stopped", "disabled", "failed", "blocked", "unknown"]
@@ -27,7 +27,7 @@ def with_failures(ws: WorkingSet) -> frozenset[str]:
 
 def parts_of(rsc: Resource) -> Iterator[Resource]:
     """What is directly in it, without the connections that a bundle implies."""
-    if rsc.kind is Kind.BUNDLE and rsc.bundle is not None:
+    if rsc.kind is ResourceVariant.BUNDLE and rsc.bundle is not None:
         for replica in rsc.bundle.replicas:
             yield from _parts_of_replica(replica)
     else:
@@ -59,9 +59,9 @@ def wanted_parts(group: Resource) -> list[Resource]:
 
 def state_of(rsc: Resource, failures: Collection[str]) -> State:
     """The state of a resource as a whole. `failures` is `with_failures` of its working set."""
-    if rsc.kind is Kind.PRIMITIVE:
+    if rsc.kind is ResourceVariant.PRIMITIVE:
         return _of_primitive(rsc, rsc.history_id in failures)
-    if rsc.kind is Kind.GROUP:
+    if rsc.kind is ResourceVariant.GROUP:
         return _of_group([state_of(part, failures) for part in wanted_parts(rsc)])
     return _of_instances(rsc, {state_of(part, failures) for part in parts_of(rsc)})
 
@@ -110,13 +110,13 @@ def _of_instances(rsc: Resource, states: set[State]) -> State:
 
 def serves(rsc: Resource) -> bool:
     match rsc.kind:
-        case Kind.PRIMITIVE:
+        case ResourceVariant.PRIMITIVE:
             is_there = any(node.unclean or node.online or not rsc.managed for node in rsc.running_on)
             return is_there and (rsc.failure_ignored or not rsc.failed) and rsc.pending_task not in ("Starting", "Stopping")
-        case Kind.GROUP:
+        case ResourceVariant.GROUP:
             parts = wanted_parts(rsc)
             return bool(parts) and all(map(serves, parts))
-        case Kind.BUNDLE:
+        case ResourceVariant.BUNDLE:
             replicas = rsc.bundle.replicas if rsc.bundle is not None else ()
             return any(all(map(serves, _parts_of_replica(replica))) for replica in replicas) and not lacks_promoted(rsc)
     return any(serves(child) for child in rsc.children if current_role(child) is Role.PROMOTED or not _wants_promoted(rsc))
@@ -135,4 +135,4 @@ def lacks_promoted(rsc: Resource) -> bool:
 
 def culprit(rsc: Resource) -> Resource | None:
     """The part of a group because of which it does not serve; None: it is no group, or all of it serves."""
-    return next((part for part in wanted_parts(rsc) if not serves(part)), None) if rsc.kind is Kind.GROUP else None
+    return next((part for part in wanted_parts(rsc) if not serves(part)), None) if rsc.kind is ResourceVariant.GROUP else None

@@ -14,7 +14,7 @@ from quorate.model.messages import protocol
 from quorate.model.messages.courier import Problem as Problem
 from quorate.model.options import DEFAULTS, ClusterOptions
 from quorate.model.settings import Settings
-from quorate.model.state.drills import Record
+from quorate.model.state.drills import DrillRecord
 from quorate.model.state.durations import Durations
 from quorate.model.state.fencings import Tried
 
@@ -72,7 +72,7 @@ class Facts(msgspec.Struct, frozen=True, kw_only=True):
     running: Running | None = None
     is_planned: bool = False
     tried: Mapping[str, Tried] | None = None
-    drills: Record | None = None
+    drills: DrillRecord | None = None
     took: Durations = {}
 
     @property

@@ -14,7 +14,7 @@ import msgspec
 from quorate.core.scheduler import WorkingSet, unpack
 from quorate.core.scheduler.placement.colocations import node_available
 from quorate.core.scheduler.placement.promotable import agents_score
-from quorate.core.scheduler.working_set import Kind, Node, Resource, Role
+from quorate.core.scheduler.working_set import Node, Resource, ResourceVariant, Role
 from quorate.core.scheduler.working_set.parts import current_role, is_colocated
 from quorate.core.scheduler.working_set.reasons import Cause
 from quorate.model.cib import Cib, options_at
@@ -110,13 +110,13 @@ def _needing(rsc: Resource) -> tuple[str, ...]:
 
 def _serving(rsc: Resource) -> set[Node]:
     """Where it serves: of a promotable clone where it is promoted."""
-    if rsc.kind is Kind.CLONE and rsc.promotable:
+    if rsc.kind is ResourceVariant.CLONE and rsc.promotable:
         return {node for child in rsc.children if current_role(child) is Role.PROMOTED for node in _nodes(child)}
     return _nodes(rsc)
 
 
 def _nodes(rsc: Resource) -> set[Node]:
-    if rsc.kind is Kind.PRIMITIVE:
+    if rsc.kind is ResourceVariant.PRIMITIVE:
         return {node for node in rsc.running_on if node.online}
     return {node for part in parts_of(rsc) for node in _nodes(part)}
 
@@ -128,11 +128,11 @@ def _everywhere(ws: WorkingSet) -> set[int]:
 def _places(ws: WorkingSet, rsc: Resource, known: dict[int, set[int]] | None) -> set[int]:
     """Nodes that may run it at present. `known`: the answers so far for what it must run with; one that is still awaited forbids nothing.
     None: whatever it must run with comes along."""
-    if rsc.kind is Kind.PRIMITIVE:
+    if rsc.kind is ResourceVariant.PRIMITIVE:
         found = {index for index, score in rsc.allowed.items() if node_available(ws.nodes[index], score)}
     else:
-        parts = [_places(ws, part, known) for part in (wanted_parts(rsc) if rsc.kind is Kind.GROUP else parts_of(rsc))]
-        together = rsc.kind is Kind.GROUP and is_colocated(rsc)
+        parts = [_places(ws, part, known) for part in (wanted_parts(rsc) if rsc.kind is ResourceVariant.GROUP else parts_of(rsc))]
+        together = rsc.kind is ResourceVariant.GROUP and is_colocated(rsc)
         found = (set.intersection(*parts) if together else set.union(*parts)) if parts else set()
     for other in rsc.this_with:
         if other.node_attribute != "#uname" or other.dependent_role not in _STARTED:
@@ -150,7 +150,7 @@ def _places(ws: WorkingSet, rsc: Resource, known: dict[int, set[int]] | None) ->
 
 def _unready(ws: WorkingSet, rsc: Resource, node: Node) -> Bound | None:
     """The agents say who may be promoted, and it is the one that is."""
-    if rsc.kind is not Kind.CLONE or not rsc.promotable:
+    if rsc.kind is not ResourceVariant.CLONE or not rsc.promotable:
         return None
     scores = {at.name: agents_score(ws, child, at) for child in rsc.children for at in _nodes(child)}
     others = tuple(name for name in scores if name != node.name)

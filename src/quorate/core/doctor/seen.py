@@ -37,7 +37,7 @@ def state_beside(node: Node, fenced: Collection[str]) -> NodeState:
     return "fencing" if node.name in fenced else "online" if node.online else "absent" if node.unclean else "off"
 
 
-class Seen:
+class ClusterStates:
     """The states of the nodes and services of a running cluster. `nodes` has members and remote nodes. `services` has those that should run
     here, with their states."""
 

@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterator, Sequence
 
 from msgspec.structs import replace
 
-from quorate.core.scheduler.working_set import Kind, Resource
+from quorate.core.scheduler.working_set import Resource, ResourceVariant
 from quorate.model.arbiters import NATURES, Nature, Verdict
 from quorate.model.cib import Cib, options_at
 from quorate.model.fencing.devices import read_devices
@@ -22,7 +22,7 @@ from .condition import UNDER_WAY, culprit, is_disabled, lacks_promoted, serves
 from .fit import crowded
 from .next_loss import Bound, barred_by_failures, bound
 from .point import Level, Point, Rank, remark
-from .seen import Seen, primitives_of
+from .seen import ClusterStates, primitives_of
 from .why import AT_REST, found_twice, more_time, not_tried, perhaps_twice, since, why_down
 
 _IF_OVER = say("cluster.if-over")  # before a command that takes back what somebody has set
@@ -36,7 +36,7 @@ def verdict(cib: Cib, now: int, reply: StatusReply) -> tuple[Point, ...]:
         return (remark("error", "not-joined", node=reply.node),)
     if not reply.nodes or cib.root.find("status/node_state") is None:  # by access lists
         return (remark("warning", "nodes-hidden"),)
-    seen = Seen(cib, now, reply)
+    seen = ClusterStates(cib, now, reply)
     points = [*_down(seen), *(replace(point, rank=Rank.NEXT) for point in _next(seen))]
     return (*points, *(replace(point, rank=Rank.REST) for point in _rest(seen, points)))
 
@@ -44,7 +44,7 @@ def verdict(cib: Cib, now: int, reply: StatusReply) -> tuple[Point, ...]:
 # ---- what is down ---------------------------------------------------------------------------------------------------
 
 
-def _down(seen: Seen) -> Iterator[Point]:
+def _down(seen: ClusterStates) -> Iterator[Point]:
     reply, lost = seen.reply, seen.those("absent", "fencing")
     yield from found_twice(seen)
     if not _goes_on_alone(reply) and (not reply.quorate or any(waiting.stops_all for waiting in reply.waiting)):
@@ -88,7 +88,7 @@ def _down(seen: Seen) -> Iterator[Point]:
         yield replace(told, commands=commands)
 
 
-def _at_work(seen: Seen, names: tuple[str, ...]) -> Point:
+def _at_work(seen: ClusterStates, names: tuple[str, ...]) -> Point:
     states = {state for rsc, state in seen.services if rsc.id in names}
     work = say("cluster.work-start") if states == {"starting"} else say("cluster.work-stop")
     work = say("cluster.work-both") if len(states) > 1 else work
@@ -149,7 +149,7 @@ def _standstill(reply: StatusReply) -> Point:
     return replace(found, why=why, step=step, commands=commands)
 
 
-def _stopped(seen: Seen, down: Sequence[Resource], lost: tuple[str, ...]) -> Point:
+def _stopped(seen: ClusterStates, down: Sequence[Resource], lost: tuple[str, ...]) -> Point:
     names = tuple(rsc.id for rsc in down)
     if lost and not seen.reply.quorate:
         return remark("error", "down-here", names=names)
@@ -161,7 +161,7 @@ def _stopped(seen: Seen, down: Sequence[Resource], lost: tuple[str, ...]) -> Poi
     return remark("error", "down", names=names)
 
 
-def _about(seen: Seen, services: Sequence[Resource], point: Point) -> Point:
+def _about(seen: ClusterStates, services: Sequence[Resource], point: Point) -> Point:
     """The point about these services, with the reason of the first one that has any, and what to do."""
     told = ((rsc, why) for rsc in services if (why := why_down(seen, culprit(rsc) or rsc)))
     first, why = next(told, (services[0], ""))
@@ -179,7 +179,7 @@ def _about(seen: Seen, services: Sequence[Resource], point: Point) -> Point:
 # ---- what the next loss would take down -----------------------------------------------------------------------------
 
 
-def _next(seen: Seen) -> Iterator[Point]:
+def _next(seen: ClusterStates) -> Iterator[Point]:
     reply = seen.reply
     yield from _updated(reply)
     if reply.questions:
@@ -214,7 +214,7 @@ def _updated(reply: StatusReply) -> Iterator[Point]:
             yield Point(level=level, said=say("cluster.update", what=what), step=step, commands=("quorate update status",))
 
 
-def _back(seen: Seen, away: Collection[str]) -> Said:
+def _back(seen: ClusterStates, away: Collection[str]) -> Said:
     """What brings nodes back that are off. A lost one is dealt with first, and an update brings back its own. One that starts and sees
     nobody may go on alone, too."""
     if not {*away} <= {*seen.those("off")} or any(node.is_updated and node.name in away for node in seen.ws.nodes):
@@ -244,7 +244,7 @@ def _managing(rsc: Resource) -> str:
     return f"crm resource maintenance {rsc.id} off" if rsc.maintenance else f"crm resource manage {rsc.id}"
 
 
-def _unfenced(seen: Seen) -> Iterator[Point]:
+def _unfenced(seen: ClusterStates) -> Iterator[Point]:
     found = [each for each in seen.unfenceable if not each.has_booted]
     if stopped := [each for each in found if each.devices]:
         devices = tuple(dict.fromkeys(device for each in stopped for device in each.devices))
@@ -256,7 +256,7 @@ def _unfenced(seen: Seen) -> Iterator[Point]:
         yield replace(remark("warning", "next-untried", nodes=failed), commands=("quorate doctor",))
 
 
-def _bound(seen: Seen, found: Sequence[Bound]) -> Iterator[Point]:
+def _bound(seen: ClusterStates, found: Sequence[Bound]) -> Iterator[Point]:
     """Those with the same reason together."""
     alone = [each for each in found if each.why == "alone"]
     resting, off = seen.resting, seen.those("off")
@@ -280,7 +280,7 @@ def _bound(seen: Seen, found: Sequence[Bound]) -> Iterator[Point]:
             yield replace(told, services=_names(these), step=step, commands=(f"{command} {these[0].service}",))
 
 
-def _crowded(seen: Seen) -> Iterator[Point]:
+def _crowded(seen: ClusterStates) -> Iterator[Point]:
     """The services of one lost node need more memory than there is elsewhere."""
     for each in crowded(seen.cib, seen.ws.now, seen.reply.usage):
         yield Point(level="warning", said=each.said, services=each.services, commands=("quorate usage",))
@@ -296,7 +296,7 @@ _BOUND: tuple[tuple[str, Level, str], ...] = (
 )
 
 
-def _how(seen: Seen, resting: Sequence[str]) -> Sentence:
+def _how(seen: ClusterStates, resting: Sequence[str]) -> Sentence:
     """The words for the way in which these nodes rest: standby, maintenance, or some of each."""
     standby = [seen.ws.node_by_name[name].standby for name in resting]
     if all(standby):
@@ -311,7 +311,7 @@ def _names(found: Sequence[Bound]) -> tuple[str, ...]:
 # ---- the rest -------------------------------------------------------------------------------------------------------
 
 
-def _rest(seen: Seen, before: Sequence[Point]) -> Iterator[Point]:
+def _rest(seen: ClusterStates, before: Sequence[Point]) -> Iterator[Point]:
     reply = seen.reply
     runs: Said = "" if before else say("cluster.all-run")
     here = seen.those("online")
@@ -355,7 +355,7 @@ def _rest(seen: Seen, before: Sequence[Point]) -> Iterator[Point]:
         yield remark("ok", "nothing") if has_defence else replace(remark("notice", "nothing-unfenced"), commands=("quorate doctor",))
 
 
-def _needs_arbiter(seen: Seen, *, may_object: bool) -> bool:
+def _needs_arbiter(seen: ClusterStates, *, may_object: bool) -> bool:
     """Whether the cluster needs an arbiter: without its vote, one more lost node costs the quorum. If it `may_object`, its silence is an
     objection as soon as a node is lost, and takes all rights, whatever the votes and the policy are."""
     reply = seen.reply
@@ -378,16 +378,20 @@ def _silent(reply: StatusReply, dead: Sequence[LinkState]) -> Sentence:
     return say("cluster.link-silent", nodes=peers, link=dead[0].link, risk=risk)
 
 
-def _in_part(seen: Seen) -> Iterator[Point]:
+def _in_part(seen: ClusterStates) -> Iterator[Point]:
     """Somebody has stopped a part of a group, and the rest of it runs."""
     for rsc, _ in seen.services:
-        stopped = [part.id for part in rsc.children if is_disabled(part) and not part.running_on] if rsc.kind is Kind.GROUP else []
+        stopped = (
+            [part.id for part in rsc.children if is_disabled(part) and not part.running_on]
+            if rsc.kind is ResourceVariant.GROUP
+            else []
+        )
         if stopped and serves(rsc):
             told = remark("notice", "in-part", name=rsc.id, parts=tuple(stopped))
             yield replace(told, services=(rsc.id,), step=_IF_OVER, commands=(f"crm resource start {stopped[0]}",))
 
 
-def _failed_before(seen: Seen, before: Sequence[Point], runs: Said) -> Iterator[Point]:
+def _failed_before(seen: ClusterStates, before: Sequence[Point], runs: Said) -> Iterator[Point]:
     """What runs, and has failures that nobody has cleaned up."""
     told = {name for point in before for name in point.services}
     places = {rsc.id: tuple(dict.fromkeys(each.node.name for part in primitives_of(rsc) for each in part.failures if each.node.online))

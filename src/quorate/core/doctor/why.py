@@ -19,7 +19,7 @@ from quorate.model.values import INFINITY
 
 from .condition import lacks_promoted
 from .point import Point, remark
-from .seen import Seen, primitives_of
+from .seen import ClusterStates, primitives_of
 
 EPISODE_S = 120  # failures and stops that follow each other so closely are one trouble
 AT_REST = ("cluster.no-node", "cluster.all-standby")  # why something is down: no node takes anything
@@ -33,7 +33,7 @@ _ANSWERS = {  # by the exit code of an agent
 }
 
 
-def why_down(seen: Seen, rsc: Resource) -> Said:
+def why_down(seen: ClusterStates, rsc: Resource) -> Said:
     """Why a service is down; "" where only the scheduler's reasons say more."""
     failed = [each for part in primitives_of(rsc) for each in part.failures if each.node.online]
     if failed:
@@ -75,7 +75,7 @@ def reason_of(failed: Operation) -> Said:
     return say("cluster.timed-out") if timed_out else _ANSWERS.get(rc) or say("cluster.exit-code", rc=rc)
 
 
-def _unpromoted(seen: Seen, rsc: Resource) -> Said:
+def _unpromoted(seen: ClusterStates, rsc: Resource) -> Said:
     """The agent says which instance may be promoted."""
     scores = [agents_score(seen.ws, child, node) for child in rsc.children for part in primitives_of(child) for node in part.running_on]
     if any(score is not None and score >= 0 for score in scores):
@@ -83,7 +83,7 @@ def _unpromoted(seen: Seen, rsc: Resource) -> Said:
     return say("cluster.promotion-refused") if any(score is not None for score in scores) else say("cluster.no-promotion-score")
 
 
-def _soon(seen: Seen, rsc: Resource) -> Said:
+def _soon(seen: ClusterStates, rsc: Resource) -> Said:
     """Nothing keeps it away: whether the cluster is about to start it."""
     parts = [seen.planned.resource_by_id.get(part.id) for part in primitives_of(rsc) if not part.running_on]
     node = next((part.assigned.name for part in parts if part is not None and part.assigned is not None and will_run(part)), "")
@@ -97,7 +97,7 @@ def more_time(rsc: Resource) -> Said:
     return say("cluster.more-time") if is_slow else ""
 
 
-def not_tried(seen: Seen, rsc: Resource) -> tuple[str, ...]:
+def not_tried(seen: ClusterStates, rsc: Resource) -> tuple[str, ...]:
     """Nodes that are off, might run it, and have no failure of it that is known. None where it has not failed."""
     failed = {each.node.name for part in primitives_of(rsc) for each in part.failures}
     away = [seen.ws.node_by_name[name] for name in seen.those("off") if name in seen.ws.node_by_name and name not in failed]
@@ -130,7 +130,7 @@ def _is_retried(rsc: Resource) -> bool:
 # Services that run in two places at once, or may do so: what must run only once damages its data there.
 
 
-def found_twice(seen: Seen) -> Iterator[Point]:
+def found_twice(seen: ClusterStates) -> Iterator[Point]:
     """A primitive has one place, and each instance of a clone too; a live migration has two."""
     for rsc, _ in seen.services:
         for part in primitives_of(rsc):
@@ -150,7 +150,7 @@ def _end(rsc: Resource, part: Resource) -> Sentence:
     return say("cluster.ended-twice", name=rsc.id, ends=say("cluster.ends-others" if is_spared else "cluster.ends-all"))
 
 
-def perhaps_twice(seen: Seen) -> Iterator[Point]:
+def perhaps_twice(seen: ClusterStates) -> Iterator[Point]:
     """Where an agent only fails since the boot, the cluster has started nothing. The machine itself may have."""
     found = [each for each in all_unseen(seen.ws) if each.is_served and each.is_lasting and each.node.online]
     if not found:

@@ -13,7 +13,7 @@ from collections.abc import Mapping, Sequence
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration import lost_node_waits as waits
-from quorate.core.arbitration.machine import Arbitration, Facts, LostNode
+from quorate.core.arbitration.machine import Arbitration, ArbitrationFacts, LostNode
 from quorate.core.executor import Executor
 from quorate.core.fencing.last_owners import LastOwners
 from quorate.core.fencing.race import weight
@@ -258,7 +258,7 @@ class ArbitrationInputs(ManagerPart):
         lost = (
             sorted(n for n in electorate.names if blocks_takeover(presences.get(n, Presence.UNSEEN))) if synced else []
         )
-        facts = Facts(
+        facts = ArbitrationFacts(
             synced=synced,
             is_dc=synced and replica.dc == cluster.node,
             votes=present_votes(electorate, presences),

@@ -208,7 +208,7 @@ class Manager:
                 self._route(event, now)
             case ev.Started():
                 self._start(event, now)
-            case ev.RemoteHeard(message=remote.Outcome(entry=result)):
+            case ev.RemoteHeard(message=remote.ActionOutcome(entry=result)):
                 if counts(cluster.state.cib, cluster.state.pending, event.node, result):
                     self._route(event, now)
             case _:

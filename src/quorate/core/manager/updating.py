@@ -17,7 +17,7 @@ from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.replication.guard import CLIENT
 from quorate.core.replication.output import Output
 from quorate.core.update import steps, telling, wishes
-from quorate.core.update.sight import Sight, remote_nodes, sight_of, words_in
+from quorate.core.update.sight import UpdateFacts, remote_nodes, sight_of, words_in
 from quorate.model import entries
 from quorate.model.cib.update_marks import holder, updates_in
 from quorate.model.ids import SECOND
@@ -174,7 +174,7 @@ class Updating(ManagerPart):
         words = words_in(cluster.state, (*cluster.situation.online, *remote_nodes(cluster.state.cib)))
         return any(word.wants_reboot for word in words.values())
 
-    def _sight(self, *, is_idle: bool, waited_s: int = 0) -> Sight:
+    def _sight(self, *, is_idle: bool, waited_s: int = 0) -> UpdateFacts:
         cluster, situation = self._cluster, self._cluster.situation
         members = [name for name, _, _ in cluster.configuration.nodes]
         return sight_of(cluster.state, members, situation.online, cluster.local, is_idle=is_idle, waited_s=waited_s)

@@ -23,7 +23,7 @@ import enum
 import msgspec
 
 
-class Cause(enum.Enum):
+class LinkCause(enum.Enum):
     OWN_PORT = "own-port"
     OWN_ADDRESS_TWICE = "own-address-twice"
     PEER_ADDRESS_TWICE = "peer-address-twice"
@@ -36,7 +36,7 @@ class Cause(enum.Enum):
     UNKNOWN = "unknown"
 
 
-class Sight(msgspec.Struct, frozen=True, kw_only=True):
+class LinkEvidence(msgspec.Struct, frozen=True, kw_only=True):
     """What a look showed. `is_heard`: the peer's heartbeats arrive here (then the trouble is that ours do not arrive there).
     `carrier`: of our own card. `own_macs`: of other machines that claim our address. `peer_macs`: that claim the peer's;
     None where nobody can be asked on the network itself. `cards`: of ours on that network (two links over one switch); the peer may
@@ -52,19 +52,19 @@ class Sight(msgspec.Struct, frozen=True, kw_only=True):
     others_answer: bool | None = None
 
 
-def cause_of(seen: Sight) -> Cause:
+def cause_of(seen: LinkEvidence) -> LinkCause:
     if seen.carrier is False:
-        return Cause.OWN_PORT
+        return LinkCause.OWN_PORT
     if seen.own_macs:
-        return Cause.OWN_ADDRESS_TWICE
+        return LinkCause.OWN_ADDRESS_TWICE
     if seen.peer_macs is not None and len(seen.peer_macs) > seen.cards:
-        return Cause.PEER_ADDRESS_TWICE
+        return LinkCause.PEER_ADDRESS_TWICE
     if seen.is_heard:
-        return Cause.ONE_WAY_BLOCKED if seen.echo else Cause.ONE_WAY_LOSS if seen.echo is False else Cause.UNKNOWN
+        return LinkCause.ONE_WAY_BLOCKED if seen.echo else LinkCause.ONE_WAY_LOSS if seen.echo is False else LinkCause.UNKNOWN
     if seen.echo or seen.peer_macs:
-        return Cause.BLOCKED
+        return LinkCause.BLOCKED
     if seen.echo is None and seen.peer_macs is None:
-        return Cause.UNKNOWN
+        return LinkCause.UNKNOWN
     if seen.others_answer is None:
-        return Cause.NO_ANSWER
-    return Cause.PEER_MISSING if seen.others_answer else Cause.NETWORK_DEAD
+        return LinkCause.NO_ANSWER
+    return LinkCause.PEER_MISSING if seen.others_answer else LinkCause.NETWORK_DEAD

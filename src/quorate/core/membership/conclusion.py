@@ -11,14 +11,14 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from quorate.model.engine.wire import NO_KEY, Install, Section, State, ViewKey
+from quorate.model.engine.wire import NO_KEY, Install, Section, StatePacket, ViewKey
 
 MARKS_PER_NODE = 4
 
 Marks = dict[tuple[int, int], tuple[int, int]]  # (node, run) -> (highest submission, view counter of the last change)
 
 
-def conclude(round_key: ViewKey, states: Mapping[int, State]) -> Install:
+def conclude(round_key: ViewKey, states: Mapping[int, StatePacket]) -> Install:
     """`states` has the answer of every member."""
     by_view: dict[ViewKey, list[int]] = {}
     for node in sorted(states):
@@ -36,7 +36,7 @@ def conclude(round_key: ViewKey, states: Mapping[int, State]) -> Install:
     return Install(round_key, members, tuple(sections), packed, version_of(states))
 
 
-def version_of(states: Mapping[int, State]) -> int:
+def version_of(states: Mapping[int, StatePacket]) -> int:
     """The newest that all speak. It is one that all speak: who hears each other has a version in common, and of ranges
     that overlap in pairs all overlap."""
     return min(state.newest for state in states.values())
@@ -50,7 +50,7 @@ def came_with_most(install: Install, views: Collection[ViewKey]) -> bool:
     return stem is not None and stem.view in views
 
 
-def cut_of(group: Mapping[int, State]) -> int:
+def cut_of(group: Mapping[int, StatePacket]) -> int:
     cut = max(state.received for state in group.values())
     beyond = {entry[0] for state in group.values() for entry in state.beyond}
     while cut + 1 in beyond:
@@ -58,7 +58,7 @@ def cut_of(group: Mapping[int, State]) -> int:
     return cut
 
 
-def merge_marks(marks: Marks, group: Mapping[int, State], cut: int) -> None:
+def merge_marks(marks: Marks, group: Mapping[int, StatePacket], cut: int) -> None:
     for state in group.values():
         for node, run, mark, touched in state.marks:
             _raise_mark(marks, node, run, mark, touched)
@@ -84,7 +84,7 @@ def _raise_mark(marks: Marks, node: int, run: int, mark: int, touched: int) -> N
     marks[node, run] = (max(mark, old_mark), max(touched, old_touched))
 
 
-def _section(view: ViewKey, cut: int, group: Mapping[int, State]) -> Section:
+def _section(view: ViewKey, cut: int, group: Mapping[int, StatePacket]) -> Section:
     sources = tuple(
         (node, state.received, tuple(entry[0] for entry in state.beyond if entry[0] <= cut))
         for node, state in group.items()

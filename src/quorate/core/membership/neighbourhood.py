@@ -15,7 +15,7 @@ from collections.abc import Iterable, Mapping
 import msgspec
 
 from quorate.core.membership.links import FailureDetector
-from quorate.model.engine.wire import FLAG_REFORM, FLAGS_OF_NODE, NO_KEY, Beat, Row, ViewKey
+from quorate.model.engine.wire import FLAG_REFORM, FLAGS_OF_NODE, NO_KEY, Beat, RelayedRow, ViewKey
 from quorate.model.ids import NodeId
 
 
@@ -156,7 +156,7 @@ class Neighbourhood:
             if node != self._me
         )
 
-    def reports(self, my_view: ViewKey) -> tuple[tuple[tuple[int, int], ...], tuple[Row, ...]]:
+    def reports(self, my_view: ViewKey) -> tuple[tuple[tuple[int, int], ...], tuple[RelayedRow, ...]]:
         """What to tell others about the peers heard here: those alike with their `since`, and the rows of the rest."""
         everyone = frozenset(self._detector.heard_peers) | {self._me}
         alike = []
@@ -169,7 +169,7 @@ class Neighbourhood:
             if said.view == my_view and said.hears | {peer} == everyone and not said.is_rejoining:
                 alike.append((int(peer), said.since))
             else:
-                rows.append(Row(peer, said.view, tuple(sorted(said.hears)), said.since, said.is_rejoining))
+                rows.append(RelayedRow(peer, said.view, tuple(sorted(said.hears)), said.since, said.is_rejoining))
         return tuple(alike), tuple(rows)
 
 

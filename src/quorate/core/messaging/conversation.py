@@ -191,7 +191,7 @@ class Conversation:
         self.frozen = True
         self.pending = None
 
-    def standing(self, round_key: wire.ViewKey) -> wire.State:
+    def standing(self, round_key: wire.ViewKey) -> wire.StatePacket:
         """Where this node stands; only while frozen, so that it stays true."""
         log = self.log
         if round_key not in self._agreed:
@@ -214,7 +214,7 @@ class Conversation:
         alive = set(self.view.runs.items()) if self.view else set()
         newest = self._configuration.speaks[1]
         own_marks = packed_marks(marks, alive)
-        return wire.State(round_key, self._run, self.key, log.received, beyond, own_marks, self.manager, before, newest)
+        return wire.StatePacket(round_key, self._run, self.key, log.received, beyond, own_marks, self.manager, before, newest)
 
     def _run_of(self, node: int) -> int:
         assert self.view is not None

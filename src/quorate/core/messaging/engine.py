@@ -346,7 +346,7 @@ class HeartbeatEngine:
                 self._conversation.on_top_packet(packet)
             case wire.Propose():
                 self._changes.on_propose(peer, packet, now)
-            case wire.State():
+            case wire.StatePacket():
                 self._changes.on_state(peer, packet, now)
             case wire.Install():
                 self._changes.on_install(peer, packet, now)
@@ -358,7 +358,7 @@ class HeartbeatEngine:
                 self._changes.on_filled(packet, now)
             case wire.GoodBye():
                 self._on_turns(self.detector.farewell(peer, now), now)
-            case wire.Settings():
+            case wire.SettingsPacket():
                 self._on_settings(packet)
             case wire.Beat() | wire.Challenge() | wire.ChallengeAnswer():
                 pass
@@ -491,9 +491,9 @@ class HeartbeatEngine:
         self._settings_told[peer] = now
         data = zlib.compress(self._agreed.text.encode())
         if len(data) < wire.PACKET_BYTES_MAX - 16:
-            self._outbox.control((peer,), wire.Settings(agreed=data))
+            self._outbox.control((peer,), wire.SettingsPacket(agreed=data))
 
-    def _on_settings(self, packet: wire.Settings) -> None:
+    def _on_settings(self, packet: wire.SettingsPacket) -> None:
         """Whether they are this cluster's knows the manager."""
         try:
             agreed = Agreed.parse(zlib.decompress(packet.agreed).decode())

@@ -32,7 +32,7 @@ NONCE_LIFE_NS = 2 * SECOND
 CHALLENGE_GAP_NS = 20 * MILLISECOND
 
 
-class Outcome(msgspec.Struct, frozen=True):
+class PacketVerdict(msgspec.Struct, frozen=True):
     """What to do with an opened packet: `deliver` it to the engine; send `answers` to the peer over the same link;
     `code` is a Diagnosis code when something was wrong; `admitted` when this packet proved a new incarnation."""
 
@@ -42,8 +42,8 @@ class Outcome(msgspec.Struct, frozen=True):
     admitted: bool = False
 
 
-_DELIVER = Outcome(deliver=True)
-_DROP = Outcome()
+_DELIVER = PacketVerdict(deliver=True)
+_DROP = PacketVerdict()
 
 
 class ReplayWindow:
@@ -107,7 +107,7 @@ class Gatekeeper:
 
     def opened(
         self, peer: NodeId, link: int, incarnation: int, sequence: int, packet: wire.Packet, now: int, nonce: int
-    ) -> Outcome:
+    ) -> PacketVerdict:
         """Decide whether an authenticated packet is fresh and goes up to the engine. `nonce` is 63 fresh random bits, used only if a new
         challenge has to be made."""
         state = self._peers[peer]
@@ -117,24 +117,24 @@ class Gatekeeper:
         if window is None:
             window = state.windows[link] = ReplayWindow()
         if window.is_replay(sequence):
-            return Outcome(code="replay")
+            return PacketVerdict(code="replay")
         window.accept(sequence)
         if isinstance(packet, wire.Challenge):
-            return Outcome(answers=(wire.ChallengeAnswer(packet.nonce),))
+            return PacketVerdict(answers=(wire.ChallengeAnswer(packet.nonce),))
         if isinstance(packet, wire.ChallengeAnswer):
             return _DROP
         return _DELIVER
 
-    def _from_stranger(self, state: _Peer, incarnation: int, packet: wire.Packet, now: int, nonce: int) -> Outcome:
+    def _from_stranger(self, state: _Peer, incarnation: int, packet: wire.Packet, now: int, nonce: int) -> PacketVerdict:
         candidate = state.candidates.get(incarnation)
         if isinstance(packet, wire.ChallengeAnswer):
             if candidate is None or packet.nonce != candidate.nonce or now - candidate.made_at > NONCE_LIFE_NS:
-                return Outcome(code="replay")
+                return PacketVerdict(code="replay")
             del state.candidates[incarnation]
             if incarnation in state.retired:
-                return Outcome(code="duplicate-id")
+                return PacketVerdict(code="duplicate-id")
             self._admit(state, incarnation)
-            return Outcome(admitted=True)
+            return PacketVerdict(admitted=True)
         answers: list[wire.Packet] = []
         if isinstance(packet, wire.Challenge):
             answers.append(wire.ChallengeAnswer(packet.nonce))
@@ -147,7 +147,7 @@ class Gatekeeper:
         elif now - candidate.asked_at >= CHALLENGE_GAP_NS:
             candidate.asked_at = now
             answers.append(wire.Challenge(candidate.nonce))
-        return Outcome(answers=tuple(answers), code="replay" if incarnation in state.retired else None)
+        return PacketVerdict(answers=tuple(answers), code="replay" if incarnation in state.retired else None)
 
     @staticmethod
     def _admit(state: _Peer, incarnation: int) -> None:

@@ -40,7 +40,7 @@ class Candidacy(msgspec.Struct):
     round: wire.ViewKey
     members: tuple[tuple[int, int], ...]
     started_at: int
-    states: dict[int, wire.State] = msgspec.field(default_factory=dict)
+    states: dict[int, wire.StatePacket] = msgspec.field(default_factory=dict)
 
     def silent(self) -> tuple[NodeId, ...]:
         return tuple(NodeId(node) for node, _ in self.members if node not in self.states)
@@ -248,7 +248,7 @@ class ViewChanges:
         else:
             self._conclude(candidacy, now)
 
-    def on_state(self, peer: NodeId, packet: wire.State, now: int) -> None:
+    def on_state(self, peer: NodeId, packet: wire.StatePacket, now: int) -> None:
         candidacy = self._candidacy
         if candidacy is None or packet.round != candidacy.round or (peer, packet.run) not in candidacy.members:
             return

@@ -19,7 +19,7 @@ from quorate.model.readiness import Fact, Readiness
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.drills import Lack
 
-from .special import SPECIAL, Pair, is_made
+from .special import SPECIAL, ComparedService, is_made
 
 Severity = Literal["error", "warning"]
 Facts = dict[tuple[str, str], Fact]
@@ -113,7 +113,7 @@ def lacks(answers: Mapping[str, Readiness], details: Mapping[str, Readiness], no
             if service not in answers[node].services:
                 continue
             own = _facts(answers, node, service) | _facts(details, node, service)
-            pair = Pair(
+            pair = ComparedService(
                 node=node,
                 reference=best,
                 own=own,
@@ -143,7 +143,7 @@ def _facts(answers: Mapping[str, Readiness], node: str, service: str) -> Facts:
     return {(fact.kind, fact.name): fact for fact in told.facts} if told is not None else {}
 
 
-def _of_pair(pair: Pair) -> Iterator[tuple[Severity, Sentence]]:
+def _of_pair(pair: ComparedService) -> Iterator[tuple[Severity, Sentence]]:
     if pair.node != pair.reference:
         for (kind, name), fact in pair.theirs.items():
             rule = _EQUAL.get(kind)
@@ -158,7 +158,7 @@ def _of_pair(pair: Pair) -> Iterator[tuple[Severity, Sentence]]:
         yield from rule_of(pair)
 
 
-def _compared(pair: Pair, rule: _Rule, fact: Fact, own: Fact | None) -> Iterator[tuple[Severity, Sentence]]:
+def _compared(pair: ComparedService, rule: _Rule, fact: Fact, own: Fact | None) -> Iterator[tuple[Severity, Sentence]]:
     """What the node has not told is unknown, and not missing."""
     code = "" if own is None or own.value == fact.value else rule.differs if own.value else rule.missing
     if own is not None and code:
@@ -169,6 +169,6 @@ def _compared(pair: Pair, rule: _Rule, fact: Fact, own: Fact | None) -> Iterator
         )
 
 
-def _is_covered(pair: Pair, fact: Fact) -> bool:
+def _is_covered(pair: ComparedService, fact: Fact) -> bool:
     """Another sentence says it already, or the service makes it."""
     return fact.kind == "made" and (is_made(fact.name, "folder") or pair.theirs.get(("path", fact.name)) is not None)

@@ -18,7 +18,7 @@ _OPEN = "policy accept;"  # the head of a chain of nftables that keeps nothing o
 _NO_SHELLS = ("nologin", "false")
 
 
-class Pair(msgspec.Struct, frozen=True, kw_only=True):
+class ComparedService(msgspec.Struct, frozen=True, kw_only=True):
     """A service on `node`, and on the `reference`, which may be the same. `is_active`: it runs on `node`."""
 
     node: str
@@ -49,7 +49,7 @@ def _named_by(fact: Fact) -> Said:
     return say("drill.named-by", by=fact.by) if fact.by and fact.by != fact.name else ""
 
 
-def _paths(pair: Pair) -> Found:
+def _paths(pair: ComparedService) -> Found:
     """A folder that is missing speaks for all below it, and a package that is missing for its files."""
     missing: list[str] = []
     for fact in sorted(pair.of("path"), key=lambda each: each.name):
@@ -76,7 +76,7 @@ def _paths(pair: Pair) -> Found:
             yield "warning", say("drill.only-here", path=fact.name, node=pair.node, reference=pair.reference)
 
 
-def patterns(pair: Pair) -> Found:
+def patterns(pair: ComparedService) -> Found:
     """A file that only this node has is read only here, as by `include conf.d/*.conf`."""
     for fact in pair.own_of("pattern"):
         there = pair.theirs.get(("pattern", fact.name), fact).value.splitlines()
@@ -85,7 +85,7 @@ def patterns(pair: Pair) -> Found:
                 yield "warning", say("drill.one-more", path=path, pattern=fact.name, reference=pair.reference)
 
 
-def _rights(pair: Pair) -> Found:
+def _rights(pair: ComparedService) -> Found:
     for kind, code in (("mode", "drill.mode"), ("owner", "drill.owner")):
         for fact in pair.of(kind):
             own = pair.value(kind, fact.name)
@@ -94,7 +94,7 @@ def _rights(pair: Pair) -> Found:
                 yield "error", say(code, path=fact.name, value=own, other=fact.value, reference=pair.reference)
 
 
-def _contents(pair: Pair) -> Found:
+def _contents(pair: ComparedService) -> Found:
     for fact in pair.of("content"):
         own = pair.value("content", fact.name)
         if own and own != fact.value:
@@ -117,7 +117,7 @@ def _first_difference(own: str, other: Fact | None) -> int:
     return int(mine[-1][0]) + 1
 
 
-def packages(pair: Pair) -> Found:
+def packages(pair: ComparedService) -> Found:
     """Those of the service's own files one by one, the many on which they depend together."""
     direct = {fact.value for fact in pair.of("from")}
     below = []
@@ -133,7 +133,7 @@ def packages(pair: Pair) -> Found:
         yield "warning", say("drill.other-versions", names=tuple(sorted(below)), reference=pair.reference)
 
 
-def _people(pair: Pair) -> Found:
+def _people(pair: ComparedService) -> Found:
     """Numbers of users count only where files move with the service: these keep the number."""
     moves = [fact.name for fact in pair.of("on-disk")]
     for kind, code in (("user-number", "drill.user-number"), ("group-number", "drill.group-number")):
@@ -155,7 +155,7 @@ def _people(pair: Pair) -> Found:
             yield "error", say("drill.not-in-group", name=fact.name, groups=absent, reference=pair.reference)
 
 
-def _ports(pair: Pair) -> Found:
+def _ports(pair: ComparedService) -> Found:
     """What the service listens on where it runs must be free here."""
     if pair.is_active:
         return
@@ -178,7 +178,7 @@ def _day(value: str) -> str:
     return f"{datetime.fromtimestamp(int(value), UTC):%F}"
 
 
-def _guards(pair: Pair) -> Found:
+def _guards(pair: ComparedService) -> Found:
     """What keeps it from working here alone. A firewall is told by the first rule that only one of the two has."""
     for fact in pair.own_of("confined"):
         there = pair.theirs.get(("confined", fact.name))
@@ -194,7 +194,7 @@ def _guards(pair: Pair) -> Found:
             yield "warning", say(code, rule=only or missing, reference=pair.reference)
 
 
-def _certificates(pair: Pair) -> Found:
+def _certificates(pair: ComparedService) -> Found:
     """Wherever they are; clients notice first."""
     for fact in pair.own_of("certificate"):
         if not fact.value.isdigit():
@@ -212,7 +212,7 @@ def _certificates(pair: Pair) -> Found:
             yield "warning", say("drill.certificate-names", path=fact.name, names=absent, reference=pair.reference)
 
 
-def _everywhere(pair: Pair) -> Found:
+def _everywhere(pair: ComparedService) -> Found:
     """What is wrong on a node whether the other has it too: the most common defects are on both."""
     for fact in pair.own_of("in-fstab"):
         yield "error", say("drill.in-fstab", name=fact.name)
@@ -225,14 +225,14 @@ def _everywhere(pair: Pair) -> Found:
 _ROOM: Mapping[str, str] = {"full": "drill.full", "no-inodes": "drill.no-inodes", "read-only": "drill.read-only"}
 
 
-def room(pair: Pair) -> Found:
+def room(pair: ComparedService) -> Found:
     for fact in pair.own_of("room"):
         there = pair.theirs.get(("room", fact.name))
         if fact.value != "read-only" or there is None or there.value != fact.value:  # the service runs there without writing to it
             yield "error", say(_ROOM[fact.value], path=fact.name)
 
 
-def _checks(pair: Pair) -> Found:
+def _checks(pair: ComparedService) -> Found:
     """An agent that refuses on the reference too refuses by nature: the service runs there. The service's own test is right everywhere."""
     for (kind, name), fact in pair.own.items():
         if kind == "agent" and not fact.value:
@@ -256,12 +256,12 @@ def _reason(value: str) -> Said:
 _OF_A_PAIR = (_paths, patterns, _rights, _contents, packages, _people, _ports, _guards)
 
 
-def _between(pair: Pair) -> Found:
+def _between(pair: ComparedService) -> Found:
     for rule in () if pair.is_same else _OF_A_PAIR:
         yield from rule(pair)
 
 
-SPECIAL: tuple[Callable[[Pair], Found], ...] = (_between, _everywhere, _certificates, room, _checks)
+SPECIAL: tuple[Callable[[ComparedService], Found], ...] = (_between, _everywhere, _certificates, room, _checks)
 
 
 # ---- files that are made at run time ---------------------------------------------------------------------------------

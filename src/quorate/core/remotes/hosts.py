@@ -316,7 +316,7 @@ class Hosts(ManagerPart):
                     self._drop(found, _NOT_RUNNING)
                     if not found.is_moving:
                         self._log(self._of_connection(found, now, operation="monitor", rc=_NOT_RUNNING, expected=_NOT_RUNNING))
-            case remote.Outcome(entry=result):
+            case remote.ActionOutcome(entry=result):
                 if result in self._logged or result.node != found.name:
                     return
                 if sum(each == found.name for each in self._logged.values()) >= RESULTS_MAX:

@@ -95,7 +95,7 @@ class RemoteNode:
             self._owed = {key: result for key, result in self._owed.items() if not result.interval_ms}
             cleared = entries.HistoryCleared(request="", node=self.name, resource=None, operation="monitor", failcounts=False)
             out += self._carried(self._executor.handle(_committed(cleared), Moment(now)))
-        out += [Say(remote.Outcome(entry=result)) for result in self._owed.values()]
+        out += [Say(remote.ActionOutcome(entry=result)) for result in self._owed.values()]
         if self.is_leaving:
             out.append(Say(remote.Leaving()))
         return out
@@ -158,7 +158,7 @@ class RemoteNode:
             self._owed.pop(result.key, None)  # a monitor that tells something newer
             self._owed[result.key] = result
             if self.host:
-                out.append(Say(remote.Outcome(entry=result)))
+                out.append(Say(remote.ActionOutcome(entry=result)))
         if self._executor.activity_changes != self._activity_seen:
             self._activity_seen = self._executor.activity_changes
             facts = _Facts(self._here.boot_id, self._executor.activities())

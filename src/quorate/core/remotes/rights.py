@@ -46,12 +46,12 @@ READS = (protocol.CibQuery, protocol.StatusQuery, protocol.AttributeQuery, proto
 WRITES = (protocol.CibChange, protocol.AttributeSet, protocol.ClearHistory, protocol.ResourceFail)
 OPEN = (*READS, *WRITES, protocol.Metadata)  # of the last, a member would run the agent
 _FOR_MEMBERS = tuple(  # parameters of what no remote node ever runs: passwords of power switches and of mail servers
-    acl.Rule(kind=acl.Access.DENY, xpath=f"/cib/configuration/{path}/instance_attributes")
+    acl.AclRule(kind=acl.Access.DENY, xpath=f"/cib/configuration/{path}/instance_attributes")
     for path in (
         "resources//primitive[@class='stonith']", "resources//template[@class='stonith']", "alerts/alert", "alerts/alert/recipient"
     )
 )  # fmt: skip
-_SEEN = (acl.Rule(kind=acl.Access.READ, xpath="/cib"), *_FOR_MEMBERS)
+_SEEN = (acl.AclRule(kind=acl.Access.READ, xpath="/cib"), *_FOR_MEMBERS)
 
 
 def is_trusted(cib: Cib, node: str) -> bool:
@@ -159,7 +159,7 @@ def _changes_own(cib: Cib, node: str, request: protocol.CibChange) -> bool:
         places.append(f"nodes/node/instance_attributes/nvpair[@name={quoted(name)}]")
         if name.endswith("_REPL_INFO"):  # mysql and redis keep it among the cluster's options
             places.append(f"crm_config/cluster_property_set/nvpair[@name={quoted(name)}]")
-    rules = tuple(acl.Rule(kind=acl.Access.WRITE, xpath=f"/cib/configuration/{place}") for place in places)
+    rules = tuple(acl.AclRule(kind=acl.Access.WRITE, xpath=f"/cib/configuration/{place}") for place in places)
     operation = Operation(
         kind=request.kind, section=request.section, xml=request.xml, allow_create=request.allow_create, user=node, within=rules
     )

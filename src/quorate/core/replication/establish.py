@@ -82,7 +82,7 @@ def outdated(hellos: Mapping[str, Hello]) -> tuple[str, ...]:
     return found if len(found) == len(old) else ()
 
 
-class Plan(msgspec.Struct, frozen=True, kw_only=True):
+class SyncPlan(msgspec.Struct, frozen=True, kw_only=True):
     """How the members of a view come to one starting state. `source`: name of the member whose state all start from. `epoch`: to be
     promised by all. `needs`: members that do not hold the source's state. `own_history`: members whose own node_state replaces what the
     source has of them. `fresh`: members whose history is unknown (new manager or unsynced): erase it and probe. `rules`: of the log's later
@@ -106,7 +106,7 @@ def rank(hello: Hello) -> tuple[object, ...]:
     return (hello.position, hello.synced, hello.cib_version, -hello.node_id)
 
 
-def make_plan(hellos: Mapping[str, Hello], shut_out: Collection[Hello] = ()) -> Plan:
+def make_plan(hellos: Mapping[str, Hello], shut_out: Collection[Hello] = ()) -> SyncPlan:
     """`hellos` by node name, at least one. Who votes now the source knows best. A member is fresh when it did not come out of a
     view with the state (a new manager, or one that never finished synchronising): its memory of what it runs is gone.
 
@@ -124,7 +124,7 @@ def make_plan(hellos: Mapping[str, Hello], shut_out: Collection[Hello] = ()) -> 
     own = tuple(hello.node for hello in ordered if hello.node in needs and hello.synced and hello.status is not None)
     fresh = tuple(hello.node for hello in ordered if not hello.synced)
     promised = max(hello.promised for hello in [*ordered, *shut_out]) + (MAJORITY_STEP if shut_out else 0)
-    return Plan(
+    return SyncPlan(
         source=source.node,
         epoch=(promised // MAJORITY_STEP + 1) * MAJORITY_STEP if _is_majority(ordered, source) else promised + 1,
         needs=needs,
@@ -166,7 +166,7 @@ def pick_dc(synced: Mapping[str, Hello], previous: str | None) -> str | None:
 
 def establish(
     state: ReplicatedState,
-    plan: Plan,
+    plan: SyncPlan,
     view: View,
     hellos: Mapping[str, Hello],
     known: Sequence[tuple[str, int]],
@@ -234,7 +234,7 @@ def _accusers(node: str, boot_id: str, hellos: Mapping[str, Hello], source: str)
     ]
 
 
-def _welcome(state: ReplicatedState, plan: Plan, hello: Hello, carried_out: Collection[tuple[str, str]]) -> None:
+def _welcome(state: ReplicatedState, plan: SyncPlan, hello: Hello, carried_out: Collection[tuple[str, str]]) -> None:
     """A member that said hello: its boot, its history, its unexecuted requests. One that has been synced elsewhere may have changed what
     runs there."""
     if plan.rules >= entries.FORMER_NAMES and not has_place(state.cib, hello.node):

@@ -22,7 +22,7 @@ from quorate.core.quorum import agreement, last_man
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.scheduler.constraints.defence import OPTION, REFUSED
 from quorate.model import entries
-from quorate.model.cib import Cib, Operation, Outcome, apply, status, update_marks
+from quorate.model.cib import Cib, CibResult, Operation, apply, status, update_marks
 from quorate.model.cib.document import Element
 from quorate.model.cib.holdings import may_run
 from quorate.model.cib.node_names import rename_node
@@ -52,7 +52,7 @@ def refusal_element() -> etree._Element:
     return holder
 
 
-def guarded(cib: Cib, operation: Operation) -> Outcome:
+def guarded(cib: Cib, operation: Operation) -> CibResult:
     """Apply a change, and put back what it must not take away."""
     if is_of_status(operation.kind, operation.section, operation.xpath):
         with private_aside(cib):
@@ -111,19 +111,19 @@ def _remove(cib: Cib, sets: list[etree._Element]) -> None:
             parent.remove(each)
 
 
-def _by_the_cluster(cib: Cib, operation: Operation) -> Outcome:
+def _by_the_cluster(cib: Cib, operation: Operation) -> CibResult:
     """The settings change by one step at a time, whoever asks; nodes that were removed have no place in the configuration any more."""
     if not follows(cib, operation):
-        return Outcome(rc=ExitCode.OLD, said=say("update.overtaken"))
+        return CibResult(rc=ExitCode.OLD, said=say("update.overtaken"))
     try:
         following = agreement.proposed(operation.xml)
     except agreed.AgreedError as error:
-        return Outcome(rc=ExitCode.CONFIG, said=say("refusals.no-settings", error=str(error)))
+        return CibResult(rc=ExitCode.CONFIG, said=say("refusals.no-settings", error=str(error)))
     if following is None:
         return apply(cib, operation, with_patch=False)
     present = agreed.agreed_in(cib)
     if problem := agreement.objection(present, following):
-        return Outcome(rc=ExitCode.OLD, said=problem)
+        return CibResult(rc=ExitCode.OLD, said=problem)
     outcome = apply(cib, operation, with_patch=False)
     if present is not None and present.former is None and outcome.rc == 0:
         for former, name in following.names_since(present):

@@ -35,7 +35,7 @@ from quorate.model.settings.agreed import agreed_in
 from . import apply as rules
 from .commits import ACK_DELAY_NS, ACK_RETRY_NS, ACK_TIMER
 from .entry_log import EntryLog
-from .establish import Plan, establish, goes_down, make_plan, outdated, strangers
+from .establish import SyncPlan, establish, goes_down, make_plan, outdated, strangers
 from .lost_changes import keep_fork, version_of
 from .outbox import FLOW_TIMER
 from .output import Output
@@ -313,7 +313,7 @@ class Replication(EntryLog):
         else:
             self._start_from(self.state)
 
-    def _agree_on_marks(self, plan: Plan) -> None:
+    def _agree_on_marks(self, plan: SyncPlan) -> None:
         agree_on_marks(self.state.cib, plan.rules, self._hellos.values(), plan.needs)
 
     def _is_shut_out(self) -> bool:

@@ -163,14 +163,14 @@ RUNS, RUNS_PROMOTED, RUNS_NOT = 0, 8, 7  # as a probe answers
 _TELLING = TOLD | {"monitor"}
 
 
-class Life(msgspec.Struct, frozen=True, array_like=True):
+class InstanceAlive(msgspec.Struct, frozen=True, array_like=True):
     """The record that an instance of a clone is alive. `request` is the last operation that has shown it."""
 
     request: ActionRequest
     is_promoted: bool
 
 
-Lives = MutableMapping[Instance, Life]
+Lives = MutableMapping[Instance, InstanceAlive]
 
 
 def note_life(lives: Lives, owed: Owed, request: ActionRequest, result: ActionResult, *, introduces: bool = True) -> None:
@@ -182,7 +182,7 @@ def note_life(lives: Lives, owed: Owed, request: ActionRequest, result: ActionRe
         lives.pop(here, None)
     elif operation == "monitor" and rc in (RUNS, RUNS_PROMOTED) or operation != "stop" and rc == 0:
         before = lives.get(here)
-        life = lives[here] = Life(request, operation == "promote" or rc == RUNS_PROMOTED)
+        life = lives[here] = InstanceAlive(request, operation == "promote" or rc == RUNS_PROMOTED)
         if operation != "monitor":
             return
         if before is None and introduces:
@@ -200,7 +200,7 @@ def _introduce(lives: Lives, owed: Owed, here: Instance) -> None:
         about, known = lives[promoted], owed.get(promoted)
         to = set(everybody) if promoted == here else {here, *(known.to if known is not None else ())}
         if known is None or known.request.operation != "promote":
-            request = _as_asked("promote", promoted, about, everybody | {promoted: Life(about.request, False)})
+            request = _as_asked("promote", promoted, about, everybody | {promoted: InstanceAlive(about.request, False)})
         else:
             request = known.request
         owed[promoted] = Notice(request, tuple(sorted(to)))
@@ -215,12 +215,12 @@ def lose_node(lives: Lives, owed: Owed, node: str) -> None:
             owed[instance] = Notice(_as_asked("stop", instance, life, others | {instance: life}), tuple(others))
 
 
-def _siblings(lives: Lives, instance: Instance) -> dict[Instance, Life]:
+def _siblings(lives: Lives, instance: Instance) -> dict[Instance, InstanceAlive]:
     name = plain(instance[1])
     return {other: life for other, life in sorted(lives.items()) if other != instance and plain(other[1]) == name}
 
 
-def _as_asked(operation: str, instance: Instance, life: Life, everybody: dict[Instance, Life]) -> ActionRequest:
+def _as_asked(operation: str, instance: Instance, life: InstanceAlive, everybody: dict[Instance, InstanceAlive]) -> ActionRequest:
     """The request that there would have been. `everybody`: as they were before."""
     was_promoted = everybody[instance].is_promoted
     promoted = [each for each, its in everybody.items() if its.is_promoted]

@@ -21,7 +21,7 @@ from quorate.model.entries import Hello, Message, Position, Synced
 from quorate.model.settings.agreed import Agreed, agreed_in
 
 from .commits import Acknowledgements, Commits
-from .establish import Plan, pick_dc
+from .establish import SyncPlan, pick_dc
 from .outbox import Outbox
 from .output import Output
 from .saving import Saving
@@ -86,7 +86,7 @@ class Replica:
         self.has_state = False  # synced at least once in this incarnation
         self._hellos: dict[str, Hello] = {}
         self._without: frozenset[int] = frozenset()
-        self._plan: Plan | None = None
+        self._plan: SyncPlan | None = None
         self._synced: dict[str, Hello] = {}
         self._buffer: list[tuple[int, entries.Entry | Synced]] = []  # while the snapshot is awaited
         self._commits = Commits()

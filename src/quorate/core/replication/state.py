@@ -22,7 +22,7 @@ from quorate.model.sentences import Said
 from quorate.model.state.history import Reaches
 from quorate.model.words import in_words
 
-from .notices import Instance, Life, Notice
+from .notices import Instance, InstanceAlive, Notice
 
 LOCAL_ATTRIBUTES = ("have-quorum", "dc-uuid")  # written by each node for its readers, not replicated
 FATE_CHARACTERS_MAX = 2_000  # of its message, which may quote what was refused
@@ -90,7 +90,7 @@ class _StateRow(msgspec.Struct, frozen=True, array_like=True):
     fates: tuple[tuple[str, int, str], ...]
     forked: str
     owed: tuple[tuple[Instance, Notice], ...] = ()
-    lives: tuple[tuple[Instance, Life], ...] = ()
+    lives: tuple[tuple[Instance, InstanceAlive], ...] = ()
     lineages: Reaches = ()
 
 
@@ -110,7 +110,7 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
     fates: OrderedDict[str, tuple[int, str]] = msgspec.field(default_factory=OrderedDict)
     forked: str = ""
     owed: dict[Instance, Notice] = msgspec.field(default_factory=dict)  # of whose last operation others have not been told
-    lives: dict[Instance, Life] = msgspec.field(default_factory=dict)  # of whose end others would have to be told
+    lives: dict[Instance, InstanceAlive] = msgspec.field(default_factory=dict)  # of whose end others would have to be told
     lineages: Reaches = ()
 
     # ---- reading --------------------------------------------------------------------------------------------

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from quorate.model.values import is_true
 
 from . import unpack
-from .working_set import Kind, Resource, Role
+from .working_set import Resource, ResourceVariant, Role
 from .working_set.actions import find_actions, op_key
 from .working_set.terms import RUNNABLE
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 def primitives(rsc: Resource) -> Iterator[Resource]:
     """The primitives in a resource; instances that are no more and have no place are left out."""
-    if rsc.kind is Kind.BUNDLE and rsc.bundle is not None:
+    if rsc.kind is ResourceVariant.BUNDLE and rsc.bundle is not None:
         for replica in rsc.bundle.replicas:
             for part in (replica.ip, replica.container, replica.remote, replica.child):
                 if part is not None:
@@ -29,7 +29,7 @@ def primitives(rsc: Resource) -> Iterator[Resource]:
     elif rsc.children:
         for child in rsc.children:
             yield from primitives(child)
-    elif rsc.kind is Kind.PRIMITIVE:
+    elif rsc.kind is ResourceVariant.PRIMITIVE:
         yield rsc
 
 
@@ -49,7 +49,7 @@ def unmanaged(cib: etree._Element, now: int) -> dict[str, tuple[str, ...]]:
     failure is managed."""
     found: dict[str, list[str]] = {}
     for rsc in unpack(cib, now).all_resources:
-        if rsc.kind is Kind.PRIMITIVE and not rsc.managed and not rsc.blocked and not rsc.is_fencing_device:
+        if rsc.kind is ResourceVariant.PRIMITIVE and not rsc.managed and not rsc.blocked and not rsc.is_fencing_device:
             for node in rsc.running_on:
                 found.setdefault(node.name, []).append(rsc.history_id)
     return {name: tuple(sorted(resources)) for name, resources in found.items()}

@@ -7,14 +7,14 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.model.store.entries import Compare, Delete, Put, Row, Transaction
+from quorate.model.store.entries import Compare, Delete, KeyValue, Put, Transaction
 from quorate.model.store.requests import OWN, Claimed
 
 PREFIX = OWN + b"claims/"
 END = OWN + b"claims0"  # the first key behind them
 
 
-class Holder(msgspec.Struct, frozen=True, array_like=True):
+class ClaimHolder(msgspec.Struct, frozen=True, array_like=True):
     """The holder of a claim. `name` tells it from other holders on the same node."""
 
     node: str
@@ -26,12 +26,12 @@ def key(name: str) -> bytes:
     return PREFIX + name.encode()
 
 
-def value(holder: Holder) -> bytes:
+def value(holder: ClaimHolder) -> bytes:
     return msgspec.json.encode(holder)
 
 
-def holder_of(row: Row) -> Holder:
-    return msgspec.json.decode(row.value, type=Holder)
+def holder_of(row: KeyValue) -> ClaimHolder:
+    return msgspec.json.decode(row.value, type=ClaimHolder)
 
 
 def taken(name: str, mine: bytes, lease: int) -> Transaction:
@@ -44,6 +44,6 @@ def released(name: str, mine: bytes) -> Transaction:
     return Transaction((Compare(key(name), "value", mine),), (Delete(key(name)),))
 
 
-def told(name: str, row: Row | None, *, is_mine: bool) -> Claimed:
+def told(name: str, row: KeyValue | None, *, is_mine: bool) -> Claimed:
     """The answer that says who has a claim. `row` is the claim's row, or None if nobody has it."""
     return Claimed(name, "" if row is None else holder_of(row).node, is_mine=row is not None and is_mine)

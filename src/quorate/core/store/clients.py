@@ -14,7 +14,16 @@ from typing import Protocol
 import msgspec
 
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.store.entries import LEASES_MAX, REQUEST_BYTES_MAX, Change, Entry, Lease, LeasesEnded, Row, encode
+from quorate.model.store.entries import (
+    LEASES_MAX,
+    REQUEST_BYTES_MAX,
+    Entry,
+    KeyValue,
+    Lease,
+    LeasesEnded,
+    Transacted,
+    encode,
+)
 from quorate.model.store.requests import (
     Claim,
     Claimed,
@@ -48,7 +57,7 @@ OPEN_MAX = 200
 PER_SECOND_MAX = 100
 
 
-class Open(msgspec.Struct):
+class OpenChange(msgspec.Struct):
     """A change that is not answered yet. `client` 0: nobody waits for it. `about`: what was asked, where the answer depends on it."""
 
     client: int
@@ -69,7 +78,7 @@ class Able(Protocol):
     def closed(self) -> str: ...
 
 
-class Clients:
+class StoreClients:
     """Keeps the requests of this node's clients until they are answered. `waiting` are not proposed yet. `proposed` have not arrived yet,
     and are kept by their number. `logged` are kept by their place in the log."""
 
@@ -77,9 +86,9 @@ class Clients:
         self._node, self._boot, self._log, self._leases = node, boot, log, leases
         self._fresh, self._granted = fresh, 0
         self._endless = 0  # the lease of the claims without a time
-        self.waiting: deque[Open] = deque()
-        self.proposed: dict[int, Open] = {}
-        self.logged: dict[int, Open] = {}
+        self.waiting: deque[OpenChange] = deque()
+        self.proposed: dict[int, OpenChange] = {}
+        self.logged: dict[int, OpenChange] = {}
         self._reads: list[tuple[int, int, Read | Claims, int]] = []  # for so many entries, client, what, since
         self.unsure: set[str] = set()  # claims whose release the other node may have in its log
         self._budget, self._filled_at = float(PER_SECOND_MAX), 0
@@ -112,7 +121,7 @@ class Clients:
                 yield Answer(client, Claimed(request.name, self._node, is_mine=True))
             case Do() | Claim() | Release() | Revoke() | Restore():
                 found = self._change(request, client, now)
-                if isinstance(found, Open):
+                if isinstance(found, OpenChange):
                     self.waiting.append(found)
                 else:
                     yield Answer(client, found)
@@ -140,7 +149,7 @@ class Clients:
         told = [claims.told(key[len(claims.PREFIX) :].decode(), row, is_mine=self._is_here(row)) for key, row in rows]
         return Held(tuple(told))
 
-    def _is_here(self, row: Row) -> bool:
+    def _is_here(self, row: KeyValue) -> bool:
         holder = claims.holder_of(row)
         return (holder.node, holder.boot) == (self._node, self._boot)
 
@@ -149,7 +158,7 @@ class Clients:
         row = self._log.table.rows.get(claims.key(request.name))
         if request.holder is None and row is not None and self._is_here(row):
             return row.value
-        return claims.value(claims.Holder(self._node, self._boot, request.holder or ""))
+        return claims.value(claims.ClaimHolder(self._node, self._boot, request.holder or ""))
 
     def _has(self, request: Claim) -> bool:
         """Whether the one who asks has this claim already, without a time. Only this node could take it away from itself."""
@@ -162,7 +171,7 @@ class Clients:
 
     # ---- changes ----------------------------------------------------------------------------------------------------
 
-    def open(self) -> Iterator[Open]:
+    def open(self) -> Iterator[OpenChange]:
         yield from self.waiting
         yield from self.proposed.values()
         yield from self.logged.values()
@@ -171,7 +180,7 @@ class Clients:
         """Leases whose end is under way."""
         return {number for each in self.open() if isinstance(each.entry, LeasesEnded) for number in each.entry.numbers}
 
-    def _change(self, request: Do | Claim | Release | Revoke | Restore, client: int, now: int) -> Open | Reply:
+    def _change(self, request: Do | Claim | Release | Revoke | Restore, client: int, now: int) -> OpenChange | Reply:
         self._budget = min(PER_SECOND_MAX, self._budget + (now - self._filled_at) * PER_SECOND_MAX / SECOND)
         self._filled_at = now
         if self._budget < 1 or sum(1 for _ in self.open()) >= OPEN_MAX:
@@ -183,23 +192,23 @@ class Clients:
                 self._leases.ends(request.lease)
                 entry: Entry = LeasesEnded((request.lease,))
             case Do():
-                entry = Change(request.do)
+                entry = Transacted(request.do)
             case Restore():
                 entry = request.part
             case Release():
-                entry = Change(claims.released(request.name, self._value(request)))
+                entry = Transacted(claims.released(request.name, self._value(request)))
             case Claim():
                 lease = self._grant(request.ttl_ms).lease if request.ttl_ms else self._endless_lease()
-                entry = Change(claims.taken(request.name, self._value(request), lease))
-        if isinstance(entry, Change):
+                entry = Transacted(claims.taken(request.name, self._value(request), lease))
+        if isinstance(entry, Transacted):
             used = [self._leases.counted.get(number) for number in sorted(leases_of(entry.do))]
             if any(each is None or each.is_ending for each in used):
                 return Refused(code="no-lease")
-            entry = Change(entry.do, tuple(each.lease for each in used if each is not None))
+            entry = Transacted(entry.do, tuple(each.lease for each in used if each is not None))
         if len(encode(entry)) > REQUEST_BYTES_MAX:
             return Refused(code="too-large")
         self._budget -= 1
-        return Open(client, entry, now, None if isinstance(request, Do | Restore) else request)
+        return OpenChange(client, entry, now, None if isinstance(request, Do | Restore) else request)
 
     def _endless_lease(self) -> int:
         if self._endless not in self._leases.counted:
@@ -217,9 +226,9 @@ class Clients:
         is_claim = isinstance(owed.about, Claim | Release) and isinstance(done, Done)
         yield Answer(owed.client, self._claimed(owed.about) if is_claim else done)  # type: ignore[arg-type]
 
-    def _forget_lease(self, owed: Open) -> None:
+    def _forget_lease(self, owed: OpenChange) -> None:
         """One that was made for this claim alone, and is not used."""
-        if isinstance(owed.about, Claim) and owed.about.ttl_ms and isinstance(owed.entry, Change):
+        if isinstance(owed.about, Claim) and owed.about.ttl_ms and isinstance(owed.entry, Transacted):
             for lease in owed.entry.leases:
                 if lease.number not in self._log.table.leases:
                     self._leases.drop(lease.number)
@@ -261,7 +270,7 @@ class Clients:
         if isinstance(lost.about, Release):
             self.unsure.add(lost.about.name)
         if isinstance(lost.entry, LeasesEnded):
-            self.waiting.append(Open(0, lost.entry, now))
+            self.waiting.append(OpenChange(0, lost.entry, now))
         if lost.client and not lost.is_answered:
             yield Answer(lost.client, Unavailable("lost", may_count=True))
 

@@ -14,7 +14,7 @@ it would have to be off itself.
 
 from __future__ import annotations
 
-from quorate.model.store.between import Hello
+from quorate.model.store.between import StoreHello
 from quorate.model.store.entries import Crew
 
 
@@ -28,33 +28,33 @@ def alone(disk: str, crew: Crew) -> Crew:
     return Crew(crew.generation + 1, (disk,))
 
 
-def both(one: Hello, other: Hello, crew: Crew) -> Crew:
+def both(one: StoreHello, other: StoreHello, crew: Crew) -> Crew:
     """The crew of the two nodes that have met. The generation grows only when the crew changes."""
     disks = pair(one, other)
     return crew if crew.disks == disks else Crew(crew.generation + 1, disks)
 
 
-def pair(one: Hello, other: Hello) -> tuple[str, ...]:
+def pair(one: StoreHello, other: StoreHello) -> tuple[str, ...]:
     return tuple(sorted((one.disk, other.disk)))
 
 
-def source(one: Hello, other: Hello) -> Hello:
+def source(one: StoreHello, other: StoreHello) -> StoreHello:
     """Whose state counts. The same on both nodes."""
     return max(one, other, key=_rank)
 
 
-def _rank(hello: Hello) -> tuple[bool, int, bool, int, str]:
+def _rank(hello: StoreHello) -> tuple[bool, int, bool, int, str]:
     crew = hello.crew
     return bool(crew.disks), crew.generation, hello.disk in crew.disks, hello.length, hello.node
 
 
-def is_whole(hello: Hello, other: Hello) -> bool:
+def is_whole(hello: StoreHello, other: StoreHello) -> bool:
     """Whether the source has every acknowledged change. Two empty disks begin a new store."""
     if not hello.crew.disks:
         return True
     return hello.is_unbroken or {*hello.crew.disks} <= {hello.disk, other.disk}
 
 
-def stays_unbroken(joiner: Hello, source: Hello) -> bool:
+def stays_unbroken(joiner: StoreHello, source: StoreHello) -> bool:
     """The joiner replaces its state at one stroke, and until then no change is accepted: a flapping cable breaks nobody."""
     return joiner.is_unbroken and joiner.crew == source.crew

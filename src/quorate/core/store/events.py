@@ -17,7 +17,7 @@ class Viewed(msgspec.Struct, frozen=True):
     is_both: bool = False
 
 
-class Heard(msgspec.Struct, frozen=True):
+class MessageHeard(msgspec.Struct, frozen=True):
     """A message has arrived in its place of the order; `is_own`: it is this node's."""
 
     message: Message
@@ -77,4 +77,4 @@ class Asked(msgspec.Struct, frozen=True):
     request: Request
 
 
-Event = Union[Viewed, Heard, NotSent, Saved, NotSaved, Known, Tick, Leave, AcceptLoss, Asked]
+Event = Union[Viewed, MessageHeard, NotSent, Saved, NotSaved, Known, Tick, Leave, AcceptLoss, Asked]

@@ -20,16 +20,16 @@ import msgspec
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.store import between
 from quorate.model.store.backup import values_of
-from quorate.model.store.between import PIECE_BYTES, Have, HaveUpTo, Hello, Piece, Proposed, Take
+from quorate.model.store.between import PIECE_BYTES, Have, HaveUpTo, ImagePiece, Proposed, StoreHello, Take
 from quorate.model.store.entries import (
     LEASES_MAX,
     RULES,
-    Change,
     Crew,
     Image,
     Lease,
     LeasesEnded,
     Mark,
+    Transacted,
     decode,
     decode_image,
     encode,
@@ -37,9 +37,9 @@ from quorate.model.store.entries import (
 from quorate.model.store.entries import encode as encode_image
 
 from . import crew
-from .clients import Clients, Open
+from .clients import OpenChange, StoreClients
 from .effects import Changed, Effect, KeepValues, Note, Rejoin, Send, SetMark, StartedAnew
-from .events import AcceptLoss, Asked, Event, Heard, Known, Leave, NotSaved, NotSent, Saved, Tick, Viewed
+from .events import AcceptLoss, Asked, Event, Known, Leave, MessageHeard, NotSaved, NotSent, Saved, Tick, Viewed
 from .leases import Leases
 from .log import Log
 
@@ -69,7 +69,7 @@ class Store:
     ) -> None:
         self.node, self.other, self.boot, self.disk = node, other, boot, disk
         self.log, self.leases = Log(image), Leases(now)
-        self.clients = Clients(node, boot, self.log, self.leases, fresh)
+        self.clients = StoreClients(node, boot, self.log, self.leases, fresh)
         self.mode, self.reason = (Mode.CLOSED if broken else Mode.WAITS), broken
         self.is_aside = broken != ""  # from now on the other may go on alone
         self.is_released = False
@@ -86,7 +86,7 @@ class Store:
         self._view: between.View = ()
         self._is_both = False  # the view
         self._is_fork = False  # both have gone on alone
-        self._hellos: dict[str, Hello] = {}
+        self._hellos: dict[str, StoreHello] = {}
         self._owes_hello = False
         self._pieces: list[bytes] = []
         self._theirs = 0  # entries that the other has on disk
@@ -118,7 +118,7 @@ class Store:
         match event:
             case Viewed():
                 self._viewed(event, now)
-            case Heard():
+            case MessageHeard():
                 self._heard(event.message, event.is_own, now)
             case NotSent():
                 self._out += self.clients.lose(event.number, now)
@@ -174,7 +174,7 @@ class Store:
     def _say_hello(self) -> None:
         self._owes_hello = False
         log = self.log
-        hello = Hello(
+        hello = StoreHello(
             view=self._view, node=self.node, boot=self.boot, disk=self.disk, cluster=log.cluster, crew=log.crew, length=log.length,
             digest=log.digest, is_unbroken=self.is_unbroken, held_for_off=self._held_for_off, is_aside=self.is_aside, rules=RULES,
             fresh=self._fresh,
@@ -218,7 +218,7 @@ class Store:
         if is_same:
             self._joined()
 
-    def _objection(self, mine: Hello, theirs: Hello, source: Hello, joiner: Hello) -> str:
+    def _objection(self, mine: StoreHello, theirs: StoreHello, source: StoreHello, joiner: StoreHello) -> str:
         """Why the two cannot open; "": they can."""
         if theirs.held_for_off == mine.boot:
             return "held-for-off"
@@ -233,7 +233,7 @@ class Store:
     def _send_image(self) -> None:
         data = encode_image(self.log.image())
         for at in range(0, len(data), PIECE_BYTES):
-            self._out.append(Send(Piece(view=self._view, data=data[at : at + PIECE_BYTES], is_last=at + PIECE_BYTES >= len(data))))
+            self._out.append(Send(ImagePiece(view=self._view, data=data[at : at + PIECE_BYTES], is_last=at + PIECE_BYTES >= len(data))))
 
     def _joined(self) -> None:
         """Tell the other node that this one has the state of the source on disk."""
@@ -254,11 +254,11 @@ class Store:
                 self._out += self.clients.lose(message.number, now)
             return
         match message:
-            case Hello():
+            case StoreHello():
                 self._hellos[message.node] = message
                 if len(self._hellos) == 2:
                     self._meet(now)
-            case Piece() if not is_own:
+            case ImagePiece() if not is_own:
                 self._pieces.append(message.data)
                 if message.is_last:
                     self._join(decode_image(b"".join(self._pieces)), now)
@@ -449,7 +449,7 @@ class Store:
         self.clients.unsure.clear()
         self.leases.go_on(self.clients.ending())
 
-    def _log(self, owed: Open | None, entry: bytes, now: int) -> None:
+    def _log(self, owed: OpenChange | None, entry: bytes, now: int) -> None:
         self._out.append(self.log.append(entry, now))
         if owed is not None:
             self.clients.logged[self.log.length] = owed
@@ -473,7 +473,7 @@ class Store:
         for lease in self.log.table.leases.values():
             self._count(lease)
         for entry in self.log.uncommitted():
-            if isinstance(entry, Change):
+            if isinstance(entry, Transacted):
                 for lease in entry.leases:
                     self._count(lease)
             elif isinstance(entry, LeasesEnded):
@@ -521,7 +521,7 @@ class Store:
             asked = self.clients.ending()
             over = [number for number in over if number not in asked][:LEASES_MAX]
         if due or over:
-            self.clients.waiting.append(Open(0, LeasesEnded((*due, *over)), now))
+            self.clients.waiting.append(OpenChange(0, LeasesEnded((*due, *over)), now))
 
     def _is_over(self, lease: Lease) -> bool:
         """Whether a lease of another boot is over. The two nodes never compare their clocks, but for a node that stepped aside and goes on

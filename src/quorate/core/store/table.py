@@ -16,16 +16,16 @@ from quorate.model.store.entries import (
     BYTES_MAX,
     KEYS_MAX,
     LEASES_MAX,
-    Change,
     Compare,
     Crew,
     Delete,
     Entry,
     Event,
     Image,
+    KeyValue,
     Put,
     Refill,
-    Row,
+    Transacted,
     Transaction,
     is_within,
 )  # fmt: skip
@@ -53,7 +53,7 @@ class Table:
             leases=dict(self.leases), accepted=accepted, restore=self.restore, parts=self.parts, coming=dict(self.coming),
         )  # fmt: skip
 
-    def found(self, key: bytes, end: bytes = b"") -> tuple[tuple[bytes, Row], ...]:
+    def found(self, key: bytes, end: bytes = b"") -> tuple[tuple[bytes, KeyValue], ...]:
         if not end:
             return ((key, self.rows[key]),) if key in self.rows else ()
         return tuple(sorted((each, row) for each, row in self.rows.items() if is_within(each, key, end)))
@@ -85,7 +85,7 @@ class Table:
     def apply(self, entry: Entry) -> tuple[Done | Refused, list[Event]]:
         """The same on both nodes. An entry that changes nothing takes no revision."""
         events: list[Event] = []
-        if isinstance(entry, Change):
+        if isinstance(entry, Transacted):
             if why := self._objection(entry):
                 return Refused(code=why), []
             for lease in entry.leases:
@@ -132,7 +132,7 @@ class Table:
     def _value(self, key: bytes) -> bytes | None:
         return self.rows[key].value if key in self.rows else None
 
-    def _objection(self, change: Change) -> str:
+    def _objection(self, change: Transacted) -> str:
         known = {*self.leases, *(lease.number for lease in change.leases)}
         puts = list(_puts(change.do))
         if any(put.lease and put.lease not in known for put in puts):
@@ -153,7 +153,7 @@ class Table:
                     created, version = (former.created, former.version + 1) if former is not None else (at, 1)
                     self._bytes += _size(step.key, step.value) - (_size(step.key, former.value) if former is not None else 0)
                     is_won = step.lease != 0 and (_is_raced_for(step.key, absent) if former is None else former.is_won)
-                    row = self.rows[step.key] = Row(step.value, created, at, version, step.lease, is_won)
+                    row = self.rows[step.key] = KeyValue(step.value, created, at, version, step.lease, is_won)
                     (self._won.add if is_won else self._won.discard)(step.key)
                     self._keys_of[step.lease] += 1
                     if former is not None:

@@ -12,13 +12,13 @@ from quorate.model.cib import Cib, options_at
 from quorate.model.cib.holdings import held
 from quorate.model.cib.private import known_attribute
 from quorate.model.cib.remotes import connected_in, is_connected
-from quorate.model.update import DAY_MINUTES, WORD, Word, read_word
+from quorate.model.update import DAY_MINUTES, WORD, OrderResult, read_word
 from quorate.model.zones import zone_of
 
 _FAILURES = "fail-count-"
 
 
-class Sight(msgspec.Struct, frozen=True, kw_only=True):
+class UpdateFacts(msgspec.Struct, frozen=True, kw_only=True):
     """The facts about the cluster on which the next step of an update depends. `nodes`: members and remote nodes; `boots`: of those that
     are here. `active`: the primitives that may run on each node. `failures`: (node, primitive) that nobody has cleaned up. `words`: told in
     the node's present boot. `is_idle`: the DC has nothing left to do. `waited_s`: since this DC has first seen the present step. `minute`:
@@ -30,7 +30,7 @@ class Sight(msgspec.Struct, frozen=True, kw_only=True):
     fenced: tuple[str, ...] = ()  # at this moment
     active: dict[str, tuple[str, ...]] = {}
     failures: tuple[tuple[str, str], ...] = ()
-    words: dict[str, Word] = {}
+    words: dict[str, OrderResult] = {}
     is_maintained: bool = False
     is_idle: bool = True
     waited_s: int = 0
@@ -59,7 +59,7 @@ def failures_in(cib: Cib) -> tuple[tuple[str, str], ...]:
     return tuple(sorted(each for each in found if cib.find_id(each[1]) is not None))
 
 
-def words_in(state: ReplicatedState, nodes: Collection[str]) -> dict[str, Word]:
+def words_in(state: ReplicatedState, nodes: Collection[str]) -> dict[str, OrderResult]:
     boots = state.boot_ids
     told = {name: read_word(known_attribute(state.cib, name, WORD)) for name in nodes}
     return {name: word for name, word in told.items() if word is not None and word.boot_id == boots.get(name)}
@@ -67,7 +67,7 @@ def words_in(state: ReplicatedState, nodes: Collection[str]) -> dict[str, Word]:
 
 def sight_of(
     state: ReplicatedState, members: Collection[str], online: Collection[str], now: int, *, is_idle: bool, waited_s: int = 0
-) -> Sight:
+) -> UpdateFacts:
     """Read from the state what the next step of an update depends on. `online` are the members that have the state of this view. Others may
     be here, too: for a moment after each change of the view, and while their manager is replaced. `now` is in wall seconds, with their
     zone."""
@@ -76,7 +76,7 @@ def sight_of(
     present = [name for name in members if is_present(state.presence(name))]
     here = present + [name for name in remotes if is_connected(cib, name)]
     names = [each.get("uname", "") for each in cib.status.iterchildren("node_state")]
-    return Sight(
+    return UpdateFacts(
         nodes=(*members, *remotes),
         boots={name: boots.get(name, "") for name in here},
         remotes=remotes,

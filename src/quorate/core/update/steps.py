@@ -21,16 +21,16 @@ from quorate.model.update import (
     EARLIER_MAX,
     STOPS_MAX,
     TEXT_MAX,
+    OrderResult,
     Rebooting,
     Run,
     Step,
     Turn,
     Updates,
-    Word,
     has_work,
 )
 
-from .sight import Sight
+from .sight import UpdateFacts
 
 ANSWER_S = 90  # an updater looks every few seconds
 PLAN_S = 1800  # after which a plan that nobody has answered is dropped
@@ -39,7 +39,7 @@ TURN_MINUTES_MIN = 5  # of the window, for a node
 NOTES_MAX = 10
 
 
-def following(updates: Updates, sight: Sight) -> Updates | None:
+def following(updates: Updates, sight: UpdateFacts) -> Updates | None:
     """The state of the updates after the next step, without a new serial; None while the DC waits."""
     if updates.rebooting is not None:
         return _rebooted(updates, updates.rebooting, sight)
@@ -71,7 +71,7 @@ def _turned(run: Run, **changes: Any) -> Run:
     return replace(run, turns=tuple(replace(turn, **changes) if turn.node == run.node else turn for turn in run.turns))
 
 
-def _stop(run: Run, sight: Sight, cause: Said, *, keeps_empty: bool = False) -> Run:
+def _stop(run: Run, sight: UpdateFacts, cause: Said, *, keeps_empty: bool = False) -> Run:
     """The run, stopped for this cause, or abandoned if it was ending. `keeps_empty`: the doubt is about the node itself."""
     stops = (*run.stops, cause)[-STOPS_MAX:]
     if run.is_ending and not keeps_empty:
@@ -79,24 +79,24 @@ def _stop(run: Run, sight: Sight, cause: Said, *, keeps_empty: bool = False) -> 
     return enter(run, Step.STOPPED, sight.wall, stops=stops, emptied=run.node if keeps_empty else "", doubt="", is_ending=False)
 
 
-def _word(run: Run, sight: Sight, node: str) -> Word | None:
+def _word(run: Run, sight: UpdateFacts, node: str) -> OrderResult | None:
     """About the present order."""
     word = sight.words.get(node)
     return word if word is not None and word.key == run.key else None
 
 
-def _is_late(run: Run, sight: Sight) -> bool:
+def _is_late(run: Run, sight: UpdateFacts) -> bool:
     return sight.waited_s > run.options.timeout_s
 
 
-def _problem(word: Word) -> str:
+def _problem(word: OrderResult) -> str:
     return word.problem[:TEXT_MAX]
 
 
 # ---- doubts ---------------------------------------------------------------------------------------------------------
 
 
-def trouble(sight: Sight, boots: Mapping[str, str] | None = None, but: str = "") -> Said:
+def trouble(sight: UpdateFacts, boots: Mapping[str, str] | None = None, but: str = "") -> Said:
     """What is wrong in the cluster; "" when nothing is. `boots`: as they were. `but`: a node that is judged elsewhere. The connection of a
     remote node may be down for a moment while it moves."""
     for name in sight.nodes:
@@ -114,13 +114,13 @@ def trouble(sight: Sight, boots: Mapping[str, str] | None = None, but: str = "")
     return say("update.maintained") if sight.is_maintained else ""
 
 
-def _down(run: Run, sight: Sight) -> tuple[str, ...]:
+def _down(run: Run, sight: UpdateFacts) -> tuple[str, ...]:
     """What ran when the turn began, and runs nowhere though the cluster is at rest."""
     serving = {*sight.serving, *run.options.may_stop, run.node}
     return tuple(name for name in run.serving if name not in serving) if sight.is_idle else ()
 
 
-def _of_the_node(run: Run, sight: Sight) -> Said:
+def _of_the_node(run: Run, sight: UpdateFacts) -> Said:
     """What is wrong with a patched node that was back."""
     if sight.boots.get(run.node) != run.boots.get(run.node) and (sight.is_idle or run.node not in sight.remotes):
         return say("update.lost-again", node=run.node)
@@ -128,7 +128,7 @@ def _of_the_node(run: Run, sight: Sight) -> Said:
     return say("update.fails-there", service=failed, node=run.node) if failed else ""
 
 
-def _doubted(run: Run, sight: Sight) -> Run | None:
+def _doubted(run: Run, sight: UpdateFacts) -> Run | None:
     """The run with a first doubt about the other nodes, or None if there is no such doubt."""
     doubt = "" if run.doubt else trouble(sight, run.boots, but=run.node)
     return replace(run, doubt=doubt) if doubt else None
@@ -137,7 +137,7 @@ def _doubted(run: Run, sight: Sight) -> Run | None:
 # ---- all nodes at once ----------------------------------------------------------------------------------------------
 
 
-def _answers(run: Run, sight: Sight) -> dict[str, Word] | Run | None:
+def _answers(run: Run, sight: UpdateFacts) -> dict[str, OrderResult] | Run | None:
     """The words of all nodes that are left, when all have done the step; or the run, stopped; or None while it waits."""
     words = {}
     for turn in run.left:
@@ -151,7 +151,7 @@ def _answers(run: Run, sight: Sight) -> dict[str, Word] | Run | None:
     return words if len(words) == len(run.left) else None
 
 
-def _unanswered(run: Run, sight: Sight, node: str, word: Word | None) -> Said:
+def _unanswered(run: Run, sight: UpdateFacts, node: str, word: OrderResult | None) -> Said:
     """Why the work of a node that stays in the cluster has come to nothing; "" while it has not."""
     if word is None:
         return say("update.silent", node=node) if sight.waited_s > ANSWER_S else ""
@@ -160,7 +160,7 @@ def _unanswered(run: Run, sight: Sight, node: str, word: Word | None) -> Said:
     return say("update.slow", node=node, seconds=run.options.timeout_s) if word.outcome != "done" and _is_late(run, sight) else ""
 
 
-def _surveying(run: Run, sight: Sight) -> Run | None:
+def _surveying(run: Run, sight: UpdateFacts) -> Run | None:
     words = _answers(run, sight)
     if not isinstance(words, dict):
         return words
@@ -172,7 +172,7 @@ def _surveying(run: Run, sight: Sight) -> Run | None:
     return enter(run, Step.FETCHING if run.is_agreed else Step.PLANNED, sight.wall, turns=turns)
 
 
-def _fetching(run: Run, sight: Sight) -> Run | None:
+def _fetching(run: Run, sight: UpdateFacts) -> Run | None:
     words = _answers(run, sight)
     return enter(run, Step.WAITING, sight.wall, is_fetched=True) if isinstance(words, dict) else words
 
@@ -194,7 +194,7 @@ def _minutes_needed(run: Run) -> int:
     return min(max(TURN_MINUTES_MIN, longest // 60 + 1), minutes_left(run.options.between, run.options.between[0]) - 1)
 
 
-def _waiting(run: Run, sight: Sight) -> Run | None:
+def _waiting(run: Run, sight: UpdateFacts) -> Run | None:
     turn = next((each for each in run.left if each.is_suspect), None) or next((each for each in run.left if each.has_work), None)
     if turn is None:
         turns = tuple(replace(each, is_done=True) for each in run.turns)
@@ -220,14 +220,14 @@ def _is_suspect(run: Run) -> bool:
     return run.turn is not None and run.turn.is_suspect
 
 
-def _clearing(run: Run, sight: Sight) -> Run | None:
+def _clearing(run: Run, sight: UpdateFacts) -> Run | None:
     word = _word(run, sight, run.node)
     if cause := trouble(sight, run.boots) or _unanswered(run, sight, run.node, word):
         return _stop(run, sight, cause, keeps_empty=bool(run.emptied))
     return enter(run, Step.EMPTYING, sight.wall, emptied=run.node) if word is not None and word.outcome == "done" else None
 
 
-def _emptying(run: Run, sight: Sight) -> Run | None:
+def _emptying(run: Run, sight: UpdateFacts) -> Run | None:
     cause = trouble(sight, run.boots)
     if not cause and (down := _down(run, sight)):
         cause = say("update.no-place", services=down, node=run.node)
@@ -238,12 +238,12 @@ def _emptying(run: Run, sight: Sight) -> Run | None:
     return _stop(run, sight, cause, keeps_empty=_is_suspect(run)) if cause else None
 
 
-def is_back(run: Run, word: Word) -> bool:
+def is_back(run: Run, word: OrderResult) -> bool:
     """A node that has rebooted tells so in another boot than that of its order."""
     return not word.has_rebooted or word.boot_id != run.boots.get(run.node)
 
 
-def _installing(run: Run, sight: Sight) -> Run | None:
+def _installing(run: Run, sight: UpdateFacts) -> Run | None:
     node, word = run.node, _word(run, sight, run.node)
     outcome = word.outcome if word is not None else ""
     if word is not None and outcome == "done" and is_back(run, word):
@@ -264,12 +264,12 @@ def _installing(run: Run, sight: Sight) -> Run | None:
     return _doubted(run, sight)
 
 
-def late(run: Run, sight: Sight) -> Run:
+def late(run: Run, sight: UpdateFacts) -> Run:
     """Stop the run because its node is late. The node stays empty when it comes after all."""
     return _stop(run, sight, say("update.late", node=run.node, seconds=run.options.timeout_s), keeps_empty=True)
 
 
-def _once_more(run: Run, sight: Sight, word: Word) -> Run | None:
+def _once_more(run: Run, sight: UpdateFacts, word: OrderResult) -> Run | None:
     """A new order, for its present boot: the package manager completes what it had begun."""
     assert run.turn is not None
     if run.turn.interruptions or run.doubt or run.is_ending:
@@ -279,7 +279,7 @@ def _once_more(run: Run, sight: Sight, word: Word) -> Run | None:
     return _turned(enter(run, Step.INSTALLING, sight.wall, boots={**run.boots, run.node: word.boot_id}), interruptions=1)
 
 
-def _checking(run: Run, sight: Sight) -> Run | None:
+def _checking(run: Run, sight: UpdateFacts) -> Run | None:
     word = _word(run, sight, run.node)
     if cause := _of_the_node(run, sight) or _unanswered(run, sight, run.node, word):
         return _stop(run, sight, cause, keeps_empty=True)
@@ -288,7 +288,7 @@ def _checking(run: Run, sight: Sight) -> Run | None:
     return _turned(enter(run, Step.RETURNING, sight.wall, emptied=""), is_tried=not run.doubt and not run.is_ending)
 
 
-def _returning(run: Run, sight: Sight) -> Run | None:
+def _returning(run: Run, sight: UpdateFacts) -> Run | None:
     if cause := _of_the_node(run, sight):
         return _stop(run, sight, cause, keeps_empty=True)
     if sight.is_idle:
@@ -298,7 +298,7 @@ def _returning(run: Run, sight: Sight) -> Run | None:
     return _doubted(run, sight)
 
 
-def _watching(run: Run, sight: Sight) -> Run | None:
+def _watching(run: Run, sight: UpdateFacts) -> Run | None:
     word = _word(run, sight, run.node)
     if cause := _of_the_node(run, sight) or (_unanswered(run, sight, run.node, word) if run.options.check else ""):
         return _stop(run, sight, cause, keeps_empty=True)
@@ -321,7 +321,7 @@ def _watching(run: Run, sight: Sight) -> Run | None:
 # ---- the end --------------------------------------------------------------------------------------------------------
 
 
-def _finishing(run: Run, sight: Sight) -> Run | None:
+def _finishing(run: Run, sight: UpdateFacts) -> Run | None:
     down = _down(run, sight)
     if cause := trouble(sight, run.boots) or (say("update.down", services=down) if down else ""):
         return _stop(replace(run, turns=tuple(map(_untried, run.turns))), sight, cause)
@@ -332,13 +332,13 @@ def _untried(turn: Turn) -> Turn:
     return replace(turn, is_tried=False)
 
 
-def _stopped(run: Run, sight: Sight) -> Run | None:
+def _stopped(run: Run, sight: UpdateFacts) -> Run | None:
     """A node whose packages are complete is better than none."""
     is_usable = run.emptied in sight.boots and run.turn is not None and run.turn.is_installed
     return _turned(replace(run, emptied=""), is_tried=False) if is_usable and _down(run, sight) else None
 
 
-_STEPS: dict[Step, Callable[[Run, Sight], Run | None]] = {
+_STEPS: dict[Step, Callable[[Run, UpdateFacts], Run | None]] = {
     Step.SURVEYING: _surveying,
     Step.FETCHING: _fetching,
     Step.WAITING: _waiting,
@@ -356,7 +356,7 @@ _STEPS: dict[Step, Callable[[Run, Sight], Run | None]] = {
 # ---- reboots that the system asks for -------------------------------------------------------------------------------
 
 
-def _reboot_turn(updates: Updates, sight: Sight) -> Updates | None:
+def _reboot_turn(updates: Updates, sight: UpdateFacts) -> Updates | None:
     """One node at a time, while all are here and no node of a run is out."""
     run = updates.run
     if run is not None and (run.emptied or run.step not in (*AT_REST, Step.WAITING, Step.PLANNED)):
@@ -367,6 +367,6 @@ def _reboot_turn(updates: Updates, sight: Sight) -> Updates | None:
     return replace(updates, rebooting=Rebooting(node=node, boot_id=sight.boots[node]))
 
 
-def _rebooted(updates: Updates, rebooting: Rebooting, sight: Sight) -> Updates | None:
+def _rebooted(updates: Updates, rebooting: Rebooting, sight: UpdateFacts) -> Updates | None:
     is_here = sight.boots.get(rebooting.node, rebooting.boot_id) != rebooting.boot_id and sight.is_idle
     return replace(updates, rebooting=None) if is_here or sight.waited_s > REBOOT_S else None

@@ -13,7 +13,7 @@ import enum
 import msgspec
 from msgspec.structs import replace
 
-from quorate.model.update import LISTED_MAX, OF_ALL, TEXT_MAX, Options, Outcome, Run, Step, Survey, Updates, Word
+from quorate.model.update import LISTED_MAX, OF_ALL, TEXT_MAX, Options, OrderResult, Outcome, Run, Step, Survey, Updates
 
 
 class Task(enum.Enum):
@@ -144,13 +144,13 @@ class Updater:
         turn = seen.updates.rebooting if seen is not None and seen.stands else None
         return turn is not None and (turn.node, turn.boot_id) == (self.node, self._boot_id)
 
-    def word(self, seen: Seen) -> Word | None:
+    def word(self, seen: Seen) -> OrderResult | None:
         """What this node has to tell of its update, or None if there is nothing to tell."""
         job, run = self.job, seen.updates.run
         if run is None or run.id != job.run:
-            return Word(boot_id=self._boot_id, wants_reboot=True) if self.wants_reboot else None
+            return OrderResult(boot_id=self._boot_id, wants_reboot=True) if self.wants_reboot else None
         survey = job.survey if job.tells_survey else None
-        return Word(
+        return OrderResult(
             boot_id=self._boot_id,
             key=job.key,
             outcome="working" if job.task is not None else job.outcome,

@@ -8,13 +8,13 @@ from quorate.model.messages.update import UpdateChange
 from quorate.model.sentences import Said, say
 from quorate.model.update import AT_REST, Run, Step, Turn, Updates
 
-from .sight import Sight
+from .sight import UpdateFacts
 from .steps import enter, trouble, with_run
 
 _AWAY = (Step.INSTALLING, Step.CHECKING)  # the node must come back first
 
 
-def granted(updates: Updates, wish: UpdateChange, sight: Sight, user: str) -> Updates | Said:
+def granted(updates: Updates, wish: UpdateChange, sight: UpdateFacts, user: str) -> Updates | Said:
     """The state of the updates after a wish, without a new serial, or why the wish is refused."""
     run = updates.run
     if wish.verb == "plan":
@@ -31,7 +31,7 @@ def granted(updates: Updates, wish: UpdateChange, sight: Sight, user: str) -> Up
     return with_run(updates, after) if isinstance(after, Run) else after
 
 
-def _planned(updates: Updates, wish: UpdateChange, sight: Sight, user: str) -> Updates | Said:
+def _planned(updates: Updates, wish: UpdateChange, sight: UpdateFacts, user: str) -> Updates | Said:
     if updates.run is not None:
         return say("update.another", by=updates.run.by)
     if updates.rebooting is not None:
@@ -46,7 +46,7 @@ def _planned(updates: Updates, wish: UpdateChange, sight: Sight, user: str) -> U
     return replace(updates, run=run)
 
 
-def _begun(run: Run, wish: UpdateChange, sight: Sight) -> Run | Said:
+def _begun(run: Run, wish: UpdateChange, sight: UpdateFacts) -> Run | Said:
     """The plan has the order of the nodes, and what is tried on each."""
     known = {turn.node: turn for turn in run.turns}
     if sorted(turn.node for turn in wish.turns) != sorted(known):
@@ -57,7 +57,7 @@ def _begun(run: Run, wish: UpdateChange, sight: Sight) -> Run | Said:
     return enter(run, Step.FETCHING, sight.wall, turns=turns, is_agreed=True)
 
 
-def _resumed(run: Run, sight: Sight) -> Run | Said:
+def _resumed(run: Run, sight: UpdateFacts) -> Run | Said:
     """The versions stay those that the first node has got. After a doubt about a node they are looked up again: somebody may have mended a
     package, or withdrawn it. That node is then the first one to get them."""
     if not run.is_agreed:

@@ -66,7 +66,7 @@ def read(output: bytes) -> Look | None:
         return None
 
 
-class Looks:
+class SlowActions:
     """Starts the looks at slow actions when they are due. `tell` hears what was seen, with the key of the action."""
 
     def __init__(self, loop: Loop, environment: Mapping[str, str], tell: Callable[[str, Look], None]) -> None:

@@ -34,7 +34,7 @@ class UnknownAction(SaidError):
     """This class of agent has no such action."""
 
 
-class Plan(msgspec.Struct, frozen=True, kw_only=True):
+class AgentCommand(msgspec.Struct, frozen=True, kw_only=True):
     """How an action is executed: the program, its environment and its input. `lsb_status`: the exit code is one of an LSB status call.
     `may_stay`: the program may stay loaded, if it can."""
 
@@ -61,36 +61,36 @@ def find(settings: AgentSettings, agent_class: str, provider: str | None, agent:
     return program(settings.folders(), agent_class, provider, agent, os.path.isfile)
 
 
-def ocf_plan(settings: AgentSettings, shared: Mapping[str, str], effect: RunAgent) -> Plan:
+def ocf_plan(settings: AgentSettings, shared: Mapping[str, str], effect: RunAgent) -> AgentCommand:
     path = find(settings, "ocf", effect.provider, effect.agent)
     environment = ocf_environment(shared, settings, effect)
-    return Plan(argv=(path, effect.operation), environment=environment, may_stay=True)
+    return AgentCommand(argv=(path, effect.operation), environment=environment, may_stay=True)
 
 
-def ocf_metadata_plan(settings: AgentSettings, shared: Mapping[str, str], provider: str, agent: str) -> Plan:
+def ocf_metadata_plan(settings: AgentSettings, shared: Mapping[str, str], provider: str, agent: str) -> AgentCommand:
     path = find(settings, "ocf", provider, agent)
     environment = executor_environment(shared) | ocf_basics(settings, provider, agent)
     environment["OCF_RESOURCE_INSTANCE"] = agent
-    return Plan(argv=(path, "meta-data"), environment=environment)
+    return AgentCommand(argv=(path, "meta-data"), environment=environment)
 
 
-def lsb_plan(settings: AgentSettings, shared: Mapping[str, str], effect: RunAgent) -> Plan:
+def lsb_plan(settings: AgentSettings, shared: Mapping[str, str], effect: RunAgent) -> AgentCommand:
     path = find(settings, "lsb", None, effect.agent)
     action = "status" if effect.operation == "monitor" else effect.operation
     if action not in _LSB_ACTIONS:
         raise UnknownAction(say("reasons.script-no-action", operation=effect.operation))
-    return Plan(
+    return AgentCommand(
         argv=(path, action), environment=executor_environment(shared), lsb=True, lsb_status=action == "status"
     )
 
 
 def fence_plan(
     settings: AgentSettings, shared: Mapping[str, str], agent: str, action: str, parameters: Mapping[str, str]
-) -> Plan:
+) -> AgentCommand:
     """Options on standard input, one to a line; they never appear among the arguments or in the environment."""
     path = find(settings, "stonith", None, agent)
     options = {**parameters} if "action" in parameters else {"action": action, **parameters}
-    return Plan(argv=(path,), environment=fence_environment(shared), stdin=fence_input(options))
+    return AgentCommand(argv=(path,), environment=fence_environment(shared), stdin=fence_input(options))
 
 
 # ---- metadata --------------------------------------------------------------------------------------------------------

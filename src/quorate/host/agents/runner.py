@@ -31,7 +31,7 @@ from . import agents_log, bundle_keys
 from .agents_log import AgentsLog
 from .environment import shared_environment
 from .ledger import MARK, Ledger, Orphan
-from .looks import Looks, Subject
+from .looks import SlowActions, Subject
 from .plans import (
     OCF_ERROR,
     OCF_NOT_CONFIGURED,
@@ -41,7 +41,7 @@ from .plans import (
     OCF_PERMISSION,
     OCF_PROMOTED,
     OCF_UNIMPLEMENTED,
-    Plan,
+    AgentCommand,
     UnknownAction,
     fence_plan,
     find,
@@ -81,7 +81,7 @@ class AgentRunner:
         self._deliver = deliver
         self._shared = shared_environment(settings, os.environ)
         self._residents = Residents(loop, self._shared, settings.working_directory)
-        self._looks = Looks(loop, self._shared, lambda key, look: deliver(ev.AgentSlow(key=key, look=look)))
+        self._looks = SlowActions(loop, self._shared, lambda key, look: deliver(ev.AgentSlow(key=key, look=look)))
         self._running: dict[str, RunningProcess] = {}
         self._tasks: dict[str, asyncio.Task[ev.AgentExited]] = {}
         self._metadata: dict[str, tuple[int, bytes]] = {}
@@ -269,7 +269,7 @@ class AgentRunner:
     def _start(
         self,
         key: str,
-        plan: Plan,
+        plan: AgentCommand,
         operation: str,
         timeout_ms: int,
         hidden: Sequence[str],
@@ -399,7 +399,7 @@ class AgentRunner:
         else:
             tell(ev.MetadataLoaded(agent=agent, xml=xml))
 
-    def _read_metadata(self, agent: str, plan: Plan, tell: Told) -> None:
+    def _read_metadata(self, agent: str, plan: AgentCommand, tell: Told) -> None:
         changed = os.stat(plan.argv[0]).st_mtime_ns
         kept = self._metadata.get(agent)
         if kept is not None and kept[0] == changed:
@@ -448,7 +448,7 @@ def _without(hidden: Sequence[str], text: str) -> str:
     return text
 
 
-def _exited(key: str, plan: Plan, exit: Exit, wall: int, hidden: Sequence[str], logged: str) -> ev.AgentExited:
+def _exited(key: str, plan: AgentCommand, exit: Exit, wall: int, hidden: Sequence[str], logged: str) -> ev.AgentExited:
     reason = exit.reason
     if exit.code < 0 and not (exit.timed_out or exit.killed):
         reason = reason or f"the agent was ended by signal {-exit.code}"

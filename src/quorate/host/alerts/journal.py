@@ -33,7 +33,7 @@ _HEADER = struct.Struct(">II")
 _NUMBER = struct.Struct(">Q")
 
 
-class Journal:
+class AlertJournal:
     """The records of alerts, kept in a file of the run directory and one of the state directory. `tell` (severity, code, fields) is called
     from the thread too."""
 

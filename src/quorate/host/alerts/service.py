@@ -18,7 +18,7 @@ from quorate.model.messages import protocol
 from quorate.model.state.console import BOOK
 
 from .alert_links import Links
-from .journal import Journal
+from .journal import AlertJournal
 from .runner import AlertRunner, AlertSettings
 
 _RC = {"malformed": 64, "forged": 4, "foreign": 4, "late": 124}  # Pacemaker's exit codes
@@ -38,7 +38,7 @@ class AlertService:
     ) -> None:
         self._tell = tell
         self._refused_at = -SECOND
-        self._journal = Journal(where.run, where.state, tell)
+        self._journal = AlertJournal(where.run, where.state, tell)
         self._links = Links(chosen.cluster, Path(chosen.key_file), chosen.alerts.base, where.console / BOOK)
         given = AlertSettings(
             run_directory=where.run,

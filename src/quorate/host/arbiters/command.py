@@ -30,12 +30,12 @@ _SHARE_OF_TIMEOUT = 0.9
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
-class Check(msgspec.Struct, frozen=True, kw_only=True):
+class CheckCommand(msgspec.Struct, frozen=True, kw_only=True):
     argv: tuple[str, ...]
     clear: frozenset[int]
 
 
-def read_options(name: str, options: Mapping[str, str]) -> Check:
+def read_options(name: str, options: Mapping[str, str]) -> CheckCommand:
     """Read the options of an arbiter of the kind `command`. Raises ValueError, one sentence with the remedy."""
     for option in options:
         if option not in _OPTIONS:
@@ -53,7 +53,7 @@ def read_options(name: str, options: Mapping[str, str]) -> Check:
     codes = options.get("clear", "0").replace(",", " ").split()
     if not codes or not all(code.isascii() and code.isdigit() and int(code[:4]) <= 255 for code in codes):
         raise ValueError(f"arbiter {name}: clear = {options.get('clear', '')!r}; use exit codes from 0 to 255")
-    return Check(argv=argv, clear=frozenset(int(code) for code in codes))
+    return CheckCommand(argv=argv, clear=frozenset(int(code) for code in codes))
 
 
 class Driver:

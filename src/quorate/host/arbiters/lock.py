@@ -28,7 +28,7 @@ TOKEN_BYTES_MAX = 256
 _Number = Annotated[int, msgspec.Meta(ge=-INTEGER_MAX, le=INTEGER_MAX)]  # a larger one could not be told to other nodes
 
 
-class Told(msgspec.Struct, frozen=True, kw_only=True):
+class LockAnswer(msgspec.Struct, frozen=True, kw_only=True):
     """What the service answers, as far as it is needed here."""
 
     outcome: str
@@ -45,10 +45,10 @@ class _Mistaken(msgspec.Struct, frozen=True, kw_only=True):
     message: str = ""
 
 
-_TOLD, _MISTAKEN = msgspec.json.Decoder(Told), msgspec.json.Decoder(_Mistaken)
+_TOLD, _MISTAKEN = msgspec.json.Decoder(LockAnswer), msgspec.json.Decoder(_Mistaken)
 
 
-def told_in(body: bytes) -> Told:
+def told_in(body: bytes) -> LockAnswer:
     """Decode an answer of the lock service. Raises msgspec.DecodeError."""
     return decoded(_TOLD, body)
 
@@ -152,7 +152,7 @@ class Driver:
         self._client.close()
 
 
-def verdict_of(told: Told, question: Question) -> Verdict | None:
+def verdict_of(told: LockAnswer, question: Question) -> Verdict | None:
     """The verdict in the lock service's answer. None: the answer does not fit the question."""
     is_mine = told.owner == question.holder
     if told.outcome == "granted":

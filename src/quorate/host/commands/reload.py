@@ -93,7 +93,7 @@ def _carry_out(run: Path, process: int) -> tuple[str, ...]:
 
     request = os.urandom(8).hex()
     try:
-        reloading.ask(run, reloading.Asked(request, sys.executable, takes_sockets=True))
+        reloading.ask(run, reloading.ReloadRequest(request, sys.executable, takes_sockets=True))
     except OSError as error:
         raise ReloadFailed(f"{run}: cannot be written: {error.strerror}; run as root") from None
     step, since, has_begun = "", clock.now(), False

@@ -15,11 +15,11 @@ import click
 import msgspec
 
 from quorate import atomic_file
-from quorate.core.detector.judgement import Confirmation, Judgement, Observation, State, judge, worst
+from quorate.core.detector.judgement import Confirmation, Judgement, Observation, PluginState, judge, worst
 from quorate.host import clock
 from quorate.host.detector import report
 from quorate.host.detector.probes import Prober
-from quorate.host.detector.programs import Programs
+from quorate.host.detector.programs import ProbePrograms
 from quorate.host.probes import ProbeError
 from quorate.model.files import detector as detector_file
 from quorate.model.settings import SettingsError
@@ -38,7 +38,7 @@ class _Outcome(msgspec.Struct, frozen=True, kw_only=True):
     seen: Observation
 
     @property
-    def state(self) -> State:
+    def state(self) -> PluginState:
         return worst(self.findings)
 
 
@@ -62,7 +62,7 @@ def detect(config: str, watch: bool, output: str, metrics: str | None, check: bo
         file = load(Path(config))
     except (SettingsError, OSError) as error:
         click.echo(_sentence(error, config), err=True)
-        return int(State.UNKNOWN)
+        return int(PluginState.UNKNOWN)
     if check:
         click.echo(f"{config}: {len(file.nodes)} nodes, {len(file.addresses)} addresses: can be used")
         return 0
@@ -96,7 +96,7 @@ async def _once(file: detector_file.DetectorFile, output: str, metrics: str | No
 async def _watch(file: detector_file.DetectorFile, output: str, metrics: str | None) -> int:
     looker, confirmation = Prober(file), Confirmation(file.confirm)
     told: object = None
-    state = State.OK
+    state = PluginState.OK
     ended = asyncio.Event()
     for number in (signal.SIGINT, signal.SIGTERM):
         asyncio.get_running_loop().add_signal_handler(number, ended.set)
@@ -131,7 +131,7 @@ async def _alarm(argv: Sequence[str], outcome: _Outcome) -> None:
     name = outcome.state.name.lower().replace("_", "-")
     environment = {"QUORATE_DETECT_STATE": name, "QUORATE_DETECT_TEXT": report.plugin(outcome.findings, outcome.seen)}
     try:
-        ended = await Programs().run(argv, _ALARM_TIMEOUT_S, environment)
+        ended = await ProbePrograms().run(argv, _ALARM_TIMEOUT_S, environment)
     except ProbeError as error:
         click.echo(f"the alarm was not told: {error}", err=True)
         return

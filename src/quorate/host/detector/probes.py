@@ -16,13 +16,13 @@ import h11
 import msgspec
 
 from quorate.core.detector import keepalived as mismatches
-from quorate.core.detector.judgement import AddressSeen, Failure, Judgement, NodeSeen, Observation, Role, Truth
+from quorate.core.detector.judgement import AddressSeen, Judgement, NodeSeen, Observation, ProbeFailure, Role, Truth
 from quorate.host.arbiters import tls
-from quorate.host.detector.programs import Programs
+from quorate.host.detector.programs import ProbePrograms
 from quorate.host.probes import ProbeError, echo, interface, neighbour
 from quorate.model.files import detector as detector_file
 from quorate.model.files import keepalived as keepalived_conf
-from quorate.model.files.detector import Service
+from quorate.model.files.detector import WatchedService
 from quorate.model.files.keepalived import KeepalivedConf
 from quorate.model.patterns import lazy_pattern
 
@@ -35,7 +35,7 @@ _READ_BYTES = 16 * 1024
 _PORTS = {"http": 80, "https": 443}
 
 
-async def service_answers(service: Service, address: str, timeout_s: float) -> tuple[bool, str]:
+async def service_answers(service: WatchedService, address: str, timeout_s: float) -> tuple[bool, str]:
     """Whether it answers as it should, and in a few words why not. Raises ProbeError when it could not be asked."""
     target = service.address or address
     if service.kind == "icmp":
@@ -55,7 +55,7 @@ async def service_answers(service: Service, address: str, timeout_s: float) -> t
         return False, str(getattr(error, "strerror", None) or error)
 
 
-async def _http(service: Service, target: str, port: int) -> tuple[bool, str]:
+async def _http(service: WatchedService, target: str, port: int) -> tuple[bool, str]:
     context = None
     if service.kind == "https":
         context = tls.client_context()
@@ -131,11 +131,11 @@ class Prober:
     def __init__(self, file: detector_file.DetectorFile) -> None:
         self._file = file
         self._timeout_s = file.timeout_ms / 1000
-        self._programs = Programs()
+        self._programs = ProbePrograms()
         self._macs: dict[str, frozenset[str]] = {}  # as last seen, so that a dead node's card is still known
 
     async def look(self) -> ProbeRound:
-        failures: list[Failure] = []
+        failures: list[ProbeFailure] = []
         configurations = await self._keepalived(failures)
         addresses = self._addresses(configurations)
         asking = [self._address(address, failures) for address in addresses]
@@ -152,7 +152,7 @@ class Prober:
 
     # ---- nodes --------------------------------------------------------------------------------------------------
 
-    async def _nodes(self, failures: list[Failure], addresses: Sequence[detector_file.Address]) -> tuple[NodeSeen, ...]:
+    async def _nodes(self, failures: list[ProbeFailure], addresses: Sequence[detector_file.Address]) -> tuple[NodeSeen, ...]:
         echoes = await _or_told(
             echo.ask([node.address for node in self._file.nodes], self._timeout_s), "echo", failures
         )
@@ -162,9 +162,9 @@ class Prober:
 
     async def _node(
         self,
-        node: detector_file.Node,
+        node: detector_file.WatchedNode,
         echoes: dict[str, echo.Echo] | None,
-        failures: list[Failure],
+        failures: list[ProbeFailure],
         addresses: Sequence[detector_file.Address],
     ) -> NodeSeen:
         outcomes, macs, (has_said, holds, dc, locks) = await asyncio.gather(
@@ -199,14 +199,14 @@ class Prober:
         )
 
     async def _service(
-        self, node: detector_file.Node, service: detector_file.Service, failures: list[Failure]
+        self, node: detector_file.WatchedNode, service: detector_file.WatchedService, failures: list[ProbeFailure]
     ) -> Truth:
         asked = await _or_told(
             service_answers(service, node.address, self._timeout_s), f"{node.name}/{service.name}", failures
         )
         return Truth.UNKNOWN if asked is None else Truth.YES if asked[0] else Truth.NO
 
-    async def _macs_of(self, node: detector_file.Node) -> _Macs:
+    async def _macs_of(self, node: detector_file.WatchedNode) -> _Macs:
         if echo.is_own(node.address):
             return _Macs(macs=frozenset(node.macs), asked=False, answered=False)
         try:
@@ -221,7 +221,7 @@ class Prober:
         return _Macs(macs=known, asked=True, answered=bool(found))
 
     async def _said(
-        self, node: detector_file.Node, failures: list[Failure], addresses: Sequence[detector_file.Address]
+        self, node: detector_file.WatchedNode, failures: list[ProbeFailure], addresses: Sequence[detector_file.Address]
     ) -> tuple[bool, dict[str, Truth], str | None, dict[str, Truth]]:
         """What the node itself says: whether anything, which addresses it holds, who is DC, which locks it has."""
         asked = [command for command in node.commands if command.what != "keepalived"]
@@ -254,7 +254,7 @@ class Prober:
 
     # ---- addresses ----------------------------------------------------------------------------------------------
 
-    async def _address(self, floating: detector_file.Address, failures: list[Failure]) -> AddressSeen:
+    async def _address(self, floating: detector_file.Address, failures: list[ProbeFailure]) -> AddressSeen:
         address, is_here = floating.address, echo.is_own(floating.address)
         try:
             name = floating.interface or (self._interface_of_nodes() if is_here else "")
@@ -263,7 +263,7 @@ class Prober:
                 macs |= {interface.state_of(name).mac.hex(":")}
         except ProbeError as error:
             if not all(_says(node) for node in self._file.nodes):
-                failures.append(Failure(subject=address, what=str(error)))
+                failures.append(ProbeFailure(subject=address, what=str(error)))
             return AddressSeen(address=address, could_ask=False, primary=floating.primary)
         return AddressSeen(address=address, macs=macs, primary=floating.primary)
 
@@ -282,7 +282,7 @@ class Prober:
 
     # ---- keepalived ---------------------------------------------------------------------------------------------
 
-    async def _keepalived(self, failures: list[Failure]) -> dict[str, KeepalivedConf]:
+    async def _keepalived(self, failures: list[ProbeFailure]) -> dict[str, KeepalivedConf]:
         found: dict[str, KeepalivedConf] = {}
         timeout_s = self._file.command_timeout_ms / 1000
         for node in self._file.nodes:
@@ -290,7 +290,7 @@ class Prober:
                 try:
                     found[node.name] = read_keepalived(Path(node.keepalived), node.name)
                 except ProbeError as error:
-                    failures.append(Failure(subject=f"{node.name}/keepalived", what=str(error)))
+                    failures.append(ProbeFailure(subject=f"{node.name}/keepalived", what=str(error)))
                     continue
             for command in node.commands:
                 if command.what != "keepalived":
@@ -309,21 +309,21 @@ class _Macs(msgspec.Struct, frozen=True, kw_only=True):
     answered: bool
 
 
-def _says(node: detector_file.Node) -> bool:
+def _says(node: detector_file.WatchedNode) -> bool:
     """Whether it is known from the node itself which addresses it holds."""
     return echo.is_own(node.address) or any(command.what == "addresses" for command in node.commands)
 
 
-async def _or_told(asking: Awaitable[_T], subject: str, failures: list[Failure]) -> _T | None:
+async def _or_told(asking: Awaitable[_T], subject: str, failures: list[ProbeFailure]) -> _T | None:
     try:
         return await asking
     except ProbeError as error:
-        failures.append(Failure(subject=subject, what=str(error)))
+        failures.append(ProbeFailure(subject=subject, what=str(error)))
         return None
 
 
-def _exit_told(node: str, command: detector_file.Command, code: int | None) -> Failure:
-    return Failure(subject=f"{node}/{command.what}", what=f"{' '.join(command.argv)[:200]}: exit {code}")
+def _exit_told(node: str, command: detector_file.Command, code: int | None) -> ProbeFailure:
+    return ProbeFailure(subject=f"{node}/{command.what}", what=f"{' '.join(command.argv)[:200]}: exit {code}")
 
 
 def addresses_in(text: str) -> frozenset[str]:

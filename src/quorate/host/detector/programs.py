@@ -14,7 +14,7 @@ from quorate.host.probes import ProbeError
 AT_ONCE_MAX = 16
 
 
-class Programs:
+class ProbePrograms:
     """Runs programs, at most AT_ONCE_MAX at a time; the others wait for their turn."""
 
     def __init__(self) -> None:

@@ -5,17 +5,17 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 
-from quorate.core.detector.judgement import Judgement, Observation, State, Truth, holders, worst
+from quorate.core.detector.judgement import Judgement, Observation, PluginState, Truth, holders, worst
 from quorate.model.harmless import one_line
 from quorate.model.words import in_words
 
 WORDS = {
-    State.OK: "all well",
-    State.WARNING: "warning",
-    State.SPLIT_BRAIN: "SPLIT BRAIN",
-    State.UNKNOWN: "not everything could be seen",
+    PluginState.OK: "all well",
+    PluginState.WARNING: "warning",
+    PluginState.SPLIT_BRAIN: "SPLIT BRAIN",
+    PluginState.UNKNOWN: "not everything could be seen",
 }
-_PLUGIN = {State.OK: "OK", State.WARNING: "WARNING", State.SPLIT_BRAIN: "CRITICAL", State.UNKNOWN: "UNKNOWN"}
+_PLUGIN = {PluginState.OK: "OK", PluginState.WARNING: "WARNING", PluginState.SPLIT_BRAIN: "CRITICAL", PluginState.UNKNOWN: "UNKNOWN"}
 _VALUE = {Truth.YES: "1", Truth.NO: "0", Truth.UNKNOWN: "NaN"}
 _FIRST_MAX = 3
 
@@ -85,7 +85,7 @@ def plugin(findings: Sequence[Judgement], seen: Observation) -> str:
     alive = sum(node.alive is Truth.YES for node in seen.nodes)
     return one_line(
         f"DETECT {_PLUGIN[state]} - {said} | nodes_alive={alive};;;0;{len(seen.nodes)} "
-        f"split_brains={_count(findings, State.SPLIT_BRAIN)};;1;0; warnings={_count(findings, State.WARNING)};1;;0;"
+        f"split_brains={_count(findings, PluginState.SPLIT_BRAIN)};;1;0; warnings={_count(findings, PluginState.WARNING)};1;;0;"
     )
 
 
@@ -100,7 +100,7 @@ def metrics(findings: Sequence[Judgement], seen: Observation, wall_s: int) -> st
 
     metric("state", "0 all well, 1 warning, 2 split brain, 3 unknown.", [({}, str(int(worst(findings))))])
     metric("look_timestamp_seconds", "When the last look was taken.", [({}, str(wall_s))])
-    metric("split_brain", "Findings that are a split brain.", [({}, str(_count(findings, State.SPLIT_BRAIN)))])
+    metric("split_brain", "Findings that are a split brain.", [({}, str(_count(findings, PluginState.SPLIT_BRAIN)))])
     metric(
         "finding",
         "1 for each finding.",
@@ -133,7 +133,7 @@ def _distinct(findings: Sequence[Judgement]) -> list[Judgement]:
     return list({finding.key: finding for finding in findings}.values())
 
 
-def _count(findings: Sequence[Judgement], state: State) -> int:
+def _count(findings: Sequence[Judgement], state: PluginState) -> int:
     return sum(finding.state == state for finding in findings)
 
 

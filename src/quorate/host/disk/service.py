@@ -240,7 +240,7 @@ class DiskService:
             error = str(outcome)
         elif isinstance(outcome, tuple):
             slots, letter = outcome
-        self._give(disk.Done(key=key, error=error, slots=slots, letter=letter))
+        self._give(disk.DiskDone(key=key, error=error, slots=slots, letter=letter))
 
     # ---- the machine ----------------------------------------------------------------------------------------------------
 
@@ -261,7 +261,7 @@ class DiskService:
                 self._thread.put(effect.key, lambda: opened.read_all(slot))
             case disk.Alarm():
                 self._timers.set(effect.name, effect.at)
-            case disk.Reply():
+            case disk.DiskReply():
                 self._reply(effect.client, effect.answer)
             case disk.Say():
                 self._log.write(effect.severity, effect.code, effect.fields)
@@ -294,17 +294,17 @@ class DiskService:
         if content:
             self._stamp.stamp(now)
 
-    def _standing(self, now: int) -> disk.Standing:
+    def _standing(self, now: int) -> disk.ManagerWord:
         read = self._manager.read_all()
         if read is None:
-            return disk.Standing()
+            return disk.ManagerWord()
         _, at, view = read
         nodes = self._settings.nodes
         seen = [node for place, node in enumerate(nodes) if view >> place & 1]
         slots = [] if self._disk is None else [self._disk.header.slot_of(node.id) for node in seen]
         watchdog = self._watchdog.read_all()
         armed = watchdog is not None and watchdog[2] == ARMED
-        return disk.Standing(
+        return disk.ManagerWord(
             sees=sum(1 << slot for slot in slots if slot is not None),
             majority=2 * sum(node.votes for node in seen) > sum(node.votes for node in nodes),
             at=at,

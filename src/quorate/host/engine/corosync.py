@@ -88,7 +88,7 @@ class CorosyncEngine:
         self._links = LinkWatch(chosen)
         self._away_since: dict[int, int] = {}  # configured peers that are not in the ring; -1: told
         self._signals: socket.socket | None = None
-        self._change: corosync_process.Change | None = None
+        self._change: corosync_process.Reconfiguration | None = None
         self._asked: list[Agreed] = []  # settings to be taken; the first is under way while there is a change
         self._problem = ""
         self._token_ns = chosen.token_ms * MILLISECOND
@@ -334,13 +334,13 @@ class CorosyncEngine:
             else:
                 following = msgspec.structs.replace(agreed.over(self._settings), node=own_name)
                 runs = self._quorum is not None or corosync_process.is_running()
-                self._change = corosync_process.Change(self._settings, following, runs)
+                self._change = corosync_process.Reconfiguration(self._settings, following, runs)
                 threading.stack_size(STACK_BYTES)
                 self._change.start()
                 return
             self._asked.pop(0)
 
-    def _take(self, agreed: Agreed, change: corosync_process.Change) -> None:
+    def _take(self, agreed: Agreed, change: corosync_process.Reconfiguration) -> None:
         """What was refused is asked for again with the next settings."""
         self._problem = change.problem
         if change.problem:

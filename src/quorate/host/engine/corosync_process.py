@@ -74,7 +74,7 @@ def _corrected(path: Path, text: str, chosen: settings.Settings) -> str:
     return better
 
 
-class Change(threading.Thread):
+class Reconfiguration(threading.Thread):
     """Other settings for Corosync, which may take its time: its file written and reloaded. `problem` is valid at the end."""
 
     def __init__(self, present: settings.Settings, following: settings.Settings, runs: bool) -> None:
@@ -106,7 +106,7 @@ class Change(threading.Thread):
             return ""  # as it was: `quorate check` names the times
         return problem if wanted.is_asked else ""
 
-    def _install(self, path: Path, text: str, wanted: corosync_change.Plan) -> str:
+    def _install(self, path: Path, text: str, wanted: corosync_change.ReloadPlan) -> str:
         if not self._runs:
             _write(path, wanted.final)
             return ""

@@ -28,7 +28,7 @@ from quorate.model.ids import SECOND
 TELL_NS = 60 * SECOND
 
 
-class Seen(msgspec.Struct):
+class SeenEpochs(msgspec.Struct):
     """The key epochs that were seen in a peer's present run. 0: nothing yet."""
 
     incarnation: int = 0
@@ -36,7 +36,7 @@ class Seen(msgspec.Struct):
     holds: int = 0
 
 
-class Told(msgspec.Struct, frozen=True, kw_only=True):
+class RotationNote(msgspec.Struct, frozen=True, kw_only=True):
     """A message for the log."""
 
     code: str
@@ -49,7 +49,7 @@ class Rotation:
 
     def __init__(self, peers: Mapping[int, str], epochs: tuple[int, ...]) -> None:
         self._names = dict(peers)
-        self.seen = {peer: Seen() for peer in peers}
+        self.seen = {peer: SeenEpochs() for peer in peers}
         self._file = epochs
         self.accepts = epochs
         self.sends = epochs[-1]
@@ -58,7 +58,7 @@ class Rotation:
     def follow(self, peers: Mapping[int, str]) -> None:
         """Take these as the peers from now on."""
         self._names = dict(peers)
-        self.seen = {peer: self.seen.get(peer) or Seen() for peer in peers}
+        self.seen = {peer: self.seen.get(peer) or SeenEpochs() for peer in peers}
 
     @property
     def newest(self) -> int:
@@ -89,22 +89,22 @@ class Rotation:
         if not is_probe and (not seen.sends or authkey.is_newer(epoch, seen.sends)):
             seen.sends = epoch
 
-    def tick(self, up: Collection[int], now: int) -> list[Told]:
+    def tick(self, up: Collection[int], now: int) -> list[RotationNote]:
         """Take the next steps of a change of the key. Called once a second while a key is being changed. `up`: peers that are heard."""
-        told: list[Told] = []
+        told: list[RotationNote] = []
         waited = self._without(self.newest, self._names)
         if self.wants_probe and (not waited or any(self.seen[peer].sends == self.newest for peer in up)):
             self.sends = self.newest
-            told.append(Told(code="key-sends", fields={"epoch": str(self.sends)}))
+            told.append(RotationNote(code="key-sends", fields={"epoch": str(self.sends)}))
         for epoch in [epoch for epoch in self.accepts if epoch not in self._file]:
             users = [name for peer, name in self._names.items() if peer in up and self.seen[peer].sends == epoch]
             if not users:
                 self.accepts = tuple(other for other in self.accepts if other != epoch)
-                told.append(Told(code="key-dropped", fields={"epoch": str(epoch)}))
+                told.append(RotationNote(code="key-dropped", fields={"epoch": str(epoch)}))
             elif self._may_tell(now):
-                told.append(Told(code="key-old", fields={"epoch": str(epoch), "nodes": " ".join(users)}))
+                told.append(RotationNote(code="key-old", fields={"epoch": str(epoch), "nodes": " ".join(users)}))
         if self.wants_probe and self._may_tell(now):
-            told.append(Told(code="key-waiting", fields={"epoch": str(self.newest), "nodes": " ".join(waited)}))
+            told.append(RotationNote(code="key-waiting", fields={"epoch": str(self.newest), "nodes": " ".join(waited)}))
         if told:
             self._told_at = now
         return told

@@ -58,12 +58,12 @@ from .following import Following
 from .inbox import Inbox, of_remote
 from .ipc import IpcServer
 from .link_watch import LinkWatch, Troubles
-from .own_attributes import DiskGuardLook, Look, LossLook, WatchdogLook
+from .own_attributes import DiskGuardLook, LocalCheck, LossLook, WatchdogLook
 from .recorder import Recorder
 from .scheduler_client import KilledInputs, SchedulerClient
 from .storage import Storage, StorageError
 from .usage_look import UsageLook
-from .writer import Disk, History, Writer
+from .writer import History, StateStore, Writer
 
 if TYPE_CHECKING:
     from quorate.host.remote.calls import Calls
@@ -80,13 +80,13 @@ _LAST_WRITES_SECONDS = 10.0
 _NODE_ENDS = ("reboot", "off")
 
 
-class Machine(Protocol):
+class StateMachine(Protocol):
     """The state machine that the daemon drives: `core/manager.Manager`, or a stand-in of the same shape."""
 
     def handle(self, event: events.Outer, now: int) -> list[effects.Effect]: ...
 
 
-class Agents(Protocol):
+class RunsAgents(Protocol):
     """What runs the agents: `host/agents.AgentRunner`, as far as it is used here."""
 
     def perform(
@@ -101,13 +101,13 @@ class Daemon:
 
     def __init__(
         self,
-        machine: Machine,
+        machine: StateMachine,
         chosen: settings.Settings,
         where: places.Places,
         log: Log,
-        make_agents: Callable[[asyncio.AbstractEventLoop, Callable[[events.Event], None]], Agents],
-        disk: Disk,
-        looks: Iterable[Look] = (),
+        make_agents: Callable[[asyncio.AbstractEventLoop, Callable[[events.Event], None]], RunsAgents],
+        disk: StateStore,
+        looks: Iterable[LocalCheck] = (),
     ) -> None:
         """Set the daemon up. `looks`: of the agents. `make_agents` may still add to them."""
         self._machine = machine
@@ -148,7 +148,12 @@ class Daemon:
         self._refusals = Refusals(chosen, self._from_engine)
         self._disk_guard = DiskGuardLook(self.post)
         self._watchdog = WatchdogLook(where.run, self.post) if chosen.watchdog.device else None
-        self._looks: tuple[Look, ...] = (*looks, self._losses, self._disk_guard, *((self._watchdog,) if self._watchdog is not None else ()))
+        self._looks: tuple[LocalCheck, ...] = (
+            *looks,
+            self._losses,
+            self._disk_guard,
+            *((self._watchdog,) if self._watchdog is not None else ()),
+        )
         self._at_work = AtWork(self._sign, chosen.manager_stall_ms * MILLISECOND)
         self._next_beat = self._loop.call_soon(self._beat)
 
@@ -511,8 +516,8 @@ def manager_configuration(chosen: settings.Settings) -> ManagerConfiguration:
 
 
 def _make_agents(
-    chosen: settings.Settings, where: places.Places, log: Log, looks: list[Look]
-) -> Callable[[asyncio.AbstractEventLoop, Callable[[events.Event], None]], Agents]:
+    chosen: settings.Settings, where: places.Places, log: Log, looks: list[LocalCheck]
+) -> Callable[[asyncio.AbstractEventLoop, Callable[[events.Event], None]], RunsAgents]:
     """The runner of agents, after what a former manager left under way has been ended. What looks at the services is added to `looks`."""
     from quorate.host.agents import AgentRunner, AgentSettings
     from quorate.host.keys import remote_key_of
@@ -524,7 +529,7 @@ def _make_agents(
         bundle_key=lambda container, node: remote_key.render(remote_key_of(chosen, node)),
     )  # fmt: skip
 
-    def make(loop: asyncio.AbstractEventLoop, post: Callable[[events.Event], None]) -> Agents:
+    def make(loop: asyncio.AbstractEventLoop, post: Callable[[events.Event], None]) -> RunsAgents:
         times = AgentTimes(loop, where.state, post)
         runner = AgentRunner(loop, times.heard, for_agents)
         for orphan in runner.prepare():
@@ -543,7 +548,7 @@ def _make_agents(
     return make
 
 
-async def serve(machine: Machine, chosen: settings.Settings, where: places.Places, log: Log) -> int:
+async def serve(machine: StateMachine, chosen: settings.Settings, where: places.Places, log: Log) -> int:
     """Run the manager until the node has left or the manager cannot go on."""
     storage = Storage(where.state / "cib", reserve.SIZE)
     try:
@@ -551,7 +556,7 @@ async def serve(machine: Machine, chosen: settings.Settings, where: places.Place
     except StorageError as error:
         log.write("critical", "cannot-start", {"error": str(error)})
         return EXIT_CONFIGURATION
-    looks: list[Look] = []
+    looks: list[LocalCheck] = []
     daemon = Daemon(machine, chosen, where, log, _make_agents(chosen, where, log, looks), storage, looks)
     if isinstance(machine, Manager):
         daemon.record(machine)

@@ -41,7 +41,7 @@ class Loop(Protocol):
     def call_soon_threadsafe(self, callback: Callable[..., Any], *args: Any) -> Any: ...
 
 
-class Trouble(msgspec.Struct, frozen=True, kw_only=True):
+class DiskTrouble(msgspec.Struct, frozen=True, kw_only=True):
     place: str
     what: str  # "read-only", "frozen", "suspended": also the end of a code of the log
     is_needed: bool
@@ -57,7 +57,7 @@ class Disks:
         self._mounts: list[Mount] = []  # of the last look
         self._waits: dict[str, tuple[int, int]] = {}  # device -> requests that it had answered, and since when no more
 
-    def look(self, served: Iterable[str], now: int) -> list[Trouble]:
+    def look(self, served: Iterable[str], now: int) -> list[DiskTrouble]:
         """The troubles of this machine's disks. `served`: places where services of this node have their data."""
         try:
             text = (self._root / "proc/self/mountinfo").read_text(errors="surrogateescape")
@@ -70,7 +70,7 @@ class Disks:
         for device in self._waits.keys() - {self._device(mount) for mount in by_disk.values()}:
             del self._waits[device]
         return [
-            Trouble(place=mount.place, what=what, is_needed=source in needed)
+            DiskTrouble(place=mount.place, what=what, is_needed=source in needed)
             for source, mount in sorted(by_disk.items())
             if (what := frozen.get(source) or ("read-only" if self._has_failed(source, mounts) else ""))
         ]
@@ -151,7 +151,7 @@ class DiskHealth:
         except RuntimeError:
             return  # the loop has ended
 
-    def seen(self, found: list[Trouble]) -> None:
+    def seen(self, found: list[DiskTrouble]) -> None:
         """Report the troubles that a look has found. Called in the loop."""
         now = {each.place: each.what for each in found}
         for place, what in now.items():
@@ -164,7 +164,7 @@ class DiskHealth:
         self._loop.call_later(EVERY_S, self._turn)
 
 
-def colour(found: Iterable[Trouble]) -> str | None:
+def colour(found: Iterable[DiskTrouble]) -> str | None:
     """The node's health for these troubles. None: green, which needs no word."""
     needed = [each.is_needed for each in found]
     return None if not needed else "red" if any(needed) else "yellow"

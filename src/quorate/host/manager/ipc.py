@@ -32,7 +32,7 @@ from quorate.host.sockets.credentials import GROUP, LateGroup, group_id, groups_
 from quorate.host.sockets.half_sent import Deadlines, Room, user_with_most
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
-from quorate.model.messages.request import Asked
+from quorate.model.messages.request import RequestFields
 
 # ---- callers ---------------------------------------------------------------------------------------------------------
 # Who asks, by name, and the groups that count for him: access lists give rights to both.
@@ -46,7 +46,7 @@ class _Caller(msgspec.Struct, frozen=True, kw_only=True):
     user: str
     groups: tuple[str, ...] = ()
 
-    def asking(self, request: Asked, *, is_trusted: bool) -> _Caller:
+    def asking(self, request: RequestFields, *, is_trusted: bool) -> _Caller:
         """Whose rights count for a request. `is_trusted`: this one may name another user."""
         return _Caller(user=request.user, groups=request.groups) if request.user and is_trusted else self
 
@@ -133,7 +133,7 @@ _RC_BUSY = 11
 _RC_BAD_REQUEST = 64
 
 
-class Client:
+class IpcClient:
     """One connection. `is_trusted`: it may ask for others."""
 
     def __init__(self, number: int, connection: socket.socket, uid: int) -> None:
@@ -178,14 +178,14 @@ class IpcServer:
     def __init__(self, path: Path, post: Callable[[events.Event], None], log: Log) -> None:
         self._post = post
         self._log = log
-        self._clients: dict[int, Client] = {}
+        self._clients: dict[int, IpcClient] = {}
         self._next = 1
         self._group = LateGroup(path, group_id(GROUP))
         self._loop = asyncio.get_running_loop()
         self._callers = Callers(self._loop)
         self._deadlines = Deadlines()
-        self._room: Room[Client] = Room(_ROOTS_BYTES_MAX, _OTHERS_BYTES_MAX)
-        self._unread: Room[Client] = Room(
+        self._room: Room[IpcClient] = Room(_ROOTS_BYTES_MAX, _OTHERS_BYTES_MAX)
+        self._unread: Room[IpcClient] = Room(
             _CONNECTIONS_MAX * _PENDING_BYTES_MAX, _OTHERS_REPLIES_BYTES_MAX, *2 * (lambda client: client.writer.pending,)
         )
         self._path, self._listener = path, listen_for_group(path, backlog=128)
@@ -247,7 +247,7 @@ class IpcServer:
                 return
             connection.setblocking(False)
             _, uid, gid = peer_of(connection)
-            client = Client(self._next, connection, uid)
+            client = IpcClient(self._next, connection, uid)
             self._next += 1
             self._clients[client.number] = client
             if not client.is_trusted and not is_in_group(connection, gid, self._group.id):
@@ -258,7 +258,7 @@ class IpcServer:
                 groups: frozenset[int] = frozenset() if client.is_trusted else frozenset({gid, *groups_of(connection)})
                 self._callers.find(uid, groups, partial(self._hear, client))
 
-    def _has_place(self, client: Client) -> bool:
+    def _has_place(self, client: IpcClient) -> bool:
         """Whether there is a place for a client's connection; another one may have to go for that."""
         alike = [each for each in self._clients.values() if each.is_trusted == client.is_trusted and not each.last_words]
         if len(alike) <= _CONNECTIONS_MAX:
@@ -268,18 +268,18 @@ class IpcServer:
         self._send_away(gone, _RC_BUSY, f"{_CONNECTIONS_MAX} clients are connected; try again later")
         return gone is not client
 
-    def _hear(self, client: Client, caller: _Caller) -> None:
+    def _hear(self, client: IpcClient, caller: _Caller) -> None:
         if client.number in self._clients:
             client.caller = caller
             self._loop.add_reader(client.descriptor, self._readable, client)
 
-    def _refuse(self, client: Client, rc: int, message: str) -> None:
+    def _refuse(self, client: IpcClient, rc: int, message: str) -> None:
         """One reply, whatever was asked, then the end."""
         client.last_words = True
         client.writer.put(protocol.encode(protocol.Reply(serial=0, rc=rc, message=message)))
         self._flush(client)
 
-    def _readable(self, client: Client) -> None:
+    def _readable(self, client: IpcClient) -> None:
         data = frames.read_available(client.connection)
         if data is None:
             return
@@ -302,7 +302,7 @@ class IpcServer:
             self._deadlines.gone(client.number)  # until it is read again
             self._loop.remove_reader(client.descriptor)
 
-    def _has_room(self, client: Client) -> bool:
+    def _has_room(self, client: IpcClient) -> bool:
         """Whether there is room for what a client sends; others may have to go for that."""
         while (gone := self._room.to_go(self._clients.values(), client)) is not None:
             fields = {"cause": f"{gone.held} bytes of its requests wait, and there is no room", "uid": str(gone.uid)}
@@ -312,19 +312,19 @@ class IpcServer:
                 return False
         return True
 
-    def _send_away(self, client: Client, rc: int, message: str) -> None:
+    def _send_away(self, client: IpcClient, rc: int, message: str) -> None:
         self._loop.remove_reader(client.descriptor)
         client.reading = False
         client.forget()
         self._refuse(client, rc, message)
 
-    def _take(self, client: Client, request: protocol.Request, size: int) -> None:
+    def _take(self, client: IpcClient, request: protocol.Request, size: int) -> None:
         assert client.caller is not None
         client.asked(request.serial, size)
         caller = client.caller.asking(request, is_trusted=client.is_trusted)
         self._post(events.Asked(client=client.number, uid=client.uid, user=caller.user, groups=caller.groups, request=request))
 
-    def _flush(self, client: Client) -> None:
+    def _flush(self, client: IpcClient) -> None:
         waited = client.writer.pending
         try:
             done = client.writer.flush(client.descriptor)
@@ -343,7 +343,7 @@ class IpcServer:
                 client.stuck_since = clock.now()
             self._loop.add_writer(client.descriptor, self._flush, client)
 
-    def _cut(self, client: Client) -> None:
+    def _cut(self, client: IpcClient) -> None:
         if self._clients.pop(client.number, None) is None:
             return
         self._deadlines.gone(client.number)

@@ -16,7 +16,7 @@ from collections.abc import Awaitable, Callable, Mapping
 
 import msgspec
 
-from quorate.core.membership.causes import Cause, Sight, cause_of
+from quorate.core.membership.causes import LinkCause, LinkEvidence, cause_of
 from quorate.host import clock
 from quorate.host.probes import ProbeError, echo, interface, neighbour
 from quorate.model.engine import group
@@ -85,7 +85,7 @@ class _Path(msgspec.Struct):
 
     is_up: bool = False
     one_way_at: int = 0  # when the engine last said that the peer does not hear us
-    told: Cause | None = None
+    told: LinkCause | None = None
     task: asyncio.Task[None] | None = None
 
 
@@ -162,7 +162,7 @@ class LinkWatch:
             async with self._turns:
                 seen = await self._sight(peer, link, path)
             cause = cause_of(seen)
-            if cause is not path.told and cause is not Cause.UNKNOWN:
+            if cause is not path.told and cause is not LinkCause.UNKNOWN:
                 path.told = cause
                 self._tell("warning", f"cause-{cause.value}", self._fields(peer, link, seen))
             await self._sleep(AGAIN_SECONDS)
@@ -170,7 +170,7 @@ class LinkWatch:
                 path.task = None
                 return
 
-    def _fields(self, peer: str, link: NetworkLink, seen: Sight) -> dict[str, str]:
+    def _fields(self, peer: str, link: NetworkLink, seen: LinkEvidence) -> dict[str, str]:
         elsewhere = sorted(
             name for (node, name), path in self._paths.items() if node == peer and path.is_up and name != link.name
         )
@@ -187,15 +187,15 @@ class LinkWatch:
 
     # ---- looking ------------------------------------------------------------------------------------------------
 
-    async def _sight(self, peer: str, link: NetworkLink, path: _Path) -> Sight:
+    async def _sight(self, peer: str, link: NetworkLink, path: _Path) -> LinkEvidence:
         own, address = link.addresses[self._settings.node], link.addresses[peer]
         try:
             card = await asyncio.to_thread(interface.card_of, own)
             if not card or interface.state_of(card).has_carrier is not True:
-                return Sight(is_heard=path.is_up, carrier=False)
+                return LinkEvidence(is_heard=path.is_up, carrier=False)
             way = await asyncio.to_thread(interface.route_to, address)
         except ProbeError:
-            return Sight(is_heard=path.is_up, carrier=None)
+            return LinkEvidence(is_heard=path.is_up, carrier=None)
         is_near = way.interface == card and not way.gateway
         others = [name for name in link.addresses if name not in (peer, self._settings.node)]
         asked = [address, *(link.addresses[name] for name in others)]
@@ -204,7 +204,7 @@ class LinkWatch:
         )
         claiming, mine = claiming or frozenset(), interface.own_macs()
         others_heard = any(self._paths[name, link.name].is_up for name in others if (name, link.name) in self._paths)
-        return Sight(
+        return LinkEvidence(
             is_heard=path.is_up,
             carrier=True,
             own_macs=claiming - mine,
@@ -223,7 +223,7 @@ class LinkWatch:
                 macs = await _macs(own, await asyncio.to_thread(_card_of, own))
                 if macs and own not in self._twice:
                     fields = {"link": link.name, "own": own, "macs": " ".join(sorted(macs))}
-                    self._tell("warning", f"cause-{Cause.OWN_ADDRESS_TWICE.value}", fields)
+                    self._tell("warning", f"cause-{LinkCause.OWN_ADDRESS_TWICE.value}", fields)
                 elif own in self._twice and not macs:
                     self._tell("notice", "address-single", {"link": link.name, "own": own})
                 (self._twice.add if macs else self._twice.discard)(own)

@@ -25,7 +25,7 @@ _NOBODY = -1  # no client waits for the answer
 _UNSAID = ""
 
 
-class Look(Protocol):
+class LocalCheck(Protocol):
     """Looks at something on this node and tells the cluster."""
 
     def forget(self) -> None:

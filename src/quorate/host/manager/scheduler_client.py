@@ -21,7 +21,7 @@ import msgspec
 from quorate import atomic_file, directories, frames
 from quorate.core import effects, events
 from quorate.host import clock
-from quorate.host.scheduler.worker import Hello, Outcome, Work
+from quorate.host.scheduler.worker import SchedulerJob, SchedulerResult, WorkerHello
 from quorate.host.sockets import connect
 from quorate.host.sockets.credentials import peer_of
 from quorate.model.cib import options_at
@@ -57,8 +57,8 @@ class SchedulerClient:
         self._reader = frames.FrameReader(protocol.FRAME_BYTES_MAX)
         self._writer = frames.FrameWriter(_PENDING_MAX)
         self._process = 0
-        self._waiting: deque[Work] = deque()
-        self._running: Work | None = None
+        self._waiting: deque[SchedulerJob] = deque()
+        self._running: SchedulerJob | None = None
         self._deadline: asyncio.TimerHandle | None = None
         self._retry: asyncio.TimerHandle | None = None
 
@@ -67,7 +67,7 @@ class SchedulerClient:
         wall = clock.wall()
         kept = options_at(effect.cib, wall).pe_input_series_max
         with private_aside(effect.cib):
-            self._waiting.append(Work(effect.key, wall, effect.cib.serialize(), kept))
+            self._waiting.append(SchedulerJob(effect.key, wall, effect.cib.serialize(), kept))
         self._next()
 
     def close(self) -> None:
@@ -123,9 +123,9 @@ class SchedulerClient:
 
     def _hear(self, data: bytes) -> None:
         if self._process:
-            self._done(msgspec.msgpack.decode(data, type=Outcome))
+            self._done(msgspec.msgpack.decode(data, type=SchedulerResult))
         else:
-            self._process = msgspec.msgpack.decode(data, type=Hello).process
+            self._process = msgspec.msgpack.decode(data, type=WorkerHello).process
             self._begin()
 
     def _flush(self) -> None:
@@ -142,7 +142,7 @@ class SchedulerClient:
         else:
             self._loop.add_writer(descriptor, self._flush)
 
-    def _done(self, outcome: Outcome) -> None:
+    def _done(self, outcome: SchedulerResult) -> None:
         if self._running is None or outcome.key != self._running.key:
             return
         self._end(
@@ -189,7 +189,7 @@ class SchedulerClient:
             self._tell("error", "scheduler-died", {"cause": error})
             self._end_by(self._running, error)
 
-    def _end_by(self, work: Work, error: str) -> None:
+    def _end_by(self, work: SchedulerJob, error: str) -> None:
         """The input may be the reason."""
         self._end(events.Scheduled(key=work.key, graph=None, error=error, input_name=self._keep(work.cib)))
 

@@ -14,7 +14,7 @@ from typing import Any, Protocol
 
 from quorate.core import events
 from quorate.host import clock
-from quorate.host.services.usage import Place, Usage, room, usage_of
+from quorate.host.services.usage import ServicePlace, Usage, room, usage_of
 from quorate.model.ids import SECOND
 from quorate.model.state.usage import ATTRIBUTE, NodeUsage, ServiceUsage, written
 
@@ -50,8 +50,8 @@ class UsageLook:
     what this node says of itself."""
 
     def __init__(
-        self, loop: Loop, places: Callable[[], Mapping[str, Place]], post: Callable[[events.Event], None],
-        look: Callable[[Place], Usage | None] = usage_of,
+        self, loop: Loop, places: Callable[[], Mapping[str, ServicePlace]], post: Callable[[events.Event], None],
+        look: Callable[[ServicePlace], Usage | None] = usage_of,
     ) -> None:  # fmt: skip
         self._loop, self._places, self._look = loop, places, look
         self._word = OwnWord(ATTRIBUTE, post, private=True)
@@ -69,7 +69,7 @@ class UsageLook:
     def _turn(self) -> None:
         threading.Thread(target=self._measure, args=(self._places(),), name="usage", daemon=True).start()
 
-    def _measure(self, places: Mapping[str, Place]) -> None:
+    def _measure(self, places: Mapping[str, ServicePlace]) -> None:
         """Measure the services, in a thread. Instances of a clone on this node are one service."""
         found: dict[str, Usage] = {}
         for instance, place in places.items():

@@ -41,7 +41,7 @@ Post = Callable[[events.Event], None]
 Tell = Callable[[str, str, dict[str, str]], None]
 
 
-class Disk(Protocol):
+class StateStore(Protocol):
     """Where the state is stored: `host/manager/storage.Storage`, as far as this thread uses it. Every method may raise."""
 
     def save_state(self, promised: int, position: Position, xml: bytes) -> None: ...
@@ -56,7 +56,7 @@ class Disk(Protocol):
     def shortage(self) -> str: ...
 
 
-class Book(Protocol):
+class HistoryStore(Protocol):
     """Where the history is kept: `host/manager/history.History`. Every method may raise; the state does not depend on it."""
 
     def keep_state(self, position: Position, document: bytes, change: bytes, fork: str, at: int) -> None: ...
@@ -86,7 +86,7 @@ class Writer:
     """The thread that writes the manager's state to disk. `post` and `tell` (severity, code, fields) are called from the thread: they must
     hand over to the loop."""
 
-    def __init__(self, disk: Disk, post: Post, tell: Tell, history: Book | None = None) -> None:
+    def __init__(self, disk: StateStore, post: Post, tell: Tell, history: HistoryStore | None = None) -> None:
         self._disk = disk
         self._history = history
         self._history_error = ""
@@ -141,7 +141,7 @@ class Writer:
         if not error and self._history is not None:
             self._remember(group, self._history)
 
-    def _remember(self, group: list[_Job], history: Book) -> None:
+    def _remember(self, group: list[_Job], history: HistoryStore) -> None:
         """Add what was stored to the history, after the answer: nobody waits for the history, and nothing but the history suffers when it
         cannot be written."""
         job = group[0]

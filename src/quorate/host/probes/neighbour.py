@@ -85,7 +85,7 @@ class _Asking(abc.ABC):
     def send(self) -> None: ...
 
     @abc.abstractmethod
-    def _receive(self) -> network.Holder | None: ...
+    def _receive(self) -> network.AddressHolder | None: ...
 
     def close(self) -> None:
         asyncio.get_running_loop().remove_reader(self._socket.fileno())
@@ -120,7 +120,7 @@ class _Arp(_Asking):
         with _refused(self._state.name):
             self._socket.send(network.arp_request(self._state.mac, self._own_address, self._address))
 
-    def _receive(self) -> network.Holder | None:
+    def _receive(self) -> network.AddressHolder | None:
         frame, source = self._socket.recvfrom(network.FRAME_MAX)
         if source[2] == socket.PACKET_OUTGOING:
             return None
@@ -143,7 +143,7 @@ class _Discovery(_Asking):
             number = socket.if_nametoindex(self._state.name)
             self._socket.sendto(network.solicitation(self._state.mac, self._address), (group, 0, 0, number))
 
-    def _receive(self) -> network.Holder | None:
+    def _receive(self) -> network.AddressHolder | None:
         message, ancillary, _, _ = self._socket.recvmsg(network.FRAME_MAX, 256)
         hops = 0
         for level, kind, data in ancillary:

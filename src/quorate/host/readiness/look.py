@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator
 
 import msgspec
 
-from quorate.model.readiness import FACTS_MAX, Candidate, Fact, Look, Readiness, Told
+from quorate.model.readiness import FACTS_MAX, Candidate, Fact, Look, PrimitiveReport, Readiness
 from quorate.model.sentences import Sentence, say
 from quorate.model.values import boolean
 
@@ -35,7 +35,7 @@ def gathered(look: Look) -> Readiness:
     began = time.clock_gettime(time.CLOCK_BOOTTIME)
     contents = Contents(look.salt, look.marks)
     if look.also:
-        told = {name: Told(facts=tuple(_named(paths, contents))) for name, paths in look.also.items()}
+        told = {name: PrimitiveReport(facts=tuple(_named(paths, contents))) for name, paths in look.also.items()}
         return Readiness(node=look.node, services=told)
     around = _Around()
     services = {candidate.id: _of_one(look, candidate, contents, around) for candidate in look.candidates}
@@ -75,7 +75,7 @@ class _Around:
         self.packages = packages.installed()
 
 
-def _of_one(look: Look, candidate: Candidate, contents: Contents, around: _Around) -> Told:
+def _of_one(look: Look, candidate: Candidate, contents: Contents, around: _Around) -> PrimitiveReport:
     found: list[Fact] = []
     unseen: list[Sentence | str] = []
     given = candidate.all_parameters
@@ -123,7 +123,7 @@ def _of_one(look: Look, candidate: Candidate, contents: Contents, around: _Aroun
     away = [place for place, is_mounted in look.disks.items() if not is_mounted]
     if any(is_below(path, away) and path not in away for path in reach.found):
         unseen.append(say("drill.on-other-node", places=tuple(away)))
-    return Told(facts=tuple(dict.fromkeys(found))[:FACTS_MAX], is_active=candidate.is_active, unseen=tuple(unseen))
+    return PrimitiveReport(facts=tuple(dict.fromkeys(found))[:FACTS_MAX], is_active=candidate.is_active, unseen=tuple(unseen))
 
 
 def _processes(candidate: Candidate) -> set[int]:

@@ -14,7 +14,7 @@ BYTES_MAX = 8 * 1024 * 1024
 PATH = "/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/sbin:/usr/local/bin"
 
 
-class Done(msgspec.Struct, frozen=True, kw_only=True):
+class ProgramResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of a program. `code` None: it did not end in time. -1: it could not be run."""
 
     code: int | None
@@ -24,7 +24,7 @@ class Done(msgspec.Struct, frozen=True, kw_only=True):
 
 def run(
     argv: Sequence[str], *, environ: Mapping[str, str] | None = None, stdin: bytes = b"", seconds: float = SECONDS
-) -> Done:
+) -> ProgramResult:
     own = {"PATH": os.environ.get("PATH", PATH), "LC_ALL": "C"}
     try:
         child = subprocess.Popen(
@@ -32,7 +32,7 @@ def run(
             env=dict(environ) if environ is not None else own, start_new_session=True,
         )  # fmt: skip
     except OSError as error:
-        return Done(code=-1, errors=str(error.strerror))
+        return ProgramResult(code=-1, errors=str(error.strerror))
     code: int | None
     try:
         out, errors = child.communicate(stdin or None, timeout=seconds)
@@ -41,7 +41,7 @@ def run(
         os.killpg(child.pid, signal.SIGKILL)
         out, errors = child.communicate()
         code = None
-    return Done(
+    return ProgramResult(
         code=code, out=out[:BYTES_MAX].decode(errors="replace"), errors=errors[:BYTES_MAX].decode(errors="replace")
     )
 

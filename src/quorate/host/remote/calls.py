@@ -28,7 +28,7 @@ from quorate.model.messages import protocol, remote
 from quorate.model.secrets import MARK, Secret
 from quorate.model.settings import SerialLink, Settings
 
-from .link import Broken, Link, call
+from .link import LinkBroken, RemoteLink, call
 
 QUESTIONS_MAX = 256  # of one remote node that are not answered
 CALLER_CHARACTERS_MAX = 64 * 1024  # the name of who asks there, and those of his groups: all members keep who has changed something
@@ -47,9 +47,9 @@ class Calls:
         self._post = post
         self._heard = heard
         self._tasks: dict[str, asyncio.Task[None]] = {}  # by remote node
-        self._links: dict[str, Link] = {}
+        self._links: dict[str, RemoteLink] = {}
         self._ending: set[asyncio.Task[None]] = set()
-        self._clients: dict[int, tuple[Link, str, int]] = {}  # connection, remote node, its own number
+        self._clients: dict[int, tuple[RemoteLink, str, int]] = {}  # connection, remote node, its own number
         self._next = remote.FIRST_CLIENT
 
     def perform(self, effect: effects.CallRemote | effects.ToRemote | effects.HangUp) -> None:
@@ -84,7 +84,7 @@ class Calls:
         try:
             keys = remote_key_of(self._settings, node)
             link = await self._reach(self._located(effect), keys)
-        except (Broken, AuthKeyError) as error:
+        except (LinkBroken, AuthKeyError) as error:
             self._post(events.RemoteLost(node=node, call=effect.call, cause=str(error)))
             return
         self._links[node] = link
@@ -103,7 +103,7 @@ class Calls:
 
         try:
             await link.serve(hear, _POKE, None if self._heard is None else partial(self._heard, node))
-        except (Broken, msgspec.MsgspecError) as error:
+        except (LinkBroken, msgspec.MsgspecError) as error:
             cause = str(error)
             self._post(events.RemoteLost(node=node, call=effect.call, cause=cause))
         finally:
@@ -122,17 +122,17 @@ class Calls:
         return msgspec.structs.replace(effect, address=address)
 
     @staticmethod
-    async def _reach(effect: effects.CallRemote, keys: remote_key.RemoteKey) -> Link:
+    async def _reach(effect: effects.CallRemote, keys: remote_key.RemoteKey) -> RemoteLink:
         """Connect to a remote node, and try each key. While the cluster's key is being changed the remote node may have the former one.
-        Raises Broken."""
+        Raises LinkBroken."""
         for key in keys.keys[:-1]:
             try:
                 return await call(effect.address, effect.port, key)
-            except Broken:
+            except LinkBroken:
                 continue
         return await call(effect.address, effect.port, keys.keys[-1])
 
-    def _say(self, link: Link, message: remote.ToRemote) -> None:
+    def _say(self, link: RemoteLink, message: remote.ToRemote) -> None:
         if isinstance(message, remote.Committed) and isinstance(message.entry, ActionRequest):
             if secrets := self._values(message.entry):
                 link.send(remote.encode(remote.Secrets(secrets=secrets)))
@@ -155,7 +155,7 @@ class Calls:
 
     # ---- commands that are called there -----------------------------------------------------------------------------
 
-    def _asked(self, link: Link, node: str, asked: remote.Question) -> None:
+    def _asked(self, link: RemoteLink, node: str, asked: remote.Question) -> None:
         request, refusal = asked.request, None
         if not isinstance(request, rights.OPEN):
             refusal = (_RC_PERMISSION, f"{node} is a remote node, which may not ask for this; do it on a node of the cluster")
@@ -176,7 +176,7 @@ class Calls:
         event = events.Asked(client=number, uid=asked.uid, user=asked.user, groups=asked.groups, request=request, remote=node)
         self._post(event)
 
-    def _gone(self, link: Link, client: int) -> None:
+    def _gone(self, link: RemoteLink, client: int) -> None:
         for number in [number for number, each in self._clients.items() if each[0] is link and each[2] == client]:
             del self._clients[number]
             self._post(events.ClientGone(client=number))

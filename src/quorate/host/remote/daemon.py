@@ -39,7 +39,7 @@ from quorate.model.messages import protocol, remote
 from quorate.model.sentences import say
 
 from . import container
-from .link import GREETING_BYTES_MAX, GREETING_S, Broken, Link, answer
+from .link import GREETING_BYTES_MAX, GREETING_S, LinkBroken, RemoteLink, answer
 
 # ---- timers ----------------------------------------------------------------------------------------------------------
 # Timers by name on an asyncio loop, by the core's clock.
@@ -109,7 +109,7 @@ class Daemon:
             bundle_key=lambda container, node: self._secrets.get(container, bundle_keys.SECRET),
         )  # fmt: skip
         self._agents = AgentRunner(asyncio.get_running_loop(), self._handle, settings)
-        self._session: Link | None = None
+        self._session: RemoteLink | None = None
         self._callers: dict[asyncio.Task[None], str] = {}  # the oldest first; from where, "" once it has proved to be of the cluster
         self._stranger_told_at = -SECOND
         self._wall = -1
@@ -221,7 +221,7 @@ class Daemon:
             link = await answer(reader, writer, self._keys())
             link.send(remote.encode(self._node.greeting))
             begin = remote.decode_to_remote(await link.receive(GREETING_S, GREETING_BYTES_MAX))
-        except (Broken, AuthKeyError, msgspec.MsgspecError) as error:
+        except (LinkBroken, AuthKeyError, msgspec.MsgspecError) as error:
             if clock.now() - self._stranger_told_at > SECOND:  # a flood of them must not fill the disk
                 self._stranger_told_at = clock.now()
                 self._log.write("warning", "remote-caller", {"peer": peer, "cause": str(error)})
@@ -233,7 +233,7 @@ class Daemon:
             return
         await self._serve(link, begin)
 
-    async def _serve(self, link: Link, begin: remote.Begin) -> None:
+    async def _serve(self, link: RemoteLink, begin: remote.Begin) -> None:
         outs = self._node.begins(begin, clock.now())
         first = outs[0]
         if isinstance(first, Say) and isinstance(first.message, remote.Refused):
@@ -254,7 +254,7 @@ class Daemon:
 
         try:
             await link.serve(hear, _POKE)
-        except (Broken, msgspec.MsgspecError) as error:
+        except (LinkBroken, msgspec.MsgspecError) as error:
             cause = str(error)
         finally:
             link.close()

@@ -22,7 +22,7 @@ from quorate.model.messages import protocol
 _LANGUAGE = handshake.Language(b"quorate-remote-1", b"quorate remote connection 1\0")
 
 
-class Caller(handshake.Caller):
+class ClusterSide(handshake.Caller):
     """The cluster's side, which speaks first."""
 
     def __init__(self, key: AuthKey) -> None:
@@ -56,11 +56,11 @@ FRAME_BYTES_MAX = protocol.FRAME_BYTES_MAX + 4096  # a command's answer is the l
 WAITING_BYTES_MAX = 2 * FRAME_BYTES_MAX  # of what the other side has not taken
 
 
-class Broken(Exception):
+class LinkBroken(Exception):
     """The connection cannot be made, or is over; one sentence."""
 
 
-class Link:
+class RemoteLink:
     """An encrypted connection between a cluster node and a remote node. `send` never waits. `serve` gives every message to `hear`, and ends
     with Broken."""
 
@@ -97,16 +97,16 @@ class Link:
             self.close()
 
     async def receive(self, seconds: float, longest: int = FRAME_BYTES_MAX) -> bytes:
-        """The next message. `longest`: little is read of one who may have recorded another's greeting. Raises Broken."""
+        """The next message. `longest`: little is read of one who may have recorded another's greeting. Raises LinkBroken."""
         try:
             async with asyncio.timeout(seconds):
                 return self._seal.open(await frames.read(self._reader, longest))
         except TimeoutError:
-            raise Broken(f"it has been silent for {seconds:g} s") from None
+            raise LinkBroken(f"it has been silent for {seconds:g} s") from None
         except asyncio.IncompleteReadError:
-            raise Broken("the connection was closed") from None
+            raise LinkBroken("the connection was closed") from None
         except (OSError, Forged) as error:
-            raise Broken(_said(error)) from None
+            raise LinkBroken(_said(error)) from None
 
     async def _poke(self, data: bytes) -> None:
         while True:
@@ -118,46 +118,46 @@ class Link:
         self._writer.close()
 
 
-async def call(address: str, port: int, key: AuthKey) -> Link:
-    """Connect to a remote node. Raises Broken."""
+async def call(address: str, port: int, key: AuthKey) -> RemoteLink:
+    """Connect to a remote node. Raises LinkBroken."""
     try:
         async with asyncio.timeout(GREETING_S):
             async with asyncio.timeout(CONNECT_S):
                 reader, writer = await asyncio.open_connection(address, port)
             try:
                 _set(writer)
-                caller = Caller(key)
+                caller = ClusterSide(key)
                 writer.write(caller.hello)
-                return Link(reader, writer, caller.finish(await reader.readexactly(HELLO_BYTES)))
+                return RemoteLink(reader, writer, caller.finish(await reader.readexactly(HELLO_BYTES)))
             except BaseException:
                 writer.close()
                 raise
     except TimeoutError:
-        raise Broken(f"{address} port {port}: no answer") from None
+        raise LinkBroken(f"{address} port {port}: no answer") from None
     except asyncio.IncompleteReadError:
-        raise Broken(
+        raise LinkBroken(
             f"{address} port {port}: it ended the connection; does `quorate remote` run there, with the key file of this node?"
         ) from None
     except UnicodeError:
-        raise Broken(f"{address!r} is no address and no host name; correct the parameter server") from None
+        raise LinkBroken(f"{address!r} is no address and no host name; correct the parameter server") from None
     except (OSError, Forged) as error:
-        raise Broken(f"{address} port {port}: {_said(error)}") from None
+        raise LinkBroken(f"{address} port {port}: {_said(error)}") from None
 
 
-async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, keys: Sequence[AuthKey]) -> Link:
-    """A caller, on the remote node. Raises Broken; then the connection is closed."""
+async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, keys: Sequence[AuthKey]) -> RemoteLink:
+    """A caller, on the remote node. Raises LinkBroken; then the connection is closed."""
     try:
         async with asyncio.timeout(GREETING_S):
             _set(writer)
             reply, seal = answered(await reader.readexactly(HELLO_BYTES), keys)
             writer.write(reply)
-            return Link(reader, writer, seal)
+            return RemoteLink(reader, writer, seal)
     except (TimeoutError, asyncio.IncompleteReadError):
         writer.close()
-        raise Broken("it connected and did not say who it is") from None
+        raise LinkBroken("it connected and did not say who it is") from None
     except (OSError, Forged) as error:
         writer.close()
-        raise Broken(_said(error)) from None
+        raise LinkBroken(_said(error)) from None
 
 
 def _set(writer: asyncio.StreamWriter) -> None:

@@ -1,6 +1,6 @@
 """The scheduler's process: kept warm, one run at a time, so that a large run delays nothing else on the node.
 
-It listens on `RUN_DIR/scheduler.sock` (the same user only) for frames of msgpack: `Work` in, `Outcome` out. Inputs
+It listens on `RUN_DIR/scheduler.sock` (the same user only) for frames of msgpack: `SchedulerJob` in, `SchedulerResult` out. Inputs
 are kept for people as `STATE_DIR/pengine/pe-input-N.bz2`, as many as the option pe-input-series-max says, written after the
 answer has gone, while the next run may go on.
 Memory is bounded by RLIMIT_AS; a run that exceeds it ends as an error. The time limit is the caller's: it kills the
@@ -42,7 +42,7 @@ _MEMORY_MAX = 4 * 1024**3
 _READ_BYTES = 1024 * 1024
 
 
-class Work(msgspec.Struct, frozen=True, array_like=True):
+class SchedulerJob(msgspec.Struct, frozen=True, array_like=True):
     """Schedule this CIB as of `wall`. `kept`: how many inputs are kept; negative: as many as possible."""
 
     key: int
@@ -51,7 +51,7 @@ class Work(msgspec.Struct, frozen=True, array_like=True):
     kept: int = KEPT
 
 
-class Outcome(msgspec.Struct, frozen=True, array_like=True):
+class SchedulerResult(msgspec.Struct, frozen=True, array_like=True):
     key: int
     graph: Graph | None
     error: str = ""
@@ -60,7 +60,7 @@ class Outcome(msgspec.Struct, frozen=True, array_like=True):
     took_ms: int = 0
 
 
-class Hello(msgspec.Struct, frozen=True, array_like=True):
+class WorkerHello(msgspec.Struct, frozen=True, array_like=True):
     """The first frame to whoever connects: whom to kill when a run takes too long."""
 
     process: int
@@ -151,24 +151,24 @@ def serve(listener: socket.socket, schedule: Schedule, inputs: Inputs, log: Log)
 
 def _converse(connection: socket.socket, schedule: Schedule, inputs: Inputs) -> None:
     connection.setblocking(True)
-    connection.sendall(frames.frame(msgspec.msgpack.encode(Hello(os.getpid()))))
+    connection.sendall(frames.frame(msgspec.msgpack.encode(WorkerHello(os.getpid()))))
     reader = frames.FrameReader(protocol.FRAME_BYTES_MAX)
     while data := connection.recv(_READ_BYTES):
         for one in reader.feed(data):
-            _answer(connection, msgspec.msgpack.decode(one, type=Work), schedule, inputs)
+            _answer(connection, msgspec.msgpack.decode(one, type=SchedulerJob), schedule, inputs)
             gc.collect()  # what a decision leaves behind; never in the middle of one, where it takes a tenth of the time
             if len(one) >= memory.LARGE:
                 memory.give_back()
         connection.settimeout(PATIENCE_NS / SECOND if reader.held else None)  # half sent, nobody else would be served
 
 
-def _answer(connection: socket.socket, work: Work, schedule: Schedule, inputs: Inputs) -> None:
+def _answer(connection: socket.socket, work: SchedulerJob, schedule: Schedule, inputs: Inputs) -> None:
     outcome = _run(work, schedule, inputs)
     connection.sendall(frames.frame(msgspec.msgpack.encode(outcome)))
     inputs.keep(work.cib, work.kept)
 
 
-def _run(work: Work, schedule: Schedule, inputs: Inputs) -> Outcome:
+def _run(work: SchedulerJob, schedule: Schedule, inputs: Inputs) -> SchedulerResult:
     began = clock.now()
     graph: Graph | None = None
     messages: tuple[str, ...] = ()
@@ -179,7 +179,7 @@ def _run(work: Work, schedule: Schedule, inputs: Inputs) -> Outcome:
         error = "the scheduler ran out of memory"
     except Exception as failure:  # an error of ours: the input is kept, and says how to repeat it
         error = f"{type(failure).__name__}: {failure}"
-    return Outcome(
+    return SchedulerResult(
         key=work.key,
         graph=graph,
         error=error,

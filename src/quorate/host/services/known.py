@@ -22,8 +22,8 @@ from quorate.model import python
 from . import keeper_program
 from .groups import Groups, NoGroups, place_of
 from .processes import Clearing, Process, Remains, line_below, topmost
-from .usage import Place
-from .watching import Watch
+from .usage import ServicePlace
+from .watching import KernelWatch
 
 BRINGING = frozenset({"start", "promote", "demote", "reload", "reload-agent", "migrate_from"})  # may begin or replace processes
 RESTLESS = 3
@@ -40,14 +40,14 @@ class Loop(Protocol):
     def call_later(self, delay: float, callback: Callable[..., Any], *args: Any) -> Any: ...
 
 
-class Record(msgspec.Struct, frozen=True):
+class KeeperRecord(msgspec.Struct, frozen=True):
     """What the keeper writes. `error`: number of the error for which the agent could not be executed."""
 
     first: tuple[Process, ...] = ()
     error: int = 0
 
 
-_RECORD = msgspec.json.Decoder(Record)
+_RECORD = msgspec.json.Decoder(KeeperRecord)
 
 
 class Services:
@@ -61,7 +61,7 @@ class Services:
         self._program = run_directory / "keeper.py"
         self._first: dict[str, tuple[Process, ...]] = {}
         self._tell = tell
-        self._watch = Watch(
+        self._watch = KernelWatch(
             loop, self._ended, lambda address: tell(ServiceNews(about="address", name=address)),
             lambda place: tell(ServiceNews(about="mount", name=place)),
         )  # fmt: skip
@@ -165,11 +165,11 @@ class Services:
 
         Clearing(self._loop.call_later, lambda: self.groups.processes(service), programs, limit_s, cleared)
 
-    def places(self) -> dict[str, Place]:
+    def places(self) -> dict[str, ServicePlace]:
         """Where the services run of which this node knows processes or a group."""
-        found = {name: Place(group=str(self.groups.of(name) or ""), first=tuple(each.pid for each in first))
+        found = {name: ServicePlace(group=str(self.groups.of(name) or ""), first=tuple(each.pid for each in first))
                  for name, first in self._first.items()}  # fmt: skip
-        return found | {name: Place(group=group) for name, group in self._units.items()}
+        return found | {name: ServicePlace(group=group) for name, group in self._units.items()}
 
     def runs_in(self, service: str, group: str) -> None:
         """Note the control group of a service that systemd runs. `group`: of its unit, as systemd names it; "": it runs no more."""
@@ -190,19 +190,19 @@ class Services:
     def _file(self, service: str) -> Path | None:
         return None if "/" in service or len(os.fsencode(service)) > 250 else self._directory / service
 
-    def _taken(self, service: str) -> Record:
+    def _taken(self, service: str) -> KeeperRecord:
         file = self._file(service)
         if file is not None:
             with contextlib.suppress(OSError, msgspec.MsgspecError):
                 return _RECORD.decode(file.read_bytes())
-        return Record()
+        return KeeperRecord()
 
     def _know(self, service: str, first: tuple[Process, ...]) -> None:
         self._first[service] = first
         file = self._file(service)
         if file is not None:
             with contextlib.suppress(OSError):
-                atomic_file.write(file, msgspec.json.encode(Record(first)), 0o600, durable=False)
+                atomic_file.write(file, msgspec.json.encode(KeeperRecord(first)), 0o600, durable=False)
 
     def _forget(self, service: str) -> None:
         for kept in (self._first, self._lines, self._restless, self.mounts):

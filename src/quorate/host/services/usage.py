@@ -25,7 +25,7 @@ _OWN, _SHARED = (b"RssAnon", b"VmSwap"), (b"RssShmem", b"HugetlbPages")
 _FIELD = re.compile(rb"^(RssAnon|VmSwap|RssShmem|HugetlbPages):\s+(\d+) kB", re.MULTILINE)
 
 
-class Place(msgspec.Struct, frozen=True, kw_only=True):
+class ServicePlace(msgspec.Struct, frozen=True, kw_only=True):
     """Where a service runs. `group`: its control group, "" where there is none. `first`: numbers of its first processes."""
 
     group: str = ""
@@ -40,7 +40,7 @@ class Usage(msgspec.Struct, frozen=True, kw_only=True):
     cpu_s: float
 
 
-def usage_of(place: Place) -> Usage | None:
+def usage_of(place: ServicePlace) -> Usage | None:
     """Measure what a service uses. None: nothing of it runs that this node knows."""
     groups = list(_groups(place.group))
     inside = {pid for group in groups for pid in _processes(group)}

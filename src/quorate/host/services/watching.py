@@ -35,7 +35,7 @@ class Loop(Protocol):
     def remove_reader(self, fd: int) -> Any: ...
 
 
-class Watch:
+class KernelWatch:
     """Hears from the kernel when processes end, addresses are removed, or file systems are unmounted. `ended` gets the service and the
     process that has ended, None when the group of the service is empty; `removed` gets the address, and `unmounted` the place. `begin`
     before anything else."""

@@ -25,20 +25,20 @@ _SLEEPS = {"nanosleep": 0, "clock_nanosleep": 2}  # which argument says how long
 _WRITABLE = 0o200
 
 
-class Seen:
+class SeenProcess:
     """One process during the look. `wait`: the one that lasts, for which `told` has the details."""
 
     def __init__(self, pid: int, parent: int, before: int) -> None:
         self.pid, self.parent, self.name = pid, parent, tasks.name(pid)
         self.states = "-" * before
         self.reaped = [0, 0]  # processor time of its children that have ended, at first and at last
-        self.moments: list[tasks.Moment] = []
+        self.moments: list[tasks.ThreadSample] = []
         self.files: list[tuple[str, Any]] = []  # and places, while it waited for a disk
         self.wait: tuple[object, ...] = ()
         self.told: dict[str, Any] = {}
 
 
-class Look:
+class WaitSampler:
     """One look at what the processes of a slow action wait for. `is_kept`: the first process is a keeper. Its oldest child is the agent,
     and the others are the service."""
 
@@ -46,7 +46,7 @@ class Look:
         if is_kept:
             first = min(tasks.children(first), key=lambda pid: int((tasks.stat(pid) or ["0"] * 20)[19]) or 1 << 62, default=first)
         self._first, self._group, self._service = first, group, service
-        self._seen: dict[int, Seen] = {}
+        self._seen: dict[int, SeenProcess] = {}
         self._operation: set[int] = set()
         self._own: set[int] = set()  # of the service
         self._linked: dict[int, None] = {}
@@ -74,7 +74,7 @@ class Look:
         seen = self._seen.get(pid)
         if seen is None:
             is_other = pid in self._linked and pid not in self._own and pid not in self._operation
-            seen = self._seen[pid] = Seen(pid, int((tasks.stat(pid) or ["", "0"])[1]), 0 if is_other else self._count)
+            seen = self._seen[pid] = SeenProcess(pid, int((tasks.stat(pid) or ["", "0"])[1]), 0 if is_other else self._count)
             seen.reaped[0] = reaped
         is_same = bool(seen.moments) and seen.moments[-1].wait == moment.wait
         seen.reaped[1] = reaped
@@ -94,7 +94,7 @@ class Look:
 
     # ---- what a wait is about --------------------------------------------------------------------------------------------
 
-    def _details(self, pid: int, moment: tasks.Moment) -> dict[str, Any]:
+    def _details(self, pid: int, moment: tasks.ThreadSample) -> dict[str, Any]:
         """What a thread waits for, if it sleeps until something happens."""
         if moment.state != "S":
             return {}
@@ -113,7 +113,7 @@ class Look:
             told |= {"file": file, "place": places.place(file, mount, self._mounts_of(pid)) if file.startswith("/") else None}
         return told
 
-    def _descriptors(self, pid: int, moment: tasks.Moment) -> dict[str, Any]:
+    def _descriptors(self, pid: int, moment: tasks.ThreadSample) -> dict[str, Any]:
         if moment.call not in POLLS and moment.call not in DESCRIPTOR:
             return {}
         found: list[dict[str, Any]] = []
@@ -176,11 +176,11 @@ class Look:
             "answered_ms": sockets.answered_ms(sorted(self._own), sorted(self._operation)),
         }
 
-    def _is_of_interest(self, seen: Seen) -> bool:
+    def _is_of_interest(self, seen: SeenProcess) -> bool:
         """A service may have hundreds of processes that wait for their clients."""
         return seen.pid not in self._own or seen.pid in self._linked or not set(seen.states) <= set("S-")
 
-    def _told(self, seen: Seen) -> dict[str, Any]:
+    def _told(self, seen: SeenProcess) -> dict[str, Any]:
         first, last = seen.moments[0], seen.moments[-1]
         calls = {each.call for each in seen.moments}
         told: dict[str, Any] = {"pid": seen.pid, "parent": seen.parent, "name": seen.name, "states": seen.states}
@@ -205,12 +205,12 @@ class Look:
         return told
 
 
-def _since(seen: Seen, first: int, last: int) -> int:
+def _since(seen: SeenProcess, first: int, last: int) -> int:
     """By how many ms a counter has grown during the look. A process that began during the look has done all of it in this time."""
     return (last - (0 if seen.states.startswith("-") else first)) // 1_000_000
 
 
-def _length(pid: int, moment: tasks.Moment) -> float:
+def _length(pid: int, moment: tasks.ThreadSample) -> float:
     if moment.call == "clock_nanosleep" and moment.arguments[1]:
         return 0  # until a time of the clock
     parts = tasks.numbers(pid, moment.arguments[_SLEEPS[moment.call]], 2, 8)
@@ -239,7 +239,7 @@ def _unified() -> str:
     return next((each.point for each in places.mounts(os.getpid()) if each.type == "cgroup2"), "/sys/fs/cgroup")
 
 
-def _has_waiting_title(seen: Seen) -> bool:
+def _has_waiting_title(seen: SeenProcess) -> bool:
     """Whether a process of PostgreSQL says in its title that it waits. Only the end of the command line is looked at: it may hold
     passwords."""
     if not seen.name.startswith("postgres"):
@@ -251,7 +251,7 @@ def main(arguments: list[str]) -> None:
     """Take the look, and print its facts as JSON. The arguments: first process of the operation, control group of the service ("": none),
     its first processes, ms for the look, and "kept" if the first process is a keeper."""
     first, group, service, window, kept = arguments
-    look = Look(int(first), group, [int(each) for each in service.split()], is_kept=kept == "kept")
+    look = WaitSampler(int(first), group, [int(each) for each in service.split()], is_kept=kept == "kept")
     before, begun = places.completed(), tasks.now_s()
     pause = int(window) / 1000 / (MOMENTS - 1)
     for number in range(MOMENTS):

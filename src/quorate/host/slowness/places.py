@@ -82,7 +82,7 @@ class Walk:
         return here
 
 
-def waited_for(pid: int, moment: tasks.Moment) -> tuple[str, str]:
+def waited_for(pid: int, moment: tasks.ThreadSample) -> tuple[str, str]:
     """The file of its system call, and the number of that file's mount, "" where only the path is known; two times "" for none."""
     call, arguments = moment.call, moment.arguments
     if call in DESCRIPTOR:
@@ -202,11 +202,11 @@ HOLDERS_MAX = 3
 _SET_AND_WAIT = {7, 38}  # F_SETLKW, F_OFD_SETLKW; on all machines that `tasks` knows
 
 
-def is_lock(moment: tasks.Moment) -> bool:
+def is_lock(moment: tasks.ThreadSample) -> bool:
     return moment.call == "flock" or moment.call == "fcntl" and moment.arguments[1] in _SET_AND_WAIT
 
 
-def lock_holders(pid: int, moment: tasks.Moment) -> list[int]:
+def lock_holders(pid: int, moment: tasks.ThreadSample) -> list[int]:
     """The process itself does not count, even if it has the file locked in another way."""
     number = moment.arguments[0] % (1 << 32)
     path, kind = tasks.link(f"/proc/{pid}/fd/{number}"), "FLOCK" if moment.call == "flock" else "POSIX"

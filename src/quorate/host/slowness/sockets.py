@@ -27,7 +27,7 @@ _KINDS = {socket.SOCK_STREAM: "tcp", socket.SOCK_DGRAM: "udp", socket.SOCK_RAW: 
 _INT = 1 << 32
 
 
-def waited_for(pid: int, moment: tasks.Moment) -> list[int]:
+def waited_for(pid: int, moment: tasks.ThreadSample) -> list[int]:
     """Descriptors for which a system call waits."""
     call, arguments = moment.call, moment.arguments
     if call in ("poll", "ppoll"):
@@ -43,7 +43,7 @@ def waited_for(pid: int, moment: tasks.Moment) -> list[int]:
     return [arguments[0] % _INT]
 
 
-def facts(pid: int, number: int, moment: tasks.Moment) -> dict[str, Any] | None:
+def facts(pid: int, number: int, moment: tasks.ThreadSample) -> dict[str, Any] | None:
     """The facts of the socket behind one descriptor; None if it is no socket or cannot be asked."""
     inode = tasks.link(f"/proc/{pid}/fd/{number}")
     if not inode.startswith("socket:["):
@@ -140,7 +140,7 @@ def _servers(pid: int, own: str, peer: str) -> list[int]:
 # ---- on this machine ---------------------------------------------------------------------------------------------------------
 
 
-def _unix(found: socket.socket, inode: int, pid: int, moment: tasks.Moment) -> dict[str, Any]:
+def _unix(found: socket.socket, inode: int, pid: int, moment: tasks.ThreadSample) -> dict[str, Any]:
     told: dict[str, Any] = {"kind": "unix"}
     try:
         peer = found.getpeername()
@@ -158,7 +158,7 @@ def _unix(found: socket.socket, inode: int, pid: int, moment: tasks.Moment) -> d
     return told
 
 
-def _written_path(pid: int, moment: tasks.Moment) -> str:
+def _written_path(pid: int, moment: tasks.ThreadSample) -> str:
     at, size = (moment.arguments[1], moment.arguments[2]) if moment.call == "connect" else (moment.arguments[4], moment.arguments[5])
     return tasks.memory(pid, at, min(size, 110))[2:].rstrip(b"\0").replace(b"\0", b"@").decode(errors="replace")
 

@@ -79,7 +79,7 @@ _TICKS = os.sysconf("SC_CLK_TCK")
 T = TypeVar("T")
 
 
-class Moment(NamedTuple):
+class ThreadSample(NamedTuple):
     """What a thread does at one moment. `state`: a letter, as `ps` has it. `call`: "" outside of any, "?" for one that is not known here.
     `ran`, `waited`: ns on a processor, and ready without one, since it began."""
 
@@ -143,7 +143,7 @@ def name(pid: int) -> str:
     return text(f"/proc/{pid}/comm").strip()
 
 
-def moment(pid: int) -> Moment | None:
+def moment(pid: int) -> ThreadSample | None:
     """What says most of it: a thread that waits for a disk, else the first one; where that only waits for others, the one that does not."""
     fields = stat(pid)
     if not fields:
@@ -163,14 +163,14 @@ def moment(pid: int) -> Moment | None:
     return active[0] if first.call == "futex" and len(active) == 1 else first
 
 
-def _of_task(pid: int, task: int, state: str) -> Moment:
+def _of_task(pid: int, task: int, state: str) -> ThreadSample:
     place = f"/proc/{pid}/task/{task}"
     call = text(f"{place}/syscall").split()
     times = text(f"{place}/schedstat").split()
     ran, waited = (int(times[0]), int(times[1])) if len(times) > 1 else (0, 0)
     if len(call) < 7 or call[0].startswith("-"):  # "running", or it waits outside of a call: for a page of memory, or because it is stopped
-        return Moment(task, state, "", (), ran, waited)
-    return Moment(task, state, _CALL_NAMES.get(int(call[0]), "?"), tuple(int(each, 16) for each in call[1:7]), ran, waited)
+        return ThreadSample(task, state, "", (), ran, waited)
+    return ThreadSample(task, state, _CALL_NAMES.get(int(call[0]), "?"), tuple(int(each, 16) for each in call[1:7]), ran, waited)
 
 
 def stack(pid: int, task: int) -> list[str]:

@@ -31,7 +31,7 @@ _LAST_RECEIVED_AT = 52  # tcpi_last_data_recv, milliseconds
 _BUFFER_BYTES = 1 << 20
 
 
-class Connection(msgspec.Struct, frozen=True, kw_only=True):
+class TcpConnection(msgspec.Struct, frozen=True, kw_only=True):
     """An established TCP connection. `peer`: ADDRESS PORT; `silent_ns`: since data last came from it."""
 
     port: int
@@ -39,9 +39,9 @@ class Connection(msgspec.Struct, frozen=True, kw_only=True):
     silent_ns: int
 
 
-def connections(ports: Collection[int]) -> list[Connection]:
+def connections(ports: Collection[int]) -> list[TcpConnection]:
     """The established TCP connections of these ports of this node. Raises OSError."""
-    found: list[Connection] = []
+    found: list[TcpConnection] = []
     with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, NETLINK_SOCK_DIAG) as diagnosis:
         diagnosis.settimeout(2)
         for number, family in enumerate((socket.AF_INET, socket.AF_INET6), 1):
@@ -73,7 +73,7 @@ def user_at(end: tuple[str, int], other: tuple[str, int]) -> int | None:
     return user if inode and message[_STATE_AT] != TCP_LISTEN else None  # without an inode, some kernels say root
 
 
-def _answers(diagnosis: socket.socket) -> Iterator[Connection]:
+def _answers(diagnosis: socket.socket) -> Iterator[TcpConnection]:
     while True:
         data = diagnosis.recv(_BUFFER_BYTES)
         while len(data) >= _HEADER.size:
@@ -87,7 +87,7 @@ def _answers(diagnosis: socket.socket) -> Iterator[Connection]:
             data = data[(length + 3) & ~3 :]
 
 
-def _read(message: bytes) -> Connection:
+def _read(message: bytes) -> TcpConnection:
     family = message[0]
     port, peer_port = struct.unpack_from(">HH", message, 4)
     size = 4 if family == socket.AF_INET else 16
@@ -100,4 +100,4 @@ def _read(message: bytes) -> Connection:
         if kind == INET_DIAG_INFO and length >= _ATTRIBUTE.size + _LAST_RECEIVED_AT + 4:
             silent_ms = struct.unpack_from("=I", message, at + _ATTRIBUTE.size + _LAST_RECEIVED_AT)[0]
         at += (length + 3) & ~3
-    return Connection(port=port, peer=f"{peer} {peer_port}", silent_ns=silent_ms * MILLISECOND)
+    return TcpConnection(port=port, peer=f"{peer} {peer_port}", silent_ns=silent_ms * MILLISECOND)

@@ -43,7 +43,7 @@ class Deadlines:
         return [number for number, (_, since) in self._waiting.items() if now - since > self._patience_ns]
 
 
-class Holder(Protocol):
+class Sender(Protocol):
     """A connection. `uid`: whose it is."""
 
     uid: int
@@ -55,7 +55,7 @@ class Holder(Protocol):
         """Bytes of its requests, half sent or not answered."""
 
 
-_Holder = TypeVar("_Holder", bound=Holder)
+_Holder = TypeVar("_Holder", bound=Sender)
 
 
 def user_with_most(holders: Iterable[_Holder], newest: _Holder, amount: Callable[[_Holder], int]) -> int:

@@ -18,7 +18,7 @@ _ASKED, _TOLD = "reload", "supervisor"
 _T = TypeVar("_T")
 
 
-class Asked(msgspec.Struct, frozen=True):
+class ReloadRequest(msgspec.Struct, frozen=True):
     """A request for a reload. `python`: the interpreter of the installation that is to take over. `takes_sockets`: it goes on with the
     listening sockets."""
 
@@ -27,7 +27,7 @@ class Asked(msgspec.Struct, frozen=True):
     takes_sockets: bool = False
 
 
-class Told(msgspec.Struct, frozen=True):
+class SupervisorStatus(msgspec.Struct, frozen=True):
     """What the supervisor says of itself and of its last reload. `engine_at`: when the engine was started in place of another one
     (BOOTTIME), 0 if it was not. The rest is about the last reload: `step` is what is done now, `problems` what was not done, and why.
     `has_begun`: the next supervisor runs; until then nothing has changed."""
@@ -49,21 +49,21 @@ class Reloads:
     def __init__(self, run: Path) -> None:
         self._run = run
         self._mark = _mark(run / _ASKED)  # what a former run was asked
-        self.told = Told(os.getpid())
+        self.told = SupervisorStatus(os.getpid())
 
     def begin(self) -> None:
         """Write the supervisor's first report. Raises OSError."""
         atomic_file.write(self._run / _TOLD, msgspec.json.encode(self.told), 0o600, durable=False)
 
-    def asked(self) -> Asked | None:
+    def asked(self) -> ReloadRequest | None:
         """What was not asked before."""
         mark = _mark(self._run / _ASKED)
         if mark == self._mark:
             return None
         self._mark = mark
-        return _read(self._run / _ASKED, Asked)
+        return _read(self._run / _ASKED, ReloadRequest)
 
-    def tell(self, told: Told) -> None:
+    def tell(self, told: SupervisorStatus) -> None:
         if told == self.told:
             return
         self.told = told
@@ -73,14 +73,14 @@ class Reloads:
             return  # the command gives up waiting; the log has the same
 
 
-def ask(run: Path, asked: Asked) -> None:
+def ask(run: Path, asked: ReloadRequest) -> None:
     """Ask the supervisor for a reload. Raises OSError."""
     atomic_file.write(run / _ASKED, msgspec.json.encode(asked), 0o600, durable=False)
 
 
-def told(run: Path) -> Told | None:
+def told(run: Path) -> SupervisorStatus | None:
     """Read the supervisor's report. None where a supervisor runs that cannot be reloaded, or none."""
-    return _read(run / _TOLD, Told)
+    return _read(run / _TOLD, SupervisorStatus)
 
 
 def _mark(path: Path) -> tuple[int, int]:

@@ -39,7 +39,7 @@ class Succession:
         self._listeners = listeners
         self._former = former
         self._reloads = reloading.Reloads(run)
-        self._asked: reloading.Asked | None = None
+        self._asked: reloading.ReloadRequest | None = None
         self._replacement: Replacement | None = None
         self._children: dict[str, Child] = {}
 
@@ -103,7 +103,7 @@ class Succession:
 
     # ---- the former supervisor --------------------------------------------------------------------------------------
 
-    def _try(self, asked: reloading.Asked, trial: Child, now: int, objection: str, is_heard: Callable[[], bool]) -> None:
+    def _try(self, asked: reloading.ReloadRequest, trial: Child, now: int, objection: str, is_heard: Callable[[], bool]) -> None:
         if trial.process:
             if now - trial.started_at > _TRIAL_NS:
                 send(trial.process, signal.SIGKILL)
@@ -118,7 +118,7 @@ class Succession:
         del self._children[_TRIAL]
         self._refuse(asked, objection or f"the installed version cannot take over (exit code {trial.code}): the log says why")
 
-    def _make_way(self, asked: reloading.Asked, is_heard: Callable[[], bool]) -> str:
+    def _make_way(self, asked: reloading.ReloadRequest, is_heard: Callable[[], bool]) -> str:
         """Hand over to the installed version. Returns why it was not possible; "": a signal came first."""
         signal.pthread_sigmask(signal.SIG_BLOCK, HELD)
         try:
@@ -138,7 +138,7 @@ class Succession:
             signal.pthread_sigmask(signal.SIG_UNBLOCK, HELD)
         return ""
 
-    def _refuse(self, asked: reloading.Asked, cause: str) -> None:
+    def _refuse(self, asked: reloading.ReloadRequest, cause: str) -> None:
         self._log.write("warning", "reload-refused", {"cause": cause})
         self._tell(asked.request, problems=(cause,))
 

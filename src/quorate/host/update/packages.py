@@ -1,7 +1,7 @@
 """The package managers, as they behave when nobody is there: apt, dnf, zypper, and a program of the user's.
 
 Each says what is new (`survey`), downloads just these versions (`fetch`), and installs them (`install`). None removes a package, and none
-replaces a configuration file that somebody has changed. Every method raises `Trouble`.
+replaces a configuration file that somebody has changed. Every method raises `TaskFailed`.
 """
 
 from __future__ import annotations
@@ -37,11 +37,11 @@ _NOBODY_THERE = {
 _COMPLAINTS = ("E: ", "Err:", "dpkg: error", "Error", "error:", "Problem")
 
 
-class Trouble(Exception):
+class TaskFailed(Exception):
     """A task cannot be done; one sentence, with the remedy where there is one."""
 
 
-class Ended(msgspec.Struct, frozen=True, kw_only=True):
+class ProgramEnded(msgspec.Struct, frozen=True, kw_only=True):
     code: int
     output: str
 
@@ -52,7 +52,7 @@ class Ended(msgspec.Struct, frozen=True, kw_only=True):
         return "; ".join([line for line in lines if line.startswith(_COMPLAINTS)][:LINES_TOLD] or lines[-LINES_TOLD:])
 
 
-class Programs:
+class UpdatePrograms:
     """Runs the programs of an update, and logs their output. `seconds`: after which a program is ended. `variables`: for all of them."""
 
     def __init__(self, log: Path, seconds: float, variables: dict[str, str] | None = None) -> None:
@@ -60,17 +60,17 @@ class Programs:
         self._seconds = seconds
         self._environment = {**python.without_variables(os.environ), **_NOBODY_THERE, **(variables or {})}
 
-    def must(self, what: str, words: Sequence[str], *, good: Collection[int] = (0,), is_endless: bool = False) -> Ended:
-        """Run a program that must succeed. Raises Trouble that begins with `what` when it ends with another code."""
+    def must(self, what: str, words: Sequence[str], *, good: Collection[int] = (0,), is_endless: bool = False) -> ProgramEnded:
+        """Run a program that must succeed. Raises TaskFailed that begins with `what` when it ends with another code."""
         ended = self.run(words, is_endless=is_endless)
         if ended.code not in good:
             said = f": {ended.complaint}" if ended.complaint else ""
-            raise Trouble(f"{what} ({Path(words[0]).name} ends with {ended.code}{said}); see {self.log}")
+            raise TaskFailed(f"{what} ({Path(words[0]).name} ends with {ended.code}{said}); see {self.log}")
         return ended
 
-    def run(self, words: Sequence[str], *, is_endless: bool = False) -> Ended:
+    def run(self, words: Sequence[str], *, is_endless: bool = False) -> ProgramEnded:
         """Run a program. `is_endless`: it is never ended, because a package manager that is killed leaves more harm than one that hangs.
-        Output goes to a file, for a daemon that a package starts would hold a pipe open. Raises Trouble."""
+        Output goes to a file, for a daemon that a package starts would hold a pipe open. Raises TaskFailed."""
         try:
             with tempfile.TemporaryFile(dir=self.log.parent) as file:
                 process = subprocess.Popen(
@@ -81,11 +81,11 @@ class Programs:
                 file.seek(max(0, file.tell() - OUTPUT_BYTES_MAX))
                 output = file.read().decode(errors="replace")
         except OSError as error:
-            raise Trouble(f"{words[0]} cannot be run: {error.strerror}") from None
+            raise TaskFailed(f"{words[0]} cannot be run: {error.strerror}") from None
         self._keep(f"{timestamp()} {shlex.join(words)}\n{output}{timestamp()} exit code {code}\n")
         if code is None:
-            raise Trouble(f"{Path(words[0]).name} has not ended within {self._seconds:g} s; see {self.log}")
-        return Ended(code=code, output=output)
+            raise TaskFailed(f"{Path(words[0]).name} has not ended within {self._seconds:g} s; see {self.log}")
+        return ProgramEnded(code=code, output=output)
 
     @staticmethod
     def _awaited(process: subprocess.Popen[bytes], seconds: float | None) -> int | None:
@@ -97,14 +97,14 @@ class Programs:
             return None
 
     def _keep(self, text: str) -> None:
-        """Append to the log. Raises Trouble: without room for this, nothing should be installed either."""
+        """Append to the log. Raises TaskFailed: without room for this, nothing should be installed either."""
         try:
             if self.log.exists() and self.log.stat().st_size > LOG_BYTES_MAX:
                 self.log.replace(self.log.with_suffix(".old"))
             with open(self.log, "a", errors="replace") as file:
                 file.write(text)
         except OSError as error:
-            raise Trouble(f"{self.log} cannot be written: {error.strerror}") from None
+            raise TaskFailed(f"{self.log} cannot be written: {error.strerror}") from None
 
 
 # ---- package managers ------------------------------------------------------------------------------------------------
@@ -129,7 +129,7 @@ class Manager(Protocol):
     def wants_reboot(self) -> bool: ...
 
 
-def manager_of(programs: Programs, own: Sequence[str] = ()) -> Manager:
+def manager_of(programs: UpdatePrograms, own: Sequence[str] = ()) -> Manager:
     """The package manager of this machine. `own`: the user's program. Each system has the managers of the others, too, for building
     images."""
     if own:
@@ -140,7 +140,7 @@ def manager_of(programs: Programs, own: Sequence[str] = ()) -> Manager:
         return Zypper(programs)
     if shutil.which("dnf"):
         return Dnf(programs)
-    raise Trouble("there is no apt, dnf or zypper; name a program that installs the updates with --program")
+    raise TaskFailed("there is no apt, dnf or zypper; name a program that installs the updates with --program")
 
 
 def _survey(manager: str, packages: Sequence[Package], kept_back: Sequence[str] = ()) -> Survey:
@@ -156,14 +156,14 @@ _OLD_FILES = ("--force-confdef", "--force-confold")
 
 
 class Apt:
-    def __init__(self, programs: Programs) -> None:
+    def __init__(self, programs: UpdatePrograms) -> None:
         self._programs = programs
 
     def survey(self) -> Survey:
         """A dry run succeeds with a held lock and after an interruption, and `update` without any source: each is asked by itself."""
         must = self._programs.must
         if self._programs.run(["dpkg", "--audit"]).output.strip():
-            raise Trouble("an earlier installation is not complete; `dpkg --audit` names it, and `dpkg --configure -a` completes it")
+            raise TaskFailed("an earlier installation is not complete; `dpkg --audit` names it, and `dpkg --configure -a` completes it")
         must(_NO_DATABASE, ["apt-get", "-q", "-o", f"DPkg::Lock::Timeout={FIRST_LOCK_SECONDS}", "check"])
         must(_NO_SOURCE, ["apt-get", "-q", "--error-on=any", "update"])
         told = must(_NO_LIST, ["apt-get", "-q", "--simulate", "--with-new-pkgs", "upgrade"]).output
@@ -202,7 +202,7 @@ _DNF_LINE = lazy_pattern(r"(?m)^new (\S+) (\S+)$")
 
 
 class Dnf:
-    def __init__(self, programs: Programs) -> None:
+    def __init__(self, programs: UpdatePrograms) -> None:
         self._programs = programs
 
     def survey(self) -> Survey:
@@ -223,7 +223,7 @@ class Dnf:
             return ()
         told = self._programs.must(_NOT_INSTALLED, ["dnf", "-y", "upgrade", *self._named(packages)], is_endless=True).output
         if failed := next((line.strip() for line in told.splitlines() if "scriptlet failed" in line), ""):
-            raise Trouble(f"{_NOT_INSTALLED} ({failed}); see {self._programs.log}")
+            raise TaskFailed(f"{_NOT_INSTALLED} ({failed}); see {self._programs.log}")
         return _kept_by_rpm(told)
 
     @staticmethod
@@ -252,7 +252,7 @@ _ZYPPER_REBOOT, _ZYPPER_AGAIN = 102, 103  # 106: a source was left out; 107: a s
 
 
 class Zypper:
-    def __init__(self, programs: Programs) -> None:
+    def __init__(self, programs: UpdatePrograms) -> None:
         self._programs = programs
 
     def survey(self) -> Survey:
@@ -294,7 +294,7 @@ class Own:
     """The user's own program in place of a package manager. It is only run to install: a script that knows no dry run must not be asked for
     one."""
 
-    def __init__(self, programs: Programs, words: Sequence[str]) -> None:
+    def __init__(self, programs: UpdatePrograms, words: Sequence[str]) -> None:
         self._programs, self._words = programs, words
 
     def survey(self) -> Survey:
@@ -314,4 +314,4 @@ class Own:
 
 def require_program(name: str) -> None:
     if shutil.which(name) is None:
-        raise Trouble(f"{name} is missing, or is not executable; copy it to every node")
+        raise TaskFailed(f"{name} is missing, or is not executable; copy it to every node")

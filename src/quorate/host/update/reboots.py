@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any
 from quorate.model.patterns import lazy_pattern
 from quorate.model.update import Package
 
-from .packages import Programs
+from .packages import UpdatePrograms
 
 if TYPE_CHECKING:
     from dbus_fast.aio import MessageBus
@@ -33,7 +33,7 @@ def is_asked_for() -> bool:
     return any((ROOT / name).exists() for name in FILES)
 
 
-def needed(programs: Programs) -> str:
+def needed(programs: UpdatePrograms) -> str:
     """Why a reboot is needed; "" when none is. Raises Trouble."""
     if kernel := newer_kernel():
         return f"the kernel {kernel} is installed, and {running_kernel()} runs"

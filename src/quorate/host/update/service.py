@@ -40,7 +40,7 @@ from quorate.model.sentences import say
 from quorate.model.update import AT_REST, WORD, Step, Survey
 
 from . import reboots
-from .packages import Programs, Trouble, manager_of, require_program
+from .packages import TaskFailed, UpdatePrograms, manager_of, require_program
 from .reboots import Inhibitor
 
 # ---- tasks -----------------------------------------------------------------------------------------------------------
@@ -65,13 +65,13 @@ class Tasks:
     def do(self, task: Task, job: Job) -> Result:
         """Carry out a task. It takes long, so it is for a thread."""
         try:
-            return self._done(task, job, Programs(self._log, job.options.timeout_s, self._variables)) or Result()
-        except Trouble as trouble:
+            return self._done(task, job, UpdatePrograms(self._log, job.options.timeout_s, self._variables)) or Result()
+        except TaskFailed as trouble:
             return Result(problem=str(trouble))
         except OSError as error:
             return Result(problem=f"{error.filename or 'the machine'}: {error.strerror}")
 
-    def _done(self, task: Task, job: Job, programs: Programs) -> Result | None:
+    def _done(self, task: Task, job: Job, programs: UpdatePrograms) -> Result | None:
         options, packages = job.options, job.survey.packages if job.survey is not None else ()
         match task:
             case Task.SURVEY:
@@ -82,7 +82,7 @@ class Tasks:
             case Task.CLEAR | Task.CHECK:
                 ended = programs.run(python.module("quorate.command", "update", "look", task.value, self._node))
                 if ended.code:
-                    raise Trouble(ended.complaint.removeprefix("quorate: "))
+                    raise TaskFailed(ended.complaint.removeprefix("quorate: "))
             case Task.LEAVE:
                 programs.must("the node cannot leave the cluster", ["systemctl", "stop", self._unit])
             case Task.INSTALL:
@@ -94,10 +94,10 @@ class Tasks:
                 self._before_reboot()
                 programs.must("the machine does not reboot", ["systemctl", "reboot"])
                 time.sleep(REBOOT_SECONDS)
-                raise Trouble(f"the machine has not rebooted within {REBOOT_SECONDS} s; `systemctl list-jobs` says what it waits for")
+                raise TaskFailed(f"the machine has not rebooted within {REBOOT_SECONDS} s; `systemctl list-jobs` says what it waits for")
             case Task.CONFIRM:
                 if job.kernel not in ("", reboots.running_kernel()):
-                    raise Trouble(f"it has booted the kernel {reboots.running_kernel()}, not {job.kernel}; look at its boot loader")
+                    raise TaskFailed(f"it has booted the kernel {reboots.running_kernel()}, not {job.kernel}; look at its boot loader")
             case Task.JOIN:
                 programs.must("the node cannot join the cluster", ["systemctl", "start", self._unit])
             case Task.VERIFY:
@@ -106,12 +106,14 @@ class Tasks:
                 assert_never(task)
         return None
 
-    def _survey(self, job: Job, programs: Programs) -> Survey:
+    def _survey(self, job: Job, programs: UpdatePrograms) -> Survey:
         options = job.options
         if programs.run(["systemctl", "is-active", self._unit]).code:
-            raise Trouble(f"{self._unit} was not started by systemd, so the updater cannot stop and start it")
+            raise TaskFailed(f"{self._unit} was not started by systemd, so the updater cannot stop and start it")
         if options.reboot != "never" and programs.run(["systemctl", "is-enabled", self._unit]).code:
-            raise Trouble(f"the node would not come back from a reboot: type `systemctl enable {self._unit}` there, or give --reboot never")
+            raise TaskFailed(
+                f"the node would not come back from a reboot: type `systemctl enable {self._unit}` there, or give --reboot never"
+            )
         if options.check:
             require_program(options.check[0])
         manager = manager_of(programs, options.program)
@@ -122,10 +124,10 @@ class Tasks:
 
 
 def require_room(*, has_kernel: bool) -> None:
-    """Check that the disks have room for an update. Raises Trouble."""
+    """Check that the disks have room for an update. Raises TaskFailed."""
     for place, needed in {**ROOM, **(ROOM_FOR_A_KERNEL if has_kernel else {})}.items():
         if Path(place).is_dir() and (free := shutil.disk_usage(place).free) < needed:
-            raise Trouble(f"{place} has only {free // MIB} MiB free, and an update needs {needed // MIB}; free some space")
+            raise TaskFailed(f"{place} has only {free // MIB} MiB free, and an update needs {needed // MIB}; free some space")
 
 
 # ---- the service -----------------------------------------------------------------------------------------------------
@@ -148,7 +150,7 @@ class Home(msgspec.Struct, frozen=True, kw_only=True):
     log_file: str = ""
 
 
-class Service:
+class UpdaterService:
     def __init__(self, home: Home, log: Log) -> None:
         self._home, self._log = home, log
         self._file = home.state / "job.json"
@@ -326,6 +328,6 @@ def updater(config: str | None, key: str) -> int:
         why = "another updater runs on this machine" if isinstance(error, BlockingIOError) else f"{error.strerror}; run as root"
         click.echo(f"error: {home.state}: {why}", err=True)
         return 1
-    if Service(home, Log(home.node, "updater", home.log_file)).serve():
+    if UpdaterService(home, Log(home.node, "updater", home.log_file)).serve():
         os.execv(sys.executable, python.module("quorate.command", *sys.argv[1:]))
     return 0

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 import msgspec
 
 from quorate.core.volume_export.clients import Clients
-from quorate.host.sockets.connections import Connection, connections
+from quorate.host.sockets.connections import TcpConnection, connections
 from quorate.model.ids import MILLISECOND
 
 from .device import flowing
@@ -22,7 +22,7 @@ class Seen(msgspec.Struct, frozen=True, kw_only=True):
     """`flows`: device -> whether its path works."""
 
     flows: Mapping[str, bool] = {}
-    connections: Sequence[Connection] = ()
+    connections: Sequence[TcpConnection] = ()
 
 
 class Sight:
@@ -33,7 +33,7 @@ class Sight:
         """Raises StepFailed."""
         return flowing(self._system)
 
-    def connections(self, ports: frozenset[int]) -> Sequence[Connection]:
+    def connections(self, ports: frozenset[int]) -> Sequence[TcpConnection]:
         """Raises OSError."""
         return connections(ports)
 

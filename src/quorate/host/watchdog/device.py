@@ -71,7 +71,7 @@ class Handed(msgspec.Struct, frozen=True):
 class KernelWatchdog:
     """A watchdog device of the kernel, which is armed as soon as it is open."""
 
-    def __init__(self, path: Path, timeout_ms: int, driver: watchdog_driver.Driver) -> None:
+    def __init__(self, path: Path, timeout_ms: int, driver: watchdog_driver.DriverLimits) -> None:
         if problem := watchdog_driver.problem_of_time(driver, timeout_ms):
             raise WatchdogError(f"{path}{driver.shown}: {in_words(problem)}")
         self.stays = in_words(watchdog_driver.problem_of_stopping(driver, timeout_ms))
@@ -104,7 +104,7 @@ class KernelWatchdog:
                 "[watchdog] on all nodes (timeout_ms), or use softdog"
             ) from None
         self.timeout_ms = given * 1000
-        if problem := watchdog_driver.problem_of_time(watchdog_driver.Driver(least_s=given), timeout_ms):
+        if problem := watchdog_driver.problem_of_time(watchdog_driver.DriverLimits(least_s=given), timeout_ms):
             raise WatchdogError(f"{self._path}: {in_words(problem)}")
 
     def feed(self) -> None:
@@ -164,7 +164,7 @@ class SimulatedWatchdog:
         return made
 
 
-def _driver(number: int) -> watchdog_driver.Driver:
+def _driver(number: int) -> watchdog_driver.DriverLimits:
     """What sysfs says of the driver of the device with this number."""
     directory = Path(watchdog_driver.directory(os.major(number), os.minor(number)))
     files = {}

@@ -16,7 +16,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 _DAY = 86_400
 
 
-class Pair(msgspec.Struct, frozen=True, kw_only=True):
+class KeyPair(msgspec.Struct, frozen=True, kw_only=True):
     """A certificate and its key, each as PEM."""
 
     certificate: str
@@ -32,8 +32,8 @@ def general_name(text: str) -> x509.GeneralName:
 
 
 def make(
-    subject: str, days: int, now: int, *, names: Sequence[str] = (), signs_others: bool = False, signed_by: Pair | None = None
-) -> Pair:
+    subject: str, days: int, now: int, *, names: Sequence[str] = (), signs_others: bool = False, signed_by: KeyPair | None = None
+) -> KeyPair:
     """Make a certificate and its key. `names`: host names and addresses of a server; none for an authority. `signed_by` None: by itself.
     Raises `ValueError`."""
     secret = ec.generate_private_key(ec.SECP256R1())
@@ -56,7 +56,7 @@ def make(
         builder = builder.add_extension(x509.SubjectAlternativeName([general_name(each) for each in names]), critical=False)
         builder = builder.add_extension(x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH]), critical=False)
     made = builder.sign(signer, hashes.SHA256())
-    return Pair(
+    return KeyPair(
         certificate=made.public_bytes(Encoding.PEM).decode(),
         key=secret.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).decode(),
     )

@@ -13,7 +13,7 @@ from collections.abc import Mapping
 import msgspec
 from lxml import etree
 
-from quorate.model.reports import ExitCode, Flaw, Place
+from quorate.model.reports import ExitCode, Flaw, ReportPlace
 from quorate.model.secrets import names_a_secret
 from quorate.model.sentences import Sentence, say
 from quorate.model.time import parse_interval_ms
@@ -154,7 +154,7 @@ def parse_metadata(data: bytes, agent: str = "") -> Metadata:
 
 
 def _error(agent: str, what: Sentence, line: int | None = None) -> AgentError:
-    place = Place(file=agent or None, line=line)
+    place = ReportPlace(file=agent or None, line=line)
     return AgentError(Flaw(code="agent-metadata", what=what, exit_code=ExitCode.DATAERR, place=place, remedy=say("agents.run-it")))
 
 

@@ -247,7 +247,7 @@ class Queued(msgspec.Struct, frozen=True, kw_only=True, tag="queued"):
     lanes: tuple[tuple[str, str], ...]
 
 
-class Done(msgspec.Struct, frozen=True, kw_only=True, tag="done"):
+class AlertDone(msgspec.Struct, frozen=True, kw_only=True, tag="done"):
     """A record that an event has been told to one recipient, or was given up."""
 
     sequence: int
@@ -255,7 +255,7 @@ class Done(msgspec.Struct, frozen=True, kw_only=True, tag="done"):
     recipient: str
 
 
-class Told(msgspec.Struct, frozen=True, kw_only=True, tag="told"):
+class LastTold(msgspec.Struct, frozen=True, kw_only=True, tag="told"):
     """What was last told of a subject; empty: nothing."""
 
     subject: str
@@ -263,7 +263,7 @@ class Told(msgspec.Struct, frozen=True, kw_only=True, tag="told"):
     wall: int
 
 
-class Asked(msgspec.Struct, frozen=True, kw_only=True, tag="asked"):
+class QuestionPut(msgspec.Struct, frozen=True, kw_only=True, tag="asked"):
     """A question was put to the recipient with this number (from 0; -1: the question is over). `sequence`: its event."""
 
     question: TakeoverQuestion
@@ -280,10 +280,10 @@ class Whole(msgspec.Struct, frozen=True, kw_only=True, tag="whole"):
     wall: int
     told: dict[str, str]
     queued: tuple[Queued, ...]
-    asked: tuple[Asked, ...]
+    asked: tuple[QuestionPut, ...]
 
 
-Record = Union[Queued, Done, Told, Asked, Whole]
+Record = Union[Queued, AlertDone, LastTold, QuestionPut, Whole]
 
 _encoder = msgspec.msgpack.Encoder()
 _decoder: msgspec.msgpack.Decoder[Record] = msgspec.msgpack.Decoder(Record)

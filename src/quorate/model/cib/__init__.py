@@ -12,7 +12,7 @@ from .document import Cib, CibError, CibVersion, parse_fragment
 from .edit import Edit
 from .operations import Operation, apply, query, query_paths
 from .options import option_name, options_at, reading_at
-from .outcome import Outcome
+from .outcome import CibResult
 from .patchset import diff, patch
 from .schema import validate
 
@@ -22,7 +22,7 @@ __all__ = [
     "CibVersion",
     "Edit",
     "Operation",
-    "Outcome",
+    "CibResult",
     "apply",
     "diff",
     "operation_digest",

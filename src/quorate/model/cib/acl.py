@@ -41,7 +41,7 @@ class Access(enum.IntEnum):
 READABLE = (Access.READ, Access.WRITE)
 
 
-class Rule(msgspec.Struct, frozen=True, kw_only=True):
+class AclRule(msgspec.Struct, frozen=True, kw_only=True):
     """A permission as it was written: what it says stays, whatever a change does to its element."""
 
     kind: Access
@@ -60,7 +60,7 @@ class Permissions:
 
     __slots__ = ("attributes", "elements")
 
-    def __init__(self, cib: Cib, rules: Iterable[Rule], is_other: Callable[[Element], bool] | None = None) -> None:
+    def __init__(self, cib: Cib, rules: Iterable[AclRule], is_other: Callable[[Element], bool] | None = None) -> None:
         self.elements: dict[Element, Access] = {}
         self.attributes: dict[Element, dict[str, Access]] = {}
         for rule in rules:
@@ -73,7 +73,7 @@ class Permissions:
                 if not (by_id and is_other is not None and is_other(element)):
                     self._lay(rule, element)
 
-    def _lay(self, rule: Rule, element: Element) -> None:
+    def _lay(self, rule: AclRule, element: Element) -> None:
         if rule.attribute is None:
             self.elements[element] = max(rule.kind, self.elements.get(element, Access.NOTHING))
         else:
@@ -126,7 +126,7 @@ def readable(cib: Cib, user: str | None, groups: Collection[str] = (), now: int 
         return seen if seen is None or seen is cib else seen.copy()
 
 
-def permissions_of(cib: Cib, user: str, groups: Collection[str] = ()) -> list[Rule]:
+def permissions_of(cib: Cib, user: str, groups: Collection[str] = ()) -> list[AclRule]:
     """What the lists say about a user, in document order: by acl_permission, and by read, write and deny of old documents."""
     acls = cib.section("acls")
     if acls is None:
@@ -145,11 +145,11 @@ def permissions_of(cib: Cib, user: str, groups: Collection[str] = ()) -> list[Ru
     return [rule for permission in found if (rule := _rule(permission)) is not None]
 
 
-def _rule(permission: Element) -> Rule | None:
+def _rule(permission: Element) -> AclRule | None:
     kind = _KINDS.get(permission.get("kind", str(permission.tag)))
     if kind is None:
         return None
-    return Rule(
+    return AclRule(
         kind=kind,
         xpath=permission.get("xpath"),
         reference=permission.get("reference", permission.get("ref")),
@@ -158,7 +158,7 @@ def _rule(permission: Element) -> Rule | None:
     )
 
 
-def _targets(cib: Cib, rule: Rule) -> Iterable[Element] | None:
+def _targets(cib: Cib, rule: AclRule) -> Iterable[Element] | None:
     """The elements that a permission names; None: its XPath is not evaluated."""
     if rule.xpath is not None:
         return found(cib.root, rule.xpath)

@@ -16,11 +16,11 @@ from lxml import etree
 
 from quorate.model.options import CLUSTER
 from quorate.model.options.reading import BOOTSTRAP
-from quorate.model.reports import ExitCode, Flaw, Place
+from quorate.model.reports import ExitCode, Flaw, ReportPlace
 from quorate.model.rules.attribute_sets import IdIndex, PairSets
 from quorate.model.sentences import Sentence, say
 
-from .acl import CODE, Access, Permissions, Rule, permissions_of
+from .acl import CODE, Access, AclRule, Permissions, permissions_of
 from .document import Cib, Element, ancestors, attributes_of, is_comment
 from .edit import Edit
 from .schema import REPORTS_MAX
@@ -28,13 +28,13 @@ from .schema import REPORTS_MAX
 _LEVELS = {Access.READ: 1, Access.WRITE: 2}  # what is denied is as much as nothing
 
 
-class Judge:
+class ChangeChecker:
     """Made before a change, asked once after it; the caller undoes the change when there are complaints. `within`: permissions that count
     in place of the lists'."""
 
     __slots__ = ("_before", "_governs", "_groups", "_rules", "_switch", "_user", "_within")
 
-    def __init__(self, cib: Cib, user: str, groups: Collection[str] = (), within: Collection[Rule] | None = None) -> None:
+    def __init__(self, cib: Cib, user: str, groups: Collection[str] = (), within: Collection[AclRule] | None = None) -> None:
         self._user, self._groups, self._within = user, groups, within
         self._rules = permissions_of(cib, user, groups) if within is None else list(within)
         self._before = Permissions(cib, self._rules)
@@ -118,7 +118,7 @@ class Judge:
 
 
 def _report(what: Sentence, element: Element, remedy: Sentence) -> Flaw:
-    place = Place(element=str(element.tag) if not is_comment(element) else "comment", id=element.get("id"))
+    place = ReportPlace(element=str(element.tag) if not is_comment(element) else "comment", id=element.get("id"))
     return Flaw(code=CODE, what=what, exit_code=ExitCode.INSUFFICIENT_PRIV, place=place, remedy=remedy)
 
 

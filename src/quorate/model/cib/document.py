@@ -19,7 +19,7 @@ from lxml import etree
 
 from quorate.model.options import Reading
 from quorate.model.patterns import lazy_pattern
-from quorate.model.reports import ExitCode, Flaw, Place
+from quorate.model.reports import ExitCode, Flaw, ReportPlace
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.words import SaidError
 from quorate.model.zones import Zone
@@ -69,7 +69,7 @@ class CibError(Exception):
 
 
 def _error(code: str, what: Sentence, *, remedy: Sentence, line: int | None = None, element: str | None = None) -> CibError:
-    place = Place(element=element, line=line)
+    place = ReportPlace(element=element, line=line)
     return CibError(Flaw(code=code, what=what, remedy=remedy, place=place, exit_code=ExitCode.CONFIG))
 
 

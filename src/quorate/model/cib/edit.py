@@ -13,7 +13,7 @@ from functools import partial
 
 from lxml import etree
 
-from quorate.model.reports import ExitCode, Flaw, Place
+from quorate.model.reports import ExitCode, Flaw, ReportPlace
 from quorate.model.sentences import say
 from quorate.model.words import SaidError
 
@@ -318,7 +318,7 @@ def _join(parent: Element, before: Element | None, element: Element) -> None:
 
 
 def crowded(element: Element, most: int) -> Flaw:
-    what, place = say("configuration.crowded", most=most), Place(element=str(element.tag), id=element.get("id"))
+    what, place = say("configuration.crowded", most=most), ReportPlace(element=str(element.tag), id=element.get("id"))
     return Flaw(code=CROWDED, what=what, place=place, remedy=say("configuration.leave-out"), exit_code=ExitCode.DATAERR)
 
 

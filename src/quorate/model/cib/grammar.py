@@ -19,7 +19,7 @@ from .document import Element
 MANY = 1 << 30
 
 
-class Kind(msgspec.Struct, frozen=True, kw_only=True):
+class AttributeType(msgspec.Struct, frozen=True, kw_only=True):
     """A type of attribute value: `matches` decides, `text` names it in messages. `names` an id or `refers` to one."""
 
     text: Said
@@ -33,24 +33,24 @@ def _pattern(expression: str) -> Callable[[str], bool]:
     return lambda value: compiled.fullmatch(value) is not None
 
 
-def one_of(*values: str) -> Kind:
+def one_of(*values: str) -> AttributeType:
     allowed = frozenset(values)
-    return Kind(text=say("configuration.one-of", values=values), matches=lambda value: value in allowed)
+    return AttributeType(text=say("configuration.one-of", values=values), matches=lambda value: value in allowed)
 
 
 _NAME = _pattern(r"[^\W\d][\w.·-]*")
-TEXT = Kind(text=say("configuration.a-text"), matches=lambda value: True)
-ID = Kind(text=say("configuration.an-id"), matches=_NAME, is_id=True)
-REFERENCE = Kind(text=say("configuration.a-reference"), matches=_NAME, is_reference=True)
+TEXT = AttributeType(text=say("configuration.a-text"), matches=lambda value: True)
+ID = AttributeType(text=say("configuration.an-id"), matches=_NAME, is_id=True)
+REFERENCE = AttributeType(text=say("configuration.a-reference"), matches=_NAME, is_reference=True)
 BOOLEAN = one_of("true", "false", "1", "0")
-INTEGER = Kind(text=say("configuration.an-integer"), matches=_pattern(r"\s*[+-]?[0-9]+\s*"))
-COUNT = Kind(text=say("configuration.a-count"), matches=_pattern(r"\s*\+?[0-9]+\s*"))
-POSITIVE = Kind(text=say("configuration.positive"), matches=_pattern(r"\s*\+?0*[1-9][0-9]*\s*"))
-SCORE = Kind(
+INTEGER = AttributeType(text=say("configuration.an-integer"), matches=_pattern(r"\s*[+-]?[0-9]+\s*"))
+COUNT = AttributeType(text=say("configuration.a-count"), matches=_pattern(r"\s*\+?[0-9]+\s*"))
+POSITIVE = AttributeType(text=say("configuration.positive"), matches=_pattern(r"\s*\+?0*[1-9][0-9]*\s*"))
+SCORE = AttributeType(
     text=say("configuration.a-score"), matches=_pattern(r"\s*[+-]?[0-9]+\s*|[+-]?INFINITY")
 )
-PORTS = Kind(text=say("configuration.a-port"), matches=_pattern(r"[0-9]+(-[0-9]+)?"))
-DEVICES = Kind(text=say("configuration.devices"), matches=_pattern(r"[^,]+(,[^,]+)*"))
+PORTS = AttributeType(text=say("configuration.a-port"), matches=_pattern(r"[0-9]+(-[0-9]+)?"))
+DEVICES = AttributeType(text=say("configuration.devices"), matches=_pattern(r"[^,]+(,[^,]+)*"))
 ROLE = one_of("Stopped", "Started", "Promoted", "Unpromoted", "Master", "Slave")
 ACTION = one_of("start", "promote", "demote", "stop")
 ORDER_KIND = one_of("Optional", "Mandatory", "Serialize")
@@ -61,7 +61,7 @@ Check = Callable[[Element], Sentence | None]
 class Shape(msgspec.Struct, frozen=True, kw_only=True):
     """One element. `children`: tag -> (least, most). `check`: what tables cannot say; its answer is the complaint."""
 
-    attributes: Mapping[str, Kind] = msgspec.field(default_factory=dict)
+    attributes: Mapping[str, AttributeType] = msgspec.field(default_factory=dict)
     required: tuple[str, ...] = ()
     children: Mapping[str, tuple[int, int]] = msgspec.field(default_factory=dict)
     check: Check | None = None

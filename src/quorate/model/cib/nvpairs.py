@@ -11,7 +11,7 @@ import re
 import msgspec
 from lxml import etree
 
-from quorate.model.reports import ExitCode, Flaw, Place
+from quorate.model.reports import ExitCode, Flaw, ReportPlace
 from quorate.model.sentences import say
 from quorate.model.values import score
 
@@ -67,7 +67,7 @@ def resource_place(cib: Cib, resource: str, set_tag: str) -> PairPlace:
     if element is None or element.tag not in ("primitive", "template", "group", "clone", "master", "bundle"):
         raise CibError(
             Flaw(code="cib-no-resource", what=say("configuration.no-resource", resource=resource), exit_code=ExitCode.NOSUCH,
-                 place=Place(id=resource), remedy=say("configuration.list-resources"))
+                 place=ReportPlace(id=resource), remedy=say("configuration.list-resources"))
         )  # fmt: skip
     return PairPlace(
         section="resources", holders=((str(element.tag), resource),), set_tag=set_tag, set_id=f"{resource}-{set_tag}"
@@ -214,5 +214,5 @@ def _several(name: str, matches: list[Element]) -> CibError:
     ids = tuple(pair.get("id", "?") for pair in matches)
     return CibError(
         Flaw(code="cib-several-pairs", what=say("configuration.several-pairs", name=name, ids=ids), exit_code=ExitCode.MULTIPLE,
-             place=Place(element="nvpair"), remedy=say("configuration.tell-which"))
+             place=ReportPlace(element="nvpair"), remedy=say("configuration.tell-which"))
     )  # fmt: skip

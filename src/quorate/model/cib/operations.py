@@ -14,13 +14,13 @@ from collections.abc import Callable, Iterator
 import msgspec
 from lxml import etree
 
-from quorate.model.reports import ExitCode, Flaw, Place, Severity
+from quorate.model.reports import ExitCode, Flaw, ReportPlace, Severity
 from quorate.model.sentences import Said, say
 from quorate.model.values import expand_score
 from quorate.model.words import said_by
 
 from . import acl, schema, searches
-from .acl_changes import Judge
+from .acl_changes import ChangeChecker
 from .document import (
     CONFIGURATION_SECTIONS,
     OPTIONAL_SECTIONS,
@@ -36,7 +36,7 @@ from .document import (
     parse_fragment,
 )
 from .edit import Edit, element_path
-from .outcome import Outcome, failure
+from .outcome import CibResult, failure
 from .patchset import patch_edit, reconcile
 from .schema import upgrade
 
@@ -64,7 +64,7 @@ class Operation(msgspec.Struct, frozen=True, kw_only=True):
     groups: tuple[str, ...] = ()
     at: int = 0
     writer: str | None = None
-    within: tuple[acl.Rule, ...] | None = None
+    within: tuple[acl.AclRule, ...] | None = None
     accepted: bool = False
 
 
@@ -75,13 +75,13 @@ class _Refused(Exception):
 
 def apply(
     cib: Cib, operation: Operation, *, validate: bool = True, with_patch: bool = True, attributes_max: int | None = None
-) -> Outcome:
+) -> CibResult:
     """Run one operation. On any failure the document is as it was. `with_patch`: tell what changed as a patch set. `attributes_max`: as
     for `Edit`."""
     source = cib.version
     edit = Edit(cib, attributes_max=attributes_max)
     is_judged = not operation.accepted and (operation.within is not None or acl.is_restricted(cib, operation.user, operation.at))
-    judge = Judge(cib, operation.user or "", operation.groups, operation.within) if is_judged else None
+    judge = ChangeChecker(cib, operation.user or "", operation.groups, operation.within) if is_judged else None
     try:
         _run(edit, operation)
         if judge is not None:
@@ -103,7 +103,7 @@ def apply(
         edit.undo()
         raise
     changed = edit.changed
-    return Outcome(
+    return CibResult(
         rc=ExitCode.OK, patch=edit.patch(source) if changed and with_patch else None,
         config_changed=config_changed, changed=changed,
     )  # fmt: skip
@@ -116,7 +116,7 @@ def _run(edit: Edit, operation: Operation) -> None:
     action(edit, operation)
 
 
-def _check_access(judge: Judge, edit: Edit) -> None:
+def _check_access(judge: ChangeChecker, edit: Edit) -> None:
     reports = judge.complaints(edit)
     if reports:
         raise _Refused(ExitCode.INSUFFICIENT_PRIV, say("configuration.denied", reason=reports[0].said), *reports)
@@ -307,7 +307,7 @@ def _add(edit: Edit, parent: Element, new: Element, known: _Children) -> None:
     if not is_comment(new) and known.like(new) is not None:
         report = Flaw(
             code="cib-exists", what=say("configuration.exists", element=_describe(new)), exit_code=ExitCode.EXISTS,
-            place=Place(element=str(new.tag), id=new.get("id")), remedy=say("configuration.modify-it"),
+            place=ReportPlace(element=str(new.tag), id=new.get("id")), remedy=say("configuration.modify-it"),
         )  # fmt: skip
         raise _Refused(ExitCode.EXISTS, say("configuration.file-exists", element=_describe(new)), report)
     made = copy.deepcopy(new)

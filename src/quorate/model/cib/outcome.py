@@ -9,7 +9,7 @@ from quorate.model.sentences import Said
 from quorate.model.words import in_words
 
 
-class Outcome(msgspec.Struct, frozen=True, kw_only=True):
+class CibResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of an operation on the CIB. `rc` is the exit code of Pacemaker's tools (0 is OK); on any other value the document is
     unchanged.
 
@@ -30,5 +30,5 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
         return in_words(self.said)
 
 
-def failure(rc: int, said: Said, *reports: Flaw) -> Outcome:
-    return Outcome(rc=int(rc), said=said, reports=reports)
+def failure(rc: int, said: Said, *reports: Flaw) -> CibResult:
+    return CibResult(rc=int(rc), said=said, reports=reports)

@@ -20,7 +20,7 @@ from quorate.model.values import whole
 
 from .document import Cib, CibError, CibVersion, Element, attributes_of, is_comment, line_of, parse_fragment
 from .edit import Edit, new_patchset
-from .outcome import Outcome, failure
+from .outcome import CibResult, failure
 from .paths import Finder, displaced, displaced_attributes, keys_of
 
 _VERSION_PARTS = ("admin_epoch", "epoch", "num_updates")
@@ -203,7 +203,7 @@ def _texts(children: list[tuple[tuple[str, str], Element]], keys: set[tuple[str,
     return found
 
 
-def patch(cib: Cib, patch_xml: bytes, *, versioned: bool = True, takes_version: bool = True) -> Outcome:
+def patch(cib: Cib, patch_xml: bytes, *, versioned: bool = True, takes_version: bool = True) -> CibResult:
     """Apply a patch set as it is: afterwards the version is the target's. All or nothing. Not `versioned`: to a document
     of any version. Without `takes_version` the version changes only as far as the patch set's changes say so."""
     edit = Edit(cib)
@@ -212,7 +212,7 @@ def patch(cib: Cib, patch_xml: bytes, *, versioned: bool = True, takes_version: 
     if problem is not None:
         edit.undo()
         return problem
-    return Outcome(
+    return CibResult(
         rc=ExitCode.OK,
         patch=edit.patch(source),
         config_changed=edit.is_durable(source),
@@ -237,7 +237,7 @@ def for_any_version(patch_xml: bytes) -> bytes:
     return text
 
 
-def patch_edit(edit: Edit, patch_xml: bytes, *, versioned: bool = True, takes_version: bool = True) -> Outcome | None:
+def patch_edit(edit: Edit, patch_xml: bytes, *, versioned: bool = True, takes_version: bool = True) -> CibResult | None:
     """Apply a patch set through `edit`; the failure if there is one (the caller undoes)."""
     try:
         element = parse_fragment(patch_xml)
@@ -263,7 +263,7 @@ def patch_edit(edit: Edit, patch_xml: bytes, *, versioned: bool = True, takes_ve
     return None
 
 
-def _check_source(cib: Cib, element: Element) -> Outcome | None:
+def _check_source(cib: Cib, element: Element) -> CibResult | None:
     """A part of the version that the patch set does not name may be any: without num_updates the status may have changed."""
     source = element.find("version/source")
     if source is None:
@@ -280,7 +280,7 @@ def _check_source(cib: Cib, element: Element) -> Outcome | None:
     return None
 
 
-def _apply_changes(edit: Edit, element: Element) -> Outcome | None:
+def _apply_changes(edit: Edit, element: Element) -> CibResult | None:
     placing: list[tuple[int, int, Element, Element]] = []
     finder = Finder(edit.cib.root)
     for order, change in enumerate(element.iterchildren("change")):

@@ -15,7 +15,7 @@ from lxml import etree
 
 from quorate.model.options import CLUSTER
 from quorate.model.patterns import lazy_pattern
-from quorate.model.reports import ExitCode, Flaw, Place
+from quorate.model.reports import ExitCode, Flaw, ReportPlace
 from quorate.model.sentences import Sentence, say
 
 from .document import SCHEMA_DEFAULT, Cib, Element, attributes_of, identity, line_of
@@ -93,7 +93,7 @@ def _in_configuration(cib: Cib, element: Element) -> bool:
 
 
 def _report(element: Element, code: str, what: Sentence, remedy: Sentence) -> Flaw:
-    place = Place(element=str(element.tag), id=element.get("id"), line=line_of(element))
+    place = ReportPlace(element=str(element.tag), id=element.get("id"), line=line_of(element))
     return Flaw(code=code, what=what, place=place, remedy=remedy, exit_code=ExitCode.CONFIG)
 
 

@@ -109,7 +109,7 @@ ViewKey = tuple[int, int]  # (counter, coordinator) of a view or a round; (0, 0)
 NO_KEY: Final[ViewKey] = (0, 0)
 
 
-class Row(_Packet, frozen=True, array_like=True, gc=False):
+class RelayedRow(_Packet, frozen=True, array_like=True, gc=False):
     """What one node says about itself, handed on by a peer that hears it: whom it hears, and its view."""
 
     node: int
@@ -143,7 +143,7 @@ class Beat(_Packet, frozen=True, array_like=True, gc=False, tag=1):
     hears: tuple[int, ...]
     hears_here: tuple[int, ...] | None
     alike: tuple[int, ...] | None
-    rows: tuple[Row, ...]
+    rows: tuple[RelayedRow, ...]
     echoes: tuple[tuple[int, int, int], ...]
     received: int
     top: int
@@ -198,7 +198,7 @@ class Refuse(_Packet, frozen=True, array_like=True, gc=False, tag=4):
     unheard: tuple[int, ...]
 
 
-class State(_Packet, frozen=True, array_like=True, gc=False, tag=5):
+class StatePacket(_Packet, frozen=True, array_like=True, gc=False, tag=5):
     """A member's answer: where it stands in its old view, in which it delivers nothing more until the round ends.
 
     `received`: it holds or has delivered all numbers up to this. `beyond`: (number, sender, sender's run, last
@@ -329,7 +329,7 @@ class ChallengeAnswer(_Packet, frozen=True, array_like=True, gc=False, tag=14):
     nonce: int
 
 
-class Settings(_Packet, frozen=True, array_like=True, gc=False, tag=15):
+class SettingsPacket(_Packet, frozen=True, array_like=True, gc=False, tag=15):
     """The agreed settings, sent to a peer that works by older settings and is in no view with the sender: it may not know the nodes that
     were added since, and could never join them. `agreed`: of the sender (`model.settings.agreed`, JSON, zlib)."""
 
@@ -341,7 +341,7 @@ Packet = Union[
     GoodBye,
     Propose,
     Refuse,
-    State,
+    StatePacket,
     Install,
     Submitted,
     Ordered,
@@ -351,7 +351,7 @@ Packet = Union[
     Filled,
     Challenge,
     ChallengeAnswer,
-    Settings,
+    SettingsPacket,
 ]
 
 _encoder = msgspec.msgpack.Encoder()

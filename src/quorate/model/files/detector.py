@@ -22,7 +22,7 @@ Port = Annotated[int, msgspec.Meta(ge=1, le=65_535)]
 Milliseconds = Annotated[int, msgspec.Meta(ge=50, le=60_000)]
 
 
-class Service(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class WatchedService(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """What must answer on a node. `address`: another than the node's. `status`, `text`: of an HTTP answer; 0: any below 400."""
 
     name: str
@@ -46,7 +46,7 @@ class Command(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
     name: str = ""
 
 
-class Node(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class WatchedNode(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A node that the detector watches. `address`: by which it is asked whether it lives. `macs`: of its cards; else found by asking for
     `address`. `keepalived`: a copy of its keepalived.conf here."""
 
@@ -55,7 +55,7 @@ class Node(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
     role: Literal["primary", "standby", "any"] = "any"
     macs: tuple[str, ...] = ()
     keepalived: str = ""
-    services: tuple[Service, ...] = ()
+    services: tuple[WatchedService, ...] = ()
     commands: tuple[Command, ...] = ()
 
 
@@ -71,7 +71,7 @@ class DetectorFile(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
     """The contents of detect.toml. `confirm`: a finding is told when so many looks have seen it, its end when so many in a row have not.
     `alarm`: a program run when the state changes."""
 
-    nodes: tuple[Node, ...]
+    nodes: tuple[WatchedNode, ...]
     addresses: tuple[Address, ...] = ()
     timeout_ms: Milliseconds = 1_000
     command_timeout_ms: Milliseconds = 10_000
@@ -118,7 +118,7 @@ def _examine(file: DetectorFile) -> Iterator[toml_file.Finding]:
         yield (), say("detector.nothing"), say("detector.add-something")
 
 
-def _examine_node(node: Node, place: mistakes.Path) -> Iterator[toml_file.Finding]:
+def _examine_node(node: WatchedNode, place: mistakes.Path) -> Iterator[toml_file.Finding]:
     if not _is_address(node.address):
         yield (*place, "address"), say("detector.no-address", value=node.address), say("detector.write-address")
     for mac in node.macs:

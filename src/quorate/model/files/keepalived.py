@@ -60,7 +60,7 @@ class Instance(msgspec.Struct, frozen=True, kw_only=True):
     source: str = ""
 
 
-class Problem(msgspec.Struct, frozen=True, kw_only=True):
+class ParseProblem(msgspec.Struct, frozen=True, kw_only=True):
     """Something in a keepalived.conf that cannot be read. `file` "": of the text that was given without a name. `line` 0: of the whole
     file."""
 
@@ -71,7 +71,7 @@ class Problem(msgspec.Struct, frozen=True, kw_only=True):
 
 class KeepalivedConf(msgspec.Struct, frozen=True, kw_only=True):
     instances: tuple[Instance, ...] = ()
-    problems: tuple[Problem, ...] = ()
+    problems: tuple[ParseProblem, ...] = ()
 
 
 class _Line(msgspec.Struct, frozen=True):
@@ -90,12 +90,12 @@ class _Reading(msgspec.Struct):
     configuration_id: str
     include: Include | None
     defined: dict[str, str] = msgspec.field(default_factory=dict)
-    problems: list[Problem] = msgspec.field(default_factory=list)
+    problems: list[ParseProblem] = msgspec.field(default_factory=list)
     size: int = 0  # of all that was read
 
     def problem(self, line: _Line, what: Sentence) -> None:
         if len(self.problems) < 64:
-            self.problems.append(Problem(file=line.file, line=line.number, what=what))
+            self.problems.append(ParseProblem(file=line.file, line=line.number, what=what))
 
 
 def parse(text: str, configuration_id: str = "", *, file: str = "", include: Include | None = None) -> KeepalivedConf:

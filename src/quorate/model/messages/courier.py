@@ -1,7 +1,7 @@
 """What the courier of a node is asked, and what it answers: secrets, what a report is made of, and whether other settings fit the node.
 
-Two ways carry these values. On the local socket (root only) a program asks its own node's courier, `Errand` and `Outcome`.
-Between nodes they ride as messages of the group `quorate.courier` on the cluster's own channel, `Ask`, `Piece` and `Offer`.
+Two ways carry these values. On the local socket (root only) a program asks its own node's courier, `PeerRequest` and `PeerAnswers`.
+Between nodes they ride as messages of the group `quorate.courier` on the cluster's own channel, `Ask`, `AnswerPiece` and `Offer`.
 """
 
 from __future__ import annotations
@@ -164,7 +164,7 @@ Work = Union[KeepSecrets, ReadSecret, AllSecrets, Collect, Examine, Fit, Follow,
 # ---- on the local socket ---------------------------------------------------------------------------------------------
 
 
-class Errand(msgspec.Struct, frozen=True, kw_only=True):
+class PeerRequest(msgspec.Struct, frozen=True, kw_only=True):
     """Work that some nodes are asked to do. `nodes` None: all."""
 
     work: Work
@@ -191,7 +191,7 @@ def refusal(said: Said) -> NodeAnswer:
     return NodeAnswer(problem=in_words(said), said=said if isinstance(said, Sentence) else None)
 
 
-class Outcome(msgspec.Struct, frozen=True, kw_only=True):
+class PeerAnswers(msgspec.Struct, frozen=True, kw_only=True):
     """The result of an errand. `answers` by node, those that did not come with their problem; `node` is the one that was asked."""
 
     node: str = ""
@@ -208,7 +208,7 @@ class Ask(msgspec.Struct, frozen=True, kw_only=True, tag="ask"):
     work: Work
 
 
-class Piece(msgspec.Struct, frozen=True, kw_only=True, tag="piece"):
+class AnswerPiece(msgspec.Struct, frozen=True, kw_only=True, tag="piece"):
     """A piece of the sender's answer; the pieces come in order."""
 
     id: str
@@ -224,13 +224,13 @@ class Offer(msgspec.Struct, frozen=True, kw_only=True, tag="offer"):
     secrets: tuple[Secret, ...]
 
 
-Parcel = Union[Ask, Piece, Offer]
+Parcel = Union[Ask, AnswerPiece, Offer]
 
 _encoder = msgspec.msgpack.Encoder()
 _parcels: msgspec.msgpack.Decoder[Parcel] = msgspec.msgpack.Decoder(Parcel)
-_errands = msgspec.msgpack.Decoder(Errand)
+_errands = msgspec.msgpack.Decoder(PeerRequest)
 _examined = msgspec.msgpack.Decoder(Examined)
-_outcomes = msgspec.msgpack.Decoder(Outcome)
+_outcomes = msgspec.msgpack.Decoder(PeerAnswers)
 
 
 def encode(value: object) -> bytes:
@@ -242,7 +242,7 @@ def decode_parcel(data: bytes) -> Parcel:
     return decoded(_parcels, data)
 
 
-def decode_errand(data: bytes) -> Errand:
+def decode_errand(data: bytes) -> PeerRequest:
     return decoded(_errands, data)
 
 
@@ -250,5 +250,5 @@ def decode_examined(data: bytes) -> Examined:
     return decoded(_examined, data)
 
 
-def decode_outcome(data: bytes) -> Outcome:
+def decode_outcome(data: bytes) -> PeerAnswers:
     return decoded(_outcomes, data)

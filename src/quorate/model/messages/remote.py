@@ -78,7 +78,7 @@ class Committed(msgspec.Struct, frozen=True, kw_only=True, tag="committed"):
     entry: Given
 
 
-class Outcome(msgspec.Struct, frozen=True, kw_only=True, tag="outcome"):
+class ActionOutcome(msgspec.Struct, frozen=True, kw_only=True, tag="outcome"):
     """The result of an action, told until it is `Recorded`."""
 
     entry: ActionResult
@@ -136,7 +136,7 @@ class Poke(msgspec.Struct, frozen=True, kw_only=True, tag="poke"):
 
 
 ToRemote = Union[Begin, Allowed, Committed, Recorded, Secrets, Keys, Answered, End, Poke]
-FromRemote = Union[Here, Ready, Refused, Outcome, Question, Gone, Leaving, Poke]
+FromRemote = Union[Here, Ready, Refused, ActionOutcome, Question, Gone, Leaving, Poke]
 
 _encoder = msgspec.msgpack.Encoder()
 _to_remote: msgspec.msgpack.Decoder[ToRemote] = msgspec.msgpack.Decoder(ToRemote)

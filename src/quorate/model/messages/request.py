@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 
-class Asked(msgspec.Struct, frozen=True, kw_only=True):
+class RequestFields(msgspec.Struct, frozen=True, kw_only=True):
     serial: int
     user: str = ""  # set by a trusted proxy; empty: the peer's own
     groups: tuple[str, ...] = ()  # of that user, by name: who names him says them, too

@@ -11,7 +11,7 @@ import enum
 import msgspec
 
 from . import protocol
-from .request import Asked
+from .request import RequestFields
 
 
 class Share(enum.Enum):
@@ -23,45 +23,67 @@ class Share(enum.Enum):
     NOTHING = "no"
 
 
-class Row(msgspec.Struct, frozen=True, kw_only=True):
-    request: type[Asked]
+class RequestRights(msgspec.Struct, frozen=True, kw_only=True):
+    request: type[RequestFields]
     what: str
     share: Share = Share.NOTHING
 
 
 ROWS = (
-    Row(request=protocol.CibQuery, what="read the configuration and the status section", share=Share.READABLE),
-    Row(request=protocol.StatusQuery, what="see the status of the cluster (`crm_mon`)", share=Share.READABLE),
-    Row(request=protocol.AttributeQuery, what="read a transient node attribute", share=Share.READABLE),
-    Row(request=protocol.CibChange, what="change the configuration or the status section", share=Share.WRITABLE),
-    Row(request=protocol.ClearHistory, what="delete failures and the history of resources (cleanup, refresh)", share=Share.WRITABLE),
-    Row(request=protocol.Fate, what="ask for the result of an earlier request; this needs the secret id of the request", share=Share.ALL),
-    Row(request=protocol.WaitIdle, what="wait until the cluster has nothing left to do", share=Share.ALL),
-    Row(request=protocol.AnswerGiven, what="give the signed answer to an alert; the signature is checked, not the user", share=Share.ALL),
-    Row(request=protocol.AnswerQuery, what="see what a signed answer to an alert says", share=Share.ALL),
-    Row(request=protocol.AttributeSet, what="set or delete a transient node attribute"),
-    Row(request=protocol.ResourceFail, what="report that a resource has failed"),
-    Row(request=protocol.FenceAsked, what="fence a node"),
-    Row(request=protocol.FenceConfirmed, what="confirm that a node is off"),
-    Row(request=protocol.FenceDevices, what="list the fence devices"),
-    Row(request=protocol.FenceHistory, what="read or clear the history of fencing"),
-    Row(request=protocol.NodeRemove, what="remove a node"),
-    Row(request=protocol.Shutdown, what="stop a node"),
-    Row(request=protocol.TakeoverAsked, what="allow or forbid the takeover of a lost node"),
-    Row(request=protocol.ArbitersQuery, what="see what the arbiters have said"),
-    Row(request=protocol.TroublesQuery, what="see the network problems that the node has noticed"),
-    Row(request=protocol.AlertRaised, what="send an alert"),
-    Row(request=protocol.Agents, what="ask the cluster for the list of agents; commands can list them without this right"),
-    Row(request=protocol.Metadata, what="ask the cluster for an agent's metadata; commands can read it without this right"),
-    Row(request=protocol.Subscribe, what="get a message about each change of the configuration"),
-    Row(request=protocol.SettingsQuery, what="read the settings that all nodes share"),
-    Row(request=protocol.SettingsChange, what="change the settings that all nodes share"),
-    Row(request=protocol.UpdateChange, what="plan, begin, resume or abandon an update of the nodes"),
+    RequestRights(
+        request=protocol.CibQuery, what="read the configuration and the status section", share=Share.READABLE
+    ),
+    RequestRights(request=protocol.StatusQuery, what="see the status of the cluster (`crm_mon`)", share=Share.READABLE),
+    RequestRights(request=protocol.AttributeQuery, what="read a transient node attribute", share=Share.READABLE),
+    RequestRights(
+        request=protocol.CibChange, what="change the configuration or the status section", share=Share.WRITABLE
+    ),
+    RequestRights(
+        request=protocol.ClearHistory,
+        what="delete failures and the history of resources (cleanup, refresh)",
+        share=Share.WRITABLE,
+    ),
+    RequestRights(
+        request=protocol.Fate,
+        what="ask for the result of an earlier request; this needs the secret id of the request",
+        share=Share.ALL,
+    ),
+    RequestRights(request=protocol.WaitIdle, what="wait until the cluster has nothing left to do", share=Share.ALL),
+    RequestRights(
+        request=protocol.AnswerGiven,
+        what="give the signed answer to an alert; the signature is checked, not the user",
+        share=Share.ALL,
+    ),
+    RequestRights(request=protocol.AnswerQuery, what="see what a signed answer to an alert says", share=Share.ALL),
+    RequestRights(request=protocol.AttributeSet, what="set or delete a transient node attribute"),
+    RequestRights(request=protocol.ResourceFail, what="report that a resource has failed"),
+    RequestRights(request=protocol.FenceAsked, what="fence a node"),
+    RequestRights(request=protocol.FenceConfirmed, what="confirm that a node is off"),
+    RequestRights(request=protocol.FenceDevices, what="list the fence devices"),
+    RequestRights(request=protocol.FenceHistory, what="read or clear the history of fencing"),
+    RequestRights(request=protocol.NodeRemove, what="remove a node"),
+    RequestRights(request=protocol.Shutdown, what="stop a node"),
+    RequestRights(request=protocol.TakeoverAsked, what="allow or forbid the takeover of a lost node"),
+    RequestRights(request=protocol.ArbitersQuery, what="see what the arbiters have said"),
+    RequestRights(request=protocol.TroublesQuery, what="see the network problems that the node has noticed"),
+    RequestRights(request=protocol.AlertRaised, what="send an alert"),
+    RequestRights(
+        request=protocol.Agents,
+        what="ask the cluster for the list of agents; commands can list them without this right",
+    ),
+    RequestRights(
+        request=protocol.Metadata,
+        what="ask the cluster for an agent's metadata; commands can read it without this right",
+    ),
+    RequestRights(request=protocol.Subscribe, what="get a message about each change of the configuration"),
+    RequestRights(request=protocol.SettingsQuery, what="read the settings that all nodes share"),
+    RequestRights(request=protocol.SettingsChange, what="change the settings that all nodes share"),
+    RequestRights(request=protocol.UpdateChange, what="plan, begin, resume or abandon an update of the nodes"),
 )
 OPEN_TO_RESTRICTED = tuple(row.request for row in ROWS if row.share is not Share.NOTHING)
 
 
-def granted(row: Row) -> tuple[str, str, str, str, str]:
+def granted(row: RequestRights) -> tuple[str, str, str, str, str]:
     """What a row grants, in words, for root and hacluster, a member of haclient without lists, a reader, a limited operator, and any other
     user. A reader has read permissions only."""
     reader = Share.NOTHING if row.share is Share.WRITABLE else row.share

@@ -13,14 +13,14 @@ import msgspec
 from quorate.model.sentences import Sentence
 from quorate.model.settings.agreed import Agreed
 
-from .request import Asked
+from .request import RequestFields
 
 
-class SettingsQuery(Asked, frozen=True, kw_only=True, tag="settings"):
+class SettingsQuery(RequestFields, frozen=True, kw_only=True, tag="settings"):
     """What was agreed, and what each node has. Answer: `SettingsReply`."""
 
 
-class SettingsChange(Asked, frozen=True, kw_only=True, tag="settings-change"):
+class SettingsChange(RequestFields, frozen=True, kw_only=True, tag="settings-change"):
     """Make `next` the cluster's settings. `next.epoch`: of those from which it was made; when others are agreed meanwhile it is
     refused. Answer: `SettingsReply`, when every member uses it, or with the reason why nothing was changed.
 

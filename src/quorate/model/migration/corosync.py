@@ -17,7 +17,7 @@ from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.corosync import Section
 
 from . import CannotImport, Difference, cannot
-from .members import Known, Member, members_of
+from .members import KnownMembers, Member, members_of
 
 TOKEN_MS_DEFAULT, TOKEN_MS_MIN, TOKEN_MS_MAX = 1000, 200, 30_000
 PORT_DEFAULT = 5405
@@ -50,7 +50,7 @@ class _Quorum(msgspec.Struct, kw_only=True):
 
 
 def imported(
-    root: Section, known: Known, *, node: str, cluster: str, target: str, given: Mapping[str, str] | None = None
+    root: Section, known: KnownMembers, *, node: str, cluster: str, target: str, given: Mapping[str, str] | None = None
 ) -> Imported:
     """Make quorate.toml from a corosync.conf. `node`: whose file it is. `cluster`: its name where corosync.conf has none. `given`: other
     keys at the top of the file. Raises CannotImport."""

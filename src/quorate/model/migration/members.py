@@ -32,7 +32,7 @@ class Member(msgspec.Struct, frozen=True, kw_only=True):
     addresses: Mapping[int, str]
 
 
-class Known(msgspec.Struct, frozen=True, kw_only=True):
+class KnownMembers(msgspec.Struct, frozen=True, kw_only=True):
     """What is known beside the file. `names`: of the CIB's nodes, by id. `resolve`: a host's address, "" for none."""
 
     names: Mapping[str, str]
@@ -49,7 +49,7 @@ class _Found(msgspec.Struct, kw_only=True):
     hosts: dict[int, str] = msgspec.field(default_factory=dict)
 
 
-def members_of(root: Section, known: Known) -> tuple[list[Member], list[Difference]]:
+def members_of(root: Section, known: KnownMembers) -> tuple[list[Member], list[Difference]]:
     """The nodes that a corosync.conf means, sorted by id, and what is different for them. Raises CannotImport."""
     found = list(_listed(root)) or list(_of_interfaces(root, known))
     if not found:
@@ -80,7 +80,7 @@ def _listed(root: Section) -> Iterator[_Found]:
         )
 
 
-def _of_interfaces(root: Section, known: Known) -> Iterator[_Found]:
+def _of_interfaces(root: Section, known: KnownMembers) -> Iterator[_Found]:
     """The nodes of a file without a node list. Corosync 1 lists addresses in each interface; with multicast nobody is listed, and the CIB
     says who there is."""
     interfaces = root.merged("totem").all("interface")
@@ -142,7 +142,7 @@ def _host_of_id(id: str, near: list[str], *, exact: bool) -> str:
     return ""
 
 
-def _completed(found: _Found, votes: str, known: Known) -> Member:
+def _completed(found: _Found, votes: str, known: KnownMembers) -> Member:
     by_name = {name: id for id, name in known.names.items()}
     host = next(iter(found.hosts.values()), "")
     name = found.name or known.names.get(found.id, "") or ("" if _is_address(host) else host.partition(".")[0])
@@ -169,7 +169,7 @@ def _is_address(text: str) -> bool:
     return True
 
 
-def _address(host: str, name: str, known: Known) -> str:
+def _address(host: str, name: str, known: KnownMembers) -> str:
     if _is_address(host):
         return str(ipaddress.ip_address(host))
     found = known.resolve(host)

@@ -12,7 +12,7 @@ import msgspec
 from lxml import etree
 
 from quorate.model.patterns import lazy_pattern
-from quorate.model.reports import NOWHERE, Flaw, Place, Severity
+from quorate.model.reports import NOWHERE, Flaw, ReportPlace, Severity
 from quorate.model.rules.attribute_sets import IdIndex, PairSets
 from quorate.model.sentences import Said, Sentence, say
 
@@ -62,7 +62,7 @@ def option_value(option: Option, given: Mapping[str, str]) -> OptionValue:
     return option.default_value
 
 
-def check_cluster_option(name: str, value: str, place: Place = NOWHERE) -> Flaw | None:
+def check_cluster_option(name: str, value: str, place: ReportPlace = NOWHERE) -> Flaw | None:
     """What is wrong with setting a cluster option so: an error for a value that it cannot have, a warning for a name that nobody
     knows and for an option without effect."""
     option = CLUSTER.get(name)
@@ -91,7 +91,7 @@ def check_cluster_options(root: etree._Element) -> list[Flaw]:
     for pair in _counting(root):
         name, value = pair.get("name"), pair.get("value")
         if name is not None and value is not None and value != "#default":
-            place = Place(element="nvpair", id=pair.get("id"), line=cast("int | None", pair.sourceline))
+            place = ReportPlace(element="nvpair", id=pair.get("id"), line=cast("int | None", pair.sourceline))
             reports.append(check_cluster_option(name, value, place))
     return [report for report in reports if report is not None]
 
@@ -108,7 +108,7 @@ def overruled_options(root: etree._Element) -> list[Flaw]:
         winner = name if option is None else next(each for each in option.names if each in pairs)
         value, counts = pair.get("value") or "", pairs[winner].get("value") or ""
         if option is not None and option_value(option, {name: value}) != option_value(option, {name: counts}):
-            place = Place(element="nvpair", id=pair.get("id"), line=cast("int | None", pair.sourceline))
+            place = ReportPlace(element="nvpair", id=pair.get("id"), line=cast("int | None", pair.sourceline))
             what = say("values.overruled", name=name, value=value, winner=winner, counts=counts)
             reports.append(Flaw(code="option-overruled", what=what, place=place, remedy=say("values.set-one", name=name, winner=winner),
                                 severity=Severity.WARNING, exit_code=78))  # fmt: skip
@@ -150,7 +150,7 @@ def check_resource_option(name: str, value: str, owner: str) -> Flaw | None:
         said = say("values.of-resource", owner=owner, problem=error.said)
         if instead is not None:
             said = say("values.counts-as", owner=owner, problem=error.said, instead=instead)
-        return Flaw(code="meta-value", what=said, place=Place(id=owner), severity=Severity.WARNING, exit_code=78)
+        return Flaw(code="meta-value", what=said, place=ReportPlace(id=owner), severity=Severity.WARNING, exit_code=78)
     return None
 
 

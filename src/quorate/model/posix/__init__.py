@@ -9,8 +9,8 @@ from __future__ import annotations
 import re
 from functools import lru_cache
 
-from .program import EDGE, OTHER, Check, End, Fork, Mark, Program, Take, passes, side
-from .syntax import Anchor, Group, Parser, PatternError, Sequence
+from .program import EDGE, OTHER, AnchorCheck, End, Fork, PositionMark, Program, Take, passes, side
+from .syntax import Anchor, Parser, PatternError, Sequence, Subpattern
 
 __all__ = ["Match", "Pattern", "PatternError", "compiled"]
 
@@ -45,7 +45,7 @@ class Pattern:
         self.text = text
         self.program = program
         self.any_case = any_case
-        self._sees_words = any(isinstance(state, Check) and state.anchor not in "^$" for state in program.states)
+        self._sees_words = any(isinstance(state, AnchorCheck) and state.anchor not in "^$" for state in program.states)
         self._begin = _Set(frozenset((program.begin,)), EDGE)
         self._sets: dict[tuple[frozenset[int], int], _Set] = {}
         self._kept = 0
@@ -96,9 +96,9 @@ class Pattern:
                     return None
                 case Fork():
                     ways = state.to
-                case Check():
+                case AnchorCheck():
                     ways = (state.to,) if passes(state.anchor, at.before, following) else ()
-                case Mark():
+                case PositionMark():
                     ways = (state.to,)
             for way in ways:
                 if way not in seen:
@@ -132,7 +132,7 @@ def compiled(text: str, *, any_case: bool = False, at_start: bool = False) -> Pa
     parser = Parser(text)
     tree = parser.tree()
     if at_start:
-        tree = Sequence((Anchor("^"), Group(tree, 0)))
+        tree = Sequence((Anchor("^"), Subpattern(tree, 0)))
     return Pattern(text, Program(tree, parser.groups), any_case)
 
 
@@ -195,10 +195,10 @@ def _follow(program: Program, ways: list[_Way], at: int, before: int, after: int
                     ended = marks
                 case Fork():
                     work += [(to, marks) for to in reversed(state.to)]
-                case Check():
+                case AnchorCheck():
                     if passes(state.anchor, before, after):
                         work.append((state.to, marks))
-                case Mark():
+                case PositionMark():
                     place, value = (1 + state.number, -at) if state.part else (1 + program.parts + state.number, at)
                     work.append((state.to, (*marks[:place], value, *marks[place + 1 :])))
     return takes, ended

@@ -13,7 +13,7 @@ import msgspec
 
 from quorate.model.sentences import say
 
-from .syntax import Anchor, Chars, Choice, Group, Node, PatternError, Repeat, Sequence
+from .syntax import Alternatives, Anchor, Chars, Node, PatternError, Repeat, Sequence, Subpattern
 
 STATES_MAX = 5_000
 PARTS_MAX = 32
@@ -27,12 +27,12 @@ class Take(msgspec.Struct, frozen=True):
     to: int
 
 
-class Check(msgspec.Struct, frozen=True):
+class AnchorCheck(msgspec.Struct, frozen=True):
     anchor: str
     to: int
 
 
-class Mark(msgspec.Struct, frozen=True):
+class PositionMark(msgspec.Struct, frozen=True):
     """A state that marks a position in the name. `part`: the end of a sequence's part, else a group's border (two for each group, from
     0)."""
 
@@ -51,7 +51,7 @@ class End(msgspec.Struct, frozen=True):
     pass
 
 
-State = Union[Take, Check, Mark, Fork, End]
+State = Union[Take, AnchorCheck, PositionMark, Fork, End]
 
 
 class Program:
@@ -77,16 +77,16 @@ class Program:
             case Chars():
                 return self._add(Take(node, to))
             case Anchor():
-                return self._add(Check(node.kind, to))
-            case Group():
+                return self._add(AnchorCheck(node.kind, to))
+            case Subpattern():
                 if not 0 < node.number <= self.groups:
                     return self._build(node.body, to)
                 border = 2 * (node.number - 1)
-                inner = self._build(node.body, self._add(Mark(border + 1, False, to)))
-                return self._add(Mark(border, False, inner))
+                inner = self._build(node.body, self._add(PositionMark(border + 1, False, to)))
+                return self._add(PositionMark(border, False, inner))
             case Sequence():
                 return self._sequence(node, to)
-            case Choice():
+            case Alternatives():
                 return self._add(Fork(tuple([self._build(option, to) for option in node.options])))
             case Repeat():
                 return self._repeat(node, to)
@@ -100,7 +100,7 @@ class Program:
                     self.parts += 1
         for place in range(len(node.parts) - 1, -1, -1):
             if place in ends:
-                to = self._add(Mark(ends[place], True, to))
+                to = self._add(PositionMark(ends[place], True, to))
             to = self._build(node.parts[place], to)
         return to
 

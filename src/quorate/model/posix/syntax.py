@@ -60,7 +60,7 @@ class Anchor(msgspec.Struct, frozen=True):
     kind: str
 
 
-class Group(msgspec.Struct, frozen=True):
+class Subpattern(msgspec.Struct, frozen=True):
     """A part of a pattern in parentheses. `number` 0: what it holds is not asked for."""
 
     body: Node
@@ -71,7 +71,7 @@ class Sequence(msgspec.Struct, frozen=True):
     parts: tuple[Node, ...]
 
 
-class Choice(msgspec.Struct, frozen=True):
+class Alternatives(msgspec.Struct, frozen=True):
     options: tuple[Node, ...]
 
 
@@ -83,7 +83,7 @@ class Repeat(msgspec.Struct, frozen=True):
     most: int | None
 
 
-Node = Union[Chars, Anchor, Group, Sequence, Choice, Repeat]
+Node = Union[Chars, Anchor, Subpattern, Sequence, Alternatives, Repeat]
 
 
 def _without(ranges: Ranges) -> Ranges:
@@ -135,7 +135,7 @@ class Parser:
         options = [self._sequence()]
         while self._takes("|"):
             options.append(self._sequence())
-        return options[0] if len(options) == 1 else Choice(tuple(options))
+        return options[0] if len(options) == 1 else Alternatives(tuple(options))
 
     def _sequence(self) -> Node:
         parts = []
@@ -200,7 +200,7 @@ class Parser:
         self._depth -= 1
         if not self._takes(")"):
             raise self._error(say("patterns.group-open"), began)
-        return Group(body, number)
+        return Subpattern(body, number)
 
     def _escaped(self) -> Node:
         char = self._next()

@@ -29,8 +29,8 @@ from .options import BAUD_RATES as BAUD_RATES
 from .options import NODE_ID_MAX as NODE_ID_MAX
 from .options import OPTIONS as OPTIONS
 from .options import TABLES as TABLES
-from .options import Kind as Kind
 from .options import SettingsKey as SettingsKey
+from .options import SettingType as SettingType
 from .options import not_at_default
 from .parts import LINKS_MAX as LINKS_MAX
 from .parts import NODES_MAX as NODES_MAX
@@ -42,7 +42,7 @@ from .parts import Node as Node
 from .parts import Quorum as Quorum
 from .parts import SerialLink as SerialLink
 from .parts import UdpLink as UdpLink
-from .parts import Watchdog as Watchdog
+from .parts import WatchdogSettings as WatchdogSettings
 from .tables import AlertsTable, ConsoleTable, StoreTable
 
 CONFIG_FILE_DEFAULT = "/etc/quorate/quorate.toml"
@@ -75,7 +75,7 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     nodes: tuple[Node, ...]
     links: tuple[Link, ...]
     arbiters: tuple[Arbiter, ...] = ()
-    watchdog: Watchdog = msgspec.field(default_factory=Watchdog)
+    watchdog: WatchdogSettings = msgspec.field(default_factory=WatchdogSettings)
     alerts: AlertsTable = msgspec.field(default_factory=AlertsTable)
     console: ConsoleTable = msgspec.field(default_factory=ConsoleTable)
     store: StoreTable = msgspec.field(default_factory=StoreTable)
@@ -86,9 +86,9 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     @staticmethod
     def parse(text: str, source: str) -> Settings:
         """Read the text of quorate.toml. Raises SettingsError with every mistake in `text`. `source` is the file's name for messages."""
-        from .reader import Reader  # most who know the settings never read the file: 20 ms of a start
+        from .reader import SettingsReader  # most who know the settings never read the file: 20 ms of a start
 
-        return Reader(text, source).settings(Settings)
+        return SettingsReader(text, source).settings(Settings)
 
     @staticmethod
     def parse_bytes(data: bytes, source: str) -> Settings:

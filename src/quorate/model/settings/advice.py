@@ -17,7 +17,7 @@ from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.sentences import Sentence, say, with_remedy
 from quorate.model.words import in_words
 
-from .parts import Link, Node, Quorum, SerialLink, Watchdog
+from .parts import Link, Node, Quorum, SerialLink, WatchdogSettings
 from .tables import StoreTable
 
 
@@ -33,7 +33,7 @@ class Settings(Protocol):
     @property
     def arbiters(self) -> tuple[Arbiter, ...]: ...
     @property
-    def watchdog(self) -> Watchdog: ...
+    def watchdog(self) -> WatchdogSettings: ...
     @property
     def store(self) -> StoreTable: ...
     @property

@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 from quorate.model.arbiters import NATURES, Nature
 from quorate.model.sentences import Sentence, say
 
-from . import NAME_PATTERN, NODE_ID_MAX, OPTIONS, Kind, SettingsKey
+from . import NAME_PATTERN, NODE_ID_MAX, OPTIONS, SettingsKey, SettingType
 from .agreed import Agreed
 from .options import SETTABLE
 from .raw import ChangeError, Raw, examined, raw_of
@@ -296,9 +296,9 @@ def _value(table: str, name: str, text: str) -> object:
 
 def _read(option: SettingsKey, text: str) -> object:
     match option.kind:
-        case Kind.NUMBER if text.lstrip("-").isdecimal():
+        case SettingType.NUMBER if text.lstrip("-").isdecimal():
             return int(text)
-        case Kind.SWITCH:
+        case SettingType.SWITCH:
             return {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}.get(text.lower(), text)
         case _:
             return text

@@ -77,7 +77,7 @@ class Section(msgspec.Struct):
         return merged
 
 
-class Problem(msgspec.Struct, frozen=True, kw_only=True):
+class ConfProblem(msgspec.Struct, frozen=True, kw_only=True):
     """Something that is wrong with a corosync.conf, or unwise. `severity` is "error" or "warning"."""
 
     severity: str
@@ -306,20 +306,20 @@ def _as_corosync_sees(text: str, source: str) -> str:
 # ---- checking -------------------------------------------------------------------------------------------------------
 
 
-def check(text: str, settings: Settings, source: str = CONF_FILE_DEFAULT) -> list[Problem]:
+def check(text: str, settings: Settings, source: str = CONF_FILE_DEFAULT) -> list[ConfProblem]:
     """What is wrong with a file, or unwise, for a node with these settings."""
     try:
         root = parse(text, source)
     except ConfError as error:
-        return [Problem(severity="error", place=error.place, what=error.what, remedy=error.remedy)]
+        return [ConfProblem(severity="error", place=error.place, what=error.what, remedy=error.remedy)]
     found = [
-        Problem(severity="warning", place=f"{source}:{at}", what=say("conf.unseen", characters=names), remedy=say("conf.type-again"))
+        ConfProblem(severity="warning", place=f"{source}:{at}", what=say("conf.unseen", characters=names), remedy=say("conf.type-again"))
         for at, line in enumerate(text.split("\n"), start=1)
         if (names := unseen(line)) and line.strip()[:1] not in ("", "#", "\ufeff")
     ]
     for part in (_check_totem, _check_times, _check_pings, _check_nodes, _check_links, _check_quorum):
         found += (
-            Problem(severity=severity, place=f"{source}: {place}", what=what, remedy=remedy)
+            ConfProblem(severity=severity, place=f"{source}: {place}", what=what, remedy=remedy)
             for severity, place, what, remedy in part(root, settings)
         )
     return found

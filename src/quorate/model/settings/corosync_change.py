@@ -22,7 +22,7 @@ _TIMES = ("token", "token_coefficient", "token_retransmits_before_loss_const", "
 _BAD_TOKEN = ("conf.token-short", "conf.token-refused")
 
 
-class Plan(msgspec.Struct, frozen=True):
+class ReloadPlan(msgspec.Struct, frozen=True):
     """How a running Corosync gets to other settings. `steps`: texts to write and reload; `final`: what has to be there at the next start;
     `problem`: why the last of `steps` is not `final`; `is_asked`: whether the settings need it, and not only the links better times."""
 
@@ -32,7 +32,7 @@ class Plan(msgspec.Struct, frozen=True):
     is_asked: bool = True
 
 
-def plan(text: str, present: Settings, following: Settings) -> Plan:
+def plan(text: str, present: Settings, following: Settings) -> ReloadPlan:
     """Plan the way from a corosync.conf to one for the `following` settings. Raises ConfError for a file that is none, SaidError for
     settings that Corosync cannot do."""
     corosync_conf.write(following)
@@ -41,18 +41,18 @@ def plan(text: str, present: Settings, following: Settings) -> Plan:
     facts = [(each.nodes, each.links, each.quorum, each.token_ms, corosync_conf.is_pair(each, root)) for each in (present, following)]
     if not faults and facts[0] == facts[1]:
         better = corrected(text, following)
-        return Plan((better,) if better != text else (), better, is_asked=False)
+        return ReloadPlan((better,) if better != text else (), better, is_asked=False)
     links = corosync_conf.rings(following)
     keeps_times = present.token_ms == following.token_ms and not any(each.what.code in _BAD_TOKEN for each in faults)
     moved = tuple(number for number, link in links.items() if _is_moved(root, number, link))
     final = _rewritten(text, root, following, links, keeps_times)
     if not moved:
-        return Plan((final,), final)
+        return ReloadPlan((final,), final)
     steady = {number: link for number, link in links.items() if number not in moved}
     carried = [number for number in steady if _addresses(root, number)]
     if carried:
-        return Plan((_rewritten(text, root, following, steady, keeps_times), final), final)
-    return Plan((), final, say("conf.link-moved", links=tuple(links[number].name for number in moved)))
+        return ReloadPlan((_rewritten(text, root, following, steady, keeps_times), final), final)
+    return ReloadPlan((), final, say("conf.link-moved", links=tuple(links[number].name for number in moved)))
 
 
 def corrected(text: str, chosen: Settings) -> str:

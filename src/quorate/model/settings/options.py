@@ -16,7 +16,7 @@ ENGINES = ("heartbeat", "corosync")
 BAUD_RATES = (9600, 19200, 38400, 57600, 115200, 230400, 460800, 921600)
 
 
-class Kind(enum.Enum):
+class SettingType(enum.Enum):
     """What a value must be in the file; the text stands in messages and in the reference."""
 
     TEXT = "text"
@@ -36,7 +36,7 @@ class SettingsKey(msgspec.Struct, frozen=True, kw_only=True):
 
     table: str
     name: str
-    kind: Kind
+    kind: SettingType
     text: str
     default: Any = None
     required: bool = False
@@ -51,7 +51,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="",
         name="cluster",
-        kind=Kind.NAME,
+        kind=SettingType.NAME,
         required=True,
         shared=True,
         text="Name of the cluster. Every packet carries it, so two clusters on one network do not disturb each other.",
@@ -59,21 +59,21 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="",
         name="node",
-        kind=Kind.NAME,
+        kind=SettingType.NAME,
         required=True,
         text="Name of this node: one of the names under [[nodes]]. This is the only key that must differ between the nodes.",
     ),
     SettingsKey(
         table="",
         name="key_file",
-        kind=Kind.PATH,
+        kind=SettingType.PATH,
         default="/etc/quorate/authkey",
         text="The cluster's key file, made by `quorate keygen`: owner root, mode 0600, equal on all nodes.",
     ),
     SettingsKey(
         table="",
         name="engine",
-        kind=Kind.TEXT,
+        kind=SettingType.TEXT,
         default="heartbeat",
         values=ENGINES,
         shared=True,
@@ -83,7 +83,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="",
         name="token_ms",
-        kind=Kind.NUMBER,
+        kind=SettingType.NUMBER,
         default=1000,
         minimum=TOKEN_MS_MIN,
         maximum=30_000,
@@ -94,7 +94,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="",
         name="token_min_ms",
-        kind=Kind.NUMBER,
+        kind=SettingType.NUMBER,
         default=0,
         minimum=0,
         maximum=30_000,
@@ -107,21 +107,21 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="",
         name="state_dir",
-        kind=Kind.PATH,
+        kind=SettingType.PATH,
         default="/var/lib/quorate",
         text="Directory for the cluster's configuration (CIB), its journal and the scheduler's inputs.",
     ),
     SettingsKey(
         table="",
         name="run_dir",
-        kind=Kind.PATH,
+        kind=SettingType.PATH,
         default="/run/quorate",
         text="Directory for sockets and the list of running agents; it must be empty after a boot. QUORATE_RUN overrides it.",
     ),
     SettingsKey(
         table="",
         name="manager_stall_ms",
-        kind=Kind.NUMBER,
+        kind=SettingType.NUMBER,
         default=10_000,
         minimum=5_000,
         maximum=600_000,
@@ -131,7 +131,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="",
         name="manager_grace_ms",
-        kind=Kind.NUMBER,
+        kind=SettingType.NUMBER,
         default=10_000,
         minimum=0,
         maximum=600_000,
@@ -141,7 +141,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="",
         name="log_file",
-        kind=Kind.TEXT,
+        kind=SettingType.TEXT,
         default="",
         text="File for log messages: an absolute path. Empty: standard error, which is the journal under systemd. To rotate the file, "
         "rename it, then send SIGHUP to `quorate run`.",
@@ -149,7 +149,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="",
         name="self_fence_command",
-        kind=Kind.WORDS,
+        kind=SettingType.WORDS,
         default=(),
         text="Command that switches this node off or reboots it immediately, as a list: the program and its arguments. If there is none, "
         "or if it fails, the kernel restarts the node immediately (sysrq), even if it should be switched off. `poweroff` is not "
@@ -158,21 +158,21 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="quorum",
         name="two_node",
-        kind=Kind.SWITCH,
+        kind=SettingType.SWITCH,
         default=False,
         text="For exactly two nodes: each node may continue alone after it has fenced the other one.",
     ),
     SettingsKey(
         table="quorum",
         name="wait_for_all",
-        kind=Kind.SWITCH,
+        kind=SettingType.SWITCH,
         default_text="true with two_node, else false",
         text="After each start of its cluster software, a node has no quorum until it has seen all nodes at the same time.",
     ),
     SettingsKey(
         table="quorum",
         name="last_man_standing",
-        kind=Kind.SWITCH,
+        kind=SettingType.SWITCH,
         default=False,
         text="Nodes that stay away no longer count for quorum, so the remaining nodes keep a majority. The remaining nodes agree on each "
         "such node, one after the other. A node counts again when it is back. This needs at least three nodes, and no arbiter that votes.",
@@ -180,7 +180,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="quorum",
         name="last_man_standing_window_ms",
-        kind=Kind.NUMBER,
+        kind=SettingType.NUMBER,
         default=10_000,
         minimum=0,
         maximum=600_000,
@@ -189,7 +189,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="quorum",
         name="auto_tie_breaker",
-        kind=Kind.SWITCH,
+        kind=SettingType.SWITCH,
         default=False,
         text="If the cluster splits into two equal halves, the half with the tie-breaking node has quorum. You cannot use it with two_node "
         "or with an arbiter that votes.",
@@ -197,7 +197,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="quorum",
         name="auto_tie_breaker_node",
-        kind=Kind.TEXT,
+        kind=SettingType.TEXT,
         default="lowest",
         text="For auto_tie_breaker: which node is the tie-breaking node. `lowest` or `highest` node id, or a list of node names separated "
         "by spaces. In a list, it is the first node that counts for quorum.",
@@ -205,7 +205,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="watchdog",
         name="device",
-        kind=Kind.TEXT,
+        kind=SettingType.TEXT,
         default="",
         text="The watchdog device, such as `/dev/watchdog`. Empty: none. The watchdog resets this node if its manager hangs, or if the "
         "node has lost the right to run services and does not stop them.",
@@ -213,7 +213,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="watchdog",
         name="timeout_ms",
-        kind=Kind.NUMBER,
+        kind=SettingType.NUMBER,
         default=15_000,
         minimum=2_000,
         maximum=600_000,
@@ -222,14 +222,14 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="arbiters",
         name="name",
-        kind=Kind.NAME,
+        kind=SettingType.NAME,
         required=True,
         text="Name of the arbiter, for messages and commands.",
     ),
     SettingsKey(
         table="arbiters",
         name="kind",
-        kind=Kind.TEXT,
+        kind=SettingType.TEXT,
         required=True,
         values=tuple(NATURES),
         text=f"{kinds(Nature.VOTE, '`')} have votes. {kinds(Nature.VETO, '`')} can object. "
@@ -238,7 +238,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="arbiters",
         name="votes",
-        kind=Kind.NUMBER,
+        kind=SettingType.NUMBER,
         default=1,
         minimum=1,
         maximum=VOTES_MAX,
@@ -247,7 +247,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="arbiters",
         name="lease_ms",
-        kind=Kind.NUMBER,
+        kind=SettingType.NUMBER,
         default=LEASE_MS_DEFAULT,
         minimum=1_000,
         maximum=600_000,
@@ -258,7 +258,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="arbiters",
         name="timeout_ms",
-        kind=Kind.NUMBER,
+        kind=SettingType.NUMBER,
         default=TIMEOUT_MS_DEFAULT,
         minimum=100,
         maximum=60_000,
@@ -268,7 +268,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="arbiters",
         name="interval_ms",
-        kind=Kind.NUMBER,
+        kind=SettingType.NUMBER,
         default=2_000,
         minimum=100,
         maximum=60_000,
@@ -277,7 +277,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="arbiters",
         name="hold",
-        kind=Kind.SWITCH,
+        kind=SettingType.SWITCH,
         default=False,
         text="Only for kinds that vote. `true`: the node that runs the services always holds the grant. `false` (`smart` in the status): a "
         "node asks for the grant only when another node is lost.",
@@ -285,7 +285,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="arbiters",
         name="drift_ppm",
-        kind=Kind.NUMBER,
+        kind=SettingType.NUMBER,
         default=DRIFT_PPM_DEFAULT,
         minimum=0,
         maximum=200_000,
@@ -295,13 +295,13 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="arbiters",
         name="options",
-        kind=Kind.BY_NAME,
+        kind=SettingType.BY_NAME,
         text="The keys that this kind has, see below. Write them as a table `[arbiters.options]`, or in braces.",
     ),
     SettingsKey(
         table="alerts",
         name="user",
-        kind=Kind.TEXT,
+        kind=SettingType.TEXT,
         default="",
         default_text="hacluster if this user exists, else nobody",
         text="Alert agents run as this user when the manager runs as root.",
@@ -309,7 +309,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="alerts",
         name="answer_listen",
-        kind=Kind.TEXT,
+        kind=SettingType.TEXT,
         default="",
         text="Address and port on which this node receives people's answers to alerts, such as `192.168.1.11:5480`. Empty: people "
         "answer through the console, or by command.",
@@ -317,7 +317,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="alerts",
         name="answer_url",
-        kind=Kind.TEXT,
+        kind=SettingType.TEXT,
         default="",
         default_text="from answer_listen",
         text="First part of the link in an alert: the address under which people reach this node's receiver, for example through a proxy.",
@@ -325,21 +325,21 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="alerts",
         name="answer_certificate",
-        kind=Kind.TEXT,
+        kind=SettingType.TEXT,
         default="",
         text="TLS certificate of the receiver of answers (PEM, with its chain). Empty: plain HTTP, for use behind a proxy.",
     ),
     SettingsKey(
         table="alerts",
         name="answer_certificate_key",
-        kind=Kind.TEXT,
+        kind=SettingType.TEXT,
         default="",
         text="Private key of that certificate (PEM).",
     ),
     SettingsKey(
         table="console",
         name="listen",
-        kind=Kind.TEXT,
+        kind=SettingType.TEXT,
         default="",
         text="Address and port of the console on this node, such as `0.0.0.0:7480`. Empty: no console. On a loopback address it speaks "
         "plain HTTP, else HTTPS. A change takes effect at once.",
@@ -347,7 +347,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="console",
         name="names",
-        kind=Kind.WORDS,
+        kind=SettingType.WORDS,
         default=None,
         default_text="only those that the node knows itself",
         text="More names and addresses under which people reach this node's console, such as `[\"db1.example.org\"]`. Links begin with the "
@@ -356,7 +356,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="console",
         name="certificate",
-        kind=Kind.TEXT,
+        kind=SettingType.TEXT,
         default="",
         default_text="one that the cluster makes and renews",
         text="Your own TLS certificate for the console (PEM, with its chain). A renewed file is used at once.",
@@ -364,14 +364,14 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="console",
         name="certificate_key",
-        kind=Kind.TEXT,
+        kind=SettingType.TEXT,
         default="",
         text="Private key of that certificate (PEM).",
     ),
     SettingsKey(
         table="console",
         name="metrics_listen",
-        kind=Kind.TEXT,
+        kind=SettingType.TEXT,
         default="",
         text="Address and port for Prometheus, such as `0.0.0.0:9664`: plain HTTP, metrics only, for everybody who can reach the port. "
         "Empty: none.",
@@ -379,7 +379,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="store",
         name="nodes",
-        kind=Kind.WORDS,
+        kind=SettingType.WORDS,
         default=None,
         default_text="no store",
         text='The two nodes that keep the store for `quorate claim NAME`, such as `["n1", "n2"]`. Write the same on both. A change '
@@ -388,7 +388,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="store",
         name="listen",
-        kind=Kind.TEXT,
+        kind=SettingType.TEXT,
         default="",
         text="Loopback address and port where Patroni finds the store as its etcd, such as `127.0.0.1:2379` ([patroni.md](patroni.md)). "
         "Empty: only `quorate claim NAME` uses the store. A change takes effect at once.",
@@ -396,7 +396,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="store",
         name="allow",
-        kind=Kind.BY_NAME,
+        kind=SettingType.BY_NAME,
         default=None,
         default_text='`{postgres = "/service/"}`',
         text="Who may use the store at `listen`: users of this node, and how the names of their keys begin. root may use all these keys.",
@@ -404,14 +404,14 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="doctor",
         name="accepted",
-        kind=Kind.REASONS,
+        kind=SettingType.REASONS,
         text="Findings of `quorate doctor` that you accept, each with your reason: `one-path = \"there is only one cable\"`.",
     ),
-    SettingsKey(table="nodes", name="name", kind=Kind.NAME, required=True, text="The node's name, as `uname -n` prints it."),
+    SettingsKey(table="nodes", name="name", kind=SettingType.NAME, required=True, text="The node's name, as `uname -n` prints it."),
     SettingsKey(
         table="nodes",
         name="id",
-        kind=Kind.NUMBER,
+        kind=SettingType.NUMBER,
         minimum=1,
         maximum=NODE_ID_MAX,
         default_text="the low 31 bits of the node's IPv4 address on the first udp link",
@@ -420,17 +420,17 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="nodes",
         name="votes",
-        kind=Kind.NUMBER,
+        kind=SettingType.NUMBER,
         default=1,
         minimum=0,
         maximum=VOTES_MAX,
         text="The node's votes in the quorum.",
     ),
-    SettingsKey(table="links", name="name", kind=Kind.NAME, required=True, text="Name of the heartbeat path, for messages."),
+    SettingsKey(table="links", name="name", kind=SettingType.NAME, required=True, text="Name of the heartbeat path, for messages."),
     SettingsKey(
         table="links",
         name="kind",
-        kind=Kind.TEXT,
+        kind=SettingType.TEXT,
         required=True,
         values=("udp", "multicast", "broadcast", "serial"),
         text="`udp`: one packet to each node over a network. `multicast`, `broadcast`: one packet to all nodes. `serial`: a null-modem "
@@ -439,7 +439,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="links",
         name="number",
-        kind=Kind.NUMBER,
+        kind=SettingType.NUMBER,
         default=None,
         default_text="its place in the file, from 0",
         minimum=0,
@@ -449,7 +449,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="links",
         name="port",
-        kind=Kind.NUMBER,
+        kind=SettingType.NUMBER,
         default=5405,
         minimum=1,
         maximum=65_535,
@@ -458,20 +458,20 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="links",
         name="addresses",
-        kind=Kind.BY_NODE,
+        kind=SettingType.BY_NODE,
         text="For all kinds except serial: each node's own IP address on this link (all IPv4 or all IPv6; no host names).",
     ),
     SettingsKey(
         table="links",
         name="group",
-        kind=Kind.TEXT,
+        kind=SettingType.TEXT,
         text="For multicast: the address of the group, such as 239.192.7.1 or ff05::7:1. quorate uses the interface that has the node's "
         "address from `addresses`.",
     ),
     SettingsKey(
         table="links",
         name="ttl",
-        kind=Kind.NUMBER,
+        kind=SettingType.NUMBER,
         default=1,
         minimum=1,
         maximum=255,
@@ -480,14 +480,14 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="links",
         name="broadcast",
-        kind=Kind.TEXT,
+        kind=SettingType.TEXT,
         default="255.255.255.255",
         text="For broadcast: the network's broadcast address. With the default, packets stay in the network of `addresses`. IPv4 only.",
     ),
     SettingsKey(
         table="links",
         name="baud",
-        kind=Kind.NUMBER,
+        kind=SettingType.NUMBER,
         default=115_200,
         values=BAUD_RATES,
         text="For serial: speed of the line in baud.",
@@ -495,7 +495,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="links",
         name="devices",
-        kind=Kind.BY_NODE,
+        kind=SettingType.BY_NODE,
         text="For serial: the device on each of the two nodes that the cable connects.",
     ),
 )

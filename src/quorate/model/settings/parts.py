@@ -96,7 +96,7 @@ class Quorum(msgspec.Struct, frozen=True, kw_only=True):
         return tuple(self.auto_tie_breaker_node.split())
 
 
-class Watchdog(msgspec.Struct, frozen=True, kw_only=True):
+class WatchdogSettings(msgspec.Struct, frozen=True, kw_only=True):
     """The values of [watchdog]. `device` "": there is none."""
 
     device: str = ""

@@ -20,7 +20,7 @@ from quorate.model.words import SaidError, said_by
 from . import Link, Mistake, Settings, SettingsError
 from .agreed import Agreed
 from .options import SHARED
-from .reader import Reader
+from .reader import SettingsReader
 
 Raw = dict[str, Any]
 _WATCHDOG = "/dev/watchdog"  # stands for whichever a node has: only the time is agreed
@@ -52,7 +52,7 @@ def _arbiter(arbiter: Arbiter) -> Raw:
     return row if arbiter.nature is Nature.VOTE else {key: row[key] for key in row if key not in ("votes", "hold")}
 
 
-class _Given(Reader):
+class _Given(SettingsReader):
     """Reads values that are no text."""
 
     def __init__(self, raw: Raw) -> None:

@@ -19,7 +19,7 @@ from quorate.model.node_names import NAME_PATTERN
 from quorate.model.sentences import Said, Sentence, say
 
 from .arbiters import ArbiterRules
-from .options import NODE_ID_MAX, OPTIONS, TABLES, TOKEN_MS_MIN, Kind, SettingsKey
+from .options import NODE_ID_MAX, OPTIONS, TABLES, TOKEN_MS_MIN, SettingsKey, SettingType
 from .parts import (
     LINKS_MAX,
     NODES_MAX,
@@ -31,7 +31,7 @@ from .parts import (
     Quorum,
     SerialLink,
     UdpLink,
-    Watchdog,
+    WatchdogSettings,
 )
 from .tables import alerts_table, console_table, store_table
 
@@ -62,7 +62,7 @@ def _quorum_of(table: dict[str, Any]) -> Quorum:
     )
 
 
-class Reader(ArbiterRules):
+class SettingsReader(ArbiterRules):
     """One reading of one file: collects mistakes, so that all are found at once."""
 
     def __init__(self, text: str, source: str) -> None:
@@ -121,7 +121,7 @@ class Reader(ArbiterRules):
             nodes=tuple(sorted(built_nodes, key=lambda node: node.id)),
             links=tuple(usable),
             arbiters=tuple(arbiters),
-            watchdog=Watchdog(device=watchdog["device"], timeout_ms=watchdog["timeout_ms"]),
+            watchdog=WatchdogSettings(device=watchdog["device"], timeout_ms=watchdog["timeout_ms"]),
             alerts=alerts,
             console=console,
             store=store,
@@ -511,46 +511,46 @@ def _fallback(option: SettingsKey) -> Any:
     return option.default
 
 
-_REMEDIES: Mapping[Kind, Sentence] = {
-    Kind.TEXT: say("mistakes.write-text"),
-    Kind.NAME: say("mistakes.write-name"),
-    Kind.PATH: say("mistakes.write-path"),
-    Kind.NUMBER: say("mistakes.write-number"),
-    Kind.SWITCH: say("mistakes.write-switch"),
-    Kind.WORDS: say("mistakes.write-words"),
-    Kind.BY_NODE: say("mistakes.write-by-node"),
-    Kind.BY_NAME: say("mistakes.write-by-name"),
-    Kind.REASONS: say("mistakes.write-reasons"),
+_REMEDIES: Mapping[SettingType, Sentence] = {
+    SettingType.TEXT: say("mistakes.write-text"),
+    SettingType.NAME: say("mistakes.write-name"),
+    SettingType.PATH: say("mistakes.write-path"),
+    SettingType.NUMBER: say("mistakes.write-number"),
+    SettingType.SWITCH: say("mistakes.write-switch"),
+    SettingType.WORDS: say("mistakes.write-words"),
+    SettingType.BY_NODE: say("mistakes.write-by-node"),
+    SettingType.BY_NAME: say("mistakes.write-by-name"),
+    SettingType.REASONS: say("mistakes.write-reasons"),
 }
 
 
-def _wrong_kind(kind: Kind, value: Any) -> Sentence | None:
+def _wrong_kind(kind: SettingType, value: Any) -> Sentence | None:
     fits, code = _judged(kind, value)
     return None if fits else say(code, value=f"{value!r}"[:60])
 
 
-def _judged(kind: Kind, value: Any) -> tuple[bool, str]:
+def _judged(kind: SettingType, value: Any) -> tuple[bool, str]:
     """Whether it fits, and what is wrong if it does not."""
     match kind:
-        case Kind.TEXT:
+        case SettingType.TEXT:
             return isinstance(value, str), "mistakes.no-text"
-        case Kind.NAME:
+        case SettingType.NAME:
             if not isinstance(value, str):
                 return False, "mistakes.no-text"
             return NAME_PATTERN.fullmatch(value) is not None, "mistakes.no-name"
-        case Kind.PATH:
+        case SettingType.PATH:
             return isinstance(value, str) and value.startswith("/"), "mistakes.no-path"
-        case Kind.NUMBER:
+        case SettingType.NUMBER:
             return isinstance(value, int) and not isinstance(value, bool), "mistakes.no-number"
-        case Kind.SWITCH:
+        case SettingType.SWITCH:
             return isinstance(value, bool), "mistakes.no-switch"
-        case Kind.WORDS:
+        case SettingType.WORDS:
             return isinstance(value, list) and all(isinstance(word, str) for word in value), "mistakes.no-words"
-        case Kind.BY_NAME:
+        case SettingType.BY_NAME:
             return isinstance(value, dict), "mistakes.not-by-name"
-        case Kind.BY_NODE:
+        case SettingType.BY_NODE:
             return isinstance(value, dict) and all(isinstance(text, str) for text in value.values()), "mistakes.not-by-node"
-        case Kind.REASONS:
+        case SettingType.REASONS:
             fits = isinstance(value, dict) and all(isinstance(text, str) and text.strip() for text in value.values())
             return fits, "mistakes.no-reasons"
 

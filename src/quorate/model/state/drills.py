@@ -28,7 +28,7 @@ class Lack(msgspec.Struct, frozen=True, kw_only=True):
     said: Sentence
 
 
-class Check(msgspec.Struct, frozen=True, kw_only=True):
+class ServiceCheck(msgspec.Struct, frozen=True, kw_only=True):
     """The last check of a service. `service`: a primitive, looked at on `nodes` at `at` (wall seconds)."""
 
     service: str
@@ -37,7 +37,7 @@ class Check(msgspec.Struct, frozen=True, kw_only=True):
     lacks: tuple[Lack, ...] = ()
 
 
-class Step(msgspec.Struct, frozen=True, kw_only=True):
+class DrillStep(msgspec.Struct, frozen=True, kw_only=True):
     """One move of a drill. `what`: "take-over" or "return". Milliseconds without an answer, as predicted and as a client has measured them;
     -1: unknown."""
 
@@ -58,7 +58,7 @@ class Drill(msgspec.Struct, frozen=True, kw_only=True):
     by: str
     is_hard: bool
     version: str
-    steps: tuple[Step, ...] = ()
+    steps: tuple[DrillStep, ...] = ()
     outcome: str = ""
     client: str = ""  # what was asked for an answer
 
@@ -67,15 +67,15 @@ class Drill(msgspec.Struct, frozen=True, kw_only=True):
         return self.outcome == "done"
 
 
-class Record(msgspec.Struct, frozen=True, kw_only=True):
-    checks: tuple[Check, ...] = ()
+class DrillRecord(msgspec.Struct, frozen=True, kw_only=True):
+    checks: tuple[ServiceCheck, ...] = ()
     drills: tuple[Drill, ...] = ()
 
-    def with_news(self, news: Record) -> Record:
+    def with_news(self, news: DrillRecord) -> DrillRecord:
         """The later check of each service; each drill once, as it was told last."""
         checks = {check.service: check for check in sorted((*self.checks, *news.checks), key=lambda check: check.at)}
         drills = {drill.id: drill for drill in (*self.drills, *news.drills)}
-        return Record(
+        return DrillRecord(
             checks=_newest(checks.values(), CHECKS_MAX),  # type: ignore[arg-type]
             drills=_newest(drills.values(), DRILLS_MAX),  # type: ignore[arg-type]
         )
@@ -84,24 +84,24 @@ class Record(msgspec.Struct, frozen=True, kw_only=True):
 class KeepDrills(msgspec.Struct, frozen=True, kw_only=True, tag="keep-drills"):
     """A request to the couriers: each node adds the news to its file. Answer: True."""
 
-    news: Record
+    news: DrillRecord
 
 
-_decoder = msgspec.json.Decoder(Record)
+_decoder = msgspec.json.Decoder(DrillRecord)
 
 
-def _newest(found: Iterable[Check | Drill], most: int) -> tuple[Check | Drill, ...]:
+def _newest(found: Iterable[ServiceCheck | Drill], most: int) -> tuple[ServiceCheck | Drill, ...]:
     return tuple(sorted(found, key=lambda each: each.at)[-most:])
 
 
-def render(record: Record) -> bytes:
+def render(record: DrillRecord) -> bytes:
     """The bytes of the file, without the oldest checks where the file would be too long to be read."""
     while len(data := msgspec.json.format(msgspec.json.encode(record)) + b"\n") > BYTES_MAX and record.checks:
         record = msgspec.structs.replace(record, checks=record.checks[len(record.checks) // 10 + 1 :])
     return data
 
 
-def parse(data: bytes) -> Record | None:
+def parse(data: bytes) -> DrillRecord | None:
     """The record in a file's bytes; None for what is no such file."""
     try:
         return decoded(_decoder, data)

@@ -50,7 +50,7 @@ class Promise(msgspec.Struct, frozen=True, kw_only=True):
     forked: str = ""
 
 
-class Journal(msgspec.Struct, frozen=True, kw_only=True):
+class JournalContents(msgspec.Struct, frozen=True, kw_only=True):
     """The valid part of a journal file. `damaged`: there is more, and not because a write was cut short."""
 
     base: Position
@@ -120,11 +120,11 @@ def framed(generation: int, position: Position, data: bytes) -> bytes:
     return head + _digest(generation, head, data) + data
 
 
-def parse_journal(generation: int, data: bytes) -> Journal:
+def parse_journal(generation: int, data: bytes) -> JournalContents:
     size = len(data)
     if size < HEADER_BYTES or data[_HEADER.size : HEADER_BYTES] != _digest(generation, data[: _HEADER.size]):
         # the header comes with the file, in one rename: anything else is damage
-        return Journal(base=NOWHERE, records=(), valid_bytes=0, file_bytes=size, damaged=True)
+        return JournalContents(base=NOWHERE, records=(), valid_bytes=0, file_bytes=size, damaged=True)
     _, _, lineage, index = _HEADER.unpack_from(data)
     records: list[tuple[Position, bytes]] = []
     offset, damaged = HEADER_BYTES, False
@@ -141,6 +141,6 @@ def parse_journal(generation: int, data: bytes) -> Journal:
             break
         records.append((Position(record_lineage, record_index), record))
         offset = end + length
-    return Journal(
+    return JournalContents(
         base=Position(lineage, index), records=tuple(records), valid_bytes=offset, file_bytes=size, damaged=damaged
     )

@@ -13,7 +13,7 @@ import msgspec
 
 from quorate.model.sentences import Said, say
 
-from .entries import BYTES_MAX, KEYS_MAX, Row
+from .entries import BYTES_MAX, KEYS_MAX, KeyValue
 from .requests import OWN
 
 FORMAT = "quorate-store-1"
@@ -37,7 +37,7 @@ class _File(msgspec.Struct, kw_only=True):
     binary: dict[str, str] = {}
 
 
-def values_of(rows: Mapping[bytes, Row]) -> dict[bytes, bytes]:
+def values_of(rows: Mapping[bytes, KeyValue]) -> dict[bytes, bytes]:
     """What outlives the programs that wrote it."""
     return {key: row.value for key, row in sorted(rows.items()) if not row.lease}
 

@@ -15,7 +15,7 @@ View = tuple[int, ...]
 PIECE_BYTES = 48 * 1024
 
 
-class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
+class StoreHello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     """What this node's disk has, at the beginning of a view of both. `held_for_off`: a boot of the other node. `is_aside`: its files cannot
     be used. `rules`: the newest entries that it knows. `fresh`: a random number, for a store that begins."""
 
@@ -34,7 +34,7 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     fresh: int = 0
 
 
-class Piece(msgspec.Struct, frozen=True, kw_only=True, tag="piece"):
+class ImagePiece(msgspec.Struct, frozen=True, kw_only=True, tag="piece"):
     """A piece of the source's image, for the node that joins it."""
 
     view: View
@@ -77,7 +77,7 @@ class Aside(msgspec.Struct, frozen=True, kw_only=True, tag="aside"):
     view: View
 
 
-Message = Union[Hello, Piece, Have, Take, Proposed, HaveUpTo, Aside]
+Message = Union[StoreHello, ImagePiece, Have, Take, Proposed, HaveUpTo, Aside]
 
 _encoder = msgspec.msgpack.Encoder()
 _decoder: msgspec.msgpack.Decoder[Message] = msgspec.msgpack.Decoder(Message)

@@ -28,7 +28,7 @@ class Lease(msgspec.Struct, frozen=True, array_like=True):
     boot: str
 
 
-class Row(msgspec.Struct, frozen=True, array_like=True):
+class KeyValue(msgspec.Struct, frozen=True, array_like=True):
     """What a key has. `created` and `changed` are revisions; `version` counts the changes since the creation. `is_won`: it has a lease, and
     was created by a transaction that asked for its absence."""
 
@@ -45,7 +45,7 @@ class Event(msgspec.Struct, frozen=True, array_like=True):
 
     revision: int
     key: bytes
-    row: Row | None
+    row: KeyValue | None
 
 
 class Compare(msgspec.Struct, frozen=True, array_like=True):
@@ -78,7 +78,7 @@ class Transaction(msgspec.Struct, frozen=True, array_like=True, tag="txn"):
 Step = Union[Put, Delete, Transaction]
 
 
-class Change(msgspec.Struct, frozen=True, array_like=True, tag="change"):
+class Transacted(msgspec.Struct, frozen=True, array_like=True, tag="change"):
     """An entry that runs a transaction. `leases`: those that it uses. The other node knows a lease only from here."""
 
     do: Transaction
@@ -103,7 +103,7 @@ class Refill(msgspec.Struct, frozen=True, array_like=True, tag="refill"):
     is_last: bool
 
 
-Entry = Union[Change, LeasesEnded, Refill]
+Entry = Union[Transacted, LeasesEnded, Refill]
 
 _encoder = msgspec.msgpack.Encoder()
 _decoder: msgspec.msgpack.Decoder[Entry] = msgspec.msgpack.Decoder(Entry)
@@ -148,7 +148,7 @@ class Image(msgspec.Struct, frozen=True, kw_only=True):
     count: int = 0
     digest: int = 0
     revision: int = 1
-    rows: dict[bytes, Row] = {}
+    rows: dict[bytes, KeyValue] = {}
     leases: dict[int, Lease] = {}
     tail: tuple[bytes, ...] = ()
     accepted: int = 0

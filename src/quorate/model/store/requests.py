@@ -12,7 +12,7 @@ import msgspec
 
 from quorate.model.sentences import Sentence, say
 
-from .entries import Delete, Event, Put, Refill, Row, Transaction
+from .entries import Delete, Event, KeyValue, Put, Refill, Transaction
 
 SOCKET_NAME = "store.sock"
 ETCD_SOCKET_NAME = "store-etcd.sock"  # for the process that speaks to clients of etcd: it gets only keys that begin with `PUBLIC`
@@ -77,8 +77,8 @@ class Restore(msgspec.Struct, frozen=True, tag="restore"):
     part: Refill
 
 
-class Look(msgspec.Struct, frozen=True, tag="look"):
-    """How the store is: `Looks`."""
+class AskState(msgspec.Struct, frozen=True, tag="look"):
+    """How the store is: `StoreState`."""
 
 
 class Accept(msgspec.Struct, frozen=True, tag="accept-loss"):
@@ -89,7 +89,7 @@ class Accept(msgspec.Struct, frozen=True, tag="accept-loss"):
 
 class Watch(msgspec.Struct, frozen=True, tag="watch"):
     """All changes of these keys from the revision `since` on, or from now on (0). The answers are `Watching`, then `Seen` again and again,
-    and `Ended` last, all with the same number."""
+    and `WatchEnded` last, all with the same number."""
 
     key: bytes
     end: bytes = b""
@@ -121,7 +121,7 @@ class Done(msgspec.Struct, frozen=True, kw_only=True, tag="done"):
 
 class Found(msgspec.Struct, frozen=True, kw_only=True, tag="found"):
     revision: int
-    rows: tuple[tuple[bytes, Row], ...]
+    rows: tuple[tuple[bytes, KeyValue], ...]
 
 
 class Refused(msgspec.Struct, frozen=True, kw_only=True, tag="refused"):
@@ -161,7 +161,7 @@ class Unavailable(msgspec.Struct, frozen=True, tag="unavailable"):
     because: Sentence | None = None
 
 
-class Looks(msgspec.Struct, frozen=True, kw_only=True, tag="looks"):
+class StoreState(msgspec.Struct, frozen=True, kw_only=True, tag="looks"):
     """The state of the store on this node. `mode`: "waits", "going", "alone", "meeting", "both" or "closed". `why`: why nothing can be
     changed; "": it can. `is_released`: this node has left the store, and the other goes on without it. `kept`: files with values that do
     not count any more. `because`: what the manager waits for."""
@@ -189,7 +189,7 @@ class Seen(msgspec.Struct, frozen=True, tag="seen"):
     events: tuple[Event, ...]
 
 
-class Ended(msgspec.Struct, frozen=True, tag="ended"):
+class WatchEnded(msgspec.Struct, frozen=True, tag="ended"):
     """Some changes may be missing: read everything again. `oldest`: the first revision that a watch can begin with."""
 
     oldest: int
@@ -198,31 +198,31 @@ class Ended(msgspec.Struct, frozen=True, tag="ended"):
 Reply = Union[Done, Found, Refused, Granted, Claimed, Held, Unavailable]
 
 
-class Question(msgspec.Struct, frozen=True, array_like=True):
+class StoreQuestion(msgspec.Struct, frozen=True, array_like=True):
     number: int
-    request: Union[Request, Look, Accept, Part, Watch, Unwatch]
+    request: Union[Request, AskState, Accept, Part, Watch, Unwatch]
 
 
 class Answered(msgspec.Struct, frozen=True, array_like=True):
     """An answer, with the number of its question. `cluster`, `generation`, `revision`: of the store, when it answered."""
 
     number: int
-    answer: Union[Reply, Looks, Watching, Seen, Ended]
+    answer: Union[Reply, StoreState, Watching, Seen, WatchEnded]
     cluster: int = 0
     generation: int = 0
     revision: int = 0
 
 
 _encoder = msgspec.msgpack.Encoder()
-_question_decoder = msgspec.msgpack.Decoder(Question)
+_question_decoder = msgspec.msgpack.Decoder(StoreQuestion)
 _answer_decoder = msgspec.msgpack.Decoder(Answered)
 
 
-def encode(value: Question | Answered) -> bytes:
+def encode(value: StoreQuestion | Answered) -> bytes:
     return _encoder.encode(value)
 
 
-def decode_question(data: bytes) -> Question:
+def decode_question(data: bytes) -> StoreQuestion:
     """Decode a program's question. Raises msgspec.MsgspecError."""
     return _question_decoder.decode(data)
 

@@ -27,7 +27,7 @@ from quorate.model.messages.visits import Open, Opened
 from quorate.model.settings import Settings
 from quorate.model.state.console import AUTHORITY_FILE, CERTIFICATE
 
-from .judge import Judge, looked_up
+from .judge import Authenticator, looked_up
 
 QUESTION_BYTES_MAX = 4096
 QUESTION_SECONDS = 10.0
@@ -36,7 +36,7 @@ RC_PERMISSION, RC_UNAVAILABLE = 4, 69
 
 
 class LoginSocket:
-    def __init__(self, judge: Judge, chosen: Settings, where: Places) -> None:
+    def __init__(self, judge: Authenticator, chosen: Settings, where: Places) -> None:
         self._judge, self._chosen, self._where = judge, chosen, where
         self._open: Counter[int] = Counter()
 

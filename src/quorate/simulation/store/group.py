@@ -9,7 +9,7 @@ from __future__ import annotations
 import functools
 import random
 
-from quorate.core.store.events import Heard, NotSent, Viewed
+from quorate.core.store.events import MessageHeard, NotSent, Viewed
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.store.between import Message, Proposed, decode, encode
 from quorate.simulation.world import World
@@ -59,9 +59,9 @@ class Group:
             self._deliver(sender, NotSent(message.number))
 
     def _bring(self, receiver: Node, sender: Node, data: bytes) -> None:
-        self._deliver(receiver, Heard(decode(data), receiver is sender), is_far=receiver is not self.nodes[self.first])
+        self._deliver(receiver, MessageHeard(decode(data), receiver is sender), is_far=receiver is not self.nodes[self.first])
 
-    def _deliver(self, node: Node, event: Heard | Viewed | NotSent, *, is_far: bool = False) -> None:
+    def _deliver(self, node: Node, event: MessageHeard | Viewed | NotSent, *, is_far: bool = False) -> None:
         """One after the other. What `is_far` may be lost on the way when the cable is cut."""
         node.due = at = max(node.due, self._world.now + self._luck.randint(0, 3_000_000))
         life, number = node.life, node.next_arrival()

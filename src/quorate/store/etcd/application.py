@@ -19,8 +19,8 @@ from quorate.model.store import requests
 from quorate.model.store.requests import PUBLIC, is_under
 
 from . import messages as etcd
-from .link import Link
-from .messages import FAILED_PRECONDITION, INVALID, Refusal, denied, missing, refusal_of
+from .link import StoreLink
+from .messages import FAILED_PRECONDITION, INVALID, EtcdError, denied, missing, refusal_of
 
 # ---- users -----------------------------------------------------------------------------------------------------------
 # Who asks, and which keys are his. On loopback the kernel knows which user has the other end of a connection: there are no passwords.
@@ -43,7 +43,7 @@ class Users:
         self._refused: set[str] = set()
 
     async def who(self, client: Place, server: Place) -> str:
-        """The user at the other end of a connection. Raises Refusal."""
+        """The user at the other end of a connection. Raises EtcdError."""
         try:
             number = user_at(client, server)
         except OSError:
@@ -53,7 +53,7 @@ class Users:
         return ROOT if number == 0 else await self._name(number)
 
     def check(self, user: str, request: object) -> None:
-        """Check a user's right to make a request. Raises Refusal where the request is about keys of others."""
+        """Check a user's right to make a request. Raises EtcdError where the request is about keys of others."""
         prefix = self._allow.get(user)
         if prefix is None or not is_under(request, prefix):
             if user not in self._refused:
@@ -95,14 +95,14 @@ class _Gone(Exception):
 class Application:
     """The web application that speaks etcd's interface. `node`: its name. `address`: where it is reached, as a URL."""
 
-    def __init__(self, node: str, address: str, link: Link, users: Users) -> None:
+    def __init__(self, node: str, address: str, link: StoreLink, users: Users) -> None:
         self._node, self._address, self._link, self._users = node, address, link, users
         self._member = int.from_bytes(hashlib.blake2b(node.encode(), digest_size=8).digest()) >> 1 or 1
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         try:
             await self._serve(scope, receive, send)
-        except Refusal as refusal:
+        except EtcdError as refusal:
             await _answer(send, refusal.status, refusal.told())
         except _Gone:
             return
@@ -149,11 +149,11 @@ class Application:
                 return etcd.members(head, self._node, self._address)
             case "/v3/auth/authenticate":
                 await self._ask(_PROBE, requests.Found)
-                raise Refusal(412, FAILED_PRECONDITION, "etcdserver: authentication is not enabled")
+                raise EtcdError(412, FAILED_PRECONDITION, "etcdserver: authentication is not enabled")
         raise missing("no-such-call", path=path[:60])
 
     async def _ask(self, request: requests.Request, wanted: type[T], user: str = "") -> tuple[etcd.Head, T]:
-        """Ask the store. Raises Refusal. Without a user for whom the store has values."""
+        """Ask the store. Raises EtcdError. Without a user for whom the store has values."""
         if user:
             self._users.check(user, request)
         answered = await self._link.ask(request)
@@ -188,7 +188,8 @@ class Application:
             telling.result()  # its refusal is the client's
 
     async def _tell(self, request: requests.Watch, send: Send) -> None:
-        """Send a watch's events to the client. Raises Refusal where the watch cannot begin, TimeoutError where the client does not read."""
+        """Send a watch's events to the client. Raises EtcdError where the watch cannot begin, TimeoutError where the client does not
+        read."""
         has_begun = False
         async with contextlib.aclosing(self._link.watch(request)) as told:
             async for answered in told:
@@ -200,7 +201,7 @@ class Application:
                     await send({"type": "http.response.start", "status": 200, "headers": [_JSON]})
                 line = msgspec.json.encode({"result": etcd.watched(self._head(answered), answer)}) + b"\n"
                 await _send_in_time(send, line, is_last=False)
-                if isinstance(answer, requests.Ended):
+                if isinstance(answer, requests.WatchEnded):
                     break
         if not has_begun:
             raise refusal_of(requests.Unavailable("not-now"))
@@ -220,7 +221,7 @@ async def _answer(send: Send, status: int, message: etcd.Message) -> None:
 
 
 async def _body(receive: Receive) -> bytes:
-    """Read the body of a request. Raises Refusal."""
+    """Read the body of a request. Raises EtcdError."""
     body = b""
     while True:
         message = await receive()
@@ -228,7 +229,7 @@ async def _body(receive: Receive) -> bytes:
             raise _Gone
         body += bytes(message.get("body", b""))
         if len(body) > BODY_BYTES_MAX:
-            raise Refusal(413, INVALID, "etcdserver: request is too large")
+            raise EtcdError(413, INVALID, "etcdserver: request is too large")
         if not message.get("more_body"):
             return body
 

@@ -30,7 +30,7 @@ class _Broken(Exception):
     """The connection ended before the answer."""
 
 
-class Link:
+class StoreLink:
     """The connection to the store's process. `run` keeps it until cancelled."""
 
     def __init__(self, path: Path) -> None:
@@ -128,5 +128,5 @@ class Link:
     def _write(self, request: Question) -> int:
         self._number += 1
         if self._writer is not None:
-            self._writer.write(frames.frame(requests.encode(requests.Question(self._number, request))))
+            self._writer.write(frames.frame(requests.encode(requests.StoreQuestion(self._number, request))))
         return self._number

@@ -17,7 +17,7 @@ import msgspec
 
 from quorate.model.sentences import Field, Said, say
 from quorate.model.store import requests
-from quorate.model.store.entries import Compare, Delete, Event, Put, Row, Step, Transaction
+from quorate.model.store.entries import Compare, Delete, Event, KeyValue, Put, Step, Transaction
 from quorate.model.store.requests import why_not
 from quorate.model.words import in_words
 
@@ -34,7 +34,7 @@ _REFUSED = {
 }
 
 
-class Refusal(Exception):
+class EtcdError(Exception):
     def __init__(self, status: int, code: int, text: str) -> None:
         super().__init__(text)
         self.status, self.code, self.text = status, code, text
@@ -43,29 +43,29 @@ class Refusal(Exception):
         return {"error": self.text, "message": self.text, "code": self.code}
 
 
-def invalid(text: str) -> Refusal:
-    return Refusal(400, INVALID, text)
+def invalid(text: str) -> EtcdError:
+    return EtcdError(400, INVALID, text)
 
 
-def missing(code: str, **fields: Field) -> Refusal:
+def missing(code: str, **fields: Field) -> EtcdError:
     """The refusal of something that etcd has, and this store does not."""
-    return Refusal(501, UNIMPLEMENTED, in_words(say(f"store.{code}", **fields)))
+    return EtcdError(501, UNIMPLEMENTED, in_words(say(f"store.{code}", **fields)))
 
 
-def denied(code: str, **fields: Field) -> Refusal:
-    return Refusal(403, PERMISSION_DENIED, in_words(say(f"store.{code}", **fields)))
+def denied(code: str, **fields: Field) -> EtcdError:
+    return EtcdError(403, PERMISSION_DENIED, in_words(say(f"store.{code}", **fields)))
 
 
-def unavailable(why: Said) -> Refusal:
-    return Refusal(503, UNAVAILABLE, in_words(why))
+def unavailable(why: Said) -> EtcdError:
+    return EtcdError(503, UNAVAILABLE, in_words(why))
 
 
-def refusal_of(answer: requests.Unavailable | requests.Refused) -> Refusal:
+def refusal_of(answer: requests.Unavailable | requests.Refused) -> EtcdError:
     """The store's own."""
     if isinstance(answer, requests.Unavailable):
         return unavailable(why_not(answer))
     status, code, text = _REFUSED.get(answer.code, (429, EXHAUSTED, ""))
-    return Refusal(status, code, text or in_words(say(f"store.{answer.code}", node=answer.about)))
+    return EtcdError(status, code, text or in_words(say(f"store.{answer.code}", node=answer.about)))
 
 
 # ---- messages --------------------------------------------------------------------------------------------------------
@@ -101,7 +101,7 @@ class Head(msgspec.Struct, frozen=True):
 
 
 def parse(body: bytes) -> Message:
-    """Decode the JSON of a request. Raises Refusal."""
+    """Decode the JSON of a request. Raises EtcdError."""
     try:
         found = msgspec.json.decode(body or b"{}")
     except (msgspec.DecodeError, RecursionError) as error:
@@ -131,7 +131,7 @@ def grant_request(fields: Message) -> requests.Grant:
     _only(fields, "TTL")  # a number of the client's own choice could be somebody else's
     seconds = _number(fields, "TTL")
     if seconds > TTL_MAX:
-        raise Refusal(400, 11, "etcdserver: too large lease TTL")
+        raise EtcdError(400, 11, "etcdserver: too large lease TTL")
     return requests.Grant(1000 * max(TTL_MIN, seconds))
 
 
@@ -287,7 +287,7 @@ def watched(head: Head, answer: object) -> Message:
     match answer:
         case requests.Seen():
             return {"header": head.told(), "events": [_event(event) for event in answer.events]}
-        case requests.Ended():
+        case requests.WatchEnded():
             return {"header": head.told(), "canceled": True, "compact_revision": str(answer.oldest)}
         case _:
             return {"header": head.told(), "created": True}
@@ -316,7 +316,7 @@ def _count(step: requests.Done | int | None) -> Message:
     return {"deleted": str(step)} if step else {}
 
 
-def _row(key: bytes, row: Row) -> Message:
+def _row(key: bytes, row: KeyValue) -> Message:
     numbers = {"create_revision": row.created, "mod_revision": row.changed, "version": row.version}
     value = {"value": _text(row.value)} if row.value else {}
     lease = {"lease": str(row.lease)} if row.lease else {}

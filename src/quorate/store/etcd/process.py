@@ -19,7 +19,7 @@ from quorate.model.settings import Settings
 from quorate.model.store.requests import ETCD_SOCKET_NAME, ETCD_USER
 
 from .application import Application, Users
-from .link import Link
+from .link import StoreLink
 
 CONNECTIONS_MAX = 512
 EXIT_CONFIGURATION = 78
@@ -40,7 +40,7 @@ async def serve(
     users = Users(
         chosen.store.allow, lambda user: log.write("warning", "store", {"what": say("store.refused-user", user=user)})
     )
-    link = Link(where.run / ETCD_SOCKET_NAME)
+    link = StoreLink(where.run / ETCD_SOCKET_NAME)
     server = make_server(Application(chosen.node, address, link, users))
     unprivileged.give_up(ETCD_USER)
     unprivileged.confine("etcd", [Need("run", str(where.run)), Need("read", "/etc/passwd")], log)

@@ -19,7 +19,7 @@ from quorate.model.files.toml import NotToml, TooDeep, values_of
 from quorate.model.sentences import Said, say
 from quorate.model.settings import OPTIONS, TABLES, Mistake, Settings, SettingsError, text_of_file
 from quorate.model.settings.raw import Raw
-from quorate.model.settings.reader import Reader
+from quorate.model.settings.reader import SettingsReader
 
 from ..shell.language.parse import keyword_of
 
@@ -56,7 +56,7 @@ def read(data: bytes, source: str) -> Document:
     return _DocumentReader(text_of_file(data, source), source).document()
 
 
-class _DocumentReader(Reader):
+class _DocumentReader(SettingsReader):
     def __init__(self, text: str, source: str) -> None:
         super().__init__(text, source)
         self._values: Raw = {}

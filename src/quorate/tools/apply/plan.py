@@ -14,7 +14,7 @@ import msgspec
 from lxml import etree
 
 from quorate.core.scheduler import schedule
-from quorate.core.scheduler.working_set import Kind, Resource, Role
+from quorate.core.scheduler.working_set import Resource, ResourceVariant, Role
 from quorate.model.cib import Cib, options_at
 from quorate.model.messages import protocol
 from quorate.model.settings.agreed import Agreed
@@ -88,7 +88,7 @@ def _of(root: etree._Element, now: LocalTime) -> Outage:
     demoted, promoted = times.first_beginnings(("demote",)), times.last_ends(("promote",))
     services: dict[str, list[Resource]] = {}
     for rsc in ws.all_resources:
-        if rsc.kind is Kind.PRIMITIVE and not rsc.is_fencing_device:
+        if rsc.kind is ResourceVariant.PRIMITIVE and not rsc.is_fencing_device:
             services.setdefault(rsc.history_id, []).append(rsc)
     away_s: dict[str, float] = {}
     stops, lost, starts = [], [], []
@@ -135,7 +135,7 @@ class Limits(msgspec.Struct, frozen=True, kw_only=True):
     wait_s: int = 0
 
 
-class Plan(msgspec.Struct, frozen=True, kw_only=True):
+class ApplyPlan(msgspec.Struct, frozen=True, kw_only=True):
     """What a run would change. `agreed`: the next settings; None: they stay. `kept`: standby, maintenance and the like that stay in force;
     `ended`: that do not."""
 
@@ -162,11 +162,11 @@ class Applying:
         self._limits = limits
         self.done: list[str] = []
 
-    def plan(self) -> Plan:
+    def plan(self) -> ApplyPlan:
         """Changes nothing."""
         return self._patiently(self._planned)
 
-    def check_outage(self, plan: Plan) -> None:
+    def check_outage(self, plan: ApplyPlan) -> None:
         """Against the limit."""
         limit, outage = self._limits.outage_s, plan.outage
         if limit is not None and outage.lost:
@@ -177,7 +177,7 @@ class Applying:
             problem = f"{names} would be away for about {outage.longest_s:g} s, and the limit is {limit:g} s"
             raise CommandFailed(Exit.UNSAFE, f"{problem}; raise the limit at a quiet time")
 
-    def carry_out(self, plan: Plan) -> None:
+    def carry_out(self, plan: ApplyPlan) -> None:
         if plan.agreed is not None:
             Cluster(None).change(plan.agreed, self._limits.force)
             self.done.append("settings")
@@ -198,7 +198,7 @@ class Applying:
             return
         raise CommandFailed(Exit.OLD, "somebody else changes the configuration all the time; try again later")
 
-    def await_actions(self, plan: Plan) -> None:
+    def await_actions(self, plan: ApplyPlan) -> None:
         """Wait until the cluster has nothing left to do. All that was predicted to start must run then."""
         if not self._limits.wait_s or not self._backend.live:
             return
@@ -233,7 +233,7 @@ class Applying:
                     raise
             time.sleep(_POLL_SECONDS)
 
-    def _again(self, shown: Plan) -> Plan:
+    def _again(self, shown: ApplyPlan) -> ApplyPlan:
         """Nodes that were added or removed have changed the lines about nodes."""
         plan = self.plan()
         has_other_nodes = shown.agreed is not None and bool(self.done)
@@ -243,7 +243,7 @@ class Applying:
         self.check_outage(plan)
         return plan
 
-    def _planned(self) -> Plan:
+    def _planned(self) -> ApplyPlan:
         document, force, now = self._document, self._limits.force, self._call.now()
         status = self._status() if self._backend.live else None
         present = self._backend.cib()
@@ -266,7 +266,7 @@ class Applying:
         if cluster is not None and agreed is not None:
             warnings += _examined(cluster, agreed, force)
         kept = tuple(operator_state.in_force(change.result))
-        return Plan(
+        return ApplyPlan(
             agreed=agreed,
             settings=() if cluster is None or agreed is None else tuple(map(in_words, lines(cluster.agreed, agreed))),
             change=change,

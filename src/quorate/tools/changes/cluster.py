@@ -126,7 +126,7 @@ class Cluster:
             time.sleep(_POLL_SECONDS)
 
 
-def ask_all(environ: Mapping[str, str], work: Fit | Follow, nodes: tuple[str, ...]) -> courier.Outcome:
+def ask_all(environ: Mapping[str, str], work: Fit | Follow, nodes: tuple[str, ...]) -> courier.PeerAnswers:
     """What these nodes say, all of which are up. Their couriers are started anew after each change: who has just no courier is
     asked again, for a while."""
     until = time.clock_gettime(time.CLOCK_BOOTTIME) + RETURN_SECONDS

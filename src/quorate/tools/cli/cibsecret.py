@@ -185,7 +185,7 @@ def _sync(call: Invocation) -> int:
     return _spread(call, [msgspec.structs.replace(secret, changed_at=now) for secret in of_resources])
 
 
-def _ask(call: Invocation, work: courier.Work, nodes: tuple[str, ...] | None) -> courier.Outcome:
+def _ask(call: Invocation, work: courier.Work, nodes: tuple[str, ...] | None) -> courier.PeerAnswers:
     """Ask nodes for some work. Without a cluster, the exit code is that of Pacemaker's cibsecret."""
     try:
         return run_errand(call.environ, work, nodes)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import getopt
 
 from .. import group_facts
-from ..group_facts import Facts
+from ..group_facts import GroupFacts
 from ..invocation import Invocation
 
 USAGE = """corosync-cfgtool [[-i <interface ip>] [-b] -s] [-n] [-a nodeid] [-h]
@@ -58,11 +58,11 @@ def main(call: Invocation) -> int:
     return 0
 
 
-def _head(facts: Facts) -> str:
+def _head(facts: GroupFacts) -> str:
     return f"Local node ID {facts.status.node_id}, transport {facts.settings.engine}"
 
 
-def links(facts: Facts, brief: bool) -> str:
+def links(facts: GroupFacts, brief: bool) -> str:
     lines = [_head(facts)]
     for number, link in enumerate(facts.settings.my_links):
         lines += [f"LINK ID {number} {link.kind}", f"\taddr\t= {group_facts.address(link, facts.settings.node)}"]
@@ -80,7 +80,7 @@ def links(facts: Facts, brief: bool) -> str:
     return "\n".join(lines) + "\n"
 
 
-def nodes(facts: Facts) -> str:
+def nodes(facts: GroupFacts) -> str:
     text = _head(facts) + "\n"
     me = facts.settings.node
     for node in facts.settings.nodes:

@@ -6,7 +6,7 @@ import getopt
 import time
 
 from .. import group_facts
-from ..group_facts import Facts
+from ..group_facts import GroupFacts
 from ..invocation import Invocation
 
 USAGE = """usage: 
@@ -65,7 +65,7 @@ def main(call: Invocation) -> int:
     return 0 if facts.status.quorate else 2
 
 
-def status(facts: Facts, date: str, hexadecimal: bool) -> str:
+def status(facts: GroupFacts, date: str, hexadecimal: bool) -> str:
     told = facts.status
     counter, coordinator, _ = told.view
     flags = [
@@ -99,7 +99,7 @@ def status(facts: Facts, date: str, hexadecimal: bool) -> str:
     return "\n".join(lines) + "\n"
 
 
-def members(facts: Facts, options: dict[str, str]) -> str:
+def members(facts: GroupFacts, options: dict[str, str]) -> str:
     present = facts.present
     if options.get("-o") == "n":
         present = sorted(present, key=lambda node: node.name)

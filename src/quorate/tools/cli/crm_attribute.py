@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ..backends import Backend, open_backend
 from ..commands import attributes
-from ..commands.attributes import Found, Selection
+from ..commands.attributes import FoundAttribute, Selection
 from ..failure import CommandFailed, Exit, NoSuchNode, errno_text
 from ..invocation import Invocation
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, Parsed, Table, begin, opt
@@ -212,7 +212,7 @@ def _query(parsed: Parsed, output: Output, backend: Backend, selection: Selectio
     default = parsed.get("default")
     asked = selection.name or selection.pattern
     if not found and default is not None and asked is not None:
-        _show(parsed, output, selection, Found(name=asked, value=default, host=selection.node), host=True)
+        _show(parsed, output, selection, FoundAttribute(name=asked, value=default, host=selection.node), host=True)
         return 0
     if not found:
         raise CommandFailed(Exit.NOSUCH, f"Error performing operation: {errno_text(Exit.NOSUCH)}")
@@ -221,7 +221,7 @@ def _query(parsed: Parsed, output: Output, backend: Backend, selection: Selectio
     return 0
 
 
-def _show(parsed: Parsed, output: Output, selection: Selection, found: Found, *, host: bool = False) -> None:
+def _show(parsed: Parsed, output: Output, selection: Selection, found: FoundAttribute, *, host: bool = False) -> None:
     if output.xml:
         element = output.element("attribute", name=found.name, value=found.value, scope=selection.section)
         if host and found.host:

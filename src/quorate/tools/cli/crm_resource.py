@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from quorate.core.scheduler import WorkingSet
-from quorate.core.scheduler.working_set import Kind, Resource
+from quorate.core.scheduler.working_set import Resource, ResourceVariant
 from quorate.model.time import parse_interval_ms
 
 from ..backends import open_backend
@@ -213,7 +213,7 @@ def _restart(context: Context) -> int:
         raise CommandFailed(Exit.NOSUCH, f"{context.name} is not running {place} and so cannot be restarted")
     if not context.backend.live:  # nothing is changed that would be taken back only later
         raise CommandFailed(Exit.DISCONNECT, "A restart needs a running cluster; CIB_file or CIB_shadow is set")
-    if context.node is not None and rsc.top.kind is Kind.CLONE:
+    if context.node is not None and rsc.top.kind is ResourceVariant.CLONE:
         return _restart_on_node(context, ws, rsc.top, context.node)
     name = rsc.id if rsc.parent is None or not rsc.history_id else rsc.history_id
     changes = parameters.set_for_a_while(context.backend, name, "target-role", "Stopped")

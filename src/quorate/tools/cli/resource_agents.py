@@ -6,7 +6,7 @@ from lxml import etree
 
 from quorate.core.scheduler import WorkingSet
 from quorate.core.scheduler.facts.resource_options import parameters
-from quorate.core.scheduler.working_set import Kind
+from quorate.core.scheduler.working_set import ResourceVariant
 from quorate.model.cib import operation_digest, restart_digest, secure_digest
 from quorate.model.cib.digests import META_PREFIX, META_TIMEOUT
 from quorate.model.secrets import names_a_secret
@@ -157,7 +157,7 @@ def digests(output: Output, ws: WorkingSet, name: str, node: str, given: dict[st
     """The hashes by which the cluster sees that parameters have changed, of a start on `node`. Among `given`, CRM_meta_interval
     (milliseconds) makes them those of a recurring operation, for which the timeout counts, too."""
     rsc = resources.require(ws, name, anonymous=True)
-    if rsc.kind is not Kind.PRIMITIVE:
+    if rsc.kind is not ResourceVariant.PRIMITIVE:
         raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, f"Digests exist for primitive resources only, not for {name}")
     if node not in ws.node_by_name:
         raise NotFound(f"Node '{node}' not found")

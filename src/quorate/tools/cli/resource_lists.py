@@ -7,13 +7,13 @@ from lxml import etree
 from quorate.core.scheduler import WorkingSet, refused_resources
 from quorate.core.scheduler.constraints.defence import OPTION, REFUSED
 from quorate.core.scheduler.facts.options import health_scores
-from quorate.core.scheduler.working_set import BundleReplica, Kind, Requires, Resource, Role
+from quorate.core.scheduler.working_set import BundleReplica, Requires, Resource, ResourceVariant, Role
 from quorate.model.cib import parse_fragment
 from quorate.model.values import is_true
 
 from ..backends import Backend
 from ..commands import constraints, resources
-from ..commands.constraints import Link, Tree
+from ..commands.constraints import ColocationLink, Tree
 from ..failure import NotFound
 from ..monitor.options import Shown
 from ..monitor.resource_text import ResourceText
@@ -90,13 +90,18 @@ def _cts(output: Output, rsc: Resource) -> None:
         flags |= 0x4000 if is_bundle_connection(rsc) else 0x800000
     if rsc.fillers or (rsc.parent is not None and any(rsc is each.container for each in _replicas(rsc.parent))):
         flags |= 0x8000000
-    if rsc.unique or rsc.enclosing_clone is None and rsc.kind in (Kind.PRIMITIVE, Kind.GROUP):
+    if rsc.unique or rsc.enclosing_clone is None and rsc.kind in (ResourceVariant.PRIMITIVE, ResourceVariant.GROUP):
         flags |= 0x20
-    node = current_node(rsc) if rsc.kind is Kind.PRIMITIVE else next(iter(nodes_of(rsc)), None)
-    if rsc.kind is Kind.BUNDLE:  # where its containers are
+    node = current_node(rsc) if rsc.kind is ResourceVariant.PRIMITIVE else next(iter(nodes_of(rsc)), None)
+    if rsc.kind is ResourceVariant.BUNDLE:  # where its containers are
         node = next((each.container.running_on[0] for each in reversed(_replicas(rsc)) if each.container.running_on), None)
     needs_quorum = 0 if rsc.requires in (Requires.NOTHING, Requires.QUORUM) and rsc.is_fencing_device else 1
-    kind = {Kind.PRIMITIVE: "primitive", Kind.GROUP: "group", Kind.CLONE: "clone", Kind.BUNDLE: "bundle"}[rsc.kind]
+    kind = {
+        ResourceVariant.PRIMITIVE: "primitive",
+        ResourceVariant.GROUP: "group",
+        ResourceVariant.CLONE: "clone",
+        ResourceVariant.BUNDLE: "bundle",
+    }[rsc.kind]
     output.line(
         f"Resource: {kind} {rsc.id} {rsc.history_id or rsc.id} {rsc.parent.id if rsc.parent else 'NA'} "
         f"{rsc.agent_provider or 'NA'} {rsc.agent_class or '(null)'} {rsc.agent_type or '(null)'} "
@@ -107,7 +112,7 @@ def _cts(output: Output, rsc: Resource) -> None:
             if part is not None:
                 _cts(output, part)
     for child in rsc.children:
-        if rsc.kind is not Kind.BUNDLE or child.kind is Kind.CLONE:
+        if rsc.kind is not ResourceVariant.BUNDLE or child.kind is ResourceVariant.CLONE:
             _cts(output, child)
 
 
@@ -169,7 +174,7 @@ def show_xml(output: Output, ws: WorkingSet, backend: Backend, name: str, *, raw
     if output.root is not None:
         holder = output.element("resource_config")
         resource_element(holder, rsc, None)
-        if rsc.kind is Kind.GROUP:  # with its active members only, and not without one
+        if rsc.kind is ResourceVariant.GROUP:  # with its active members only, and not without one
             for member, shown in zip(rsc.children, list(holder[0]), strict=True):
                 if not is_active(member, wholly=False):
                     holder[0].remove(shown)
@@ -278,7 +283,7 @@ def _xml_places(holder: etree._Element, tree: Tree) -> None:
         etree.SubElement(holder, "rsc_location", node=place.node, rsc=place.resource, id=place.id, score=place.score)
 
 
-def _xml_link(holder: etree._Element, link: Link, below: Tree) -> None:
+def _xml_link(holder: etree._Element, link: ColocationLink, below: Tree) -> None:
     element = etree.SubElement(holder, "rsc_colocation", id=link.id, rsc=link.dependent)
     element.set("with-rsc", link.primary)
     element.set("score", link.score)
@@ -303,7 +308,7 @@ def _text_places(lines: Lines, tree: Tree, *, top: bool) -> None:
     _close(lines, top)
 
 
-def _text_links(lines: Lines, tree: Tree, links: list[tuple[Link, Tree]], *, dependents: bool, top: bool) -> None:
+def _text_links(lines: Lines, tree: Tree, links: list[tuple[ColocationLink, Tree]], *, dependents: bool, top: bool) -> None:
     if not links:
         return
     title = (

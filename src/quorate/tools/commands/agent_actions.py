@@ -15,7 +15,7 @@ import msgspec
 
 from quorate.core.scheduler import WorkingSet
 from quorate.core.scheduler.facts.resource_options import parameters
-from quorate.core.scheduler.working_set import Kind, Resource
+from quorate.core.scheduler.working_set import Resource, ResourceVariant
 from quorate.model import python
 
 from ..failure import CommandFailed, Exit
@@ -56,9 +56,9 @@ class AgentResult(msgspec.Struct, frozen=True, kw_only=True):
 
 def call_for(ws: WorkingSet, rsc: Resource, action: str, overrides: Mapping[str, str], node: str) -> AgentCall:
     """A clone stands for its first instance. CommandFailed(3) for groups and bundles."""
-    if rsc.kind is Kind.CLONE and rsc.children and rsc.children[0].kind is Kind.PRIMITIVE:
+    if rsc.kind is ResourceVariant.CLONE and rsc.children and rsc.children[0].kind is ResourceVariant.PRIMITIVE:
         rsc = rsc.children[0]
-    if rsc.kind is not Kind.PRIMITIVE:
+    if rsc.kind is not ResourceVariant.PRIMITIVE:
         kind = rsc.kind.name.lower()
         raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, f"Sorry, the {action} option doesn't support {kind} resources")
     found = dict(parameters(ws, rsc, ws.node_by_name.get(node)))

@@ -47,7 +47,7 @@ class Selection(msgspec.Struct, frozen=True, kw_only=True):
         return self.name is None or name == self.name
 
 
-class Found(msgspec.Struct, frozen=True, kw_only=True):
+class FoundAttribute(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     value: str
     id: str | None = None
@@ -60,17 +60,17 @@ def promotion_score_name(resource: str) -> str:
     return f"master-{resource}"
 
 
-def find(backend: Backend, selection: Selection) -> list[Found]:
+def find(backend: Backend, selection: Selection) -> list[FoundAttribute]:
     """All matches in document order. CommandFailed(105) when the node is unknown."""
     if selection.section == "status" and backend.live and not selection.utilization:
         return _find_transient(backend, selection)
     return list(_pairs(backend, selection))
 
 
-def _find_transient(backend: Backend, selection: Selection) -> list[Found]:
+def _find_transient(backend: Backend, selection: Selection) -> list[FoundAttribute]:
     if selection.name is not None and selection.pair_id is None and selection.set_id is None:
         values = backend.attributes(selection.name, node=selection.node)
-        return [Found(name=v.name, value=v.value, host=v.node) for v in values]
+        return [FoundAttribute(name=v.name, value=v.value, host=v.node) for v in values]
     return list(_pairs(backend, selection))
 
 
@@ -114,7 +114,7 @@ def _require_name(selection: Selection) -> None:
         raise CommandFailed(Exit.USAGE, "Give the attribute's name with --name")
 
 
-def delete(backend: Backend, selection: Selection) -> list[Found]:
+def delete(backend: Backend, selection: Selection) -> list[FoundAttribute]:
     """What was deleted, as far as it is known here. CommandFailed(109) when several match and no pattern is given."""
     if selection.section == "status" and backend.live:
         _require_name(selection)
@@ -135,7 +135,7 @@ def delete(backend: Backend, selection: Selection) -> list[Found]:
     return matches
 
 
-def _remove(backend: Backend, section: str, found: Found) -> None:
+def _remove(backend: Backend, section: str, found: FoundAttribute) -> None:
     pair = etree.Element("nvpair", id=found.id or "")
     backend.change(
         "delete", section="status" if section in ("status", "tickets") else section, xml=etree.tostring(pair)
@@ -143,7 +143,7 @@ def _remove(backend: Backend, section: str, found: Found) -> None:
 
 
 class SeveralMatch(CommandFailed):
-    def __init__(self, matches: list[Found]) -> None:
+    def __init__(self, matches: list[FoundAttribute]) -> None:
         lines = [f"Multiple attributes match name={matches[0].name}"]
         lines += [f"  Value: {m.value} \t(id={m.id})" for m in matches]
         super().__init__(
@@ -153,7 +153,7 @@ class SeveralMatch(CommandFailed):
         )
 
 
-def _only(matches: list[Found]) -> Found | None:
+def _only(matches: list[FoundAttribute]) -> FoundAttribute | None:
     if len(matches) > 1:
         raise SeveralMatch(matches)
     return matches[0] if matches else None
@@ -190,7 +190,7 @@ def _sets(backend: Backend, selection: Selection) -> Iterator[etree._Element]:
                 yield from transient.iterchildren(set_tag)
 
 
-def _pairs(backend: Backend, selection: Selection) -> Iterator[Found]:
+def _pairs(backend: Backend, selection: Selection) -> Iterator[FoundAttribute]:
     for holder in _sets(backend, selection):
         if selection.set_id is not None and holder.get("id") != selection.set_id:
             continue
@@ -199,10 +199,10 @@ def _pairs(backend: Backend, selection: Selection) -> Iterator[Found]:
             if selection.pair_id is not None and pair.get("id") != selection.pair_id:
                 continue
             if selection.pair_id is not None and selection.name is None or selection.matches(name):
-                yield Found(name=name, value=pair.get("value", ""), id=pair.get("id"), set_id=holder.get("id"))
+                yield FoundAttribute(name=name, value=pair.get("value", ""), id=pair.get("id"), set_id=holder.get("id"))
 
 
-def _update_document(backend: Backend, selection: Selection, existing: Found | None, value: str) -> etree._Element:
+def _update_document(backend: Backend, selection: Selection, existing: FoundAttribute | None, value: str) -> etree._Element:
     """The fragment that, merged into its section, sets the value."""
     section = selection.section
     set_tag = "utilization" if selection.utilization else "instance_attributes"

@@ -14,14 +14,14 @@ from quorate.model.values import is_true, parse_score, score_text
 from ..monitor.status import located_resources, weights_of
 
 
-class Place(msgspec.Struct, frozen=True, kw_only=True):
+class NodePreference(msgspec.Struct, frozen=True, kw_only=True):
     id: str
     resource: str
     node: str
     score: str
 
 
-class Link(msgspec.Struct, frozen=True, kw_only=True):
+class ColocationLink(msgspec.Struct, frozen=True, kw_only=True):
     """A colocation. `dependent` goes where `primary` is."""
 
     id: str
@@ -38,9 +38,9 @@ class Tree(msgspec.Struct, kw_only=True):
     `is_loop`: the way to `resource` began there, and goes no further."""
 
     resource: str
-    places: list[Place] = msgspec.field(default_factory=list)
-    dependents: list[tuple[Link, Tree]] = msgspec.field(default_factory=list)
-    primaries: list[tuple[Link, Tree]] = msgspec.field(default_factory=list)
+    places: list[NodePreference] = msgspec.field(default_factory=list)
+    dependents: list[tuple[ColocationLink, Tree]] = msgspec.field(default_factory=list)
+    primaries: list[tuple[ColocationLink, Tree]] = msgspec.field(default_factory=list)
     is_loop: bool = False
 
 
@@ -57,8 +57,8 @@ def tree(ws: WorkingSet, rsc: Resource, *, recursive: bool) -> Tree:
 
 
 def _follow(
-    ws: WorkingSet, links: list[Link], name: str, dependents: bool, recursive: bool, seen: set[str]
-) -> list[tuple[Link, Tree]]:
+    ws: WorkingSet, links: list[ColocationLink], name: str, dependents: bool, recursive: bool, seen: set[str]
+) -> list[tuple[ColocationLink, Tree]]:
     found = []
     for link in links:
         here, there = (link.primary, link.dependent) if dependents else (link.dependent, link.primary)
@@ -78,25 +78,25 @@ def _follow(
     return found
 
 
-def places(ws: WorkingSet, name: str) -> list[Place]:
+def places(ws: WorkingSet, name: str) -> list[NodePreference]:
     """Location constraints of a resource by node, as they hold now."""
     found = []
     for location in reversed(ws.cib.findall("configuration/constraints/rsc_location")):  # as the peer lists them
         if not any(rsc.id == name for rsc in located_resources(ws, location)):
             continue
         for id, node, weight, _ in reversed(list(weights_of(ws, location))):
-            found.append(Place(id=id, resource=name, node=node.name, score=score_text(weight)))
+            found.append(NodePreference(id=id, resource=name, node=node.name, score=score_text(weight)))
     return found
 
 
-def all_links(ws: WorkingSet) -> Iterator[Link]:
+def all_links(ws: WorkingSet) -> Iterator[ColocationLink]:
     """Colocations in the order of the configuration; a set's members follow each other."""
     for constraint in ws.cib.iterfind("configuration/constraints/rsc_colocation"):
         id, score = constraint.get("id", ""), score_text(parse_score(constraint.get("score"), 1_000_000) or 0)
         if constraint.get("rsc") and constraint.get("with-rsc"):
             for dependent in _named(ws, constraint.get("rsc", "")):
                 for primary in _named(ws, constraint.get("with-rsc", "")):
-                    yield Link(
+                    yield ColocationLink(
                         id=id,
                         dependent=dependent,
                         primary=primary,
@@ -112,7 +112,7 @@ def all_links(ws: WorkingSet) -> Iterator[Link]:
         for left, right in zip(sets, sets[1:], strict=False):
             for dependent in _members(ws, left):
                 for primary in _members(ws, right):
-                    yield Link(
+                    yield ColocationLink(
                         id=id,
                         dependent=dependent,
                         primary=primary,
@@ -122,12 +122,12 @@ def all_links(ws: WorkingSet) -> Iterator[Link]:
                     )
 
 
-def _set_links(ws: WorkingSet, id: str, score: str, group: etree._Element) -> Iterator[Link]:
+def _set_links(ws: WorkingSet, id: str, score: str, group: etree._Element) -> Iterator[ColocationLink]:
     if not is_true(group.get("sequential"), True):
         return
     members = _members(ws, group)
     for earlier, later in zip(members, members[1:], strict=False):
-        yield Link(
+        yield ColocationLink(
             id=id,
             dependent=later,
             primary=earlier,

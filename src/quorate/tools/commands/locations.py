@@ -9,7 +9,7 @@ import msgspec
 from lxml import etree
 
 from quorate.core.scheduler import WorkingSet
-from quorate.core.scheduler.working_set import Kind, Resource, Role
+from quorate.core.scheduler.working_set import Resource, ResourceVariant, Role
 from quorate.model.cib import parse_fragment
 from quorate.model.node_names import same
 from quorate.model.rules import RuleInput, evaluate_rule
@@ -79,7 +79,7 @@ def move(
             promoted = False  # as the peer: the option means nothing for it
     name = display_id(rsc)
     current = _promoted_or_all(rsc, promoted or rsc.promotable)
-    if len(current) > 1 and rsc.kind is not Kind.CLONE:
+    if len(current) > 1 and rsc.kind is not ResourceVariant.CLONE:
         raise CommandFailed(
             Exit.MULTIPLE, f"{name} is active on {len(current)} nodes, so it cannot be moved to one: ban it from the others"
         )
@@ -106,7 +106,7 @@ def move_away(
     """Ban the one node on which it runs. CommandFailed(64) when there is not exactly one."""
     name = display_id(rsc)
     current = _promoted_or_all(rsc, promoted)
-    if len(current) != 1 and rsc.kind is Kind.CLONE and rsc.promotable and not promoted:
+    if len(current) != 1 and rsc.kind is ResourceVariant.CLONE and rsc.promotable and not promoted:
         current = _promoted_or_all(rsc, True)
     if len(current) != 1:
         raise CommandFailed(

@@ -14,7 +14,7 @@ from lxml import etree
 
 from quorate.core.scheduler import WorkingSet
 from quorate.core.scheduler.facts.activity import what_frees, who_left_with
-from quorate.core.scheduler.working_set import Kind, Resource
+from quorate.core.scheduler.working_set import Resource, ResourceVariant
 from quorate.model.cib import parse_fragment
 from quorate.model.harmless import one_line
 
@@ -154,7 +154,7 @@ def left_alone(ws: WorkingSet, resource: str, role: str) -> str:
 
 
 def _primitives(rsc: Resource) -> Iterator[Resource]:
-    if rsc.kind is Kind.PRIMITIVE:
+    if rsc.kind is ResourceVariant.PRIMITIVE:
         yield rsc
     for child in rsc.children:
         yield from _primitives(child)

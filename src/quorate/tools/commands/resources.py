@@ -13,7 +13,7 @@ import msgspec
 from lxml import etree
 
 from quorate.core.scheduler import WorkingSet, unpack
-from quorate.core.scheduler.working_set import Kind, Node, Resource, Role
+from quorate.core.scheduler.working_set import Node, Resource, ResourceVariant, Role
 from quorate.model.cib import parse_fragment
 from quorate.model.ids import MILLISECOND
 from quorate.model.sentences import say
@@ -95,19 +95,19 @@ def find(ws: WorkingSet, name: str, *, anonymous: bool = False) -> Resource | No
 
 def locations(rsc: Resource, asked: str) -> list[Location]:
     """Where it runs; for a clone, and for the common name of its instances, of all instances."""
-    collective = rsc if rsc.kind in (Kind.CLONE, Kind.BUNDLE) else rsc.parent
+    collective = rsc if rsc.kind in (ResourceVariant.CLONE, ResourceVariant.BUNDLE) else rsc.parent
     if collective is not None and (
-        collective is rsc or (collective.kind is Kind.CLONE and asked == rsc.history_id != rsc.id)
+        collective is rsc or (collective.kind is ResourceVariant.CLONE and asked == rsc.history_id != rsc.id)
     ):
         found = [_at(node, child) for child in collective.children for node in nodes_of(child)]
-        if collective.kind is Kind.BUNDLE:
+        if collective.kind is ResourceVariant.BUNDLE:
             found = [_at(node, part) for part in bundle_parts(collective) for node in part.running_on]
         return found[::-1]  # the last instance first, as crm_resource has it
     return [_at(node, rsc) for node in reversed(nodes_of(rsc))]
 
 
 def _at(node: Node, rsc: Resource) -> Location:
-    return Location(node=node.name, promoted=rsc.kind is Kind.PRIMITIVE and rsc.role is Role.PROMOTED)
+    return Location(node=node.name, promoted=rsc.kind is ResourceVariant.PRIMITIVE and rsc.role is Role.PROMOTED)
 
 
 def raw_names(ws: WorkingSet) -> list[str]:
@@ -119,7 +119,7 @@ def raw_names(ws: WorkingSet) -> list[str]:
 
 
 def _collect_raw(rsc: Resource, names: list[str]) -> None:
-    if rsc.kind is Kind.PRIMITIVE:
+    if rsc.kind is ResourceVariant.PRIMITIVE:
         names.append(rsc.id)
         return
     if rsc.bundle is not None:
@@ -320,6 +320,6 @@ def active(ws: WorkingSet, name: str) -> tuple[int, int]:
 
 
 def _up(rsc: Resource) -> list[Resource]:
-    if rsc.kind is not Kind.PRIMITIVE:
-        return [up for part in (bundle_parts(rsc) if rsc.kind is Kind.BUNDLE else rsc.children) for up in _up(part)]
+    if rsc.kind is not ResourceVariant.PRIMITIVE:
+        return [up for part in (bundle_parts(rsc) if rsc.kind is ResourceVariant.BUNDLE else rsc.children) for up in _up(part)]
     return [rsc] if rsc.running_on and rsc.pending_task not in ("Starting", "Promoting") else []

@@ -20,7 +20,7 @@ from quorate.model.sentences import say
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.state import durations
 from quorate.model.state import fencings as fencing_record
-from quorate.model.state.drills import Record
+from quorate.model.state.drills import DrillRecord
 from quorate.model.state.fencings import Tried
 from quorate.model.words import in_words
 
@@ -121,7 +121,7 @@ def _own_record(settings: Settings, unseen: list[str]) -> Mapping[str, Tried] | 
         return None
 
 
-def _drills(settings: Settings) -> Record | None:
+def _drills(settings: Settings) -> DrillRecord | None:
     try:
         return read_drills(settings.state_dir)
     except OSError:  # who may not read it has been told so of the file beside it

@@ -21,7 +21,7 @@ from quorate.model.zones import DIRECTORY, LOCAL_FILE, find_zone
 
 from ..failure import CommandFailed
 from ..store import patroni
-from ..store.client import Absent, Connection
+from ..store.client import Absent, StoreConnection
 
 # ---- network cards ---------------------------------------------------------------------------------------------------
 # Which interface and which card has an address, as `ip` tells; nothing where it cannot be asked.
@@ -204,7 +204,7 @@ def store_problems(settings: Settings) -> Iterator[Problem]:
     if settings.node not in settings.store.nodes:
         return
     try:
-        with Connection({"QUORATE_RUN": settings.run_dir}, seconds=STORE_SECONDS) as connection:
+        with StoreConnection({"QUORATE_RUN": settings.run_dir}, seconds=STORE_SECONDS) as connection:
             looks, databases = connection.looks(), patroni.databases(connection)
     except Absent:
         yield _store_problem(with_remedy(say("store.silent"), say("store.see-log")))

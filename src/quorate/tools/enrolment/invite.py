@@ -24,7 +24,7 @@ from quorate.model.settings import SerialLink, Settings, SettingsError, text_of_
 from ..failure import CommandFailed, Exit
 from ..setup.files import config_path, read_settings, running_status
 from .keys import Carried, carried
-from .talk import SECONDS, Broken, Talk
+from .talk import SECONDS, Talk, TalkBroken
 
 WRONG_MAX = 5
 TALKS_MAX = 8  # at once
@@ -144,7 +144,7 @@ class Listener:
         try:
             async with asyncio.timeout(SECONDS):
                 await self._give(Talk(reader, writer), peer)
-        except (Broken, TimeoutError) as error:
+        except (TalkBroken, TimeoutError) as error:
             self._say(f"{peer}: the conversation ended early: {error or 'it fell silent'}")
         finally:
             writer.close()
@@ -171,7 +171,7 @@ class Listener:
         try:
             choice = await talk.receive(enrolment.Choice)
         except Forged:
-            raise Broken("somebody changed a message on the way") from None
+            raise TalkBroken("somebody changed a message on the way") from None
         if isinstance(choice, enrolment.Refusal):
             self._say(f"{peer}: has not taken the files: {choice.why}")
             return

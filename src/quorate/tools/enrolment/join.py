@@ -27,12 +27,12 @@ from ..local_address import is_local
 from ..service import start_command
 from ..setup.files import config_path, is_running, read_settings, write_whole
 from .keys import files, marks_at, place_of
-from .talk import SECONDS, Broken, OtherVersion, Talk
+from .talk import SECONDS, OtherVersion, Talk, TalkBroken
 
 _LINE_MAX = 1000  # characters of standard input
 
 
-class Plan(msgspec.Struct, frozen=True, kw_only=True):
+class JoinPlan(msgspec.Struct, frozen=True, kw_only=True):
     """What will be written. `former`: the settings of another cluster that are replaced."""
 
     settings: Settings
@@ -49,7 +49,7 @@ class Wishes(msgspec.Struct, frozen=True, kw_only=True):
     force: bool = False
 
 
-def judge(offered: enrolment.Configuration, wishes: Wishes, is_local: Callable[[str], bool], uname: str) -> Plan:
+def judge(offered: enrolment.Configuration, wishes: Wishes, is_local: Callable[[str], bool], uname: str) -> JoinPlan:
     """Judge an offered configuration, and plan what to write. Raises CommandFailed with what is against it."""
     try:
         source = Settings.parse(offered.text, "quorate.toml of the other node")
@@ -78,7 +78,7 @@ def judge(offered: enrolment.Configuration, wishes: Wishes, is_local: Callable[[
     against = list(_of_another(settings, wishes.target, former, offered.keys))
     if against and not wishes.force:
         raise CommandFailed(Exit.EXISTS, f"{'; '.join(against)}: --force replaces that (and keeps it as *.old)")
-    return Plan(settings=settings, text=text, former=former if former and former.cluster != settings.cluster else None)
+    return JoinPlan(settings=settings, text=text, former=former if former and former.cluster != settings.cluster else None)
 
 
 def check_clock(offered: enrolment.Configuration, wall_ms: int) -> None:
@@ -131,7 +131,7 @@ def _can_be_written(path: Path) -> bool:
     return directory.is_dir() and os.access(directory, os.W_OK | os.X_OK)
 
 
-def write(plan: Plan, key: str, target: Path) -> None:
+def write(plan: JoinPlan, key: str, target: Path) -> None:
     """The key first, so that a configuration never stands without it. Raises OSError, and ValueError for what is no key."""
     for path, content, mode in (*files(plan.settings, key), (target, plan.text.encode(), 0o644)):
         if path.is_file() and path.read_bytes() != content:
@@ -153,8 +153,8 @@ class _Elsewhere(Exception):
 
 
 async def fetch(
-    address: str, port: int, code: bytes, decide: Callable[[enrolment.Configuration], Plan], target: Path
-) -> Plan:
+    address: str, port: int, code: bytes, decide: Callable[[enrolment.Configuration], JoinPlan], target: Path
+) -> JoinPlan:
     """What was written. Raises CommandFailed. A machine with several addresses may have to come from another one."""
     try:
         return await _visit(address, port, code, decide, target, "")
@@ -169,8 +169,8 @@ async def fetch(
 
 
 async def _visit(
-    address: str, port: int, code: bytes, decide: Callable[[enrolment.Configuration], Plan], target: Path, own: str
-) -> Plan:
+    address: str, port: int, code: bytes, decide: Callable[[enrolment.Configuration], JoinPlan], target: Path, own: str
+) -> JoinPlan:
     """Connect to the inviting node, and fetch the files. `own`: the address to come from; "": as the kernel chooses."""
     place = f"{address} port {port}"
     try:
@@ -192,20 +192,20 @@ async def _visit(
         raise CommandFailed(
             Exit.INSUFFICIENT_PRIV, f"what answers at {place} does not know the code; nothing was written"
         ) from None
-    except Broken as error:
+    except TalkBroken as error:
         raise CommandFailed(Exit.PROTOCOL, f"{place}: {error}; nothing was written") from None
 
 
 async def _converse(
-    talk: Talk, place: str, code: bytes, decide: Callable[[enrolment.Configuration], Plan], target: Path
-) -> Plan:
+    talk: Talk, place: str, code: bytes, decide: Callable[[enrolment.Configuration], JoinPlan], target: Path
+) -> JoinPlan:
     try:
         await talk.join(code)
         await talk.send(enrolment.Proof())
         offered = await talk.receive(enrolment.Configuration)
     except OtherVersion:
         raise
-    except Broken:
+    except TalkBroken:
         raise CommandFailed(
             Exit.INSUFFICIENT_PRIV,
             f"{place} has not accepted the code; type the line again as `quorate invite` shows it there",
@@ -241,7 +241,7 @@ def _refusal(why: str) -> enrolment.Refusal:
 
 async def _tell(talk: Talk, message: enrolment.Message) -> None:
     """What happened here is as it is, whether the other side still hears it or not."""
-    with contextlib.suppress(Broken):
+    with contextlib.suppress(TalkBroken):
         await talk.send(message)
 
 
@@ -296,7 +296,7 @@ def join(
         except ValueError as error:
             raise CommandFailed(Exit.USAGE, str(error)) from None
 
-        def decide(offered: enrolment.Configuration) -> Plan:
+        def decide(offered: enrolment.Configuration) -> JoinPlan:
             check_clock(offered, int(time.time() * 1000))
             return judge(offered, wishes, is_local, os.uname().nodename)
 
@@ -325,7 +325,7 @@ def _asked_for() -> str:
     return typed
 
 
-def _next_steps(plan: Plan) -> Iterator[str]:
+def _next_steps(plan: JoinPlan) -> Iterator[str]:
     state = plan.settings.state_dir
     if plan.former is not None and os.path.isdir(state) and os.listdir(state):
         yield f"mv {state} {state}.old      what this node knew in cluster {plan.former.cluster} must not come along"

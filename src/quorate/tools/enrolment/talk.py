@@ -3,7 +3,7 @@
 So a recording of it stays closed, also to who learns the code later. Up to version 0.1.0 the keys were made of the code alone. What such a
 version says is known by its first bytes: it gets no key, and is told that the versions differ.
 
-Whatever does not keep to it ends the conversation: `Broken`, or `Forged` for what does not open.
+Whatever does not keep to it ends the conversation: `TalkBroken`, or `Forged` for what does not open.
 """
 
 from __future__ import annotations
@@ -25,11 +25,11 @@ SECONDS = 20.0  # for one conversation, on either side
 _T = TypeVar("_T")
 
 
-class Broken(Exception):
+class TalkBroken(Exception):
     """The other side speaks something else, or too much, or went away."""
 
 
-class OtherVersion(Broken):
+class OtherVersion(TalkBroken):
     """What answers, if anything does, is no invitation of this version."""
 
 
@@ -48,7 +48,7 @@ class Talk:
         self._writer.write(caller.hello)
         try:
             magic = await self._exactly(MAGIC_BYTES)
-        except Broken:
+        except TalkBroken:
             raise OtherVersion(
                 "it ended the connection at once: the invitation is over, or its quorate is older. Then install this version there first, "
                 "or copy quorate.toml and the key file by hand"
@@ -84,7 +84,7 @@ class Talk:
         try:
             await self._writer.drain()
         except OSError as error:
-            raise Broken(error.strerror or "the connection ended") from None
+            raise TalkBroken(error.strerror or "the connection ended") from None
 
     async def receive(self, kind: type[_T]) -> _T | enrolment.Refusal:
         """Authentic before it is read. Raises Forged, Broken."""
@@ -93,9 +93,9 @@ class Talk:
         try:
             message = enrolment.decode(data)
         except msgspec.MsgspecError as error:
-            raise Broken(f"a message of another version ({error})") from None
+            raise TalkBroken(f"a message of another version ({error})") from None
         if not isinstance(message, kind | enrolment.Refusal):
-            raise Broken(f"{type(message).__name__} out of turn")
+            raise TalkBroken(f"{type(message).__name__} out of turn")
         return message
 
     async def _exactly(self, count: int) -> bytes:
@@ -103,10 +103,10 @@ class Talk:
 
 
 async def _whole(reading: Coroutine[object, object, bytes]) -> bytes:
-    """Await a read from the connection. Raises Broken if it fails."""
+    """Await a read from the connection. Raises TalkBroken if it fails."""
     try:
         return await reading
     except asyncio.IncompleteReadError:
-        raise Broken("it ended the connection") from None
+        raise TalkBroken("it ended the connection") from None
     except OSError as error:
-        raise Broken(error.strerror or str(error) or "the connection ended") from None
+        raise TalkBroken(error.strerror or str(error) or "the connection ended") from None

@@ -14,7 +14,7 @@ from quorate.core.scheduler.facts.options import resolve
 from quorate.core.scheduler.outcome import primitives, will_run
 from quorate.core.scheduler.placement.promotable import agents_score
 from quorate.core.scheduler.placement.utilization import colocated_resources
-from quorate.core.scheduler.working_set import Kind, Node, Operation, Resource, WorkingSet
+from quorate.core.scheduler.working_set import Node, Operation, Resource, ResourceVariant, WorkingSet
 from quorate.core.scheduler.working_set.reasons import Cause
 from quorate.model.cib.status_marks import exit_reason
 from quorate.model.rules import RuleInput, evaluate_condition, evaluate_rule
@@ -165,7 +165,7 @@ def shortage(rsc: Resource, node: Node) -> str | None:
     needs: dict[str, int] = {}
     left = dict(node.capacity)
     for part in colocated_resources(rsc):
-        for name, amount in part.utilization.items() if part.kind is Kind.PRIMITIVE else ():
+        for name, amount in part.utilization.items() if part.kind is ResourceVariant.PRIMITIVE else ():
             needs[name] = needs.get(name, 0) + amount
             if part.assigned is node and name in left:
                 left[name] += amount

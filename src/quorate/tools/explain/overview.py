@@ -27,7 +27,7 @@ from .explanation import FAILURE
 _ORDER: tuple[State, ...] = ("failed", "stopped", "unknown", "blocked", "partly", "stopping", "starting", "running", "disabled")
 
 
-class Line(msgspec.Struct, frozen=True, kw_only=True):
+class OverviewLine(msgspec.Struct, frozen=True, kw_only=True):
     """A resource's line in the overview. `serves`: it does its work, perhaps not everywhere. `cause`: why not, or why not everywhere.
     `failed_on`: other nodes where it has failed, so that it may not start there."""
 
@@ -55,7 +55,7 @@ def _is_hidden(points: tuple[Point, ...]) -> bool:
     return any(point.code == "nodes-hidden" for point in points)
 
 
-def resources(done: Schedule) -> Iterator[Line]:
+def resources(done: Schedule) -> Iterator[OverviewLine]:
     """The lines of the resources that are configured, and of what still runs of others. What is wrong comes first."""
     ws = done.working_set
     assert ws is not None
@@ -64,14 +64,14 @@ def resources(done: Schedule) -> Iterator[Line]:
     yield from sorted(found, key=lambda line: (line.serves or line.state == "disabled", _ORDER.index(line.state)))
 
 
-def _line(done: Schedule, rsc: Resource, state: State) -> Line:
+def _line(done: Schedule, rsc: Resource, state: State) -> OverviewLine:
     parts = list(primitives(rsc))
     promoted = {node.name for part in parts if part.role is Role.PROMOTED for node in part.running_on}
     names = dict.fromkeys(node.name for part in parts for node in part.running_on)
     nodes = tuple(f"{name} (promoted)" if name in promoted else name for name in names)
     failed_on = dict.fromkeys(each.node.name for part in parts for each in part.failures if each.node.name not in names)
     is_well = state == "running" and serves(rsc)
-    return Line(resource=rsc.id, state=state, serves=serves(rsc), nodes=nodes, cause="" if is_well else _cause(done, parts),
+    return OverviewLine(resource=rsc.id, state=state, serves=serves(rsc), nodes=nodes, cause="" if is_well else _cause(done, parts),
                 failed_on=tuple(failed_on))
 
 
@@ -90,7 +90,7 @@ def _cause(done: Schedule, parts: list[Resource]) -> str:
     return next((text.sentence(each) for view in views for each in view.not_promoted), "")
 
 
-def _lines(points: tuple[Point, ...], found: list[Line], now: int) -> Iterator[str]:
+def _lines(points: tuple[Point, ...], found: list[OverviewLine], now: int) -> Iterator[str]:
     for point in points:
         told = in_words(in_full(point, now))
         yield told
@@ -105,7 +105,7 @@ def _lines(points: tuple[Point, ...], found: list[Line], now: int) -> Iterator[s
     yield "`quorate explain NAME` says more of one, and what would change it." if found else "No resource is configured."
 
 
-def _standing(line: Line) -> str:
+def _standing(line: OverviewLine) -> str:
     where = f" on {', '.join(line.nodes)}" if line.nodes else ""
     failed = f"; it has failed on {', '.join(line.failed_on)}" if line.failed_on else ""
     words = {"running": f"runs{where}{failed}", "partly": f"runs{where}, and not everywhere", "starting": f"is starting{where}",

@@ -8,7 +8,7 @@ from quorate.core.scheduler.constraints.colocations import this_with
 from quorate.core.scheduler.constraints.defence import OPTION, REFUSED
 from quorate.core.scheduler.facts.activity import what_frees, who_left_with
 from quorate.core.scheduler.facts.bundles import leads_into_resting
-from quorate.core.scheduler.working_set import Kind, Resource, Role, TicketConstraint, WorkingSet
+from quorate.core.scheduler.working_set import Resource, ResourceVariant, Role, TicketConstraint, WorkingSet
 from quorate.core.scheduler.working_set.actions import find_actions, op_key
 from quorate.core.scheduler.working_set.reasons import Cause
 from quorate.core.scheduler.working_set.terms import OPTIONAL, RUNNABLE
@@ -57,7 +57,7 @@ def why_stopped(ws: WorkingSet, rsc: Resource, view: Explanation) -> Iterator[Be
     if rsc.removed and rsc.parent is None:
         yield Because(kind=kind_of(Cause.REMOVED), resource=rsc.id)
         told = True
-    elif rsc.parent is not None and rsc.parent.kind is Kind.CLONE and not told:
+    elif rsc.parent is not None and rsc.parent.kind is ResourceVariant.CLONE and not told:
         counted = [child for child in rsc.parent.children if child.assigned is not None]
         limit = rsc.parent.clone.clone_max if rsc.parent.clone is not None else 0
         if len(counted) >= limit:

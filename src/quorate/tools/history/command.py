@@ -37,7 +37,7 @@ _NOW = "now"
 _HELP = {"help_option_names": ["-h", "--help"]}
 
 
-class Place:
+class HistorySource:
     """This node's history, and the cluster if it runs here."""
 
     def __init__(self, config: str | None) -> None:
@@ -148,7 +148,7 @@ def history(context: click.Context, config: str | None, count: int, everything: 
     if context.invoked_subcommand is not None:
         return 0
     try:
-        place = Place(config)
+        place = HistorySource(config)
         if everything:
             place.book.read_all()
         entries = place.book.changes if everything else place.book.latest(count)
@@ -175,7 +175,7 @@ def show(config: str | None, entry: tuple[str, ...], as_xml: bool) -> int:
     For a fork, the command shows the changes that the cluster does not have. This also ends the warning about the fork in crm_mon."""
     words = " ".join(entry)
     try:
-        place = Place(config)
+        place = HistorySource(config)
         if as_xml:
             document(place.document(words).serialize(pretty=True))
             return 0
@@ -202,7 +202,7 @@ def diff(config: str | None, old: str, new: str) -> int:
 
     Without NEW, OLD is compared with the present configuration. The exit code is 1 if there is a difference."""
     try:
-        place = Place(config)
+        place = HistorySource(config)
         lines = difference(place.document(old), place.document(new))
     except CommandFailed as failure:
         return _end(failure)
@@ -227,7 +227,7 @@ def restore(config: str | None, entry: tuple[str, ...], only: tuple[str, ...], w
     change."""
     words = " ".join(entry)
     try:
-        place = Place(config)
+        place = HistorySource(config)
         if FORK_NAME.fullmatch(words):
             fork = place.fork(words)
             present, then = place.live(), Cib.parse(fork.document)
@@ -263,7 +263,7 @@ def restore(config: str | None, entry: tuple[str, ...], only: tuple[str, ...], w
 def drills(config: str | None) -> int:
     """List the takeovers that were tried with `quorate drill`."""
     try:
-        known = read_drills(Place(config).state).drills
+        known = read_drills(HistorySource(config).state).drills
     except CommandFailed as failure:
         return _end(failure)
     except OSError as error:
@@ -277,7 +277,7 @@ def drills(config: str | None) -> int:
 def updates(config: str | None) -> int:
     """List the last runs of `quorate update`."""
     try:
-        with closing(open_backend(Place(config).call)) as backend:
+        with closing(open_backend(HistorySource(config).call)) as backend:
             known = backend.status().updates or Updates()
     except CommandFailed as failure:
         return _end(failure)
@@ -286,7 +286,7 @@ def updates(config: str | None) -> int:
     return 0
 
 
-def _commit(place: Place, patch: bytes) -> None:
+def _commit(place: HistorySource, patch: bytes) -> None:
     backend = open_backend(place.call)
     try:
         backend.change("patch", xml=patch)

@@ -27,7 +27,7 @@ from .difference import difference
 Element = etree._Element
 
 
-class Staged(msgspec.Struct, frozen=True, kw_only=True):
+class Restoration(msgspec.Struct, frozen=True, kw_only=True):
     """A change that would restore a configuration. `patch` is for the present version alone: a change that comes in between voids it.
     `result`: what the cluster will have."""
 
@@ -79,7 +79,7 @@ def with_changes_of(present: Cib, base: Cib, fork: Cib) -> Cib:
     return target
 
 
-def staged(present: Cib, target: Cib, at: int, remedy: str = "give other sections with it, or fewer (--only)") -> Staged | None:
+def staged(present: Cib, target: Cib, at: int, remedy: str = "give other sections with it, or fewer (--only)") -> Restoration | None:
     """Stage the change that makes `target` of `present`. None: nothing would change. CommandFailed, with `remedy`, when the cluster would
     refuse it."""
     patch = etree.fromstring(diff(present, target))
@@ -91,7 +91,7 @@ def staged(present: Cib, target: Cib, at: int, remedy: str = "give other section
     if refused := carry_out(result, change, is_new=True):
         raise CommandFailed(Exit.CONFIG, f"The cluster would refuse this: {refused}; {remedy}")
     lines = difference(present, result)
-    return Staged(patch=xml, lines=lines, result=result) if lines else None
+    return Restoration(patch=xml, lines=lines, result=result) if lines else None
 
 
 def foreseen(result: Cib, now: LocalTime) -> list[str]:

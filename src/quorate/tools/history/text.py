@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Mapping, Sequence
 
-from quorate.model.state.drills import Drill, Step
+from quorate.model.state.drills import Drill, DrillStep
 from quorate.model.time import in_calendar
 from quorate.model.update import Run
 from quorate.model.words import in_words, readable
@@ -63,7 +63,7 @@ def of_update(run: Run) -> list[str]:
     return [line, *(f"    stopped: {cause}" for cause in causes)]
 
 
-def measured(step: Step) -> str:
+def measured(step: DrillStep) -> str:
     """The outage, or how long it took where no client could measure."""
     if step.measured_ms >= 0:
         return f"{step.measured_ms / 1000:.1f} s without an answer"

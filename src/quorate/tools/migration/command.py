@@ -16,7 +16,7 @@ from quorate.model.cib import Cib
 from quorate.model.migration import CannotImport, Difference
 from quorate.model.migration.configuration import differences, first_cib
 from quorate.model.migration.corosync import Imported, imported
-from quorate.model.migration.members import Known
+from quorate.model.migration.members import KnownMembers
 from quorate.model.sentences import say
 from quorate.model.settings import corosync as corosync_conf
 from quorate.model.words import in_words
@@ -38,7 +38,7 @@ STEPS = {
 }
 
 
-class Look(msgspec.Struct, frozen=True, kw_only=True):
+class ImportPlan(msgspec.Struct, frozen=True, kw_only=True):
     """All that follows from the former cluster's files, before anything is written."""
 
     source: peer.Source
@@ -117,13 +117,13 @@ def import_(
 # ---- looking --------------------------------------------------------------------------------------------------------
 
 
-def look_at(conf: Path, cib: str | None, node: str, given: dict[str, str], target: Path) -> Look:
+def look_at(conf: Path, cib: str | None, node: str, given: dict[str, str], target: Path) -> ImportPlan:
     """Read the files of Corosync and Pacemaker, and work out quorate's. `given`: keys at the top of quorate.toml. Raises CommandFailed,
     CannotImport."""
     root = peer.read_conf(conf)
     source = peer.find_cib(from_process("quorate", []), cib)
     names = {each.get("id", ""): each.get("uname", "") for each in source.cib.configuration.iterfind("nodes/node[@uname]")}
-    known = Known(names=names, resolve=peer.resolve, source=str(conf))
+    known = KnownMembers(names=names, resolve=peer.resolve, source=str(conf))
     cluster = next((p.get("value", "") for p in source.cib.configuration.iter("nvpair") if p.get("name") == "cluster-name"), "")
     own = node or _own_name(root, known)
     found = imported(root, known, node=own, cluster=cluster, given=given, target=str(target))
@@ -136,14 +136,14 @@ def look_at(conf: Path, cib: str | None, node: str, given: dict[str, str], targe
     key = None if engine == "corosync" else files.key_text(root, found.settings.cluster)
     now = int(time.time())
     notes = [*found.differences, *differences(source.cib, found.members, now), *_missing_agents(source.cib)]
-    return Look(source=source, found=found, first=first, key=key, conf=conf, notes=tuple(notes))
+    return ImportPlan(source=source, found=found, first=first, key=key, conf=conf, notes=tuple(notes))
 
 
-def corosync_conf_of(conf: Path, found: Imported) -> list[corosync_conf.Problem]:
+def corosync_conf_of(conf: Path, found: Imported) -> list[corosync_conf.ConfProblem]:
     return corosync_conf.check(conf.read_text("utf-8", errors="replace"), found.settings, str(conf))
 
 
-def _own_name(root: corosync_conf.Section, known: Known) -> str:
+def _own_name(root: corosync_conf.Section, known: KnownMembers) -> str:
     """The name of this machine's node, found by the name of this machine, else by an address that it has."""
     from quorate.model.migration.members import members_of
 
@@ -172,7 +172,7 @@ def _missing_agents(cib: Cib) -> Iterator[Difference]:
 # ---- telling --------------------------------------------------------------------------------------------------------
 
 
-def told(look: Look) -> Iterator[str]:
+def told(look: ImportPlan) -> Iterator[str]:
     settings = look.found.settings
     names = " ".join(node.name for node in settings.nodes)
     services = sum(1 for each in look.source.cib.configuration.iterfind("resources//primitive") if each.get("class") != "stonith")
@@ -187,7 +187,7 @@ def told(look: Look) -> Iterator[str]:
         yield from (f"  {fault}" for fault in faults)
 
 
-def _faults(look: Look) -> Iterator[str]:
+def _faults(look: ImportPlan) -> Iterator[str]:
     errors, _, _ = findings(look.first.serialize(), time.time())
     yield from errors
     facts = Facts(settings=look.found.settings, cib=look.first, now=int(time.time()), tried=None)
@@ -196,7 +196,7 @@ def _faults(look: Look) -> Iterator[str]:
             yield f"{in_words(finding.what)}; {in_words(finding.remedy)} ({finding.code})"
 
 
-def shown(look: Look, target: Path) -> Sequence[str]:
+def shown(look: ImportPlan, target: Path) -> Sequence[str]:
     """What would be written, and all steps."""
     settings = look.found.settings
     return [
@@ -209,7 +209,7 @@ def shown(look: Look, target: Path) -> Sequence[str]:
     ]
 
 
-def write(look: Look, target: Path, forced: bool) -> Sequence[str]:
+def write(look: ImportPlan, target: Path, forced: bool) -> Sequence[str]:
     """Write the imported files, and return the lines to print. Raises CommandFailed, and then nothing was written."""
     settings = look.found.settings
     files.check_place(settings, target)
@@ -227,7 +227,7 @@ def write(look: Look, target: Path, forced: bool) -> Sequence[str]:
     return [f"\nWritten: {target}{key}, {settings.state_dir}/cib. Nothing was started or stopped.", *_steps(look)]
 
 
-def _steps(look: Look) -> Iterator[str]:
+def _steps(look: ImportPlan) -> Iterator[str]:
     rows = [("quorate import", "on every node: its files")]
     if look.key is None and look.found.settings.engine == "heartbeat":
         rows.append(("quorate keygen", f"on one node; copy {look.found.settings.key_file} to the others"))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 
-from quorate.core.scheduler.working_set import BundleReplica, Kind, Node, Resource, Role, WorkingSet
+from quorate.core.scheduler.working_set import BundleReplica, Node, Resource, ResourceVariant, Role, WorkingSet
 from quorate.model.reports import exit_description
 
 from ..storage.state import SetState, Whereabouts, states
@@ -75,7 +75,7 @@ class ResourceText:
         """Write the resources without a title. Returns whether there was anything."""
         before = len(self.lines.lines)
         if self.shown.brief and not self.shown.by_node:
-            self.brief([r for r in self.ws.resources if r.kind is Kind.PRIMITIVE and self._passes(r)])
+            self.brief([r for r in self.ws.resources if r.kind is ResourceVariant.PRIMITIVE and self._passes(r)])
         for rsc in self.ws.resources:
             if self._is_listed(rsc):
                 self.write(rsc, self.only_resources)
@@ -87,7 +87,7 @@ class ResourceText:
             return False
         if self.shown.by_node:
             return not wholly
-        if self.shown.brief and rsc.kind is Kind.PRIMITIVE:
+        if self.shown.brief and rsc.kind is ResourceVariant.PRIMITIVE:
             return False
         if not partly:
             return self.shown.inactive
@@ -103,12 +103,12 @@ class ResourceText:
     def write(self, rsc: Resource, only: Names) -> None:
         if only is not None and not self._passes(rsc, only):
             return
-        if rsc.kind is Kind.PRIMITIVE:
+        if rsc.kind is ResourceVariant.PRIMITIVE:
             if rsc.meta.get("internal") != "true" or self.shown.detail:  # implied by what is configured
                 self._primitive(rsc)
-        elif rsc.kind is Kind.GROUP:
+        elif rsc.kind is ResourceVariant.GROUP:
             self._group(rsc, only)
-        elif rsc.kind is Kind.CLONE:
+        elif rsc.kind is ResourceVariant.CLONE:
             self._clone(rsc, only)
         else:
             self._bundle(rsc, only)

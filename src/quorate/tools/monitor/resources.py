@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 from lxml import etree
 
-from quorate.core.scheduler.working_set import BundleReplica, Kind, Node, Resource, Role, WorkingSet
+from quorate.core.scheduler.working_set import BundleReplica, Node, Resource, ResourceVariant, Role, WorkingSet
 from quorate.model.reports import exit_description
 
 INVALID_PARAMETER, NOT_INSTALLED, NOT_INSTALLED_STATUS = "2", "5", "7"
@@ -23,9 +23,9 @@ def display_id(rsc: Resource) -> str:
 
 def is_active(rsc: Resource, *, wholly: bool) -> bool:
     """Whether a resource is active. `wholly`: every part of a collective; else any part."""
-    if rsc.kind is Kind.PRIMITIVE:
+    if rsc.kind is ResourceVariant.PRIMITIVE:
         return any(node.unclean or node.online or not rsc.managed for node in rsc.running_on)
-    if rsc.kind is Kind.BUNDLE:
+    if rsc.kind is ResourceVariant.BUNDLE:
         parts = [is_active(part, wholly=wholly) for part in bundle_parts(rsc)]
         return all(parts) if wholly else any(parts)
     children = [is_active(child, wholly=wholly) for child in rsc.children]
@@ -36,7 +36,7 @@ def is_active(rsc: Resource, *, wholly: bool) -> bool:
 
 def is_bundle_connection(rsc: Resource) -> bool:
     """The connection that a bundle implies: not listed with its node."""
-    return rsc.is_remote_connection and rsc.parent is not None and rsc.parent.kind is Kind.BUNDLE
+    return rsc.is_remote_connection and rsc.parent is not None and rsc.parent.kind is ResourceVariant.BUNDLE
 
 
 def bundle_parts(rsc: Resource) -> Iterator[Resource]:
@@ -53,7 +53,7 @@ def replica_parts(replica: BundleReplica) -> list[Resource]:
 
 
 def current_role(rsc: Resource) -> Role:
-    if rsc.kind is Kind.PRIMITIVE:
+    if rsc.kind is ResourceVariant.PRIMITIVE:
         return rsc.role
     roles = [current_role(child) for child in rsc.children]
     return max(roles, default=Role.UNKNOWN)
@@ -61,10 +61,10 @@ def current_role(rsc: Resource) -> Role:
 
 def nodes_of(rsc: Resource) -> list[Node]:
     """Where it (or any part of it) is active, each node once."""
-    if rsc.kind is Kind.PRIMITIVE:
+    if rsc.kind is ResourceVariant.PRIMITIVE:
         return list(rsc.running_on)
     found: dict[int, Node] = {}
-    parts = bundle_parts(rsc) if rsc.kind is Kind.BUNDLE else iter(rsc.children)
+    parts = bundle_parts(rsc) if rsc.kind is ResourceVariant.BUNDLE else iter(rsc.children)
     for part in parts:
         for node in nodes_of(part):
             found.setdefault(node.index, node)
@@ -214,7 +214,7 @@ def description_text(rsc: Resource) -> str:
 
 def collective_remarks(rsc: Resource) -> list[str]:
     words: list[str] = []
-    if rsc.kind is not Kind.BUNDLE and is_disabled(rsc):  # of a bundle its replicas say so
+    if rsc.kind is not ResourceVariant.BUNDLE and is_disabled(rsc):  # of a bundle its replicas say so
         words.append("disabled")
     if rsc.maintenance:
         words.append("maintenance")

@@ -14,7 +14,7 @@ from lxml import etree
 
 from quorate.core.scheduler import WorkingSet, unpack
 from quorate.core.scheduler.constraints.tickets import unpack_ticket
-from quorate.core.scheduler.working_set import Kind, Node, Resource, Ticket
+from quorate.core.scheduler.working_set import Node, Resource, ResourceVariant, Ticket
 from quorate.model.cib.status_marks import exit_reason
 from quorate.model.messages import protocol
 from quorate.model.options import odd_values
@@ -55,7 +55,7 @@ class ClusterStatus(msgspec.Struct, kw_only=True):
 
     def shows_any_of(self, rsc: Resource) -> bool:
         """Whether anything passes of the collective that it belongs to."""
-        parts = list(bundle_parts(rsc)) if rsc.kind is Kind.BUNDLE else rsc.children
+        parts = list(bundle_parts(rsc)) if rsc.kind is ResourceVariant.BUNDLE else rsc.children
         return self.shows_resource(rsc) or any(self.shows_any_of(part) for part in parts)
 
     def shows_resource(self, rsc: Resource | None, name: str = "") -> bool:
@@ -116,7 +116,7 @@ class ResourceHistory(msgspec.Struct, frozen=True, kw_only=True):
     operations: tuple[HistoryOperation, ...]
 
 
-class Failure(msgspec.Struct, frozen=True, kw_only=True):
+class ShownFailure(msgspec.Struct, frozen=True, kw_only=True):
     key: str
     has_key: bool  # older histories only have ids
     resource: str
@@ -242,7 +242,7 @@ def attributes_of(node: Node) -> list[tuple[str, str]]:
 def expected_pingd(status: ClusterStatus, node: Node, name: str) -> int | None:
     """The value that an attribute of a ping or pingd resource has with full connectivity."""
     for rsc in status.ws.all_resources:
-        if rsc.kind is not Kind.PRIMITIVE or rsc.agent_type not in ("ping", "pingd"):
+        if rsc.kind is not ResourceVariant.PRIMITIVE or rsc.agent_type not in ("ping", "pingd"):
             continue
         if not any(n is node for n in rsc.running_on):
             continue
@@ -303,7 +303,7 @@ def _history(status: ClusterStatus, node: Node, entry: etree._Element, operation
 def _is_shown_with_others(status: ClusterStatus, rsc: Resource) -> bool:
     """What belongs to a clone or bundle comes with it as soon as a part of that is wanted; members of a group do not."""
     top = rsc.top_with_bundle
-    return top.kind is not Kind.GROUP and status.shows_any_of(top)
+    return top.kind is not ResourceVariant.GROUP and status.shows_any_of(top)
 
 
 def find_by_history(ws: WorkingSet, name: str, node: Node | None = None) -> Resource | None:
@@ -312,7 +312,7 @@ def find_by_history(ws: WorkingSet, name: str, node: Node | None = None) -> Reso
         [found]
         if found is not None
         else ws.resource_by_history.get(name)
-        or [r for r in ws.all_resources if r.kind is Kind.PRIMITIVE and name in (r.history_id, r.xml.get("id"))]
+        or [r for r in ws.all_resources if r.kind is ResourceVariant.PRIMITIVE and name in (r.history_id, r.xml.get("id"))]
     )
     if node is not None:
         for rsc in candidates:
@@ -379,7 +379,7 @@ def _number(text: str | None) -> int | None:
 # ---- failures, bans, fencing -------------------------------------------------------------------------------------------
 
 
-def failures(status: ClusterStatus) -> list[Failure]:
+def failures(status: ClusterStatus) -> list[ShownFailure]:
     found = []
     seen: set[tuple[str, str]] = set()
     for operation in status.ws.failures:
@@ -394,7 +394,7 @@ def failures(status: ClusterStatus) -> list[Failure]:
             continue
         seen.add((key, node.name))
         found.append(
-            Failure(
+            ShownFailure(
                 key=key,
                 has_key=xml.get("operation_key") is not None,
                 resource=_resource_in(key, operation.history_id),

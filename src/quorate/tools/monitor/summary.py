@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.core.scheduler.working_set import Kind, Node, Resource, Role
+from quorate.core.scheduler.working_set import Node, Resource, ResourceVariant, Role
 from quorate.model.values import is_true
 
 from .resources import bundle_parts, is_disabled
@@ -67,8 +67,8 @@ class _Counts(msgspec.Struct):
 
     def add(self, rsc: Resource) -> None:
         """Primitives, without removed ones that are not active."""
-        parts = list(bundle_parts(rsc)) if rsc.kind is Kind.BUNDLE else rsc.children
-        if rsc.kind is not Kind.PRIMITIVE:
+        parts = list(bundle_parts(rsc)) if rsc.kind is ResourceVariant.BUNDLE else rsc.children
+        if rsc.kind is not ResourceVariant.PRIMITIVE:
             for part in parts:
                 self.add(part)
         elif not rsc.removed or rsc.role > Role.STOPPED:

@@ -13,9 +13,9 @@ from .resource_text import ResourceText
 from .resources import display_id, is_bundle_connection, primitive_line
 from .status import (
     ClusterStatus,
-    Failure,
     HistoryOperation,
     ResourceHistory,
+    ShownFailure,
     attributes_of,
     bans,
     display_name,
@@ -323,7 +323,7 @@ def _failures(status: ClusterStatus, lines: Lines) -> None:
     lines.end_section()
 
 
-def friendly_failure(failure: Failure) -> str:
+def friendly_failure(failure: ShownFailure) -> str:
     if failure.task == "monitor":
         task = f"{interval(failure.interval_ms)}-interval monitor" if failure.interval_ms else "probe"
     else:
@@ -342,7 +342,7 @@ def friendly_failure(failure: Failure) -> str:
     return text
 
 
-def technical_failure(failure: Failure) -> str:
+def technical_failure(failure: ShownFailure) -> str:
     text = (
         f"{failure.key} on {failure.node} '{rc_text(failure.rc)}' ({failure.rc}): call={failure.call}, "
         f"status='{status_text(failure.status)}'"

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from lxml import etree
 
-from quorate.core.scheduler.working_set import BundleReplica, Kind, Node, Resource, WorkingSet
+from quorate.core.scheduler.working_set import BundleReplica, Node, Resource, ResourceVariant, WorkingSet
 from quorate.model.cib.failures import failed_resource
 from quorate.model.messages import protocol
 
@@ -213,14 +213,14 @@ def resource_element(
     left out of a clone or bundle. `described`: with the text that the configuration has about it."""
     if not _passes(rsc, only):
         return
-    if rsc.kind is Kind.PRIMITIVE:
+    if rsc.kind is ResourceVariant.PRIMITIVE:
         _primitive(parent, rsc, described=described)
         return
     inner = None if only is not None and {rsc.id, display_id(rsc)} & only else only
-    if rsc.kind is Kind.BUNDLE:
+    if rsc.kind is ResourceVariant.BUNDLE:
         _bundle(parent, rsc, inner, nodes, described=described)
         return
-    if rsc.kind is Kind.GROUP:
+    if rsc.kind is ResourceVariant.GROUP:
         element = _sub(parent, "group", id=rsc.id, number_resources=str(len(rsc.children)))
         _set_managed(element, rsc)
         element.set("disabled", _bool(is_disabled(rsc)))
@@ -241,7 +241,7 @@ def resource_element(
             element.set("target_role", target)
     _describe(element, rsc, described)
     for child in rsc.children:
-        if rsc.kind is Kind.GROUP:
+        if rsc.kind is ResourceVariant.GROUP:
             resource_element(element, child, inner, nodes, described=described)
         elif _passes(child, inner) and (not is_active(child, wholly=False) or runs_on_any(child, nodes)):
             resource_element(element, child, None, nodes, described=described)  # an instance is shown whole

@@ -23,7 +23,7 @@ from quorate.model.secrets import names_a_secret
 from ..failure import CommandFailed, Exit
 from .agents import AgentBook
 from .checks import check
-from .language.kinds import Element, Kind, Object, listed, objects
+from .language.kinds import Element, Object, ObjectKind, listed, objects
 from .language.parse import keyword_of, kind_for, parse
 from .language.render import Rendering, is_xml, render
 from .language.sets import Context
@@ -287,7 +287,7 @@ class _Series(msgspec.Struct):
     changes: int = 0
 
 
-def _put(cib: Cib, kind: Kind, element: Element, *, whole: bool) -> tuple[Object, list[str]]:
+def _put(cib: Cib, kind: ObjectKind, element: Element, *, whole: bool) -> tuple[Object, list[str]]:
     old = existing(cib, kind, element)
     if old is None:
         return insert(cib, kind, element)

@@ -34,7 +34,7 @@ Without a command, crm is interactive, or reads commands from standard input.
 """
 
 
-class Line(msgspec.Struct):
+class CommandLine(msgspec.Struct):
     """A command line, taken apart."""
 
     file: str | None = None
@@ -56,9 +56,9 @@ _FLAGS = {"-F": "force", "--force": "force", "-w": "wait", "--wait": "wait", "-d
           "-R": "regression", "--regression-tests": "regression", "-h": "help", "--help": "help", "--version": "version"}  # fmt: skip
 
 
-def parse_line(args: list[str]) -> Line:
+def parse_line(args: list[str]) -> CommandLine:
     """Options stand in front of the first word. UsageError."""
-    line = Line()
+    line = CommandLine()
     place = 0
     while place < len(args) and args[place].startswith("-") and args[place] != "-":
         text, equals, value = args[place].partition("=")
@@ -85,7 +85,7 @@ def parse_line(args: list[str]) -> Line:
     return line
 
 
-def _take_value(line: Line, name: str, value: str) -> None:
+def _take_value(line: CommandLine, name: str, value: str) -> None:
     if name == "display":
         if value not in (*DISPLAYS, "color-always"):
             raise UsageError(f"{value} is no way to display; one of {', '.join(DISPLAYS)}")
@@ -120,7 +120,7 @@ def main(call: Invocation) -> int:
         session.close()
 
 
-def _run(session: Session, line: Line) -> int:
+def _run(session: Session, line: CommandLine) -> int:
     navigator = Navigator(session)
     if line.cib is not None and not _use_cib(session, line.cib):
         return 1

@@ -21,8 +21,8 @@ from .language.kinds import (
     RESOURCE_TAGS,
     TOPOLOGY_ID,
     Element,
-    Kind,
     Object,
+    ObjectKind,
     members,
     object_of,
     objects,
@@ -64,14 +64,14 @@ def _object_at(cib: Cib, element: Element) -> Object | None:
     return found if stands else None
 
 
-def name_for(kind: Kind, element: Element) -> str:
+def name_for(kind: ObjectKind, element: Element) -> str:
     """What an object of that kind is called: a node by its name, the topology by a fixed word."""
     if kind.keyword == "fencing_topology":
         return TOPOLOGY_ID
     return (element.get("uname") if kind.keyword == "node" else None) or element.get("id") or ""
 
 
-def existing(cib: Cib, kind: Kind, element: Element) -> Object | None:
+def existing(cib: Cib, kind: ObjectKind, element: Element) -> Object | None:
     """The object that the element is about, or that is in its way: nodes, access and the rest have names of their own."""
     name = name_for(kind, element)
     if kind.keyword == "node":
@@ -103,7 +103,7 @@ def other_name(old: Object, element: Element) -> list[str]:
 # ---- putting in --------------------------------------------------------------------------------------------------------
 
 
-def insert(cib: Cib, kind: Kind, element: Element) -> tuple[Object, list[str]]:
+def insert(cib: Cib, kind: ObjectKind, element: Element) -> tuple[Object, list[str]]:
     """A new object, or one that adds to what is there (nodes, properties, defaults). LanguageError changes nothing."""
     name = name_for(kind, element)
     old = existing(cib, kind, element)
@@ -122,7 +122,7 @@ def insert(cib: Cib, kind: Kind, element: Element) -> tuple[Object, list[str]]:
     return found, notes
 
 
-def _place(cib: Cib, kind: Kind, element: Element) -> None:
+def _place(cib: Cib, kind: ObjectKind, element: Element) -> None:
     configuration = cib.configuration
     if kind.keyword == "fencing_topology":
         old = configuration.find("fencing-topology")
@@ -135,7 +135,7 @@ def _place(cib: Cib, kind: Kind, element: Element) -> None:
     cib.index_subtree(element)
 
 
-def replace(cib: Cib, old: Object, element: Element, kind: Kind) -> Object:
+def replace(cib: Cib, old: Object, element: Element, kind: ObjectKind) -> Object:
     """The object as a new line has it; members that it no longer names stand alone, new ones join."""
     if kind != old.kind:
         raise LanguageError(f"{old.id} is a {old.keyword} and cannot become a {kind.keyword}",

@@ -19,8 +19,8 @@ from .language.kinds import (
     CONTAINERS,
     RESOURCE_TAGS,
     Element,
-    Kind,
     Object,
+    ObjectKind,
     kind_of,
     members,
     object_of,
@@ -64,7 +64,7 @@ def section(configuration: Element, name: str) -> Element:
     return found if found is not None else etree.SubElement(configuration, name)
 
 
-def check_id(kind: Kind, name: str) -> None:
+def check_id(kind: ObjectKind, name: str) -> None:
     if kind.keyword in ("node", "acl_target", "fencing_topology"):
         return
     first = name[:1]

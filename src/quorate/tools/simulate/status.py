@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from lxml import etree
 
-from quorate.core.scheduler.working_set import Kind, Resource, Role, WorkingSet
+from quorate.core.scheduler.working_set import Resource, ResourceVariant, Role, WorkingSet
 from quorate.tools.monitor import xml as monitor_xml
 from quorate.tools.monitor.options import Shown
 from quorate.tools.monitor.status import ClusterStatus
@@ -70,7 +70,7 @@ def _notices(ws: WorkingSet) -> Iterator[str]:
 
 
 def _count(rsc: Resource) -> tuple[int, int, int]:
-    if rsc.kind is Kind.BUNDLE and rsc.bundle is not None:
+    if rsc.kind is ResourceVariant.BUNDLE and rsc.bundle is not None:
         parts = [part for replica in rsc.bundle.replicas
                  for part in (replica.ip, replica.child, replica.container, replica.remote) if part is not None]
         found = [_count(part) for part in parts]

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.core.scheduler.working_set import Action, Kind, Node, Resource, Role, WorkingSet
+from quorate.core.scheduler.working_set import Action, Node, Resource, ResourceVariant, Role, WorkingSet
 from quorate.core.scheduler.working_set.actions import find_actions, op_key
 from quorate.core.scheduler.working_set.parts import active_node
 from quorate.core.scheduler.working_set.terms import OPTIONAL, RUNNABLE
@@ -67,10 +67,10 @@ def lines(ws: WorkingSet) -> list[str]:
 
 
 def _walk(rsc: Resource, found: list[Change]) -> None:
-    if rsc.kind is Kind.PRIMITIVE:
+    if rsc.kind is ResourceVariant.PRIMITIVE:
         _primitive(rsc, found)
         return
-    if rsc.kind is Kind.BUNDLE and rsc.bundle is not None:
+    if rsc.kind is ResourceVariant.BUNDLE and rsc.bundle is not None:
         for replica in rsc.bundle.replicas:
             for part in (replica.ip, replica.container, replica.remote, replica.child):
                 if part is not None:

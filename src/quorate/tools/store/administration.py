@@ -16,7 +16,7 @@ from ..failure import CommandFailed, Exit
 from ..monitor.words import plural
 from ..setup.files import config_path, has_left, read_settings
 from . import backups, patroni
-from .client import Connection, failure, sentence
+from .client import StoreConnection, failure, sentence
 from .saying import told
 
 _HELP = {"help_option_names": ["-h", "--help"]}
@@ -37,7 +37,7 @@ def status(as_json: bool, for_patroni: bool) -> int:
     """Show whether the store works, and why not. Exit code 0: values can be changed; 75: not now."""
     if for_patroni:
         return patroni.show()
-    with Connection(os.environ) as connection:
+    with StoreConnection(os.environ) as connection:
         looks = connection.looks()
         why = sentence(requests.Unavailable(looks.why, about=looks.other, because=looks.because)) if looks.why else ""
         if as_json:
@@ -60,7 +60,7 @@ def backup(file: str) -> int:
     """Write the values of the store into FILE ("-": standard output), as JSON.
 
     Keys with a lease are left out: they belong to programs that run."""
-    with Connection(os.environ) as connection:
+    with StoreConnection(os.environ) as connection:
         data, count = backups.taken(connection, time.time())
     if file == "-":
         click.echo(data, nl=False)
@@ -80,7 +80,7 @@ def restore(file: Path, config: str | None) -> int:
     Other keys are deleted, but for those with a lease. What was there before is kept in a file."""
     values = backups.read(file)
     state = Path(read_settings(config_path(config)).state_dir)
-    with Connection(os.environ) as connection:
+    with StoreConnection(os.environ) as connection:
         data, _ = backups.taken(connection, time.time())
         former = state / f"store-before-{int(time.time())}.json"
         backups.write(former, data)
@@ -96,10 +96,10 @@ def accept_loss(node: str) -> int:
     """Open the store with the values of this node, although NODE may have had newer ones.
 
     Only if the disk of NODE is lost for good. Its old disk must never start alone afterwards: it does not know of this decision."""
-    with Connection(os.environ) as connection:
+    with StoreConnection(os.environ) as connection:
         began = time.clock_gettime(time.CLOCK_BOOTTIME)
         former = connection.ask(requests.Accept(node))
-        if not isinstance(former, requests.Looks):
+        if not isinstance(former, requests.StoreState):
             raise failure(former)
         while connection.looks().generation == former.generation:  # until the decision is on the disk
             if time.clock_gettime(time.CLOCK_BOOTTIME) - began > ACCEPT_SECONDS:
@@ -115,11 +115,11 @@ def accept_loss(node: str) -> int:
 def leave() -> int:
     """Take this node out of the store: the other one goes on alone. Do this before another node takes the place of this one in [store], and
     before this node gets an older release of quorate."""
-    with Connection(os.environ) as connection:
+    with StoreConnection(os.environ) as connection:
         began = time.clock_gettime(time.CLOCK_BOOTTIME)
         while True:
             looks = connection.ask(requests.Part())
-            if not isinstance(looks, requests.Looks):
+            if not isinstance(looks, requests.StoreState):
                 raise failure(looks)
             if looks.is_released:
                 click.echo(f"{looks.other} goes on alone. Now remove {looks.node} from [store] in quorate.toml on all nodes")

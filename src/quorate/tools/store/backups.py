@@ -13,14 +13,14 @@ from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit
 from ..setup.files import write_whole
-from .client import Connection, failure
+from .client import StoreConnection, failure
 
 PART_BYTES = REQUEST_BYTES_MAX - 4096
 ROW_BYTES = 16  # what a value takes beside itself, about
 AGAIN_SECONDS, PATIENCE_SECONDS = 0.2, 10.0
 
 
-def taken(connection: Connection, at: float) -> tuple[bytes, int]:
+def taken(connection: StoreConnection, at: float) -> tuple[bytes, int]:
     """The file, and how many keys are in it. `at`: the time of day."""
     looks = connection.looks()
     found = connection.ask(requests.Read(b"\0", b"\0"))
@@ -51,7 +51,7 @@ def read(file: Path) -> dict[bytes, bytes]:
         raise CommandFailed(Exit.DATAERR, f"{file}: {in_words(error.said)}") from None
 
 
-def restore(connection: Connection, values: Mapping[bytes, bytes]) -> None:
+def restore(connection: StoreConnection, values: Mapping[bytes, bytes]) -> None:
     """The last part changes everything at one stroke. If the answer to a part is lost, the restore must begin anew."""
     number = secrets.randbits(60)
     parts = list(_parts(values))
@@ -59,7 +59,7 @@ def restore(connection: Connection, values: Mapping[bytes, bytes]) -> None:
         _send(connection, Refill(number, rows, place, is_last=place == len(parts) - 1))
 
 
-def _send(connection: Connection, part: Refill) -> None:
+def _send(connection: StoreConnection, part: Refill) -> None:
     began = time.clock_gettime(time.CLOCK_BOOTTIME)
     while True:
         answer = connection.ask(requests.Restore(part))

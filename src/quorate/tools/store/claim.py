@@ -10,7 +10,7 @@ from quorate.model.store import requests
 
 from ..failure import CommandFailed, Exit
 from . import holding
-from .client import Connection, failure
+from .client import StoreConnection, failure
 from .saying import told
 
 _HELP = {"help_option_names": ["-h", "--help"]}
@@ -47,7 +47,7 @@ def claim(name: str, command: tuple[str, ...], wait_seconds: float, for_seconds:
         raise click.UsageError(f"NAME has 1 to {NAME_MAX} printable characters")
     if release + show + bool(command) + (for_seconds is not None) > 1:
         raise click.UsageError("--release, --show, --for and a COMMAND exclude each other")
-    with Connection(os.environ) as connection:
+    with StoreConnection(os.environ) as connection:
         if show:
             answer = connection.ask(requests.Claims(name))
             if not isinstance(answer, requests.Held):
@@ -74,7 +74,7 @@ def _say(found: requests.Claimed) -> int:
     return 0 if found.is_mine else 1
 
 
-def _run(connection: Connection, name: str, holder: str, command: tuple[str, ...]) -> int:
+def _run(connection: StoreConnection, name: str, holder: str, command: tuple[str, ...]) -> int:
     try:
         code = holding.Runner(connection, name, holder).run(command)
     except OSError as error:
@@ -87,7 +87,7 @@ def _run(connection: Connection, name: str, holder: str, command: tuple[str, ...
     return code
 
 
-def _give_back(connection: Connection, name: str, holder: str) -> None:
+def _give_back(connection: StoreConnection, name: str, holder: str) -> None:
     """Give a claim back, and warn if that fails. The exit code is the command's, whatever comes of this."""
 
     def wait(why: CommandFailed) -> None:

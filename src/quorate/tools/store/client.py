@@ -24,7 +24,7 @@ class Absent(CommandFailed):
     """The failure that no store answers on this node."""
 
 
-class Connection:
+class StoreConnection:
     """Use as a context manager or call `close`. It connects with the first question, and again after `Absent`."""
 
     def __init__(self, environ: Mapping[str, str], seconds: float = ANSWER_SECONDS) -> None:
@@ -33,7 +33,7 @@ class Connection:
         self._socket: socket.socket | None = None
         self._number = 0
 
-    def __enter__(self) -> Connection:
+    def __enter__(self) -> StoreConnection:
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -44,16 +44,16 @@ class Connection:
             self._socket.close()
             self._socket = None
 
-    def looks(self) -> requests.Looks:
+    def looks(self) -> requests.StoreState:
         """How the store is."""
-        answer = self.ask(requests.Look())
-        if not isinstance(answer, requests.Looks):
+        answer = self.ask(requests.AskState())
+        if not isinstance(answer, requests.StoreState):
             raise failure(answer)
         return answer
 
     def ask(
-        self, request: requests.Request | requests.Look | requests.Accept | requests.Part
-    ) -> requests.Reply | requests.Looks:
+        self, request: requests.Request | requests.AskState | requests.Accept | requests.Part
+    ) -> requests.Reply | requests.StoreState:
         """Send a request to the store, and return its answer. Raises Absent(102), CommandFailed(4) without permission."""
         self._number += 1
         try:
@@ -61,11 +61,11 @@ class Connection:
                 self._socket = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
                 self._socket.settimeout(self._seconds)
                 self._socket.connect(self.path)
-            self._socket.sendall(frames.frame(requests.encode(requests.Question(self._number, request))), socket.MSG_NOSIGNAL)
+            self._socket.sendall(frames.frame(requests.encode(requests.StoreQuestion(self._number, request))), socket.MSG_NOSIGNAL)
             while True:
                 answered = requests.decode_answer(frames.receive(self._socket, requests.FRAME_BYTES_MAX))
                 answer = answered.answer
-                if answered.number == self._number and not isinstance(answer, requests.Watching | requests.Seen | requests.Ended):
+                if answered.number == self._number and not isinstance(answer, requests.Watching | requests.Seen | requests.WatchEnded):
                     if isinstance(answer, requests.Unavailable) and answer.code == "many-programs":
                         self.close()  # as the store does
                     return answer
@@ -86,7 +86,7 @@ def sentence(answer: requests.Unavailable | requests.Refused) -> str:
     return in_words(why_not(answer))
 
 
-def failure(answer: requests.Reply | requests.Looks) -> CommandFailed:
+def failure(answer: requests.Reply | requests.StoreState) -> CommandFailed:
     """The failure for an answer that is none to the question."""
     if isinstance(answer, requests.Unavailable):
         return CommandFailed(Exit.TEMPFAIL, sentence(answer))

@@ -15,7 +15,7 @@ from types import FrameType
 from quorate.model.store import requests
 
 from ..failure import CommandFailed, Exit
-from .client import Absent, Connection, failure
+from .client import Absent, StoreConnection, failure
 
 # ---- the terminal ----------------------------------------------------------------------------------------------------
 # The terminal that a command reads from, such as one that asks for a password.
@@ -88,7 +88,7 @@ def _now() -> float:
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
-def take(connection: Connection, name: str, *, holder: str = "", ttl_ms: int = 0, wait_seconds: float = 0.0) -> requests.Claimed:
+def take(connection: StoreConnection, name: str, *, holder: str = "", ttl_ms: int = 0, wait_seconds: float = 0.0) -> requests.Claimed:
     """Who has it then. A claim can be repeated, so an answer that was lost is asked for again. Raises CommandFailed(75) where it cannot be
     decided in the time."""
     if math.isnan(wait_seconds):  # no time would ever be longer
@@ -113,7 +113,7 @@ def take(connection: Connection, name: str, *, holder: str = "", ttl_ms: int = 0
 
 
 def give_back(
-    connection: Connection, name: str, *, holder: str | None = None, is_late: Callable[[CommandFailed], None] = lambda why: None
+    connection: StoreConnection, name: str, *, holder: str | None = None, is_late: Callable[[CommandFailed], None] = lambda why: None
 ) -> requests.Claimed:
     """Who has it then: nobody, or another node. That of a `holder` is given back now or never, also if it was lost: a store that starts
     again still has it, and nobody else would ever get it. So it is tried for longer, and `is_late` is called once if that takes a while."""
@@ -146,7 +146,7 @@ def new_holder() -> str:
 class Runner:
     """Runs a command while `holder` has the claim. `run` returns its exit code, or None if the claim was lost and the command was ended."""
 
-    def __init__(self, connection: Connection, name: str, holder: str) -> None:
+    def __init__(self, connection: StoreConnection, name: str, holder: str) -> None:
         self._connection, self._name, self._holder = connection, name, holder
         self._seen_at = _now()
         self._process: subprocess.Popen[bytes] | None = None

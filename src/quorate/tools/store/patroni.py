@@ -18,7 +18,7 @@ from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit
 from ..setup.files import config_path, read_settings
-from .client import Connection
+from .client import StoreConnection
 
 ANSWER_SECONDS = 4.0
 
@@ -42,7 +42,7 @@ class Database(msgspec.Struct, frozen=True):
     retry_timeout: float = 10.0
 
 
-def databases(connection: Connection) -> dict[str, Database]:
+def databases(connection: StoreConnection) -> dict[str, Database]:
     """Patroni's clusters in the store, by their scope; none while it cannot be read. Raises CommandFailed."""
     answer = connection.ask(Read(b"/", b"0", is_fresh=False))
     rows = dict(answer.rows) if isinstance(answer, Found) else {}
@@ -69,7 +69,7 @@ def show() -> int:
     if why := problem(settings.store.listen):
         click.echo(f"warning: {why}", err=True)
         return Exit.TEMPFAIL
-    with contextlib.suppress(CommandFailed), Connection(os.environ) as connection:  # who asks may not read the keys: it is only a hint
+    with contextlib.suppress(CommandFailed), StoreConnection(os.environ) as connection:  # who asks may not read the keys: it is only a hint
         for scope in databases(connection):
             click.echo(f"note: {in_words(say('store.scope-in-use', scope=scope))}", err=True)
     return 0

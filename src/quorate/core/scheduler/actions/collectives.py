@@ -9,7 +9,7 @@ from quorate.model.values import INFINITY
 from ..constraints.new_actions import new_action, pseudo_action
 from ..placement import assignment
 from ..placement.instances import find_compatible_instance, place_all
-from ..working_set import Action, Kind, Node, Resource, Role, WorkingSet
+from ..working_set import Action, Node, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.actions import find_action, op_key, order, split_key
 from ..working_set.methods import METHODS
 from ..working_set.parts import containers_of, inside, instances_of, is_interleaved
@@ -58,7 +58,7 @@ def group_flags(group_rsc: Resource, action: Action, node: Node | None) -> int:
     for member in group_rsc.children:
         found = find_action(member, None, task, node)
         if found is not None:
-            member_flags = found.flags if member.kind is Kind.PRIMITIVE else action_flags(member, found, node)
+            member_flags = found.flags if member.kind is ResourceVariant.PRIMITIVE else action_flags(member, found, node)
             if flags & OPTIONAL and not member_flags & OPTIONAL:
                 flags &= ~OPTIONAL
                 action.flags &= ~OPTIONAL
@@ -73,13 +73,13 @@ def group_flags(group_rsc: Resource, action: Action, node: Node | None) -> int:
 def _collective_flags(instances: list[Resource], action: Action, node: Node | None) -> int:
     flags = OPTIONAL | RUNNABLE | PSEUDO
     # groups say themselves when all of them is done, primitives are done with what they do
-    task = _original_task(action) if not instances or instances[0].kind is Kind.PRIMITIVE else _announced(action)
+    task = _original_task(action) if not instances or instances[0].kind is ResourceVariant.PRIMITIVE else _announced(action)
     any_runnable = False
     for instance in instances:
-        found = find_action(instance, None, task, node if instance.kind is Kind.PRIMITIVE else None)
+        found = find_action(instance, None, task, node if instance.kind is ResourceVariant.PRIMITIVE else None)
         if found is None:
             continue
-        instance_flags = found.flags if instance.kind is Kind.PRIMITIVE else action_flags(instance, found, node)
+        instance_flags = found.flags if instance.kind is ResourceVariant.PRIMITIVE else action_flags(instance, found, node)
         if flags & OPTIONAL and not instance_flags & OPTIONAL:
             flags &= ~OPTIONAL
             action.flags &= ~OPTIONAL
@@ -127,7 +127,7 @@ def _create_instance_actions(
     stopped = pseudo_action(ws, collective, "stopped", not state & STOPPING, True)
     if not state & RESTARTING:
         stop.flags |= MIGRATABLE
-    if collective.kind is Kind.CLONE:
+    if collective.kind is ResourceVariant.CLONE:
         create_pseudo_operations(ws, collective, start, started, stop, stopped)
 
 
@@ -203,7 +203,7 @@ def bundle_flags(bundle: Resource, action: Action, node: Node | None) -> int:
 # Interleaved ordering of two clones: each instance waits only for its neighbour on the same node.
 
 
-class Updater(Protocol):
+class UpdatesRelations(Protocol):
     """Who works off the relations, as far as it is needed here."""
 
     ws: WorkingSet
@@ -215,7 +215,7 @@ class Updater(Protocol):
 def can_interleave(first: Action, then: Action) -> bool:
     if first.rsc is None or then.rsc is None or first.rsc is then.rsc:
         return False
-    collective = (Kind.CLONE, Kind.BUNDLE)
+    collective = (ResourceVariant.CLONE, ResourceVariant.BUNDLE)
     if first.rsc.kind not in collective or then.rsc.kind not in collective:
         return False
     decisive = first.rsc if then.key.endswith(("_stop_0", "_demote_0")) else then.rsc
@@ -223,7 +223,7 @@ def can_interleave(first: Action, then: Action) -> bool:
 
 
 def update_interleaved(
-    updater: Updater, first: Action, then: Action, node: Node | None, mask: int, kind: int,
+    updater: UpdatesRelations, first: Action, then: Action, node: Node | None, mask: int, kind: int,
 ) -> int:
     ws = updater.ws
     assert first.rsc is not None and then.rsc is not None
@@ -260,7 +260,7 @@ def _instance_action(action: Action, instance: Resource, node: Node | None, is_f
     """The instance's part of a collective's action; for bundles that of the container or of what runs inside."""
     task = _original_task(action)
     rsc = instance
-    if instance.parent is not None and instance.parent.kind is Kind.BUNDLE:
+    if instance.parent is not None and instance.parent.kind is ResourceVariant.BUNDLE:
         inner = inside(instance)
         if inner is not None and (task != "stop" if is_first else task in ("promote", "demote")):
             rsc, node = inner, None
@@ -273,7 +273,7 @@ def _instance_action(action: Action, instance: Resource, node: Node | None, is_f
 
 
 def _unassign_if_mandatory(
-    updater: Updater, first: Action, then: Action, instance: Resource, kind: int, current: bool,
+    updater: UpdatesRelations, first: Action, then: Action, instance: Resource, kind: int, current: bool,
 ) -> bool:
     """An instance without a neighbour to wait for cannot start."""
     if current:
@@ -282,7 +282,7 @@ def _unassign_if_mandatory(
         return False
     ws = updater.ws
     before = _assigned_anywhere(instance)
-    if instance.kind is Kind.PRIMITIVE:
+    if instance.kind is ResourceVariant.PRIMITIVE:
         if instance.assigned is None and not instance.provisional:
             return False
         assignment.place(ws, instance, None, True, True)

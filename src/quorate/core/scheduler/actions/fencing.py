@@ -12,7 +12,7 @@ from ..facts.activity import who_left_with
 from ..facts.failcounts import parse_score_integer, strip_instance
 from ..facts.fencing import can_fence, fence_action
 from ..facts.nodes import is_ours
-from ..working_set import Action, Kind, Node, Requires, Resource, Role, WorkingSet
+from ..working_set import Action, Node, Requires, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.actions import cluster_action, find_action, find_actions, op_key, order
 from ..working_set.terms import (
     FIRST_IMPLIES_THEN,
@@ -111,7 +111,7 @@ def _order_resource(ws: WorkingSet, rsc: Resource, fencing: Action) -> None:
         for child in rsc.children:
             _order_resource(ws, child, fencing)
         return
-    if rsc.kind is not Kind.PRIMITIVE or not rsc.managed:
+    if rsc.kind is not ResourceVariant.PRIMITIVE or not rsc.managed:
         return
     target = fencing.node
     assert target is not None
@@ -133,7 +133,7 @@ def _is_known(rsc: Resource, node: Node) -> bool:
     if node.index in rsc.known_on:
         return True
     clone = rsc.parent
-    return clone is not None and clone.kind is Kind.CLONE and not clone.unique and node.index in clone.known_on
+    return clone is not None and clone.kind is ResourceVariant.CLONE and not clone.unique and node.index in clone.known_on
 
 
 def _stops(ws: WorkingSet, rsc: Resource, fencing: Action, target: Node) -> None:

@@ -5,13 +5,13 @@ from __future__ import annotations
 from ..constraints.new_actions import delete_action, new_action
 from ..constraints.orders import add_ordering, order_tasks
 from ..facts.activity import is_sought
-from ..facts.digests import Change, compare, needs_host_name
+from ..facts.digests import DigestMatch, compare, needs_host_name
 from ..facts.failcounts import Count, fail_count
 from ..facts.history_entries import active_span, in_order
 from ..facts.operations import find_config
 from ..placement.colocations import node_available
 from ..placement.criteria import clear_fail_count
-from ..working_set import Kind, Node, Operation, Resource, WorkingSet
+from ..working_set import Node, Operation, Resource, ResourceVariant, WorkingSet
 from ..working_set.actions import op_key
 from ..working_set.terms import FIRST_IMPLIES_THEN, ORDERED, RESCHEDULE, THEN_CANCELS_FIRST
 from .fencing import trigger_unfencing
@@ -26,7 +26,7 @@ def check_history(ws: WorkingSet) -> None:
     elements = ws.extra.get("history_elements", {})
     by_name: dict[str, list[Resource]] = {}
     for rsc in ws.all_resources:
-        if rsc.kind is Kind.PRIMITIVE:
+        if rsc.kind is ResourceVariant.PRIMITIVE:
             by_name.setdefault(rsc.history_id, []).append(rsc)
             if rsc.history_id != rsc.id:
                 by_name.setdefault(rsc.id, []).append(rsc)
@@ -48,7 +48,7 @@ def _check_resource(
     ws: WorkingSet, rsc: Resource, node: Node, agent: tuple[str | None, ...], entries: list[Operation],
 ) -> None:
     if rsc.removed:
-        if (rsc.top.kind is not Kind.CLONE or rsc.top.unique) and not is_sought(ws, rsc, node):
+        if (rsc.top.kind is not ResourceVariant.CLONE or rsc.top.unique) and not is_sought(ws, rsc, node):
             schedule_cleanup(ws, rsc, node, False)
         return
     active = node in rsc.running_on
@@ -81,7 +81,7 @@ def deferred_checks(ws: WorkingSet) -> None:
     """What could not be compared before the containers had their nodes."""
     for rsc, node, op in ws.deferred_checks:
         if op.id.endswith("_last_failure_0"):
-            if compare(ws, rsc, node, op.xml, op.task, op.interval_ms) in (Change.RESTART, Change.ALL):
+            if compare(ws, rsc, node, op.xml, op.task, op.interval_ms) in (DigestMatch.RESTART, DigestMatch.ALL):
                 clear_fail_count(ws, rsc, node, "resource parameters have changed")
         elif _changed(ws, rsc, node, op, False) and fail_count(ws, node, rsc, Count.EFFECTIVE).count:
             clear_fail_count(ws, rsc, node, "action definition changed")
@@ -115,10 +115,10 @@ def _changed(ws: WorkingSet, rsc: Resource, node: Node, op: Operation, expired: 
             if ws.cancel_removed_actions:
                 _cancel(ws, rsc, node, op, "orphan")
             return True
-    change = Change.RESTART if expired else compare(ws, rsc, node, op.xml, op.task, op.interval_ms)
-    if change in (Change.MATCH, Change.UNKNOWN):
+    change = DigestMatch.RESTART if expired else compare(ws, rsc, node, op.xml, op.task, op.interval_ms)
+    if change in (DigestMatch.MATCH, DigestMatch.UNKNOWN):
         return False  # without a digest nothing is known to have changed
-    if change is Change.RESTART:
+    if change is DigestMatch.RESTART:
         _force(ws, rsc, node, op)
         return True
     if op.interval_ms:

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from ..facts.nodes import is_ours
 from ..placement.instances import find_compatible_instance
-from ..working_set import Action, Kind, Resource, Role, WorkingSet
+from ..working_set import Action, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.actions import find_actions, op_key, order
 from ..working_set.parts import is_interleaved
 from ..working_set.terms import (
@@ -49,7 +49,7 @@ def _doubt_stops_nobody(ws: WorkingSet, doubted: set[tuple[int, str]]) -> None:
     for ordering in ws.orderings:
         first, then, key = ordering.first_rsc, ordering.then_rsc, ordering.then_key
         if first is not None and then is not None and then.top is not first.top and key and key.endswith(("_start_0", "_promote_0")):
-            is_anywhere = first.top.kind is not Kind.CLONE
+            is_anywhere = first.top.kind is not ResourceVariant.CLONE
             needing.setdefault(first.index, []).append((then, is_anywhere))
     for probe_action in probes:
         assert probe_action.rsc is not None
@@ -68,7 +68,7 @@ def _all_needing(needing: dict[int, list[tuple[Resource, bool]]], rsc: Resource)
         while holder is not None and holder.index not in seen:
             seen.add(holder.index)
             for dependent, is_anywhere in needing.get(holder.index, ()):
-                group = dependent.parent if dependent.parent is not None and dependent.parent.kind is Kind.GROUP else dependent
+                group = dependent.parent if dependent.parent is not None and dependent.parent.kind is ResourceVariant.GROUP else dependent
                 if (group.index, is_anywhere) in told:
                     continue
                 told.add((group.index, is_anywhere))
@@ -116,7 +116,7 @@ def _name_in_histories(rsc: Resource) -> str:
 
 
 def _primitives(rsc: Resource) -> Iterator[Resource]:
-    if rsc.kind is Kind.PRIMITIVE:
+    if rsc.kind is ResourceVariant.PRIMITIVE:
         yield rsc
     for child in rsc.children:
         yield from _primitives(child)
@@ -174,7 +174,7 @@ def _restart_orderings(ws: WorkingSet, rsc: Resource) -> None:
         for child in rsc.children:
             _restart_orderings(ws, child)
         return
-    if rsc.kind is not Kind.PRIMITIVE:
+    if rsc.kind is not ResourceVariant.PRIMITIVE:
         return
     reached: dict[tuple[int, ...], list[Action]] = {}  # probes on all nodes lead to the same
     promotions = _promotions(ws, rsc)
@@ -215,9 +215,9 @@ def _restarted(ws: WorkingSet, probed: Resource, start: Action, seen: set[int]) 
         compatible: Resource | None = None
         if rsc is not None:
             undone = _UNDOES.get(after.task)
-            if undone is not None and rsc.kind is Kind.PRIMITIVE and rsc is not probed:
+            if undone is not None and rsc.kind is ResourceVariant.PRIMITIVE and rsc is not probed:
                 found += [stop for stop in find_actions(rsc, op_key(rsc.id, undone)) if not stop.flags & PSEUDO]
-            if rsc.kind is Kind.CLONE:
+            if rsc.kind is ResourceVariant.CLONE:
                 interleave = is_interleaved(rsc)
                 if interleave:
                     compatible = find_compatible_instance(ws, probed, rsc, Role.UNKNOWN, False)
@@ -225,11 +225,11 @@ def _restarted(ws: WorkingSet, probed: Resource, start: Action, seen: set[int]) 
             if not relation.flags & FIRST_IMPLIES_THEN:
                 other = relation.action.rsc
                 if (
-                    rsc is None or rsc.kind is Kind.PRIMITIVE or probed.parent is rsc or other is None
-                    or other.kind > Kind.GROUP or other.parent is not rsc
+                    rsc is None or rsc.kind is ResourceVariant.PRIMITIVE or probed.parent is rsc or other is None
+                    or other.kind > ResourceVariant.GROUP or other.parent is not rsc
                 ):
                     continue
-                if rsc.kind > Kind.GROUP and interleave and (compatible is None or compatible is not other):
+                if rsc.kind > ResourceVariant.GROUP and interleave and (compatible is None or compatible is not other):
                     continue
             work.append(relation.action)
     return found

@@ -10,19 +10,19 @@ from ..constraints.orders import add_ordering, order_tasks
 from ..facts.activity import is_sought
 from ..facts.fencing import fence_node
 from ..facts.nodes import is_looked_for, is_ours
-from ..working_set import Discovery, Kind, Node, Resource, Role, WorkingSet
+from ..working_set import Discovery, Node, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.actions import cluster_action, find_action, op_key
 from ..working_set.methods import METHODS
 from ..working_set.parts import assigned_nodes, guest_connection_in
 from ..working_set.terms import IF_ON_SAME_NODE, NESTED_REMOTE_PROBE, OPTIONAL, ORDERED, UNRUNNABLE_FIRST_BLOCKS
 from . import fencing
-from .remote import Connection, connection_state
+from .remote import RemoteState, connection_state
 
 
 def schedule_probes(ws: WorkingSet) -> None:
     for node in ws.ordered_nodes:
         if not node.online:
-            if node.is_remote and node.remote_resource is not None and connection_state(node) is Connection.FAILED:
+            if node.is_remote and node.remote_resource is not None and connection_state(node) is RemoteState.FAILED:
                 fence_node(ws, node, say("reasons.connection-lost"))
             continue
         if node.unclean or not node.discovery_enabled:
@@ -136,12 +136,12 @@ def probe_primitive(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
         action.meta["op_target_rc"] = "7"
     elif rsc.role is Role.PROMOTED:
         action.meta["op_target_rc"] = "8"
-    top = rsc.top if rsc.top.kind is Kind.CLONE else rsc
+    top = rsc.top if rsc.top.kind is ResourceVariant.CLONE else rsc
     flags = ORDERED
     if not action.runnable:
         if not _any_running(top):
             flags |= UNRUNNABLE_FIRST_BLOCKS
-        elif top.kind is Kind.CLONE:  # more of it must not start while that node may hold one
+        elif top.kind is ResourceVariant.CLONE:  # more of it must not start while that node may hold one
             for instance in top.children:
                 if not _any_running(instance):
                     add_ordering(ws, rsc, None, action, instance, op_key(instance.id, "start"), None,

@@ -8,13 +8,13 @@ from ..working_set.actions import find_actions, is_own_key, op_key, order, split
 from ..working_set.parts import current_role
 from ..working_set.terms import FIRST_IMPLIES_THEN, MIGRATION_ABORT, RUNNABLE
 from .probe_orders import order_probes
-from .updating import Updater, block_colocation_dependents
+from .updating import RelationUpdater, block_colocation_dependents
 
 
 def apply_orderings(ws: WorkingSet) -> None:
     for ordering in ws.orderings:
         _expand(ws, ordering)
-    updater = Updater(ws)
+    updater = RelationUpdater(ws)
     for action in ws.actions[::-1]:
         block_colocation_dependents(ws, action, updater)
     order_probes(ws)

@@ -24,7 +24,7 @@ from ..working_set.terms import (
 _LIKE_STOP = ("stop", "migrate_to", "migrate_from")
 
 
-class Connection(enum.Enum):
+class RemoteState(enum.Enum):
     ALIVE = 0
     RESTING = 1  # its host is gone or it is moving: wait until it is up again
     UNKNOWN = 2
@@ -32,27 +32,27 @@ class Connection(enum.Enum):
     STOPPED = 4
 
 
-def connection_state(node: Node) -> Connection:
+def connection_state(node: Node) -> RemoteState:
     rsc = node.remote_resource
     assert rsc is not None
     host = current_node(rsc)
     if rsc.next_role is Role.STOPPED or rsc.assigned is None:
         if host is not None and host.unclean:
-            return Connection.FAILED
+            return RemoteState.FAILED
         if not rsc.failed:
-            return Connection.STOPPED
+            return RemoteState.STOPPED
         if rsc.next_role is Role.STOPPED and rsc.remote_reconnect_ms and node.remote_was_fenced and (
             node.attributes.get("shutdown", "0") in ("", "0")
         ):
-            return Connection.UNKNOWN
-        return Connection.FAILED
+            return RemoteState.UNKNOWN
+        return RemoteState.FAILED
     if host is None:
-        return Connection.UNKNOWN
+        return RemoteState.UNKNOWN
     if host.unclean or not host.online:
-        return Connection.RESTING
+        return RemoteState.RESTING
     if len(rsc.running_on) > 1 and rsc.partial_source is not None and rsc.partial_target is not None:
-        return Connection.RESTING
-    return Connection.ALIVE
+        return RemoteState.RESTING
+    return RemoteState.ALIVE
 
 
 def _start_then(ws: WorkingSet, first: Resource, then: Action, extra: int) -> None:
@@ -114,27 +114,27 @@ def _on_remote(ws: WorkingSet, action: Action, node: Node, remote: Resource) -> 
     state = connection_state(node)
     task = action.task
     if task in ("start", "promote"):
-        _start_then(ws, remote, action, FIRST_IMPLIES_THEN if state is Connection.FAILED else 0)
+        _start_then(ws, remote, action, FIRST_IMPLIES_THEN if state is RemoteState.FAILED else 0)
     elif task in _LIKE_STOP:
-        if state is Connection.ALIVE:
+        if state is RemoteState.ALIVE:
             _then_stop(ws, action, remote, THEN_IMPLIES_FIRST)
-        elif state is Connection.FAILED:
+        elif state is RemoteState.FAILED:
             fence_node(ws, node, say("reasons.remote-active"))
         elif remote.next_role is Role.STOPPED:
             _then_stop(ws, action, remote, THEN_IMPLIES_FIRST)
         else:
             _start_then(ws, remote, action, 0)
     elif task == "demote":
-        if state in (Connection.RESTING, Connection.UNKNOWN):
+        if state in (RemoteState.RESTING, RemoteState.UNKNOWN):
             _start_then(ws, remote, action, 0)
     elif _recurring(action):
         start = find_action(remote, op_key(remote.id, "start"), None, None)
         migrating = start is not None and start.flags & (PSEUDO | MIGRATABLE) == PSEUDO | MIGRATABLE
         _start_then(ws, remote, action, 0 if migrating else FIRST_IMPLIES_THEN)
     else:
-        if task == "monitor" and state is Connection.FAILED:
+        if task == "monitor" and state is RemoteState.FAILED:
             fence_node(ws, node, say("reasons.remote-unknown"))
-        if state is Connection.STOPPED and current_node(remote) is not None:
+        if state is RemoteState.STOPPED and current_node(remote) is not None:
             _then_stop(ws, action, remote, UNRUNNABLE_FIRST_BLOCKS)
         else:
             _start_then(ws, remote, action, 0)

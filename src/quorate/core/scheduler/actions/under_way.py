@@ -8,7 +8,7 @@ import msgspec
 
 from ..constraints.new_actions import demote_action
 from ..facts.under_way import UNDOES, Begun, Place, all_begun
-from ..working_set import Action, Kind, Node, Resource, Role, WorkingSet
+from ..working_set import Action, Node, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.actions import find_actions, op_key, order
 from ..working_set.terms import OPTIONAL, ORDERED, PSEUDO, RUNNABLE
 
@@ -113,7 +113,7 @@ def _promote_one_after_another(adopted: dict[int, str], promotions: list[Action]
 
 def _clone(rsc: Resource) -> Resource | None:
     holder = rsc.parent
-    while holder is not None and holder.kind is not Kind.CLONE:
+    while holder is not None and holder.kind is not ResourceVariant.CLONE:
         holder = holder.parent
     return holder
 
@@ -142,7 +142,7 @@ def has_begun(ws: WorkingSet, clone: Resource, task: str) -> bool:
 
 
 def _actions(rsc: Resource, task: str) -> list[Action]:
-    if rsc.kind is Kind.PRIMITIVE:
+    if rsc.kind is ResourceVariant.PRIMITIVE:
         return [action for action in rsc.actions if action.task == task]
     return [action for child in rsc.children for action in _actions(child, task)]
 

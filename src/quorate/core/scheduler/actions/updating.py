@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from quorate.model.values import INFINITY
 
 from ..constraints.colocations import with_this
-from ..working_set import Action, Kind, Node, Relation, Resource, Role, WorkingSet
+from ..working_set import Action, Node, Relation, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.actions import find_action, op_key, order, split_key
 from ..working_set.methods import METHODS
 from ..working_set.parts import assigned_nodes, current_role, instances_of
@@ -48,7 +48,7 @@ _DEPTH = 24  # how far changes of members are followed before their collective's
 
 def completion_key(key: str, rsc: Resource) -> str:
     """The key of the action that says that all of a collective's action is done. Other keys stay as they are."""
-    if rsc.kind is Kind.PRIMITIVE or "notify" in key:
+    if rsc.kind is ResourceVariant.PRIMITIVE or "notify" in key:
         return key
     _, task, interval = split_key(key)
     if interval:
@@ -58,12 +58,12 @@ def completion_key(key: str, rsc: Resource) -> str:
         if task not in ("running", "stopped", "promoted", "demoted"):
             return key
         remapped = task
-    if rsc.notify and (rsc.kind is Kind.CLONE or rsc.top_with_bundle.kind is Kind.BUNDLE):
+    if rsc.notify and (rsc.kind is ResourceVariant.CLONE or rsc.top_with_bundle.kind is ResourceVariant.BUNDLE):
         return f"{rsc.id}_confirmed-post_notify_{remapped}_0"
     return op_key(rsc.id, remapped)
 
 
-def block_colocation_dependents(ws: WorkingSet, action: Action, updater: Updater | None = None) -> None:
+def block_colocation_dependents(ws: WorkingSet, action: Action, updater: RelationUpdater | None = None) -> None:
     """What must be with something that cannot start (or be promoted) does not start (or is not promoted) either.
 
     A collective fails its dependents only when none of its instances or members can do it.
@@ -84,7 +84,7 @@ def block_colocation_dependents(ws: WorkingSet, action: Action, updater: Updater
         _block(ws, constraint.dependent, task, action.rsc, updater)
 
 
-def _block(ws: WorkingSet, rsc: Resource, task: str, cause: Resource, updater: Updater | None) -> None:
+def _block(ws: WorkingSet, rsc: Resource, task: str, cause: Resource, updater: RelationUpdater | None) -> None:
     for action in reversed(rsc.actions):
         if action.task == task and action.flags & RUNNABLE:
             action.block(f"colocation with {cause.id}")
@@ -96,7 +96,7 @@ def _block(ws: WorkingSet, rsc: Resource, task: str, cause: Resource, updater: U
         _block(ws, child, task, cause, updater)
 
 
-class Updater:
+class RelationUpdater:
     """Lets relations change their two actions, depth first, until nothing changes any more.
 
     What a change reaches is worked off before the next relation is looked at, and the newest relation comes first: the
@@ -154,12 +154,17 @@ class Updater:
             then.flags &= ~RUNNABLE
         before = then.before[::-1]
         narrow = origin is not None and len(before) > _MANY and not minimum
-        single = then.rsc is None or then.rsc.kind is Kind.PRIMITIVE
+        single = then.rsc is None or then.rsc.kind is ResourceVariant.PRIMITIVE
         for relation in before:
             first = relation.action
-            if single and relation.flags <= ORDERED and (first.rsc is None or first.rsc.kind is Kind.PRIMITIVE) and not self.moved:
+            if (
+                single
+                and relation.flags <= ORDERED
+                and (first.rsc is None or first.rsc.kind is ResourceVariant.PRIMITIVE)
+                and not self.moved
+            ):
                 continue  # a plain order changes neither
-            if narrow and first is not origin and (first.rsc is None or first.rsc.kind is Kind.PRIMITIVE):
+            if narrow and first is not origin and (first.rsc is None or first.rsc.kind is ResourceVariant.PRIMITIVE):
                 continue
             result, first = self._relation(then, relation)
             changed |= result
@@ -187,10 +192,10 @@ class Updater:
         """(what changed, the first action as it counts for the relation)"""
         first = relation.action
         first_node, then_node = first.node, then.node
-        if first.rsc is not None and first.rsc.kind is Kind.GROUP and first.task == "start":
+        if first.rsc is not None and first.rsc.kind is ResourceVariant.GROUP and first.task == "start":
             places = assigned_nodes(first.rsc)
             first_node = places[0] if places else None
-        if then.rsc is not None and then.rsc.kind is Kind.GROUP and then.task == "start":
+        if then.rsc is not None and then.rsc.kind is ResourceVariant.GROUP and then.task == "start":
             places = assigned_nodes(then.rsc)
             then_node = places[0] if places else None
         if relation.flags & IF_ON_SAME_NODE and first_node is not None and then_node is not None and (
@@ -206,7 +211,7 @@ class Updater:
         original = first
         if first.rsc is not None and then.rsc is not None and first.rsc is not then.rsc and (
             not _is_parent(then.rsc, first.rsc)
-        ) and first.rsc.kind is not Kind.PRIMITIVE:
+        ) and first.rsc.kind is not ResourceVariant.PRIMITIVE:
             expanded = find_action(first.rsc, completion_key(first.key, first.rsc), None, None)
             if expanded is not None:
                 first = expanded
@@ -221,11 +226,11 @@ class Updater:
 
     def flags_for(self, action: Action, node: Node | None) -> int:
         rsc = action.rsc
-        if rsc is None or rsc.kind is Kind.PRIMITIVE:
+        if rsc is None or rsc.kind is ResourceVariant.PRIMITIVE:
             return action.flags
         flags_of = METHODS[rsc.kind].action_flags
         flags = flags_of(rsc, action, None)
-        if node is None or rsc.kind not in (Kind.CLONE, Kind.BUNDLE):
+        if node is None or rsc.kind not in (ResourceVariant.CLONE, ResourceVariant.BUNDLE):
             return flags
         runnable = bool(flags & RUNNABLE)
         flags = flags_of(rsc, action, node)
@@ -301,9 +306,9 @@ class Updater:
 
     def apply(self, rsc: Resource, first: Action, then: Action, node: Node | None, flags: int, mask: int, kind: int) -> int:
         """Let the relation `kind` work on `first` and `then` on behalf of `rsc`."""
-        if rsc.kind is Kind.PRIMITIVE:
+        if rsc.kind is ResourceVariant.PRIMITIVE:
             return self.plain(first, then, flags, mask, kind)
-        if rsc.kind is Kind.GROUP:
+        if rsc.kind is ResourceVariant.GROUP:
             changed = self.plain(first, then, flags, mask, kind)
             if then.rsc is not None:
                 for member in then.rsc.children:

@@ -9,7 +9,7 @@ from quorate.model.values import INFINITY, is_true, parse_score
 
 from ..facts.options import resolve
 from ..facts.resource_options import parse_role
-from ..working_set import Colocation, Kind, Resource, Role, WorkingSet
+from ..working_set import Colocation, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.parts import replica_with_container
 from ..working_set.terms import IF_REQUIRED_ON_SAME_NODE
 from .orders import order_tasks
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 def _rank(rsc: Resource) -> tuple[int, int, int, str]:
     """What is colocated with one resource counts in this order."""
-    return (-rsc.priority, -int(rsc.kind), 0 if rsc.kind is Kind.CLONE and rsc.promotable else 1, rsc.id)
+    return (-rsc.priority, -int(rsc.kind), 0 if rsc.kind is ResourceVariant.CLONE and rsc.promotable else 1, rsc.id)
 
 
 def sort_this_with(found: list[Colocation]) -> list[Colocation]:
@@ -236,14 +236,14 @@ def _add(found: list[Colocation], more: list[Colocation]) -> None:
 
 
 def _gather_this_with(rsc: Resource, origin: Resource, found: list[Colocation]) -> None:
-    if rsc.kind is Kind.PRIMITIVE:
+    if rsc.kind is ResourceVariant.PRIMITIVE:
         if rsc is origin:
             _add(found, rsc.this_with)
             if rsc.parent is not None:
                 _gather_this_with(rsc.parent, origin, found)
         else:
             _add(found, [c for c in rsc.this_with if c.explicit])
-    elif rsc.kind is Kind.GROUP:
+    elif rsc.kind is ResourceVariant.GROUP:
         if not rsc.children:
             return
         if origin is rsc or origin is rsc.children[0]:
@@ -260,7 +260,7 @@ def _gather_this_with(rsc: Resource, origin: Resource, found: list[Colocation]) 
             if not member.managed:
                 _add(found, [c for c in rsc.this_with if c.score >= INFINITY])
                 break
-    elif rsc.kind is Kind.CLONE:
+    elif rsc.kind is ResourceVariant.CLONE:
         _add(found, rsc.this_with)
         if rsc.parent is not None:
             _gather_this_with(rsc.parent, origin, found)
@@ -269,14 +269,14 @@ def _gather_this_with(rsc: Resource, origin: Resource, found: list[Colocation]) 
 
 
 def _gather_with_this(rsc: Resource, origin: Resource, found: list[Colocation]) -> None:
-    if rsc.kind is Kind.PRIMITIVE:
+    if rsc.kind is ResourceVariant.PRIMITIVE:
         if rsc is origin:
             _add(found, rsc.with_this)
             if rsc.parent is not None:
                 _gather_with_this(rsc.parent, origin, found)
         else:
             _add(found, [c for c in rsc.with_this if c.explicit])
-    elif rsc.kind is Kind.GROUP:
+    elif rsc.kind is ResourceVariant.GROUP:
         if not rsc.children or (origin is not rsc and origin is not rsc.children[-1]):
             return
         _add(found, rsc.with_this)
@@ -285,7 +285,7 @@ def _gather_with_this(rsc: Resource, origin: Resource, found: list[Colocation]) 
         for member in rsc.children:
             if member is not origin:
                 _gather_with_this(member, origin, found)
-    elif rsc.kind is Kind.CLONE:
+    elif rsc.kind is ResourceVariant.CLONE:
         _add(found, rsc.with_this)
         if rsc.parent is not None:
             _gather_with_this(rsc.parent, origin, found)

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from quorate.model.values import INFINITY
 
-from ..working_set import Kind, Resource, WorkingSet
+from ..working_set import Resource, ResourceVariant, WorkingSet
 from ..working_set.actions import split_key
 from ..working_set.parts import is_colocated, is_ordered
 from ..working_set.terms import FIRST_IMPLIES_THEN, UNRUNNABLE_FIRST_BLOCKS
@@ -28,7 +28,7 @@ def note_refused(ws: WorkingSet) -> None:
         ws.refused = {
             rsc.index
             for rsc in ws.all_resources
-            if rsc.kind is Kind.PRIMITIVE and rsc.index not in locked and _is_exclusive(rsc)
+            if rsc.kind is ResourceVariant.PRIMITIVE and rsc.index not in locked and _is_exclusive(rsc)
         }
 
 
@@ -62,6 +62,6 @@ def _locked(ws: WorkingSet) -> set[int]:
         waiting += rsc.children
         waiting += dependents.get(rsc.index, ())
         group = rsc.parent
-        if group is not None and group.kind is Kind.GROUP and is_ordered(group) and is_colocated(group):
+        if group is not None and group.kind is ResourceVariant.GROUP and is_ordered(group) and is_colocated(group):
             waiting += dependents.get(group.index, ())  # the group is complete only once this member runs, and is where it is
     return found

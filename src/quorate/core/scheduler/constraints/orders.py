@@ -10,7 +10,7 @@ from quorate.model.sentences import say
 from quorate.model.values import is_true, parse_score
 
 from ..facts.options import resolve
-from ..working_set import Action, Kind, Ordering, Resource, WorkingSet
+from ..working_set import Action, Ordering, Resource, ResourceVariant, WorkingSet
 from ..working_set.actions import cluster_action, op_key, split_key
 from ..working_set.terms import (
     ASYMMETRIC,
@@ -194,7 +194,7 @@ def _instance_number(ws: WorkingSet, element: etree._Element, side: str, rsc: Re
     number = element.get(f"{side}-instance")
     if number is None:
         return rsc
-    if rsc.kind is not Kind.CLONE:
+    if rsc.kind is not ResourceVariant.CLONE:
         ws.warn("order-instance", say("warnings.order-instance", name=str(element.get("id")), resource=rsc.id), element.get("id"))
         return None
     for child in rsc.children:
@@ -218,12 +218,12 @@ def _simple(ws: WorkingSet, element: etree._Element, first_name: str, then_name:
     symmetrical = _symmetrical(ws, element, kind)
     flags = _flags(kind, first_task, "symmetric" if symmetrical else "asymmetric")
     minimum = 0
-    if first.kind is Kind.CLONE:
+    if first.kind is ResourceVariant.CLONE:
         if element.get("require-all") is not None and not is_true(element.get("require-all")):
             minimum = 1
         elif first.clone is not None and first.clone.clone_min:
             minimum = first.clone.clone_min
-    if first.kind is Kind.CLONE and minimum > 0 and first_task in ("start", "promote"):
+    if first.kind is ResourceVariant.CLONE and minimum > 0 and first_task in ("start", "promote"):
         _minimum_order(ws, place, first, first_task, then, then_task, kind, minimum)
     else:
         order_tasks(ws, first, first_task, then, then_task, flags, place)

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from quorate.model.sentences import say
 
-from ..working_set import Kind, Resource, WorkingSet
+from ..working_set import Resource, ResourceVariant, WorkingSet
 
 if TYPE_CHECKING:
     from lxml import etree
@@ -41,7 +41,7 @@ def find_resource(ws: WorkingSet, name: str | None) -> Resource | None:
         if clone is None:
             break
         rsc = clone
-    if rsc.parent is not None and rsc.parent.kind is Kind.BUNDLE:
+    if rsc.parent is not None and rsc.parent.kind is ResourceVariant.BUNDLE:
         return rsc.parent
     return rsc
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from quorate.model.sentences import say
 from quorate.model.values import INFINITY, add_scores
 
-from ..working_set import Kind, MultipleActive, Node, OnFail, Requires, Resource, Role, WorkingSet
+from ..working_set import MultipleActive, Node, OnFail, Requires, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.reasons import Cause, Reason
 from .fencing import fence_node
 from .nodes import is_looked_for
@@ -183,9 +183,9 @@ def add_running(ws: WorkingSet, rsc: Resource, node: Node, failed: bool = False)
         return
     rsc.running_on.append(node)
     node.running.append(rsc)
-    if rsc.kind is Kind.PRIMITIVE and not failed and rsc.priority and rsc.priority > 0:
+    if rsc.kind is ResourceVariant.PRIMITIVE and not failed and rsc.priority and rsc.priority > 0:
         _count_priority(ws, rsc, node)
-    elif rsc.kind is Kind.PRIMITIVE and not failed:
+    elif rsc.kind is ResourceVariant.PRIMITIVE and not failed:
         _count_priority(ws, rsc, node)
     if node.maintenance:
         rsc.managed = False
@@ -204,7 +204,7 @@ def add_running(ws: WorkingSet, rsc: Resource, node: Node, failed: bool = False)
             holder.running_on.append(node)
             holder = holder.parent
         return
-    if rsc.kind is Kind.PRIMITIVE and len(rsc.running_on) > 1 and _is_multiply_active(rsc):
+    if rsc.kind is ResourceVariant.PRIMITIVE and len(rsc.running_on) > 1 and _is_multiply_active(rsc):
         _recover_multiple(ws, rsc)
     while holder is not None and node not in holder.running_on:
         holder.running_on.append(node)
@@ -228,7 +228,7 @@ def _recover_multiple(ws: WorkingSet, rsc: Resource) -> None:
     elif rsc.multiple_active is MultipleActive.BLOCK:
         rsc.managed = False
         rsc.blocked = True
-        if rsc.parent is not None and rsc.parent.kind in (Kind.GROUP, Kind.BUNDLE) and (
+        if rsc.parent is not None and rsc.parent.kind in (ResourceVariant.GROUP, ResourceVariant.BUNDLE) and (
             rsc.parent.multiple_active is MultipleActive.BLOCK
         ):
             for sibling in rsc.parent.children:

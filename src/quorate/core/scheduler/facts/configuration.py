@@ -10,7 +10,7 @@ from quorate.model.sentences import say
 from quorate.model.time import parse_interval_ms
 from quorate.model.values import is_true
 
-from ..working_set import Kind, NodeKind, QuorumPolicy, Resource, WorkingSet
+from ..working_set import NodeKind, QuorumPolicy, Resource, ResourceVariant, WorkingSet
 from . import options
 from .bundles import unpack_bundle
 from .nodes import add_node, unpack_nodes
@@ -101,7 +101,7 @@ def _unpack_resources(ws: WorkingSet, resources: etree._Element) -> None:
         if element.tag not in KIND_OF_TAG:
             continue
         rsc = unpack_resource(ws, element, None)
-        if rsc is not None and rsc.kind is Kind.BUNDLE:
+        if rsc is not None and rsc.kind is ResourceVariant.BUNDLE:
             _add_parts(ws, rsc)
     for connection in implied:
         _add_implied(ws, connection)
@@ -133,7 +133,7 @@ def _add_parts(ws: WorkingSet, bundle: Resource) -> None:
 def _link_container(ws: WorkingSet, rsc: Resource) -> None:
     """Tie a guest's connection to the resource that hosts it."""
     name = rsc.meta.get("container")
-    if name and rsc.container is None and rsc.kind is Kind.PRIMITIVE:
+    if name and rsc.container is None and rsc.kind is ResourceVariant.PRIMITIVE:
         container = ws.resource_by_id.get(name)
         if container is not None and container is not rsc:
             rsc.container = container

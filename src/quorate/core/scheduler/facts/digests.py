@@ -23,7 +23,7 @@ _DROPPED = frozenset(("id", "crm_feature_set", "op-digest", "on_node", "on_node_
 _SECRET = frozenset(("passwd", "password", "user"))
 
 
-class Change(enum.Enum):
+class DigestMatch(enum.Enum):
     MATCH = 0
     RESTART = 1  # a parameter that needs a restart
     ALL = 2  # some parameter
@@ -53,11 +53,11 @@ def operation_parameters(ws: WorkingSet, rsc: Resource, node: Node | None, task:
     return found
 
 
-def compare(ws: WorkingSet, rsc: Resource, node: Node, entry: etree._Element, task: str, interval_ms: int) -> Change:
+def compare(ws: WorkingSet, rsc: Resource, node: Node, entry: etree._Element, task: str, interval_ms: int) -> DigestMatch:
     """How the entry's digests compare with the configuration of now."""
     secure = entry.get("op-secure-digest")
     if secure is not None and _is_masked(ws, rsc, node, entry) and _is_the_rest_equal(ws, rsc, node, entry, task, interval_ms):
-        return Change.MATCH
+        return DigestMatch.MATCH
     recorded = entry.get("op-digest")
     restart = entry.get("op-restart-digest")
     pairs: dict[str, str] | None = None
@@ -66,9 +66,9 @@ def compare(ws: WorkingSet, rsc: Resource, node: Node, entry: etree._Element, ta
         names = entry.get("op-force-restart")
         kept = pairs if names is None else {name: value for name, value in pairs.items() if f" {name} " in names}
         if digest_of(kept) != restart:
-            return Change.RESTART
+            return DigestMatch.RESTART
     if recorded is None:
-        return Change.UNKNOWN
+        return DigestMatch.UNKNOWN
     parameters(ws, rsc, node)  # tells whether they vary by node
     # instances of a clone are one definition
     key = (rsc.parameters_vary, rsc.xml, node.index if rsc.parameters_vary else -1, task, interval_ms)
@@ -78,12 +78,12 @@ def compare(ws: WorkingSet, rsc: Resource, node: Node, entry: etree._Element, ta
         current = digest_of(pairs if pairs is not None else operation_parameters(ws, rsc, node, task, interval_ms))
         cache[key] = current
     if current == recorded:
-        return Change.MATCH
+        return DigestMatch.MATCH
     if secure is not None and rsc.parameters_vary and _is_the_rest_equal(ws, rsc, node, entry, task, interval_ms):
-        return Change.MATCH
+        return DigestMatch.MATCH
     if interval_ms == 0 and operation_settings(ws, rsc, node, task, interval_ms).extra:
-        return Change.RESTART
-    return Change.ALL
+        return DigestMatch.RESTART
+    return DigestMatch.ALL
 
 
 def _is_masked(ws: WorkingSet, rsc: Resource, node: Node, entry: etree._Element) -> bool:

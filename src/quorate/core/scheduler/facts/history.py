@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from quorate.model.cib import status_marks
 from quorate.model.cib.holdings import FIRST, NEVER_BEGUN
 
-from ..working_set import Kind, Node, OnFail, Operation, Resource, Role, WorkingSet
+from ..working_set import Node, OnFail, Operation, Resource, ResourceVariant, Role, WorkingSet
 from . import resource_options, under_way, unseen
 from .activity import (
     apply_history,
@@ -23,7 +23,7 @@ from .activity import (
     set_active,
     set_next_role,
 )
-from .digests import Change, compare, needs_host_name
+from .digests import DigestMatch, compare, needs_host_name
 from .failcounts import Count, fail_count, parse_score_integer
 from .fencing import can_fence
 from .history_entries import (
@@ -397,7 +397,7 @@ class _Reader:
         if not expired and last_failure_entry and op.task in ("start", "monitor"):
             if needs_host_name(ws, rsc):
                 ws.deferred_checks.append((rsc, node, op))
-            elif compare(ws, rsc, node, op.xml, op.task, op.interval_ms) in (Change.RESTART, Change.ALL):
+            elif compare(ws, rsc, node, op.xml, op.task, op.interval_ms) in (DigestMatch.RESTART, DigestMatch.ALL):
                 clear = "resource parameters have changed"
         if clear is not None:
             ws.early_actions.append(("clear_failcount", rsc, node, clear))
@@ -520,5 +520,5 @@ class _Reader:
         if role_after is not Role.STARTED and rsc.next_role < role_after:
             set_next_role(rsc, role_after, "failure")
         if role_after is Role.STOPPED:
-            subject = rsc.top if rsc.top.kind is Kind.CLONE and not rsc.top.unique else rsc
+            subject = rsc.top if rsc.top.kind is ResourceVariant.CLONE and not rsc.top.unique else rsc
             ban_everywhere(ws, subject)

@@ -7,7 +7,7 @@ from lxml import etree
 from quorate.model.patterns import lazy_pattern
 from quorate.model.values import INFINITY
 
-from ..working_set import Kind, Node, NodeKind, Requires, Resource, WorkingSet
+from ..working_set import Node, NodeKind, Requires, Resource, ResourceVariant, WorkingSet
 from . import nodes
 from .activity import note_sought
 from .options import seconds
@@ -20,10 +20,10 @@ def named(ws: WorkingSet, identifier: str) -> Resource | None:
     """The primitive of this name; of anonymous instances the first, which stands for all."""
     rsc = ws.resource_by_id.get(identifier)
     if rsc is not None:
-        return rsc if rsc.kind is Kind.PRIMITIVE else None
+        return rsc if rsc.kind is ResourceVariant.PRIMITIVE else None
     for base in dict.fromkeys((identifier, _INSTANCE.sub("", identifier))):
         first = ws.resource_by_id.get(f"{base}:0")
-        if first is not None and not first.unique and first.kind is Kind.PRIMITIVE:
+        if first is not None and not first.unique and first.kind is ResourceVariant.PRIMITIVE:
             return first
     return None
 
@@ -31,7 +31,7 @@ def named(ws: WorkingSet, identifier: str) -> Resource | None:
 def find_resource(ws: WorkingSet, node: Node, identifier: str) -> Resource | None:
     rsc = named(ws, identifier)
     parent = rsc.top if rsc is not None else None
-    if parent is not None and parent.kind is Kind.CLONE and not parent.unique:
+    if parent is not None and parent.kind is ResourceVariant.CLONE and not parent.unique:
         assert rsc is not None
         if rsc.is_bundled:
             bundle = rsc.top_with_bundle
@@ -49,7 +49,7 @@ def find_resource(ws: WorkingSet, node: Node, identifier: str) -> Resource | Non
 
 def find_member(instance: Resource, base: str) -> Resource | None:
     """The primitive in `instance` whose configured id is `base`."""
-    if instance.kind is Kind.PRIMITIVE:
+    if instance.kind is ResourceVariant.PRIMITIVE:
         return instance if _INSTANCE.sub("", instance.id) == base else None
     for child in instance.children:
         found = find_member(child, base)
@@ -60,7 +60,7 @@ def find_member(instance: Resource, base: str) -> Resource | None:
 
 def _locations(rsc: Resource) -> list[Node]:
     """Where an instance is active or about to be."""
-    if rsc.kind is Kind.PRIMITIVE:
+    if rsc.kind is ResourceVariant.PRIMITIVE:
         found = list(rsc.running_on)
         if rsc.pending_node is not None and rsc.pending_node not in found:
             found.append(rsc.pending_node)

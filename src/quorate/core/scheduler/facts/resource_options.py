@@ -8,7 +8,7 @@ from quorate.model.sentences import say
 from quorate.model.time import parse_interval_ms
 from quorate.model.values import INFINITY, is_true, parse_score
 
-from ..working_set import Kind, MultipleActive, Node, QuorumPolicy, Requires, Resource, Role, WorkingSet
+from ..working_set import MultipleActive, Node, QuorumPolicy, Requires, Resource, ResourceVariant, Role, WorkingSet
 from .options import AttributeSets, sets_of
 
 META_RENAMED = {
@@ -37,7 +37,7 @@ def read_meta(ws: WorkingSet, rsc: Resource) -> None:
     meta: dict[str, str] = {}
     given = RuleInput(
         now=ws.now,
-        resource_class=rsc.agent_class or None if rsc.kind is Kind.PRIMITIVE else None,
+        resource_class=rsc.agent_class or None if rsc.kind is ResourceVariant.PRIMITIVE else None,
         resource_provider=rsc.agent_provider,
         resource_type=rsc.agent_type or None,
     )
@@ -72,7 +72,7 @@ def decode(ws: WorkingSet, rsc: Resource) -> None:
     rsc.critical = resource_value("critical", meta.get("critical")) is True
     rsc.notify = is_true(meta.get("notify"))
     rsc.is_remote_connection = (
-        rsc.kind is Kind.PRIMITIVE and rsc.agent_class == "ocf" and rsc.agent_provider == "pacemaker"
+        rsc.kind is ResourceVariant.PRIMITIVE and rsc.agent_class == "ocf" and rsc.agent_provider == "pacemaker"
         and rsc.agent_type == "remote"
     )
     if rsc.is_remote_connection and "container" not in meta:
@@ -85,7 +85,7 @@ def decode(ws: WorkingSet, rsc: Resource) -> None:
         rsc.managed = False
         rsc.maintenance = True
     top = rsc.top
-    if top.kind is Kind.CLONE:
+    if top.kind is ResourceVariant.CLONE:
         rsc.unique = is_true(top.meta.get("globally-unique"))
     else:
         rsc.unique = True

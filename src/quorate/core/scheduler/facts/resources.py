@@ -11,17 +11,17 @@ from quorate.model.rules import RuleInput
 from quorate.model.sentences import say
 from quorate.model.values import is_true, parse_score
 
-from ..working_set import CloneInfo, Kind, Resource, Role, WorkingSet
+from ..working_set import CloneInfo, Resource, ResourceVariant, Role, WorkingSet
 from .operations import read_operation
 from .options import resolve, sets_of
 from .resource_options import decode, parse_role, read_meta
 
 KIND_OF_TAG = {
-    "primitive": Kind.PRIMITIVE,
-    "group": Kind.GROUP,
-    "clone": Kind.CLONE,
-    "master": Kind.CLONE,
-    "bundle": Kind.BUNDLE,
+    "primitive": ResourceVariant.PRIMITIVE,
+    "group": ResourceVariant.GROUP,
+    "clone": ResourceVariant.CLONE,
+    "master": ResourceVariant.CLONE,
+    "bundle": ResourceVariant.BUNDLE,
 }
 
 
@@ -129,7 +129,7 @@ def unpack_resource(
     if not base_id or kind is None:
         ws.warn("resource-incomplete", say("warnings.without-id", element=str(element.tag)), level="error")
         return None
-    expanded = _expand_template(ws, element) if kind is Kind.PRIMITIVE else element
+    expanded = _expand_template(ws, element) if kind is ResourceVariant.PRIMITIVE else element
     if expanded is None:
         return None
     identifier = base_id if number is None else f"{base_id}:{number}"
@@ -137,7 +137,7 @@ def unpack_resource(
     rsc.parent = parent
     rsc.number = -1 if number is None else number
     rsc.removed = removed
-    if kind is Kind.PRIMITIVE:
+    if kind is ResourceVariant.PRIMITIVE:
         rsc.agent_class = expanded.get("class") or ""
         rsc.agent_provider = expanded.get("provider")
         rsc.agent_type = expanded.get("type") or ""
@@ -149,9 +149,9 @@ def unpack_resource(
         ws.warn("resource-twice", say("warnings.resource-twice", resource=identifier), level="error")
         return None
     rsc.configured = [read_operation(op) for op in _operations(ws, expanded)]
-    if kind is Kind.CLONE and element.tag == "master":
+    if kind is ResourceVariant.CLONE and element.tag == "master":
         rsc.meta["promotable"] = "true"
-    rsc.promotable = kind is Kind.CLONE and is_true(rsc.meta.get("promotable"))
+    rsc.promotable = kind is ResourceVariant.CLONE and is_true(rsc.meta.get("promotable"))
     decode(ws, rsc)
     ws.all_resources.append(rsc)
     if not obsolete:
@@ -167,13 +167,13 @@ def unpack_resource(
         rsc.allowed = {node.index: 0 for node in ws.nodes}
     if parent is None:
         ws.resources.append(rsc)
-    if kind is Kind.GROUP:
+    if kind is ResourceVariant.GROUP:
         _unpack_group(ws, rsc, expanded, number, removed)
-    elif kind is Kind.CLONE:
+    elif kind is ResourceVariant.CLONE:
         if not _unpack_clone(ws, rsc, expanded):
             forget(ws, rsc)
             return None
-    if kind is Kind.PRIMITIVE and parent is None and not removed:
+    if kind is ResourceVariant.PRIMITIVE and parent is None and not removed:
         connection = _expand_guests(ws, expanded)
         if connection is not None:
             ws.extra.setdefault("implied", []).append(connection)

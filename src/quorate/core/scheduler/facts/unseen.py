@@ -16,7 +16,7 @@ from quorate.model.cib.holdings import NEVER_BEGUN
 from quorate.model.cib.status_marks import ASKED, ELSEWHERE, RESTING, mark_of
 from quorate.model.sentences import say
 
-from ..working_set import Kind, Node, OnFail, Operation, Resource, WorkingSet
+from ..working_set import Node, OnFail, Operation, Resource, ResourceVariant, WorkingSet
 from .activity import ban, concerned
 from .failcounts import parse_score_integer, strip_instance
 from .fencing import fence_node
@@ -90,7 +90,7 @@ def note_unseen(ws: WorkingSet, node: Node, element: etree._Element, identifier:
 def _places(rsc: Resource) -> Iterator[Node]:
     """Where it runs; for instances that are alike, where any of them does."""
     clone = rsc.enclosing_clone
-    if clone is None or clone.unique or rsc.top.kind is not Kind.CLONE:
+    if clone is None or clone.unique or rsc.top.kind is not ResourceVariant.CLONE:
         yield from rsc.running_on
         return
     for instance in clone.children:

@@ -14,7 +14,7 @@ from ..actions.under_way import is_awaited
 from ..actions.unseen import end_unseen
 from ..facts.failcounts import strip_instance
 from ..facts.resource_options import parameters
-from ..working_set import Action, Kind, Node, Relation, Resource, WorkingSet
+from ..working_set import Action, Node, Relation, Resource, ResourceVariant, WorkingSet
 from ..working_set.actions import notify_key, op_key
 from ..working_set.parts import current_node
 from ..working_set.terms import (
@@ -91,11 +91,11 @@ class _Builder:
         self.named: dict[int, _Named] = {}
 
     def add_resource(self, rsc: Resource) -> None:
-        if rsc.kind is Kind.BUNDLE:
+        if rsc.kind is ResourceVariant.BUNDLE:
             for child in resources_in_graph_order(rsc):
                 self.add_resource(child)
             return
-        if rsc.kind is Kind.CLONE:
+        if rsc.kind is ResourceVariant.CLONE:
             for action in rsc.actions:
                 action_flags(rsc, action, None)
             create_notifications(self.ws, rsc)
@@ -212,7 +212,7 @@ class _Builder:
                 return False
         elif (
             first.rsc is not None and first.rsc is not action.rsc and first.rsc.failed and not first.rsc.managed
-            and first.task == "stop" and action.rsc is not None and action.rsc.kind is Kind.CLONE
+            and first.task == "stop" and action.rsc is not None and action.rsc.kind is ResourceVariant.CLONE
         ):
             return False
         if first.flags & OPTIONAL and not first.flags & ALWAYS_IN_GRAPH:
@@ -272,7 +272,7 @@ class _Builder:
 
     def _name(self, rsc: Resource) -> _Named:
         """What all actions of a resource say of it."""
-        primitive = rsc.kind is Kind.PRIMITIVE
+        primitive = rsc.kind is ResourceVariant.PRIMITIVE
         short = rsc.id
         if primitive and not rsc.unique:
             short = rsc.history_id if rsc.removed else strip_instance(rsc.id)
@@ -310,8 +310,8 @@ class _Builder:
 
     def _graph_meta(self, rsc: Resource) -> dict[str, str]:
         meta: dict[str, str] = {}
-        if rsc.kind is Kind.PRIMITIVE:
-            if rsc.number >= 0 and rsc.parent is not None and rsc.parent.kind in (Kind.CLONE, Kind.GROUP):
+        if rsc.kind is ResourceVariant.PRIMITIVE:
+            if rsc.number >= 0 and rsc.parent is not None and rsc.parent.kind in (ResourceVariant.CLONE, ResourceVariant.GROUP):
                 meta["clone"] = str(rsc.number)
             guest = rsc.meta.get("remote-node")
             if guest is not None:
@@ -323,7 +323,7 @@ class _Builder:
                 if holder.container is not None and not (holder.is_bundled and not holder.is_remote_connection):
                     meta["container"] = holder.container.id
                 holder = holder.parent
-        clone = rsc if rsc.kind is Kind.CLONE else rsc.enclosing_clone
+        clone = rsc if rsc.kind is ResourceVariant.CLONE else rsc.enclosing_clone
         if clone is not None and clone.clone is not None:
             info = clone.clone
             meta["globally_unique"] = "true" if clone.unique else "false"

@@ -11,7 +11,7 @@ from quorate.model.graph import ActionKind, Graph
 from quorate.model.values import INFINITY
 
 from ..constraints.colocations import with_this
-from ..working_set import Action, Kind, Resource, WorkingSet
+from ..working_set import Action, Resource, ResourceVariant, WorkingSet
 from ..working_set.parts import is_active_now
 from ..working_set.terms import OPTIONAL, RUNNABLE
 
@@ -26,7 +26,7 @@ def vain(ws: WorkingSet, graph: Graph) -> Bans:
     found: list[tuple[str, str]] = []
     suffers = False
     for rsc in ws.all_resources:
-        if rsc.kind is not Kind.CLONE or rsc.clone is None or not _is_asked(rsc) or not is_active_now(rsc):
+        if rsc.kind is not ResourceVariant.CLONE or rsc.clone is None or not _is_asked(rsc) or not is_active_now(rsc):
             continue
         starts = list(_starts(rsc))
         if not starts or any(action.flags & RUNNABLE or _recovers(action) for action in starts):

@@ -8,7 +8,7 @@ from quorate.model.values import INFINITY
 
 from ..constraints.colocations import add_colocation, this_with, with_this
 from ..facts.activity import set_next_role
-from ..working_set import BundleReplica, Colocation, Kind, Node, Resource, Role, WorkingSet
+from ..working_set import BundleReplica, Colocation, Node, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.parts import containers_of, is_blocked, is_colocated, is_interleaved, replicas_of, sole_node
 from . import assignment
 from .colocations import add_dependent_scores, colocation_attribute
@@ -111,7 +111,7 @@ def attract_to_clone(ws: WorkingSet, dependent: Resource, primary: Resource, con
         if instance is not None:
             assignment.apply_colocation(ws, dependent, instance, constraint, True)
         elif constraint.score >= INFINITY:
-            assignment.place(ws, dependent, None, True, True) if dependent.kind is Kind.PRIMITIVE else (
+            assignment.place(ws, dependent, None, True, True) if dependent.kind is ResourceVariant.PRIMITIVE else (
                 place_all(ws, dependent))
         return
     if constraint.score >= INFINITY:
@@ -129,13 +129,13 @@ def attract_to_clone(ws: WorkingSet, dependent: Resource, primary: Resource, con
 def _can_interleave(dependent: Resource, constraint: Colocation) -> bool:
     """Interleaved: an instance goes with the other clone's instance on its own node."""
     holder = constraint.dependent
-    clone = holder.enclosing_clone if holder.kind is not Kind.CLONE else holder
-    if clone is None and holder.kind is not Kind.BUNDLE:
+    clone = holder.enclosing_clone if holder.kind is not ResourceVariant.CLONE else holder
+    if clone is None and holder.kind is not ResourceVariant.BUNDLE:
         return False
-    if constraint.primary.kind not in (Kind.CLONE, Kind.BUNDLE):
+    if constraint.primary.kind not in (ResourceVariant.CLONE, ResourceVariant.BUNDLE):
         return False
     top = dependent.top
-    if top.kind is not Kind.CLONE or not is_interleaved(constraint.dependent):
+    if top.kind is not ResourceVariant.CLONE or not is_interleaved(constraint.dependent):
         return False
     mine = _instances_per_node(constraint.dependent)
     theirs = _instances_per_node(constraint.primary)
@@ -201,11 +201,11 @@ def _assign_replica(ws: WorkingSet, replica: BundleReplica, prefer: Node | None,
 def attract_to_bundle(ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation) -> None:
     if primary.provisional:
         return
-    if constraint.dependent.kind > Kind.GROUP:
+    if constraint.dependent.kind > ResourceVariant.GROUP:
         found = find_compatible_instance(ws, dependent, primary, Role.UNKNOWN, False)
         if found is not None:
             assignment.apply_colocation(ws, dependent, found, constraint, True)
-        elif constraint.score >= INFINITY and dependent.kind is Kind.PRIMITIVE:
+        elif constraint.score >= INFINITY and dependent.kind is ResourceVariant.PRIMITIVE:
             assignment.place(ws, dependent, None, True, True)
         return
     values: dict[str | None, int] = {}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from quorate.model.values import INFINITY, add_scores
 
 from ..constraints.colocations import has_influence, this_with, with_this
-from ..working_set import Colocation, Kind, Node, Resource, Role, WorkingSet
+from ..working_set import Colocation, Node, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.parts import role_resource
 from ..working_set.reasons import Cause, Reason
 
@@ -59,7 +59,7 @@ def colocation_attribute(node: Node, name: str, rsc: Resource) -> str | None:
 def _stands_for_host(rsc: Resource) -> bool:
     """Nothing else runs on a bundle's nodes: to be with what is inside means to be with its container, on the host."""
     top = rsc.top
-    return top.kind is Kind.CLONE and top.parent is not None
+    return top.kind is ResourceVariant.CLONE and top.parent is not None
 
 
 class Effect:
@@ -133,7 +133,7 @@ def apply_to_priority(dependent: Resource, primary: Resource, constraint: Coloca
 def add_to_chance(instance: Resource, score: int) -> None:
     """A member of a cloned group speaks for its group too."""
     instance.priority = add_scores(score, instance.priority)
-    if instance.parent is not None and instance.parent.kind is Kind.GROUP:
+    if instance.parent is not None and instance.parent.kind is ResourceVariant.GROUP:
         instance.parent.priority = add_scores(score, instance.parent.priority)
 
 
@@ -156,7 +156,7 @@ def allowed_for(ws: WorkingSet, rsc: Resource, constraint: Colocation | None) ->
     group = rsc.parent
     if (
         constraint is None or not constraint.explicit or rsc is not constraint.dependent or group is None
-        or group.kind is not Kind.GROUP or group.children[0] is rsc
+        or group.kind is not ResourceVariant.GROUP or group.children[0] is rsc
     ):
         return rsc.allowed
     extra = [location for location in group.locations if location.role in (Role.UNKNOWN, rsc.next_role)]
@@ -224,7 +224,7 @@ def add_colocated_scores(
     constraint: Colocation | None, factor: float, flags: int,
 ) -> dict[int, int] | None:
     """Scores in `nodes` with those of `source` and of what is colocated with it added. None leaves `nodes` as it was."""
-    if source.kind is Kind.GROUP:
+    if source.kind is ResourceVariant.GROUP:
         return _add_group_scores(ws, source, target, nodes, constraint, factor, flags)
     if source.merging:
         return nodes
@@ -278,7 +278,7 @@ def add_dependent_scores(ws: WorkingSet, constraint: Colocation, target: Resourc
     if not has_influence(constraint):
         return
     factor = constraint.score / INFINITY
-    flags = SELECT_ACTIVE | (SELECT_NONNEGATIVE if target.kind is Kind.CLONE else 0)
+    flags = SELECT_ACTIVE | (SELECT_NONNEGATIVE if target.kind is ResourceVariant.CLONE else 0)
     merged = add_colocated_scores(ws, constraint.dependent, target, target.allowed, constraint, factor, flags)
     if merged is not None:
         before = target.allowed

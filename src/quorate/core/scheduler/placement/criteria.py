@@ -12,7 +12,18 @@ from ..facts.fencing import can_fence, fence_node
 from ..facts.nodes import is_ours
 from ..facts.operations import operation_settings
 from ..facts.unseen import Unseen, all_unseen
-from ..working_set import Action, Discovery, Kind, Location, Node, OnFail, QuorumPolicy, Resource, Role, WorkingSet
+from ..working_set import (
+    Action,
+    Discovery,
+    Location,
+    Node,
+    OnFail,
+    QuorumPolicy,
+    Resource,
+    ResourceVariant,
+    Role,
+    WorkingSet,
+)
 from ..working_set.actions import op_key
 from ..working_set.parts import is_colocated, replicas_of
 from ..working_set.reasons import Cause, Reason
@@ -28,15 +39,15 @@ def apply_locations(ws: WorkingSet) -> None:
 def _apply_location(rsc: Resource, location: Location, scores: dict[int, int]) -> None:
     """Applies to the resource itself and to what it contains, as its variant wants it."""
     _apply_here(rsc, location, scores)
-    if rsc.kind is Kind.GROUP:
+    if rsc.kind is ResourceVariant.GROUP:
         # the first member's scores stand for the later ones' when they follow it
         later = {index: 0 for index in scores} if is_colocated(rsc) else scores
         for position, member in enumerate(rsc.children):
             _apply_location(member, location, later if position else scores)
-    elif rsc.kind is Kind.CLONE:
+    elif rsc.kind is ResourceVariant.CLONE:
         for child in rsc.children:
             _apply_location(child, location, scores)
-    elif rsc.kind is Kind.BUNDLE:
+    elif rsc.kind is ResourceVariant.BUNDLE:
         _apply_location_to_bundle(rsc, location, scores)
 
 
@@ -64,7 +75,7 @@ def apply_stickiness(ws: WorkingSet, rsc: Resource) -> None:
         for child in rsc.children:
             apply_stickiness(ws, child)
         return
-    if rsc.kind is not Kind.PRIMITIVE or not rsc.managed or rsc.stickiness < 1 or len(rsc.running_on) != 1:
+    if rsc.kind is not ResourceVariant.PRIMITIVE or not rsc.managed or rsc.stickiness < 1 or len(rsc.running_on) != 1:
         return
     node = rsc.running_on[0]
     if not ws.symmetric and node.index not in rsc.allowed:
@@ -133,11 +144,11 @@ def _clear_history(ws: WorkingSet, rsc: Resource, node: Node) -> None:
 
 
 def _lock(ws: WorkingSet, rsc: Resource) -> None:
-    if rsc.kind is Kind.GROUP:
+    if rsc.kind is ResourceVariant.GROUP:
         for member in rsc.children:
             _lock(ws, member)
         return
-    if rsc.kind is not Kind.PRIMITIVE or rsc.is_fencing_device or rsc.is_remote_connection:
+    if rsc.kind is not ResourceVariant.PRIMITIVE or rsc.is_fencing_device or rsc.is_remote_connection:
         return
     if rsc.lock_node is not None:
         if rsc.running_on:
@@ -224,7 +235,7 @@ def apply_fail_limits(ws: WorkingSet) -> None:
     if not counted:
         return
     for rsc in ws.all_resources:
-        if rsc.children or rsc.kind is not Kind.PRIMITIVE:
+        if rsc.children or rsc.kind is not ResourceVariant.PRIMITIVE:
             continue
         forgotten = [action.node for action in rsc.action_by_key.get(f"{rsc.id}_clear_failcount_0", ())]
         for node in counted:

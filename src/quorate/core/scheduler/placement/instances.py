@@ -5,7 +5,7 @@ from __future__ import annotations
 from quorate.model.values import INFINITY, add_scores
 
 from ..constraints.colocations import has_influence, this_with, with_this
-from ..working_set import Colocation, Kind, Node, Resource, Role, WorkingSet
+from ..working_set import Colocation, Node, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.parts import active_node, current_node, is_blocked, role_resource, sole_node
 from ..working_set.reasons import Cause
 from . import assignment
@@ -216,10 +216,10 @@ def find_compatible_instance(
     ws: WorkingSet, match: Resource, collective: Resource, role: Role, current: bool,
 ) -> Resource | None:
     """The instance of `collective` that shares a node with `match`; with one that it may take, while it has none."""
-    instances = collective.children if collective.kind is Kind.CLONE else (
+    instances = collective.children if collective.kind is ResourceVariant.CLONE else (
         [replica.container for replica in collective.bundle.replicas] if collective.bundle is not None else [])
     node = sole_node(match, current)
-    if node is not None and node.is_bundle_node and collective.kind is Kind.BUNDLE:
+    if node is not None and node.is_bundle_node and collective.kind is ResourceVariant.BUNDLE:
         assert node.remote_resource is not None and node.remote_resource.container is not None
         node = sole_node(node.remote_resource.container, current)  # containers share a host
     if node is not None:
@@ -236,7 +236,7 @@ def sort_by_score(ws: WorkingSet, rsc: Resource) -> list[int]:
 
 
 def instance_role(rsc: Resource, current: bool) -> Role:
-    if rsc.kind is Kind.PRIMITIVE:
+    if rsc.kind is ResourceVariant.PRIMITIVE:
         subject = role_resource(rsc)
         return subject.role if current else subject.next_role
     best = Role.UNKNOWN

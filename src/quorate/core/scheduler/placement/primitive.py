@@ -6,7 +6,7 @@ from quorate.model.values import INFINITY
 
 from ..constraints.colocations import this_with, with_this
 from ..facts.activity import set_next_role
-from ..working_set import Colocation, Kind, Node, QuorumPolicy, Resource, Role, WorkingSet
+from ..working_set import Colocation, Node, QuorumPolicy, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.methods import METHODS
 from ..working_set.parts import current_node
 from ..working_set.reasons import Cause, Reason
@@ -83,7 +83,7 @@ def _keep_away(rsc: Resource, constraint: Colocation) -> None:
     have its place before the primary: the ban holds for both (docs/decisions/0112)."""
     dependent = constraint.dependent
     if (
-        dependent.kind is Kind.PRIMITIVE and not dependent.provisional and dependent.assigned is not None
+        dependent.kind is ResourceVariant.PRIMITIVE and not dependent.provisional and dependent.assigned is not None
         and constraint.dependent_role is constraint.primary_role is Role.UNKNOWN and constraint.node_attribute == "#uname"
         and dependent.assigned.index in rsc.allowed
     ):
@@ -140,7 +140,7 @@ def _choose(ws: WorkingSet, rsc: Resource, prefer: Node | None, stop_if_fail: bo
         index = ordered[0]
         chosen, score = nodes[index], allowed[index]
         clone = rsc.parent
-        unique_instance = clone is not None and clone.kind is Kind.CLONE and clone.unique
+        unique_instance = clone is not None and clone.kind is ResourceVariant.CLONE and clone.unique
         if not unique_instance and score > 0 and node_available(chosen):
             running = current_node(rsc)
             if running is not None and not node_available(running):

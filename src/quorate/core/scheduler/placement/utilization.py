@@ -5,7 +5,7 @@ from __future__ import annotations
 from quorate.model.values import INFINITY, parse_score
 
 from ..constraints.colocations import this_with, with_this
-from ..working_set import Kind, Node, Resource, Room, WorkingSet
+from ..working_set import Node, Resource, ResourceVariant, Room, WorkingSet
 from ..working_set.parts import is_colocated
 from .colocations import Effect, effect_of, node_available
 
@@ -72,7 +72,7 @@ def colocated_resources(rsc: Resource, origin: Resource | None = None, found: li
     found = [] if found is None else found
     if rsc in found:
         return found
-    if rsc.kind is Kind.GROUP and (is_colocated(rsc) or rsc.parent is not None):
+    if rsc.kind is ResourceVariant.GROUP and (is_colocated(rsc) or rsc.parent is not None):
         found.append(rsc)
         for member in rsc.children:
             colocated_resources(member, origin, found)
@@ -88,7 +88,7 @@ def colocated_resources(rsc: Resource, origin: Resource | None = None, found: li
         dependent = constraint.dependent
         if dependent is origin or constraint.score < INFINITY:
             continue
-        if rsc.kind is Kind.CLONE and dependent.kind is not Kind.CLONE:
+        if rsc.kind is ResourceVariant.CLONE and dependent.kind is not ResourceVariant.CLONE:
             continue  # with which instance is not known
         if effect_of(dependent, rsc, constraint, True) == Effect.LOCATION:
             colocated_resources(dependent, origin, found)
@@ -99,15 +99,15 @@ def _add_needs(rsc: Resource, listed: list[Resource], needs: dict[str, int]) -> 
     """Add what `rsc` will take on one node, members that are listed themselves left out."""
     if not rsc.provisional:
         return
-    if rsc.kind is Kind.PRIMITIVE:
+    if rsc.kind is ResourceVariant.PRIMITIVE:
         for name, amount in rsc.utilization.items():
             needs[name] = needs.get(name, 0) + amount
-    elif rsc.kind is Kind.GROUP:
+    elif rsc.kind is ResourceVariant.GROUP:
         whole = is_colocated(rsc) or rsc.parent is not None
         for member in rsc.children if whole else rsc.children[:1]:
             if member not in listed:
                 _add_needs(member, listed, needs)
-    elif rsc.kind is Kind.CLONE:
+    elif rsc.kind is ResourceVariant.CLONE:
         for child in rsc.children:
             if child in listed:
                 return

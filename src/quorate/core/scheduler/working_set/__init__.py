@@ -26,12 +26,12 @@ from .terms import (
     ROLE_TEXT,
     RUNNABLE,
     Discovery,
-    Kind,
     MultipleActive,
     NodeKind,
     OnFail,
     QuorumPolicy,
     Requires,
+    ResourceVariant,
     Role,
 )
 
@@ -46,7 +46,7 @@ __all__ = [
     "Colocation",
     "ConfiguredOperation",
     "Discovery",
-    "Kind",
+    "ResourceVariant",
     "Location",
     "Message",
     "MultipleActive",
@@ -146,7 +146,7 @@ class Node(msgspec.Struct, eq=False, kw_only=True):
     @property
     def is_bundle_node(self) -> bool:
         return self.is_guest and self.remote_resource is not None and (
-            self.remote_resource.parent is not None and self.remote_resource.parent.kind is Kind.BUNDLE
+            self.remote_resource.parent is not None and self.remote_resource.parent.kind is ResourceVariant.BUNDLE
         )
 
     def __repr__(self) -> str:
@@ -251,7 +251,7 @@ class Resource(msgspec.Struct, eq=False):
     """A resource of any variant. Instances of clones are resources of their own, children of the clone."""
 
     index: int
-    kind: Kind
+    kind: ResourceVariant
     id: str  # unique here: instances carry ":N"
     history_id: str  # as the status section and agents know it (anonymous instances have no number)
     xml: etree._Element  # template applied; attribute sets and operations as configured
@@ -360,7 +360,7 @@ class Resource(msgspec.Struct, eq=False):
     def top(self) -> Resource:
         """The outermost collective this belongs to, a bundle excluded (a bundle's child clone stands for itself)."""
         rsc = self
-        while rsc.parent is not None and rsc.parent.kind is not Kind.BUNDLE:
+        while rsc.parent is not None and rsc.parent.kind is not ResourceVariant.BUNDLE:
             rsc = rsc.parent
         return rsc
 
@@ -375,14 +375,14 @@ class Resource(msgspec.Struct, eq=False):
     def enclosing_clone(self) -> Resource | None:
         rsc = self.parent
         while rsc is not None:
-            if rsc.kind is Kind.CLONE:
+            if rsc.kind is ResourceVariant.CLONE:
                 return rsc
             rsc = rsc.parent
         return None
 
     @property
     def is_bundled(self) -> bool:
-        return self.top_with_bundle.kind is Kind.BUNDLE and self.kind is not Kind.BUNDLE
+        return self.top_with_bundle.kind is ResourceVariant.BUNDLE and self.kind is not ResourceVariant.BUNDLE
 
     @property
     def agent(self) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from quorate.model.values import is_true
 
 from . import BundleReplica, Node, Resource, WorkingSet
-from .terms import Kind, Requires, Role
+from .terms import Requires, ResourceVariant, Role
 
 
 def current_node(rsc: Resource) -> Node | None:
@@ -18,7 +18,7 @@ def active_node(rsc: Resource) -> tuple[Node | None, int, int]:
     found: Node | None = None
     clean = 0
     running = rsc.running_on
-    if rsc.kind is not Kind.PRIMITIVE:
+    if rsc.kind is not ResourceVariant.PRIMITIVE:
         running = []
         for child in rsc.children:
             for node in child.running_on:
@@ -45,7 +45,7 @@ def active_node(rsc: Resource) -> tuple[Node | None, int, int]:
 
 def is_active_now(rsc: Resource) -> bool:
     """Active somewhere that counts: an unclean node's copy counts when fencing must come first."""
-    if rsc.kind is not Kind.PRIMITIVE:
+    if rsc.kind is not ResourceVariant.PRIMITIVE:
         return any(is_active_now(child) for child in rsc.children)
     for node in rsc.running_on:
         if node.unclean:
@@ -57,7 +57,7 @@ def is_active_now(rsc: Resource) -> bool:
 
 
 def assigned_nodes(rsc: Resource) -> list[Node]:
-    if rsc.kind is Kind.PRIMITIVE:
+    if rsc.kind is ResourceVariant.PRIMITIVE:
         return [rsc.assigned] if rsc.assigned is not None else []
     found: list[Node] = []
     for child in rsc.children:
@@ -85,7 +85,7 @@ def _nodes_of(rsc: Resource, current: bool, found: list[Node]) -> list[Node]:
 
 def sole_node(rsc: Resource, current: bool) -> Node | None:
     """The node, when the whole resource is on just one."""
-    if rsc.kind is Kind.PRIMITIVE:
+    if rsc.kind is ResourceVariant.PRIMITIVE:
         if not current:
             return rsc.assigned
         return rsc.running_on[0] if len(rsc.running_on) == 1 else None
@@ -99,7 +99,7 @@ def is_blocked(rsc: Resource) -> bool:
 
 
 def current_role(rsc: Resource) -> Role:
-    if rsc.kind is Kind.PRIMITIVE:
+    if rsc.kind is ResourceVariant.PRIMITIVE:
         return rsc.role
     best = Role.UNKNOWN
     for child in rsc.children:
@@ -116,7 +116,7 @@ def is_colocated(group: Resource) -> bool:
 
 
 def instances_of(rsc: Resource) -> list[Resource]:
-    if rsc.kind is Kind.BUNDLE and rsc.bundle is not None:
+    if rsc.kind is ResourceVariant.BUNDLE and rsc.bundle is not None:
         return [replica.container for replica in rsc.bundle.replicas]
     return rsc.children
 
@@ -148,7 +148,7 @@ def inside(container: Resource) -> Resource | None:
 def role_resource(rsc: Resource) -> Resource:
     """Roles of a bundle's container are those of what runs inside."""
     bundle = rsc.top_with_bundle
-    if bundle.kind is Kind.BUNDLE and bundle.bundle is not None and rsc is not bundle:
+    if bundle.kind is ResourceVariant.BUNDLE and bundle.bundle is not None and rsc is not bundle:
         for replica in bundle.bundle.replicas:
             if replica.container is rsc and replica.child is not None:
                 return replica.child

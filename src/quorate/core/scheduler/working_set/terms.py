@@ -6,7 +6,7 @@ import enum
 from typing import Final
 
 
-class Kind(enum.IntEnum):
+class ResourceVariant(enum.IntEnum):
     """The four resource variants."""
 
     PRIMITIVE = 0

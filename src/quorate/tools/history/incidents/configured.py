@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from quorate.core.scheduler.outcome import primitives
-from quorate.core.scheduler.working_set import Kind, Role, WorkingSet
+from quorate.core.scheduler.working_set import ResourceVariant, Role, WorkingSet
 
 
 def plain(resource: str) -> str:
@@ -13,7 +13,7 @@ def plain(resource: str) -> str:
     return resource.partition(":")[0]
 
 
-class Place(msgspec.Struct, frozen=True, order=True):
+class Placement(msgspec.Struct, frozen=True, order=True):
     """An instance of a resource on a node. `resource`: as the status section names it."""
 
     resource: str
@@ -29,7 +29,7 @@ class Configured(msgspec.Struct, frozen=True, kw_only=True):
     lonely: frozenset[str] = frozenset()
     promotable: frozenset[str] = frozenset()
     ignored: frozenset[tuple[str, str]] = frozenset()
-    runs: frozenset[Place] | None = None
+    runs: frozenset[Placement] | None = None
 
 
 def configured(ws: WorkingSet, *, with_places: bool = True) -> Configured:
@@ -41,12 +41,12 @@ def configured(ws: WorkingSet, *, with_places: bool = True) -> Configured:
                 continue
             if each.target_role is not Role.STOPPED:
                 wanted.add(name)
-            if top.kind in (Kind.PRIMITIVE, Kind.GROUP):
+            if top.kind in (ResourceVariant.PRIMITIVE, ResourceVariant.GROUP):
                 lonely.add(name)
             if top.promotable:
                 promotable.add(name)
             ignored |= {(name, op.name or "") for op in each.configured if op.xml.get("on-fail") == "ignore"}
-            runs |= {Place(each.history_id, node.name, each.role is Role.PROMOTED) for node in each.running_on}
+            runs |= {Placement(each.history_id, node.name, each.role is Role.PROMOTED) for node in each.running_on}
     return Configured(
         wanted=frozenset(wanted), lonely=frozenset(lonely), promotable=frozenset(promotable), ignored=frozenset(ignored),
         runs=frozenset(runs) if with_places else None,

@@ -22,7 +22,7 @@ from quorate.model.messages.protocol import FenceRecord, Loss, StatusReply
 from quorate.model.state.fencings import MANUAL
 
 from .account import SETTLED
-from .configured import Place, configured
+from .configured import Placement, configured
 from .entries import CHANGES, Fact, Kind, facts_of
 
 TAKEOVER_NS = 120 * SECOND  # what is started elsewhere so soon after the loss of a node belongs to the takeover
@@ -166,7 +166,7 @@ def _of_loss(loss: Loss, *, is_booted: bool) -> Iterator[Fact]:
 # ---- what ran before ----------------------------------------------------------------------------------------------------
 
 
-def _before(found: list[Fact], lonely: frozenset[str]) -> Iterator[Place]:
+def _before(found: list[Fact], lonely: frozenset[str]) -> Iterator[Placement]:
     """Where resources ran before the first fact. Whatever was stopped, or has failed, ran there. So did what was started elsewhere after a
     node was lost, and stopped nowhere."""
     first: dict[tuple[str, str], Fact] = {}
@@ -174,10 +174,10 @@ def _before(found: list[Fact], lonely: frozenset[str]) -> Iterator[Place]:
         if fact.resource and not fact.is_device:
             first.setdefault((fact.resource, fact.node), fact)
     held = {place for place, fact in first.items() if fact.operation in _LEAVES and fact.kind in (Kind.BEGUN, Kind.FAILED)}
-    yield from (Place(resource, node) for resource, node in held)
+    yield from (Placement(resource, node) for resource, node in held)
     gone = [fact for fact in found if fact.kind in (Kind.LOST, Kind.FENCED)]
     starts = [fact for fact in found if fact.kind is Kind.DONE and fact.operation == "start" and fact.resource in lonely]
     for start in starts:
         off = next((fact for fact in reversed(gone) if fact.node != start.node and 0 <= start.at - fact.at <= TAKEOVER_NS), None)
         if off is not None and not any(resource == start.resource for resource, _ in held) and (start.resource, off.node) not in first:
-            yield Place(start.resource, off.node)
+            yield Placement(start.resource, off.node)

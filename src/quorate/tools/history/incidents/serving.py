@@ -12,7 +12,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from .configured import Configured, Place, plain
+from .configured import Configured, Placement, plain
 from .entries import RUNS, RUNS_NOT, RUNS_PROMOTED, Fact, Kind
 
 Service = tuple[str, bool]
@@ -86,14 +86,14 @@ class Serving:
 
     def __init__(self) -> None:
         self._configured: Configured | None = None
-        self._runs: dict[Service, dict[Place, int]] = {}  # since when
+        self._runs: dict[Service, dict[Placement, int]] = {}  # since when
         self._gaps: dict[Service, Gap] = {}  # that are open
         self._last: dict[Service, int] = {}  # answer, of instances that are no more
-        self._silent: dict[str, list[tuple[Service, Place, int]]] = {}  # what ran on lost nodes
+        self._silent: dict[str, list[tuple[Service, Placement, int]]] = {}  # what ran on lost nodes
         self._migrates: dict[str, int] = {}  # since when a resource has left its node alive
         self._opened: list[Gap] = []
         self.stays: list[Stay] = []
-        self._open: dict[tuple[Service, Place], Stay] = {}
+        self._open: dict[tuple[Service, Placement], Stay] = {}
 
     def is_wanted(self, resource: str) -> bool:
         return self._configured is None or plain(resource) in self._configured.wanted
@@ -158,10 +158,10 @@ class Serving:
                 gap.is_void = True
             self._runs.setdefault(service, {})[place] = since
 
-    def _on(self, node: str) -> list[tuple[Service, Place, int]]:
+    def _on(self, node: str) -> list[tuple[Service, Placement, int]]:
         return [(service, place, since) for service, places in self._runs.items() for place, since in places.items() if place.node == node]
 
-    def _leave(self, ended: Iterable[tuple[Service, Place, int]], last: int, noticed: int) -> None:
+    def _leave(self, ended: Iterable[tuple[Service, Placement, int]], last: int, noticed: int) -> None:
         for service, place, _ in ended:
             self._ends(service, place, last, noticed)
 
@@ -169,7 +169,7 @@ class Serving:
 
     def _seen(self, fact: Fact) -> None:
         services = _services(fact.resource, is_promoted=fact.rc == RUNS_PROMOTED)
-        place = Place(fact.resource, fact.node)
+        place = Placement(fact.resource, fact.node)
         if fact.rc == RUNS_NOT:
             self._gone(fact, last=0)
         elif fact.rc in (RUNS, RUNS_PROMOTED):
@@ -177,7 +177,7 @@ class Serving:
                 self._serves(service, place, fact.at)
 
     def _acted(self, fact: Fact) -> None:
-        place, name = Place(fact.resource, fact.node), plain(fact.resource)
+        place, name = Placement(fact.resource, fact.node), plain(fact.resource)
         match fact.kind, fact.operation:
             case Kind.BEGUN, "stop":
                 self._gone(fact, last=fact.at)
@@ -215,11 +215,11 @@ class Serving:
 
     def _gone(self, fact: Fact, last: int) -> None:
         for service in _services(fact.resource, is_promoted=True):
-            self._ends(service, Place(fact.resource, fact.node), last, fact.at, fact.key)
+            self._ends(service, Placement(fact.resource, fact.node), last, fact.at, fact.key)
 
     # ---- services ---------------------------------------------------------------------------------------------------
 
-    def _serves(self, service: Service, place: Place, at: int) -> None:
+    def _serves(self, service: Service, place: Placement, at: int) -> None:
         if place not in self._runs.setdefault(service, {}):
             self._runs[service][place] = at
             self._stays(service, place, at)
@@ -227,11 +227,11 @@ class Serving:
         if gap is not None:
             gap.put(until=at, node=place.node)
 
-    def _stays(self, service: Service, place: Place, since: int | None) -> None:
+    def _stays(self, service: Service, place: Placement, since: int | None) -> None:
         stay = self._open[service, place] = Stay(service[0], place.node, service[1], since)
         self.stays.append(stay)
 
-    def _ends(self, service: Service, place: Place, last: int, noticed: int, key: str = "") -> None:
+    def _ends(self, service: Service, place: Placement, last: int, noticed: int, key: str = "") -> None:
         """Note that a service has ended in a place. `last`: its last answer, as far as that is known."""
         places = self._runs.get(service, {})
         if place not in places:
@@ -262,5 +262,5 @@ def _services(resource: str, *, is_promoted: bool) -> tuple[Service, ...]:
     return ((name, False), (name, True)) if is_promoted else ((name, False),)
 
 
-def _plain(place: Place) -> Place:
-    return Place(place.resource, place.node)
+def _plain(place: Placement) -> Placement:
+    return Placement(place.resource, place.node)

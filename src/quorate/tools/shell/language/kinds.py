@@ -15,7 +15,7 @@ RESOURCE_TAGS = ("primitive", "group", "clone", "master", "bundle")
 CONSTRAINT_TAGS = ("rsc_location", "rsc_colocation", "rsc_order", "rsc_ticket")
 
 
-class Kind(msgspec.Struct, frozen=True, kw_only=True):
+class ObjectKind(msgspec.Struct, frozen=True, kw_only=True):
     """`keyword` begins the line, `tag` is the element, `section` its parent. `rank`: place in a listing."""
 
     keyword: str
@@ -25,7 +25,7 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
 
 
 KINDS = tuple(
-    Kind(keyword=keyword, tag=tag, section=section, rank=rank)
+    ObjectKind(keyword=keyword, tag=tag, section=section, rank=rank)
     for keyword, tag, section, rank in (
         ("node", "node", "nodes", 0),
         ("rsc_template", "template", "resources", 1),
@@ -57,7 +57,7 @@ _BY_TAG = {kind.tag: kind for kind in KINDS if kind.tag != "meta_attributes"}
 class Object(msgspec.Struct, frozen=True, kw_only=True):
     """One object of the configuration. The id of a node is its name, that of the topology a fixed word."""
 
-    kind: Kind
+    kind: ObjectKind
     id: str
     element: Element
 
@@ -66,7 +66,7 @@ class Object(msgspec.Struct, frozen=True, kw_only=True):
         return self.kind.keyword
 
 
-def kind_of(element: Element) -> Kind | None:
+def kind_of(element: Element) -> ObjectKind | None:
     """The kind of object that an element is. None for an element that is no object of its own."""
     parent = element.getparent()
     if element.tag == "meta_attributes":

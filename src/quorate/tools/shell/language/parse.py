@@ -14,7 +14,7 @@ from quorate.model.patterns import lazy_pattern
 
 from . import constraints, others, resources
 from .ids import REFERENCES
-from .kinds import BY_KEYWORD, Element, Kind
+from .kinds import BY_KEYWORD, Element, ObjectKind
 from .lexer import LanguageError, Words
 from .sets import Context
 
@@ -74,7 +74,7 @@ def parse(words: Sequence[str], context: Context, *, nodes: Sequence[str] = ()) 
         raise LanguageError(f"{name}: {error}") from None
 
 
-def kind_for(words: Sequence[str], element: Element) -> Kind:
+def kind_for(words: Sequence[str], element: Element) -> ObjectKind:
     """The kind of the object that `parse` made of `words`."""
     if element.tag == "meta_attributes":
         holder = element.getparent()

@@ -18,7 +18,7 @@ from quorate.model.patterns import lazy_pattern
 
 from ...failure import CommandFailed, Exit
 from .. import advice, completions
-from ..language.kinds import BY_KEYWORD, CONTAINERS, RESOURCE_TAGS, Element, Kind, id_of, members, objects
+from ..language.kinds import BY_KEYWORD, CONTAINERS, RESOURCE_TAGS, Element, ObjectKind, id_of, members, objects
 from ..language.lexer import LanguageError, check_length, lines_of, split, straighten
 from ..language.parse import keyword_of, kind_for, parse_xml
 from ..language.resources import bare_id
@@ -180,8 +180,8 @@ def from_xml(session: Session, text: str, method: str) -> None:
         _put_element(cib, element, kind.keyword)
 
 
-def _top_objects(configuration: Element) -> list[tuple[Element, Kind]]:
-    found: list[tuple[Element, Kind]] = []
+def _top_objects(configuration: Element) -> list[tuple[Element, ObjectKind]]:
+    found: list[tuple[Element, ObjectKind]] = []
     for each in objects(configuration):
         parent = each.element.getparent()
         if parent is not None and parent.tag not in CONTAINERS:
