@@ -20,6 +20,12 @@ LATE = {
     "quorate.host.remote.calls": "Calls",  # the first remote node is configured
     **{f"quorate.host.arbiters.{kind}": "Driver" for kind in ("command", "disk", "lock", "reference", "witness")},  # an arbiter is added
 }
+STARTED = (  # in a new process, by the name of the module or by its path; the updater watches its own file
+    "command.py", "console/proving/worker.py", "host/agents/resident_program.py", "host/alerts/launch.py", "host/disk/service.py",
+    "host/engine/corosync.py", "host/engine/heartbeat.py", "host/readiness/look.py", "host/readiness/stage_program.py",
+    "host/slowness/look.py", "host/supervisor/resumed.py", "host/supervisor/trial.py", "host/update/service.py",
+    "host/watchdog/feeder.py", "tools/cli/__main__.py", "tools/report/recordings.py",
+)  # fmt: skip
 SUPERVISOR = """
 import importlib, os, sys, traceback
 old, new, *late = sys.argv[1:]
@@ -53,3 +59,7 @@ def test_a_supervisor_of_the_last_release_loads_from_the_new_files_what_it_needs
     words = [str(tmp_path / "src"), str(TOP / "src"), *(f"{name}:{wanted}" for name, wanted in LATE.items())]
     done = subprocess.run([sys.executable, "-BPc", SUPERVISOR, *words], capture_output=True, text=True, check=False)
     assert done.stdout.split() == list(LATE), done.stderr
+
+
+def test_the_programs_that_the_last_release_starts_are_where_it_looks_for_them() -> None:
+    assert [name for name in STARTED if not (TOP / "src/quorate" / name).is_file()] == []

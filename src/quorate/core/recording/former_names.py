@@ -154,6 +154,7 @@ CLASSES: dict[str, str] = {
     "quorate.model.settings.alerts.AlertsTable": "quorate.model.settings.tables.AlertsTable",
     "quorate.model.settings.console.ConsoleTable": "quorate.model.settings.tables.ConsoleTable",
     "quorate.model.settings.options.Kind": "quorate.model.settings.options.SettingType",
+    "quorate.model.settings.parts.Mistake": "quorate.model.files.mistakes.Mistake",
     "quorate.model.settings.parts.Watchdog": "quorate.model.settings.parts.WatchdogSettings",
     "quorate.model.settings.store.StoreTable": "quorate.model.settings.tables.StoreTable",
     "quorate.model.state.lineages.Reach": "quorate.model.state.history.Reach",
