@@ -20,9 +20,9 @@ from bench import size_cibs
 from bench.figures import Figure
 from quorate.model import python
 from quorate.model.ids import SECOND
-from quorate.simulation.cluster import SimulatedCluster
-from quorate.simulation.configuration import SimulatedConfiguration
-from quorate.simulation.plan import Plan
+from quorate.simulation.random_faults.cluster import PlannedCluster
+from quorate.simulation.random_faults.configuration import SimulatedConfiguration
+from quorate.simulation.random_faults.plan import Plan
 
 NODES = ("n1", "n2", "n3")
 LOST = "n2"
@@ -41,7 +41,7 @@ class Cluster:
 
     def __init__(self, primitives: int, size: int) -> None:
         plan = Plan(size=len(NODES), trouble_ns=0, kinds=(), two_node=False, policy="stop")
-        self._cluster = SimulatedCluster(1, plan)
+        self._cluster = PlannedCluster(1, plan)
         self._names = size_cibs.primitives(primitives)
         xml = size_cibs.configuration(NODES, primitives, size, POWER, AGENT)
         self._cluster.configuration = SimulatedConfiguration(
@@ -53,7 +53,7 @@ class Cluster:
         cluster = self._cluster
         for node in cluster.nodes.values():
             node.boot()
-        cluster._configure()
+        cluster.configure()
         return self._until_all_run()
 
     def lose(self) -> tuple[float, float]:
@@ -69,9 +69,9 @@ class Cluster:
         return len(manager.state.cib.serialize())
 
     def _until_all_run(self) -> tuple[float, float]:
-        world, ground = self._cluster.world, self._cluster.ground
+        world = self._cluster.world
         began, processor = world.now, time.process_time()
-        while any(len(ground.owners(name)) != 1 for name in self._names):
+        while any(len(self._cluster.owners(name)) != 1 for name in self._names):
             world.run_until(world.now + SECOND // 10)
             if world.now > began + LONGEST_S * SECOND:
                 raise SystemExit(f"NOT MEASURED: after {LONGEST_S} s of virtual time not everything runs")

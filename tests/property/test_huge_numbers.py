@@ -14,7 +14,7 @@ from quorate.model.options.option import OptionError
 from quorate.model.options.resource import FENCING_OPTIONS, OPERATION_OPTIONS, RESOURCE_OPTIONS
 from quorate.model.time import parse_interval_ms
 from quorate.model.values import INTEGER_MAX, parse_integer, parse_score
-from quorate.simulation.life.cluster import Cluster
+from quorate.simulation.life.cluster import AdministeredCluster
 from quorate.simulation.world import World
 
 HUGE = ("9" * 30, "9" * 5_000, "-" + "9" * 5_000, f"{'9' * 400}h", f"P{'9' * 9}Y", f"PT{'9' * 400}S", "0" * 5_000 + "7", "1e999")
@@ -92,17 +92,17 @@ def test_the_scheduler_reads_any_number(text: str) -> None:
 
 def test_a_running_cluster_takes_any_number() -> None:
     """Every option in turn, on managers that have timers and send what they read."""
-    life = Cluster(World(3), ["n1", "n2"])
+    life = AdministeredCluster(World(3), ["n1", "n2"])
     assert life.rests()
     for option in CLUSTER_OPTIONS:
         if option.names[0] in ("stop-all-resources", "maintenance-mode"):
             continue
         for text in HUGE[:4]:
             life.set_option("n1", option.names[0], text, 3 * SECOND)
-    serial, request = life.stage.new_request("huge")
+    serial, request = life.new_request("huge")
     xml = f"<configuration>{configuration('9' * 30)}</configuration>".encode()
     answers: list[protocol.Answer] = []
-    life.stage.ask("n1", protocol.CibChange(serial=serial, request=request, kind="modify", xml=xml, allow_create=True), answers.append)
+    life.ask("n1", protocol.CibChange(serial=serial, request=request, kind="modify", xml=xml, allow_create=True), answers.append)
     assert life.wait(lambda: bool(answers), 20 * SECOND)
     life.wait(lambda: False, 60 * SECOND)
-    assert all(node.manager is not None for node in life.stage.nodes.values())
+    assert all(node.manager is not None for node in life.nodes.values())

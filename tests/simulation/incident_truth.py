@@ -16,10 +16,11 @@ from quorate.core import effects as fx
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
-from quorate.simulation.daily.rest import busy
-from quorate.simulation.machine import WALL_EPOCH
+from quorate.simulation.cluster import FenceDevice, SimulatedCluster
+from quorate.simulation.daily.idle import busy
+from quorate.simulation.node import WALL_EPOCH
+from quorate.simulation.observers import Observer
 from quorate.simulation.services import OCF_OK, OCF_PROMOTED, plain
-from quorate.simulation.stage import Device, Observer, Stage
 from quorate.simulation.world import World
 from quorate.tools.history.incidents.account import Cause
 
@@ -64,8 +65,8 @@ Instance = tuple[Service, str]  # on a node
 class Truth(Observer):
     """`away`: of each service the times without an answer. `worked_at`: when the last action or fencing ended that came of the faults."""
 
-    def __init__(self, stage: Stage) -> None:
-        self._stage = stage
+    def __init__(self, cluster: SimulatedCluster) -> None:
+        self._cluster = cluster
         self._answers: set[Instance] = set()
         self._unreachable: set[str] = set()
         self._silent: dict[Service, int] = {}
@@ -77,7 +78,7 @@ class Truth(Observer):
 
     @property
     def now(self) -> int:
-        return self._stage.clock.now
+        return self._cluster.world.now
 
     def _reached(self, service: Service) -> bool:
         return any(each == service and node not in self._unreachable for each, node in self._answers)
@@ -165,20 +166,20 @@ class Play:
     def __init__(self, seed: int) -> None:
         self.luck = random.Random(seed)
         self.tapes, self.world = Tapes(every=100_000), World(seed)
-        self.stage = stage = Stage.of(self.world, Settings.parse(SETTINGS, "test"), CIB)
-        for node in stage.nodes.values():
-            node._make_manager = self.tapes.make
+        self.cluster = cluster = SimulatedCluster.of(self.world, Settings.parse(SETTINGS, "test"), CIB)
+        for node in cluster.nodes.values():
+            node.make_manager = self.tapes.make
             node.boot()
         self.run(5)
-        while busy(stage):
+        while busy(cluster):
             self.run(1)
-        self.truth = Truth(stage)
-        for name, node in stage.nodes.items():
-            for resource, life in node.machine.lives.items():
+        self.truth = Truth(cluster)
+        for name, node in cluster.nodes.items():
+            for resource, life in node.machine.services.items():
                 self.truth._answers.add(((plain(resource), False), name))
                 if life.is_promoted:
                     self.truth._answers.add(((plain(resource), True), name))
-        stage.observers.append(self.truth)
+        cluster.observers.append(self.truth)
         self.run(20 + self.luck.random() * MONITOR_S)
 
     def run(self, seconds: float) -> None:
@@ -190,10 +191,10 @@ class Play:
         quiet = 0
         while quiet <= MONITOR_S + 1 and self.world.now < deadline:
             self.run(1)
-            quiet = 0 if busy(self.stage) else quiet + 1
+            quiet = 0 if busy(self.cluster) else quiet + 1
 
     def served_by(self, service: str) -> str:
-        return self.stage.owners(service)[0]
+        return self.cluster.owners(service)[0]
 
     def a_service(self) -> str:
         return self.luck.choice(("address", "server", "mail"))
@@ -203,60 +204,60 @@ class Play:
         return self.served_by(self.a_service())
 
     def other(self, node: str) -> str:
-        return next(each for each in NODES if each != node and self.stage.nodes[each].machine.is_on)
+        return next(each for each in NODES if each != node and self.cluster.nodes[each].machine.is_on)
 
     def standby(self, node: str, value: str = "on") -> None:
         number = NODES.index(node) + 1
         pair = f'<nvpair id="nodes-{number}-standby" name="standby" value="{value}"/>'
         holder = f'<instance_attributes id="nodes-{number}">{pair}</instance_attributes>'
         xml = f'<nodes><node id="{number}" uname="{node}">{holder}</node></nodes>'
-        serial, request = self.stage.new_request("standby")
-        self.stage.ask(self.other(node), protocol.CibChange(
+        serial, request = self.cluster.new_request("standby")
+        self.cluster.ask(self.other(node), protocol.CibChange(
             serial=serial, request=request, kind="modify", section="nodes", allow_create=True, command=f"crm node standby {node}",
             xml=xml.encode(),
         ))  # fmt: skip
 
     def power_off(self, node: str) -> None:
-        self.stage.nodes[node].unplugged = self.luck.random() < 0.5
-        self.stage.nodes[node].power_off()
+        self.cluster.nodes[node].unplugged = self.luck.random() < 0.5
+        self.cluster.nodes[node].power_off()
 
     def cut(self, node: str) -> None:
-        number = self.stage.nodes[node].id
-        self.stage.network.partition({number}, {each.id for each in self.stage.nodes.values()} - {number})
-        self.stage.views.wires_changed()
+        number = self.cluster.nodes[node].id
+        self.cluster.network.partition({number}, {each.id for each in self.cluster.nodes.values()} - {number})
+        self.cluster.wires_changed()
         self.truth.cut(node)
 
     # ---- faults: each returns the cause, and what it is about -------------------------------------------------------
 
     def dies(self) -> tuple[Cause, str]:
         service = self.a_service()
-        self.stage.dies(self.served_by(service), service)
+        self.cluster.dies(self.served_by(service), service)
         return Cause.SERVICE, service
 
     def dies_and_cannot_be_stopped(self) -> tuple[Cause, str]:
         service = self.a_service()
         node = self.served_by(service)
-        self.stage.agents.failing.add((node, service, "stop"))
-        self.stage.dies(node, service)
+        self.cluster.agents.failing.add((node, service, "stop"))
+        self.cluster.dies(node, service)
         return Cause.SERVICE, service
 
     def one_of_many_dies(self) -> tuple[Cause, str]:
-        self.stage.dies(self.luck.choice(NODES), "cache")
+        self.cluster.dies(self.luck.choice(NODES), "cache")
         return Cause.SERVICE, "cache"
 
     def dies_and_cannot_start_there(self) -> tuple[Cause, str]:
         service = self.a_service()
         node = self.served_by(service)
-        self.stage.agents.failing.add((node, service, "start"))
-        self.stage.dies(node, service)
+        self.cluster.agents.failing.add((node, service, "start"))
+        self.cluster.dies(node, service)
         return Cause.SERVICE, service
 
     def promoted(self) -> str:
-        lives = {name: node.machine.lives for name, node in self.stage.nodes.items()}
+        lives = {name: node.machine.services for name, node in self.cluster.nodes.items()}
         return next(name for name, found in lives.items() if any(life.is_promoted for life in found.values()))
 
     def promoted_dies(self) -> tuple[Cause, str]:
-        self.stage.dies(self.promoted(), "base")
+        self.cluster.dies(self.promoted(), "base")
         return Cause.SERVICE, "base"
 
     def promoted_loses_power(self) -> tuple[Cause, str]:
@@ -266,14 +267,14 @@ class Play:
 
     def loses_power_and_the_device_is_slow(self) -> tuple[Cause, str]:
         node = self.a_node()
-        self.stage.devices[DEVICE] = Device(ns=(10 * SECOND, 40 * SECOND))
+        self.cluster.devices[DEVICE] = FenceDevice(ns=(10 * SECOND, 40 * SECOND))
         self.power_off(node)
         return Cause.NODE, node
 
     def is_fenced_by_hand(self) -> tuple[Cause, str]:
         node = self.a_node()
-        serial, request = self.stage.new_request("fence")
-        self.stage.ask(self.other(node), protocol.FenceAsked(serial=serial, request=request, target=node, action="reboot"))
+        serial, request = self.cluster.new_request("fence")
+        self.cluster.ask(self.other(node), protocol.FenceAsked(serial=serial, request=request, target=node, action="reboot"))
         return Cause.ORDER, node
 
     def loses_power(self) -> tuple[Cause, str]:
@@ -284,21 +285,21 @@ class Play:
     def loses_power_and_cannot_start_there(self) -> tuple[Cause, str]:
         service = self.a_service()
         node = self.served_by(service)
-        self.stage.agents.failing.add((self.luck.choice([each for each in NODES if each != node]), service, "start"))
+        self.cluster.agents.failing.add((self.luck.choice([each for each in NODES if each != node]), service, "start"))
         self.power_off(node)
         return Cause.NODE, node
 
     def loses_power_and_waits_for_a_person(self) -> tuple[Cause, str]:
         """The fence device does not work. Somebody looks, and confirms that the node is off."""
         node = self.a_node()
-        self.stage.devices[DEVICE] = Device(fail=1.0)
-        self.stage.nodes[node].unplugged = True
-        self.stage.nodes[node].power_off()
+        self.cluster.devices[DEVICE] = FenceDevice(fail=1.0)
+        self.cluster.nodes[node].unplugged = True
+        self.cluster.nodes[node].power_off()
         at = self.luck.uniform(20, 120)
 
         def confirm() -> None:
-            serial, request = self.stage.new_request("confirm")
-            self.stage.ask(self.other(node), protocol.FenceConfirmed(serial=serial, request=request, target=node))
+            serial, request = self.cluster.new_request("confirm")
+            self.cluster.ask(self.other(node), protocol.FenceConfirmed(serial=serial, request=request, target=node))
 
         self.world.after(int(at * SECOND), confirm)
         self.run(at)
@@ -306,9 +307,9 @@ class Play:
 
     def loses_power_for_good(self) -> tuple[Cause, str]:
         node = self.a_node()
-        self.stage.devices[DEVICE] = Device(fail=1.0)
-        self.stage.nodes[node].unplugged = True
-        self.stage.nodes[node].power_off()
+        self.cluster.devices[DEVICE] = FenceDevice(fail=1.0)
+        self.cluster.nodes[node].unplugged = True
+        self.cluster.nodes[node].power_off()
         self.run(60)
         return Cause.NODE, node
 
@@ -325,7 +326,7 @@ class Play:
     def is_emptied_and_cannot_be_stopped(self) -> tuple[Cause, str]:
         service = self.a_service()
         node = self.served_by(service)
-        self.stage.agents.times = lambda name, effect: (
+        self.cluster.agents.times = lambda name, effect: (
             25 * SECOND if (name, effect.resource, effect.operation) == (node, service, "stop") else None
         )
         self.standby(node)
@@ -358,7 +359,7 @@ def played(seed: int, directory: Path) -> tuple[str, str, Told]:
     truth.ends()
     play.tapes.write(directory)
     is_over = all(until is not None for _, _, until in truth.away) and fault is not Play.loses_power_for_good
-    teller = next(name for name, node in play.stage.nodes.items() if name not in truth._booted and name not in truth._unreachable)
+    teller = next(name for name, node in play.cluster.nodes.items() if name not in truth._booted and name not in truth._unreachable)
     return fault.__name__, teller, Told(
         cause=cause, about=about, begins=begins, ends=truth.worked_at if is_over else None, away=tuple(_shown(truth.away)),
         last_answer=truth.last_answer,

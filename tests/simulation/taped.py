@@ -13,7 +13,7 @@ from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.recording import checkpoint, moments, restoring
 from quorate.model.ids import SECOND
 from quorate.model.state.recording import DIRECTORY, Frames, Opening
-from quorate.simulation.machine import WALL_EPOCH
+from quorate.simulation.node import WALL_EPOCH
 
 
 class Taped:

@@ -4,21 +4,21 @@ from __future__ import annotations
 
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings import changes
-from quorate.simulation.daily import rest
-from quorate.simulation.life.cluster import Cluster
+from quorate.simulation.daily import idle
+from quorate.simulation.life.cluster import AdministeredCluster
 from quorate.simulation.life.run import LOCK
 from quorate.simulation.world import World
 
 
 def test_the_change_waits_for_the_arbiters_word() -> None:
-    cluster = Cluster(World(1), ["n1", "n2"], (LOCK,))
-    assert cluster.wait(lambda: all(cluster.agreed(name) for name in ("n1", "n2")) and not rest.busy(cluster.stage), 60 * SECOND)
+    cluster = AdministeredCluster(World(1), ["n1", "n2"], (LOCK,))
+    assert cluster.wait(lambda: all(cluster.agreed(name) for name in ("n1", "n2")) and not idle.busy(cluster), 60 * SECOND)
     present = cluster.agreed("n1")
     assert present is not None
-    cluster.stage.nodes["n2"].ask_to_stop()
+    cluster.nodes["n2"].ask_to_stop()
 
     def is_thinking() -> bool:
-        manager = cluster.stage.nodes["n1"].manager
+        manager = cluster.nodes["n1"].manager
         assert manager is not None
         return manager.situation.rights.deliberating
 
@@ -26,5 +26,5 @@ def test_the_change_waits_for_the_arbiters_word() -> None:
     while not is_thinking():
         assert cluster.world.now < end, "the arbiter was asked before"
         cluster.world.run_until(cluster.world.now + MILLISECOND)
-    told = cluster.ask("n1", changes.node_renamed(present, "n2", "m2"))
+    told = cluster.ask_settings("n1", changes.node_renamed(present, "n2", "m2"))
     assert told is not None and (told.rc, told.message) == (0, "")

@@ -11,10 +11,11 @@ from quorate.core import effects as fx
 from quorate.core.manager.signs import ATTRIBUTE, Sign, written
 from quorate.model.entries import Position
 from quorate.model.ids import SECOND
-from quorate.simulation.campaign import ALL_FAULTS, hunt, plan_for, run_seed
-from quorate.simulation.cluster import LINKS, SimulatedCluster
+from quorate.simulation.cluster import LINKS
 from quorate.simulation.mutants import MUTANTS
-from quorate.simulation.plan import Plan
+from quorate.simulation.random_faults.campaign import ALL_FAULTS, hunt, plan_for, run_seed
+from quorate.simulation.random_faults.cluster import PlannedCluster
+from quorate.simulation.random_faults.plan import Plan
 
 from . import hash_seeds
 
@@ -52,7 +53,7 @@ def test_planted_bug_is_caught(name: str):
 
 def test_a_path_that_takes_no_large_packets_costs_no_node_the_state():
     """Beats pass, so the link is the best one; the other link is sound."""
-    cluster = SimulatedCluster(3, Plan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"))
+    cluster = PlannedCluster(3, Plan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"))
     cluster.form()
     send, n2 = cluster.network.send, cluster.nodes["n2"].machine.id
     lost = 0
@@ -89,7 +90,7 @@ def test_every_recipe_can_happen():
 def test_who_boots_alone_serves_once_a_person_has_called_the_other_off():
     """And it is no violation that it has not seen the other."""
     plan = Plan(size=2, trouble_ns=0, kinds=(), two_node=True, policy="stop")
-    cluster = SimulatedCluster(1, plan)
+    cluster = PlannedCluster(1, plan)
     cluster.form()
     for node in cluster.nodes.values():
         node.power_off()
@@ -104,12 +105,12 @@ def test_who_boots_alone_serves_once_a_person_has_called_the_other_off():
 
 def test_a_person_who_takes_a_living_node_for_off_makes_no_second_owner():
     """The heartbeats are filtered and the fence device is broken; the machines answer each other."""
-    cluster = SimulatedCluster(1, Plan(size=2, trouble_ns=0, kinds=(), two_node=True, policy="stop"))
+    cluster = PlannedCluster(1, Plan(size=2, trouble_ns=0, kinds=(), two_node=True, policy="stop"))
     cluster.form()
-    cluster.device.fail = 1.0
+    cluster.power_switch.fail = 1.0
     before = {*cluster.nodes["n1"].machine.services}
     cluster.network.send = lambda *_: None  # type: ignore[method-assign]
-    cluster.last_trouble["*"] = cluster.world.now
+    cluster.excuse()
     cluster.world.run_until(cluster.world.now + 10 * SECOND)
     cluster.set_attribute("n1", ATTRIBUTE, written([Sign(kind="answers", node="n2", link=LINKS[0])]), "n1")
     cluster.world.run_until(cluster.world.now + SECOND)
@@ -119,7 +120,7 @@ def test_a_person_who_takes_a_living_node_for_off_makes_no_second_owner():
 
 
 def test_writes_of_one_disk_become_durable_in_the_order_of_asking():
-    cluster = SimulatedCluster(1, plan_for(1))
+    cluster = PlannedCluster(1, plan_for(1))
     node = cluster.nodes["n1"]
     node.boot()
     cluster.world.run_until(SECOND)
@@ -132,7 +133,7 @@ def test_writes_of_one_disk_become_durable_in_the_order_of_asking():
 
 
 def test_a_supervisor_gives_up_on_a_manager_that_fails_again_and_again():
-    cluster = SimulatedCluster(1, plan_for(1))
+    cluster = PlannedCluster(1, plan_for(1))
     node = cluster.nodes["n1"]
     node.boot()
     for second in range(1, 30):
@@ -142,6 +143,6 @@ def test_a_supervisor_gives_up_on_a_manager_that_fails_again_and_again():
 
 
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed():
-    program = "from quorate.simulation.campaign import run_seed; o = run_seed(2); print(o.digest, o.steps, o.violation)"
+    program = "from quorate.simulation.random_faults.campaign import run_seed; o = run_seed(2); print(o.digest, o.steps, o.violation)"
     answers = hash_seeds.outputs(program)
     assert len(answers) == 1, answers

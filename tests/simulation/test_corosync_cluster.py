@@ -10,11 +10,11 @@ import pytest
 
 from quorate.core.corosync import interface
 from quorate.core.corosync.machine import CorosyncGroup
-from quorate.simulation.arbiter_faults import ARBITER_FAULTS
-from quorate.simulation.campaign import ALL_FAULTS, engine_for, plan_for, run_seed
-from quorate.simulation.cluster import SimulatedCluster
-from quorate.simulation.corosync_faults import COROSYNC_FAULTS
-from quorate.simulation.corosync_machine import CorosyncSimulatedNode
+from quorate.simulation.engines.corosync_node import CorosyncEngines, CorosyncSimulatedNode
+from quorate.simulation.random_faults.arbiter_faults import ARBITER_FAULTS
+from quorate.simulation.random_faults.campaign import ALL_FAULTS, engine_for, plan_for, run_seed
+from quorate.simulation.random_faults.cluster import PlannedCluster
+from quorate.simulation.random_faults.corosync_faults import COROSYNC_FAULTS
 
 from . import hash_seeds
 
@@ -44,7 +44,7 @@ def test_a_campaign_runs_on_both_engines() -> None:
 
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed() -> None:
     program = (
-        "from quorate.simulation.campaign import run_seed; o = run_seed(6, engine='corosync'); "
+        "from quorate.simulation.random_faults.campaign import run_seed; o = run_seed(6, engine='corosync'); "
         "print(o.digest, o.steps, o.violation)"
     )
     answers = hash_seeds.outputs(program)
@@ -52,7 +52,7 @@ def test_the_same_seed_gives_the_same_trace_under_any_hash_seed() -> None:
 
 
 def test_a_killed_corosync_is_found_again_and_its_manager_joins_again() -> None:
-    cluster = SimulatedCluster(3, plan_for(3, sizes=(3,), engine="corosync"))
+    cluster = PlannedCluster(3, plan_for(3, sizes=(3,), engine="corosync"))
     cluster.form()
     node = cluster.nodes["n2"]
     assert isinstance(node, CorosyncSimulatedNode)
@@ -68,13 +68,13 @@ def test_a_killed_corosync_is_found_again_and_its_manager_joins_again() -> None:
 
 
 def test_of_two_words_about_quorum_the_later_one_counts() -> None:
-    cluster = SimulatedCluster(3, plan_for(3, sizes=(3,), engine="corosync"))
+    cluster = PlannedCluster(3, plan_for(3, sizes=(3,), engine="corosync"))
     cluster.form()
-    assert cluster.corosync is not None
+    assert isinstance(cluster.engine, CorosyncEngines)
     for _ in range(10):
-        cluster.corosync.veto(True)
+        cluster.engine.veto(True)
         cluster.world.run_until(cluster.world.now + 10**6)
-        cluster.corosync.veto(False)
+        cluster.engine.veto(False)
         cluster.world.run_until(cluster.world.now + 10**9)
         managers = [node.manager for node in cluster.nodes.values() if node.manager is not None]
         assert all(manager.situation.view and not manager.situation.view.vetoed for manager in managers)

@@ -1,4 +1,4 @@
-"""The simulated administrator's day: the same seed gives the same trace, and the shell's commands work on the stage."""
+"""The simulated administrator's day: the same seed gives the same trace, and the shell's commands work in the simulated cluster."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from quorate.analysis.planted import BUGS
 from quorate.analysis.shell import crm
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
+from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.daily import configuration
 from quorate.simulation.daily.campaign import hunt
 from quorate.simulation.daily.configuration import Piece, document, primitive
 from quorate.simulation.daily.playbook import play
 from quorate.simulation.daily.run import Day
-from quorate.simulation.stage import Stage
 from quorate.simulation.world import World
 
 ONE_DAY = """
@@ -93,15 +93,15 @@ def test_any_quorate_toml_and_cib_come_to_the_stage() -> None:
     """Without its peer a node serves on by the word of the arbiter."""
     world = World(1)
     cib = document(["db1", "db2"], [Piece(id="web", xml=primitive("web", "Service"))], {}, 100)
-    stage = Stage.of(world, Settings.parse(SETTINGS, "quorate.toml"), cib)
-    for node in stage.nodes.values():
+    cluster = SimulatedCluster.of(world, Settings.parse(SETTINGS, "quorate.toml"), cib)
+    for node in cluster.nodes.values():
         node.boot()
     world.run_until(20 * SECOND)
-    owner = stage.owners("web")[0]
-    stage.nodes[owner].power_off()
+    owner = cluster.owners("web")[0]
+    cluster.nodes[owner].power_off()
     world.run_until(60 * SECOND)
-    assert stage.owners("web") == ["db2" if owner == "db1" else "db1"]
-    assert stage.arbiters.grants
+    assert cluster.owners("web") == ["db2" if owner == "db1" else "db1"]
+    assert cluster.arbiters.grants
 
 
 @pytest.fixture
@@ -114,25 +114,25 @@ def formed() -> Day:
 def test_commands_of_the_shell_change_what_runs(formed: Day) -> None:
     assert formed.crm("-F configure primitive probe ocf:simulated:Service op monitor interval=10s") == 0
     assert formed.rests()
-    assert len(formed.stage.owners("probe")) == 1
+    assert len(formed.cluster.owners("probe")) == 1
     assert formed.crm("resource stop probe") == 0
     assert formed.rests()
-    assert formed.stage.owners("probe") == []
+    assert formed.cluster.owners("probe") == []
 
 
 def test_software_is_stopped_and_started_while_services_run(formed: Day) -> None:
     """The machine stays on; what its manager began lives on."""
-    name, node = next((name, node) for name, node in formed.stage.nodes.items() if node.machine.lives)
-    before = {resource: life.since for resource, life in node.machine.lives.items()}
+    name, node = next((name, node) for name, node in formed.cluster.nodes.items() if node.machine.services)
+    before = {resource: life.since for resource, life in node.machine.services.items()}
     assert formed.crm("-F configure property maintenance-mode=true") == 0
     node.ask_to_stop()
     formed.world.run_until(formed.world.now + 20 * SECOND)
     assert node.departed and node.manager is None
-    assert {resource: life.since for resource, life in node.machine.lives.items()} == before, name
+    assert {resource: life.since for resource, life in node.machine.services.items()} == before, name
     node.start_software()
     assert formed.rests()
     assert node.manager is not None
-    assert {resource: life.since for resource, life in node.machine.lives.items()} == before
+    assert {resource: life.since for resource, life in node.machine.services.items()} == before
 
 
 @pytest.mark.parametrize("act", ["stop-that-fails", "device-fails", "dies-meanwhile", "without-defence"])
@@ -144,11 +144,11 @@ def test_troubles_with_what_keeps_nodes_apart(act: str) -> None:
 
 def test_a_node_that_is_missing_when_the_whole_cluster_starts_anew_is_fenced() -> None:
     """It has left cleanly, but nobody remembers that. So this is no violation."""
-    day = next(day for seed in range(1, 10) if len((day := Day(seed, crm)).names) == 3 and not day.stage.remotes)
+    day = next(day for seed in range(1, 10) if len((day := Day(seed, crm)).names) == 3 and not day.cluster.remotes)
     day._form()
-    *others, missing = day.stage.nodes.values()
+    *others, missing = day.cluster.nodes.values()
     boot = missing.machine.boot
-    for node in day.stage.nodes.values():
+    for node in day.cluster.nodes.values():
         node.ask_to_stop()
     day.world.run_until(day.world.now + 60 * SECOND)
     for node in others:

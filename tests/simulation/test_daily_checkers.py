@@ -12,15 +12,15 @@ from lxml import etree
 from quorate.analysis.shell import crm
 from quorate.core import effects as fx
 from quorate.model.ids import SECOND
-from quorate.simulation.daily import rest
-from quorate.simulation.daily.acts import cut_off
+from quorate.simulation.daily import idle
 from quorate.simulation.daily.checkers import SETTLED_NS, Frozen
 from quorate.simulation.daily.configuration import Piece, blocking, database, document, plain, primitive, slow
 from quorate.simulation.daily.defences import COPIED, INSISTING
 from quorate.simulation.daily.expected import returns_soon
 from quorate.simulation.daily.run import Day
-from quorate.simulation.ground import Running, Violation
-from quorate.simulation.services import Life
+from quorate.simulation.daily.scenarios import cut_off
+from quorate.simulation.ground_truth import Running, RunningService
+from quorate.simulation.world import Violation
 
 
 def formed(*pieces: Piece, options: dict[str, str] | None = None) -> Day:
@@ -51,7 +51,7 @@ def violation(act: Callable[[], object]) -> str:
 
 def where(day: Day, resource: str) -> tuple[str, str]:
     """A node on which it runs, and one on which it does not."""
-    owner = day.stage.owners(resource)[0]
+    owner = day.cluster.owners(resource)[0]
     return owner, next(name for name in day.names if name != owner)
 
 
@@ -68,20 +68,20 @@ def power_off(target: str) -> fx.RunFenceAgent:
 
 def test_a_second_owner(one: Day) -> None:
     _, other = where(one, "one")
-    one.stage.nodes[other].machine.lives["one"] = Life(since=0, agent="Service", parameters={})
-    assert violation(lambda: one.stage.came_to_life(other, "one")) == "two-owners"
+    one.cluster.nodes[other].machine.services["one"] = RunningService(since=0, agent="Service", parameters={})
+    assert violation(lambda: one.cluster.came_to_life(other, "one")) == "two-owners"
 
 
 def test_a_second_promotion(replicated: Day) -> None:
-    replica = next(name for name, node in replicated.stage.nodes.items() if not node.machine.lives["db"].is_promoted)
-    replicated.stage.nodes[replica].machine.lives["db"].is_promoted = True
-    assert violation(lambda: replicated.stage.promoted(replica, "db")) == "two-promoted"
+    replica = next(name for name, node in replicated.cluster.nodes.items() if not node.machine.services["db"].is_promoted)
+    replicated.cluster.nodes[replica].machine.services["db"].is_promoted = True
+    assert violation(lambda: replicated.cluster.promoted(replica, "db")) == "two-promoted"
 
 
 def test_a_start_before_the_promotion_has_ended(replicated: Day) -> None:
     running = Running(key="run-9", resource="db", operation="promote", began_at=0, manager_run=1)
-    replicated.stage.nodes["n2"].machine.agents["run-9"] = running
-    assert violation(lambda: replicated.stage.begins("n1", start_of("app"))) == "begun-too-early"
+    replicated.cluster.nodes["n2"].machine.agents["run-9"] = running
+    assert violation(lambda: replicated.cluster.begins("n1", start_of("app"))) == "begun-too-early"
 
 
 def test_two_sides_that_serve_on_the_operators_word_do_not_await_each_other() -> None:
@@ -90,85 +90,85 @@ def test_two_sides_that_serve_on_the_operators_word_do_not_await_each_other() ->
     chain = Piece(id="store", xml=both, constraints='<rsc_order id="store-first" first="store" then="shop"/>')
     day = formed(chain, options={INSISTING: "accepted", **COPIED})
     day.owners.may_be_two = True
-    (holder,), (lost,) = day.stage.owners("store"), day.stage.owners("shop")
+    (holder,), (lost,) = day.cluster.owners("store"), day.cluster.owners("shop")
     assert holder != lost
     cut_off(day, lost)
     day.world.run_until(day.world.now + 20 * SECOND)
-    assert len(day.stage.owners("store")) == len(day.stage.owners("shop")) == 2
+    assert len(day.cluster.owners("store")) == len(day.cluster.owners("shop")) == 2
 
 
 def test_a_healthy_node_is_fenced(one: Day) -> None:
-    assert violation(lambda: one.stage.fence("n1", power_off("n2"), lambda rc: None)) == "healthy-fenced"
+    assert violation(lambda: one.cluster.fence("n1", power_off("n2"), lambda rc: None)) == "healthy-fenced"
     one.health.excuse("n2")
-    assert violation(lambda: one.stage.fence("n1", power_off("n2"), lambda rc: None)) == ""
+    assert violation(lambda: one.cluster.fence("n1", power_off("n2"), lambda rc: None)) == ""
 
 
 def test_a_node_without_power_may_be_fenced_again(one: Day) -> None:
-    one.stage.nodes["n2"].power_off()
-    assert violation(lambda: one.stage.fence("n1", power_off("n2"), lambda rc: None)) == ""
+    one.cluster.nodes["n2"].power_off()
+    assert violation(lambda: one.cluster.fence("n1", power_off("n2"), lambda rc: None)) == ""
 
 
 def test_a_service_is_stopped_by_a_harmless_act(one: Day) -> None:
     owner, _ = where(one, "one")
     one.calm.expected = "a restart"
-    assert violation(lambda: one.stage.ended_life(owner, "one")) == "stopped-in-vain"
+    assert violation(lambda: one.cluster.ended_life(owner, "one")) == "stopped-in-vain"
 
 
 def test_transitions_without_end(one: Day) -> None:
     begun = fx.Report(severity="info", code="transition-begun", fields={"actions": "2"})
-    assert violation(lambda: [one.stage.observe("n1", begun) for _ in range(50)]) == "restless"
+    assert violation(lambda: [one.cluster.observe("n1", begun) for _ in range(50)]) == "restless"
 
 
 def test_two_nodes_switch_each_other_off() -> None:
     day = Day(4, crm, given=document(["n1", "n2"], [], {}, 0))
     day._form()
     day.health.excuse()
-    day.stage.fence("n1", power_off("n2"), lambda rc: None)
-    day.stage.fence("n2", power_off("n1"), lambda rc: None)
+    day.cluster.fence("n1", power_off("n2"), lambda rc: None)
+    day.cluster.fence("n2", power_off("n1"), lambda rc: None)
     assert violation(lambda: day.world.run_until(day.world.now + 5 * SECOND)) == "shot-each-other"
 
 
 def test_at_rest_something_does_not_run(one: Day) -> None:
-    assert rest.missing(one.stage) == ""
+    assert idle.missing(one.cluster) == ""
     owner, _ = where(one, "one")
-    del one.stage.nodes[owner].machine.lives["one"]
-    assert "one is active on no node" in rest.missing(one.stage)
+    del one.cluster.nodes[owner].machine.services["one"]
+    assert "one is active on no node" in idle.missing(one.cluster)
 
 
 def test_at_rest_the_cluster_has_forgotten_what_runs(one: Day) -> None:
-    rest.check(one.stage)
+    idle.check(one.cluster)
     _, other = where(one, "one")
-    one.stage.nodes[other].machine.lives["one"] = Life(since=0, agent="Service", parameters={"setting": "a"})
-    assert violation(lambda: rest.check(one.stage)) == "forgotten"
+    one.cluster.nodes[other].machine.services["one"] = RunningService(since=0, agent="Service", parameters={"setting": "a"})
+    assert violation(lambda: idle.check(one.cluster)) == "forgotten"
 
 
 def test_at_rest_a_service_has_former_parameters(one: Day) -> None:
     owner, _ = where(one, "one")
-    one.stage.nodes[owner].machine.lives["one"].parameters = {"setting": "former"}
-    assert violation(lambda: rest.check(one.stage)) == "stale-parameters"
+    one.cluster.nodes[owner].machine.services["one"].parameters = {"setting": "former"}
+    assert violation(lambda: idle.check(one.cluster)) == "stale-parameters"
 
 
 def test_at_rest_a_replica_follows_nobody(replicated: Day) -> None:
-    rest.check(replicated.stage)
-    replica = next(node for node in replicated.stage.nodes.values() if not node.machine.lives["db"].is_promoted)
-    replica.machine.lives["db"].follows = replica.name
-    assert violation(lambda: rest.check(replicated.stage)) == "follows-nobody"
+    idle.check(replicated.cluster)
+    replica = next(node for node in replicated.cluster.nodes.values() if not node.machine.services["db"].is_promoted)
+    replica.machine.services["db"].follows = replica.name
+    assert violation(lambda: idle.check(replicated.cluster)) == "follows-nobody"
 
 
 def test_a_frozen_node_stops_a_service() -> None:
     one = Piece(id="one", xml=primitive("one", "Service"))
     day = formed(one, options={"no-quorum-policy": "freeze"})
     owner, _ = where(day, "one")
-    manager = day.stage.nodes[owner].manager
+    manager = day.cluster.nodes[owner].manager
     assert manager is not None
     day.health.excuse()
     for name in day.names:
         if name != owner:
-            day.stage.nodes[name].power_off()
-    day.stage.observers = [Frozen(day.stage)]
+            day.cluster.nodes[name].power_off()
+    day.cluster.observers = [Frozen(day.cluster)]
     while manager.situation.rights.quorate or not manager.situation.synced:
         day.world.run_until(day.world.now + SECOND // 10)
-    assert violation(lambda: day.stage.begins(owner, msgspec.structs.replace(start_of("one"), operation="stop"))) == "not-frozen"
+    assert violation(lambda: day.cluster.begins(owner, msgspec.structs.replace(start_of("one"), operation="stop"))) == "not-frozen"
 
 
 def test_nothing_is_expected_of_a_cluster_in_maintenance(one: Day) -> None:

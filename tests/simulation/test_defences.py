@@ -11,16 +11,16 @@ from quorate.core import effects as fx
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.quorum.last_man import text_in
 from quorate.model.ids import SECOND
-from quorate.simulation.arbiter_faults import ARBITER_FAULTS
-from quorate.simulation.campaign import hunt, plan_for
-from quorate.simulation.cluster import SimulatedCluster
-from quorate.simulation.configuration import one_service
 from quorate.simulation.mutants import MUTANTS
-from quorate.simulation.pairs import Script, run_script, scripts
-from quorate.simulation.plan import Plan
-from quorate.simulation.play import play
-from quorate.simulation.recipes import RECIPES, Recipe
-from quorate.simulation.who_serves import cell
+from quorate.simulation.random_faults.arbiter_faults import ARBITER_FAULTS
+from quorate.simulation.random_faults.campaign import hunt, plan_for
+from quorate.simulation.random_faults.cluster import PlannedCluster
+from quorate.simulation.random_faults.configuration import one_service
+from quorate.simulation.random_faults.pairs import Script, run_script, scripts
+from quorate.simulation.random_faults.plan import Plan
+from quorate.simulation.random_faults.play import play
+from quorate.simulation.random_faults.recipes import RECIPES, Recipe
+from quorate.simulation.random_faults.who_serves import cell
 
 KINDS = (*ARBITER_FAULTS, "partition", "one-way-cut", "stop-process", "power-cut", "kill-manager")
 QUICK = (
@@ -41,7 +41,7 @@ QUICK = (
 def test_no_violation(name: str) -> None:
     recipe = RECIPES[name]
     plan = plan_for(7, (2,), KINDS, engine="heartbeat", recipes=(name,), trouble_s=50)
-    cluster = SimulatedCluster(7, msgspec.structs.replace(plan, policy="stop", kinds=KINDS))
+    cluster = PlannedCluster(7, msgspec.structs.replace(plan, policy="stop", kinds=KINDS))
     run = play(cluster)
     assert run.violation == "", "\n".join([*run.trace[-60:], run.violation])
     assert run.starts > 0
@@ -100,7 +100,7 @@ def test_the_last_two_of_five_serve_on() -> None:
     """One node after the other loses its power; each loss leaves a majority of those who then vote, and the five never are less
     than they were told."""
     plan = Plan(size=5, trouble_ns=0, kinds=("partition",), two_node=False, policy="stop", recipe="last-man")
-    cluster = SimulatedCluster(5, plan)
+    cluster = PlannedCluster(5, plan)
     cluster.form()
     manager = cluster.nodes["n1"].manager
     assert manager is not None
@@ -122,7 +122,7 @@ def test_the_last_two_of_five_serve_on() -> None:
 def test_those_who_were_left_behind_have_no_quorum_though_they_are_most() -> None:
     """Three of five were dropped one after the other and fenced; they boot apart from the other two."""
     plan = Plan(size=5, trouble_ns=0, kinds=("partition",), two_node=False, policy="stop", recipe="last-man")
-    cluster = SimulatedCluster(5, plan)
+    cluster = PlannedCluster(5, plan)
     cluster.form()
     for name in ("n5", "n4", "n3"):
         cluster.nodes[name].unplugged = True
@@ -149,19 +149,19 @@ def test_a_node_that_was_isolated_starts_nothing_while_the_other_still_stops(mon
     """It meets the third in the moment in which that loses who serves, and whose stops take 15 s."""
     monkeypatch.setitem(RECIPES, "majority", Recipe(name="majority", text="", stonith=False, watchdog=True, sizes=(3,)))
     plan = Plan(size=3, trouble_ns=0, kinds=("partition",), two_node=False, policy="stop", stonith=False, recipe="majority")
-    cluster = SimulatedCluster(1, plan)
+    cluster = PlannedCluster(1, plan)
     cluster.configuration = one_service(sorted(cluster.nodes), stonith=False)
-    cluster.ground.exclusive = cluster.configuration.exclusive
+    cluster.one_owner.exclusive = cluster.configuration.exclusive
     cluster.form()
-    (name,) = cluster.ground.owners("service1")
+    (name,) = cluster.owners("service1")
     node, ids = cluster.nodes[name], {each: node.machine.id for each, node in cluster.nodes.items()}
     lonely, third = (other for other in ids if other != name)
-    run_agent = node._run_agent
+    run_agent = node.runner.run
 
     def run(effect: fx.RunAgent) -> None:
-        cluster.clock.after(15 * SECOND if effect.operation == "stop" else 0, lambda: run_agent(effect))
+        cluster.world.after(15 * SECOND if effect.operation == "stop" else 0, lambda: run_agent(effect))
 
-    monkeypatch.setattr(node, "_run_agent", run)
+    monkeypatch.setattr(node.runner, "run", run)
     cluster.network.partition([ids[lonely]], [ids[name], ids[third]])
     cluster.world.run_until(cluster.world.now + 100 * SECOND)
     for a, b in ((lonely, third), (third, lonely)):
@@ -170,12 +170,12 @@ def test_a_node_that_was_isolated_starts_nothing_while_the_other_still_stops(mon
     for a, b in ((name, third), (third, name)):
         cluster.network.cut(ids[a], ids[b])
     cluster.world.run_until(cluster.world.now + 70 * SECOND)
-    assert cluster.ground.owners("service1") == [third]
+    assert cluster.owners("service1") == [third]
 
 
 def test_a_dead_cable_to_the_router_does_not_stop_the_two_that_are_left(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(RECIPES, "three", Recipe(name="three", text="", arbiters=RECIPES["reference"].arbiters, sizes=(3,)))
-    cluster = SimulatedCluster(1, Plan(size=3, trouble_ns=0, kinds=("partition",), two_node=False, policy="stop", recipe="three"))
+    cluster = PlannedCluster(1, Plan(size=3, trouble_ns=0, kinds=("partition",), two_node=False, policy="stop", recipe="three"))
     cluster.form()
     cluster.in_trouble = True
     manager = cluster.nodes["n1"].manager

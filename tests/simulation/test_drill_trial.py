@@ -11,11 +11,11 @@ from quorate.analysis.drill import trial
 from quorate.analysis.drill.objections import objections
 from quorate.analysis.drill.services import Service, services
 from quorate.analysis.drill.trial import Plan, Trial
-from quorate.analysis.shell import StageWire, crm
+from quorate.analysis.shell import SimulatedWire, crm
 from quorate.core.effects import RunFenceAgent
 from quorate.model.ids import SECOND
 from quorate.model.state.drills import Drill
-from quorate.simulation import stage
+from quorate.simulation import cluster
 from quorate.simulation.daily.run import Day
 from quorate.simulation.daily.strangers import _alone
 from quorate.tools.backends.live import LiveBackend
@@ -29,13 +29,13 @@ class Site:
         self.day = Day(3, crm, (), ("plain",))
         self.day._form()
         assert self.day.is_well()
-        self.stage, self.world = self.day.stage, self.day.world
+        self.cluster, self.world = self.day.cluster, self.day.world
         self.name = _alone(self.day)[0]
-        (self.home,) = self.stage.owners(self.name)
+        (self.home,) = self.cluster.owners(self.name)
         self.target = next(name for name in self.day.names if name != self.home)
-        self.backend = LiveBackend("", client="quorate", wire=StageWire(self.stage, self.target))
+        self.backend = LiveBackend("", client="quorate", wire=SimulatedWire(self.cluster, self.target))
         self.sleeps = 0
-        monkeypatch.setattr(trial.time, "time", lambda: float(self.stage.nodes[self.target].wall))
+        monkeypatch.setattr(trial.time, "time", lambda: float(self.cluster.nodes[self.target].wall))
         monkeypatch.setattr(trial.time, "sleep", self.sleep)
         monkeypatch.setattr(trial, "_now", lambda: self.world.now / SECOND)
 
@@ -45,7 +45,7 @@ class Site:
 
     @property
     def service(self) -> Service:
-        (found,) = services(self.backend.cib(), self.stage.nodes[self.target].wall, (self.name,))
+        (found,) = services(self.backend.cib(), self.cluster.nodes[self.target].wall, (self.name,))
         return found
 
     def drilled(self, *, is_hard: bool = False, limit_s: int = 120) -> Drill:
@@ -66,7 +66,7 @@ def site(monkeypatch: pytest.MonkeyPatch) -> Site:
 
 
 def test_a_sound_cluster_may_be_drilled(site: Site) -> None:
-    wall = site.stage.nodes[site.target].wall
+    wall = site.cluster.nodes[site.target].wall
     assert list(objections(site.service, site.backend.status(), site.backend.cib(), wall)) == []
 
 
@@ -77,7 +77,7 @@ def test_a_service_goes_there_and_back(site: Site, is_hard: bool) -> None:
     there, back = done.steps
     assert there.origin == back.target == site.home and there.target == back.origin != site.home
     assert is_hard or there.target == site.target
-    assert site.stage.owners(site.name) == [site.home] and not site.has_constraint
+    assert site.cluster.owners(site.name) == [site.home] and not site.has_constraint
 
 
 def test_a_takeover_that_was_over_between_two_looks_has_been_one(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -91,22 +91,22 @@ def test_a_takeover_that_was_over_between_two_looks_has_been_one(site: Site, mon
 def test_a_home_that_boots_at_once_does_not_spare_the_takeover(site: Site, monkeypatch: pytest.MonkeyPatch, told_after_s: int) -> None:
     """The configuration prefers the home, and that may be a member again before the fence device has told of its success."""
     assert site.day.write("constraints", f'<rsc_location id="home" rsc="{site.name}" node="{site.home}" score="1000"/>')
-    fence = site.stage.fence
+    fence = site.cluster.fence
 
     def tells_late(by: str, effect: RunFenceAgent, done: Callable[[int], None]) -> None:
         fence(by, effect, lambda code: site.world.after(told_after_s * SECOND, lambda: done(code)))
 
-    monkeypatch.setattr(stage, "BOOT_NS", (1, 2))
-    monkeypatch.setattr(site.stage, "fence", tells_late)
+    monkeypatch.setattr(cluster, "BOOT_NS", (1, 2))
+    monkeypatch.setattr(site.cluster, "fence", tells_late)
     done = site.drilled(is_hard=True)
     assert done.outcome == "done" and [step.target for step in done.steps] == [site.target, site.home]
-    assert site.stage.owners(site.name) == [site.home] and not site.has_constraint
+    assert site.cluster.owners(site.name) == [site.home] and not site.has_constraint
 
 
 def test_nothing_moves_if_the_power_cannot_be_cut(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     def refuses(*given: object, **more: object) -> None:
         site.sleep(20)
-        assert site.stage.owners(site.name) == [site.home]
+        assert site.cluster.owners(site.name) == [site.home]
         raise CommandFailed(1, "the device refuses")
 
     monkeypatch.setattr(trial.fencing, "fence", refuses)
@@ -143,11 +143,11 @@ def test_a_drill_that_is_stopped_in_any_step_leaves_the_service_running(
     with pytest.raises(KilledError) if how is KilledError else contextlib.nullcontext():
         assert site.drilled(is_hard=is_hard, limit_s=30).outcome == trial.BY_HAND
     site.world.run_until(site.world.now + 40 * SECOND)
-    assert site.day.is_well() and site.stage.owners(site.name) == [site.home]
+    assert site.day.is_well() and site.cluster.owners(site.name) == [site.home]
 
 
 def test_a_start_that_fails_ends_the_drill_early(site: Site) -> None:
-    site.stage.agents.failing.add((site.target, site.name, "start"))
+    site.cluster.agents.failing.add((site.target, site.name, "start"))
     done = site.drilled()
     assert "the cluster has started it again on" in done.outcome or "no other node" in done.outcome
-    assert site.sleeps < 100 and site.stage.owners(site.name) == [site.home]
+    assert site.sleeps < 100 and site.cluster.owners(site.name) == [site.home]

@@ -6,10 +6,10 @@ import pytest
 
 from quorate.analysis.shell import crm
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.simulation.daily.acts import returns
 from quorate.simulation.daily.configuration import Piece, document, primitive
 from quorate.simulation.daily.run import Day
-from quorate.simulation.stage_node import StageNode
+from quorate.simulation.daily.scenarios import returns
+from quorate.simulation.node import SimulatedNode
 
 WAYS = {
     "node": ("node maintenance {node}", "node ready {node}"),
@@ -18,15 +18,15 @@ WAYS = {
 }
 
 
-def upgraded(way: str, names: list[str]) -> tuple[Day, StageNode]:
+def upgraded(way: str, names: list[str]) -> tuple[Day, SimulatedNode]:
     """The software of the node that has the service is stopped, the service runs on."""
     pieces = [Piece(id=name, xml=primitive(name, "Service")) for name in ("web", "one", "two")]
     day = Day(1, crm, given=document(names, pieces, {"stonith-enabled": "true"}, 100))
     day._form()
-    (owner,) = day.stage.owners("web")
+    (owner,) = day.cluster.owners("web")
     assert day.crm(WAYS[way][0].format(node=owner)) == 0
     assert day.rests()
-    node = day.stage.nodes[owner]
+    node = day.cluster.nodes[owner]
     node.ask_to_stop()
     day.world.run_until(day.world.now + 5 * SECOND)
     assert node.departed
@@ -38,7 +38,7 @@ def upgraded(way: str, names: list[str]) -> tuple[Day, StageNode]:
 def test_a_node_on_its_way_back_is_not_fenced(way: str, after_ms: int) -> None:
     """`after_ms`: from the start of the software to the command."""
     day, node = upgraded(way, ["n1", "n2", "n3"])
-    boot, since = node.machine.boot, node.machine.lives["web"].since
+    boot, since = node.machine.boot, node.machine.services["web"].since
     if after_ms >= 0:
         node.start_software()
     else:
@@ -47,8 +47,8 @@ def test_a_node_on_its_way_back_is_not_fenced(way: str, after_ms: int) -> None:
     assert day.crm(WAYS[way][1].format(node=node.name)) == 0
     day.world.run_until(day.world.now + 5 * SECOND)
     assert day.rests()
-    assert day.stage.owners("web") == [node.name]
-    assert (node.machine.boot, node.machine.lives["web"].since) == (boot, since)
+    assert day.cluster.owners("web") == [node.name]
+    assert (node.machine.boot, node.machine.services["web"].since) == (boot, since)
 
 
 def test_a_node_that_stays_away_is_fenced_and_its_service_starts_elsewhere() -> None:
@@ -57,9 +57,9 @@ def test_a_node_that_stays_away_is_fenced_and_its_service_starts_elsewhere() -> 
     boot = node.machine.boot
     assert day.crm(f"node ready {node.name}") == 0
     returns(day, "one", 0, "runs beside it")
-    day.stage.dies(day.stage.owners("one")[0], "one")
+    day.cluster.dies(day.cluster.owners("one")[0], "one")
     returns(day, "one", 15, "died meanwhile")
     assert node.machine.boot == boot, "this waits for nothing"
     day.world.run_until(day.world.now + 30 * SECOND)
     assert node.machine.boot > boot
-    assert day.stage.owners("web") and node.name not in day.stage.owners("web")
+    assert day.cluster.owners("web") and node.name not in day.cluster.owners("web")

@@ -64,11 +64,11 @@ def test_the_account_agrees_with_the_truth(seed: int, tmp_path: Path) -> None:
 def test_two_failures_are_two_incidents_and_a_restart_of_quorate_is_none(tmp_path: Path) -> None:
     play = Play(1)
     for _ in range(2):
-        play.stage.dies(play.served_by("mail"), "mail")
+        play.cluster.dies(play.served_by("mail"), "mail")
         play.run(40)
-    play.stage.nodes["n3"].replace_manager()
+    play.cluster.nodes["n3"].replace_manager()
     play.run(10)
-    play.stage.nodes["n3"].replace_engine()
+    play.cluster.nodes["n3"].replace_engine()
     play.run(30)
     play.tapes.write(tmp_path)
     assert [one.first.resource for one in account_of(tmp_path, "n1")] == ["mail", "mail"]
@@ -77,7 +77,7 @@ def test_two_failures_are_two_incidents_and_a_restart_of_quorate_is_none(tmp_pat
 def test_a_node_that_was_off_says_so_and_a_report_lets_another_one_tell(tmp_path: Path) -> None:
     play = Play(2)
     node = play.served_by("mail")
-    play.stage.nodes[node].power_off()
+    play.cluster.nodes[node].power_off()
     play.run(60)
     play.tapes.write(tmp_path)
     (own,) = account_of(tmp_path, node)

@@ -12,9 +12,9 @@ from quorate.analysis.incidents.command import of_incident
 from quorate.analysis.replay.terminal import day
 from quorate.command import quorate
 from quorate.model.ids import SECOND
-from quorate.simulation.cluster import SimulatedCluster
-from quorate.simulation.machine import WALL_EPOCH
-from quorate.simulation.plan import Plan
+from quorate.simulation.node import WALL_EPOCH
+from quorate.simulation.random_faults.cluster import PlannedCluster
+from quorate.simulation.random_faults.plan import Plan
 
 from .taped import Tapes
 
@@ -25,16 +25,16 @@ LOST_S = 120
 def report(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A service dies and cannot be stopped, so its node is fenced. Later another node loses its power."""
     tapes = Tapes(every=200)
-    cluster = SimulatedCluster(3, Plan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make)
+    cluster = PlannedCluster(3, Plan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make)
     cluster.form()
     cluster.world.run_until(40 * SECOND)
     node = next(node for node in cluster.nodes.values() if "service1" in node.machine.services)
-    cluster.faults.fail = 1.0
-    cluster.ground.deactivate(node.machine, "service1")
+    cluster.agent_faults.fail = 1.0
+    cluster.dies(node.name, "service1")
     while node.machine.is_on:
         assert cluster.world.now < 100 * SECOND
         cluster.world.run_until(cluster.world.now + SECOND // 10)
-    cluster.faults.fail = 0.0
+    cluster.agent_faults.fail = 0.0
     cluster.world.run_until(LOST_S * SECOND)
     victim = next(each for each in cluster.nodes.values() if each is not node and each.machine.services)
     victim.unplugged = True
@@ -90,11 +90,11 @@ def test_a_node_that_has_booted_says_how_long_it_was_away(report: Path):
 
 def test_a_node_that_ran_on_is_not_called_fenced(tmp_path: Path):
     tapes = Tapes(every=200)
-    cluster = SimulatedCluster(3, Plan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make)
+    cluster = PlannedCluster(3, Plan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make)
     cluster.form()
     cluster.world.run_until(40 * SECOND)
-    cluster.device.lie = 1.0
-    cluster.last_trouble["n3"] = cluster.world.now
+    cluster.power_switch.lie = 1.0
+    cluster.excuse("n3")
     cluster.network.partition((1, 2), (3,))
     cluster.world.run_until(55 * SECOND)
     cluster.network.heal()

@@ -8,14 +8,14 @@ import pytest
 from quorate.model.ids import SECOND
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.changes import arbiter_removed, node_added, options_set
-from quorate.simulation.daily import rest
-from quorate.simulation.life import away_acts
-from quorate.simulation.life.acts import ACTS
+from quorate.simulation.daily import idle
+from quorate.simulation.life import away_scenarios
 from quorate.simulation.life.aim import worst_sides
 from quorate.simulation.life.campaign import hunt, life_of, run_seed
-from quorate.simulation.life.cluster import LOOK_NS, Cluster, address, first_settings
+from quorate.simulation.life.cluster import LOOK_NS, AdministeredCluster, address, first_settings
 from quorate.simulation.life.planted import BUGS
 from quorate.simulation.life.run import LOCK
+from quorate.simulation.life.scenarios import ACTS
 from quorate.simulation.world import World
 
 from .hash_seeds import outputs
@@ -45,27 +45,27 @@ def test_who_loses_power_while_all_change_their_engine_finds_the_others(seed: in
     assert run_seed(seed, ("engine-and-power",)).violation == ""
 
 
-@pytest.mark.parametrize("change", away_acts.ACTS)
+@pytest.mark.parametrize("change", away_scenarios.ACTS)
 def test_changes_while_a_node_is_away_leave_the_others_their_quorum(change: str) -> None:
     """In these lives there is an arbiter."""
-    seed = next(seed for seed in range(8, 99) if life_of(seed, (change,)).stage.arbiters.models)
+    seed = next(seed for seed in range(8, 99) if life_of(seed, (change,)).cluster.arbiters.models)
     assert run_seed(seed, (change,)).violation == ""
 
 
 def test_a_node_that_missed_the_removal_of_its_arbiter_gets_no_quorum() -> None:
     """It starts where it reaches the lock service and the fence device, but not the other node."""
     world = World(1)
-    cluster = Cluster(world, ["n1", "n2"], (LOCK,))
+    cluster = AdministeredCluster(world, ["n1", "n2"], (LOCK,))
     world.run_until(80 * SECOND)
-    serving, away = cluster.stage.nodes.values()
+    serving, away = cluster.nodes.values()
     boot = serving.machine.boot
     away.ask_to_stop()
     world.run_until(100 * SECOND)
-    answer = cluster.ask("n1", arbiter_removed(cluster.present("n1"), LOCK.name))
+    answer = cluster.ask_settings("n1", arbiter_removed(cluster.present("n1"), LOCK.name))
     assert answer is not None and answer.rc == 0
     world.run_until(130 * SECOND)
-    cluster.stage.network.partition((1,), (2,))
-    cluster.stage.views.wires_changed()
+    cluster.network.partition((1,), (2,))
+    cluster.wires_changed()
     away.start_software()
     world.run_until(170 * SECOND)
     assert not away.manager.situation.rights.quorate
@@ -75,16 +75,16 @@ def test_a_node_that_missed_the_removal_of_its_arbiter_gets_no_quorum() -> None:
 def test_an_arbiter_that_has_just_died_is_removed_while_its_grant_still_counts() -> None:
     """It cannot learn of the change. To wait for that would cost the quorum."""
     world = World(1)
-    cluster = Cluster(world, ["n1", "n2"], (LOCK,))
+    cluster = AdministeredCluster(world, ["n1", "n2"], (LOCK,))
     world.run_until(80 * SECOND)
-    cluster.stage.nodes["n2"].ask_to_stop()
+    cluster.nodes["n2"].ask_to_stop()
     world.run_until(100 * SECOND)
-    cluster.stage.arbiters.models[LOCK.name].is_down = True
+    cluster.arbiters.models[LOCK.name].is_down = True
     world.run_until(101 * SECOND)
-    answer = cluster.ask("n1", arbiter_removed(cluster.present("n1"), LOCK.name))
+    answer = cluster.ask_settings("n1", arbiter_removed(cluster.present("n1"), LOCK.name))
     assert answer is not None and answer.rc == 0
     world.run_until(160 * SECOND)
-    assert cluster.stage.nodes["n1"].manager.situation.rights.quorate
+    assert cluster.nodes["n1"].manager.situation.rights.quorate
 
 
 def test_a_renamed_machine_is_fenced_by_its_outlet() -> None:
@@ -125,13 +125,13 @@ def test_a_node_that_is_only_added_changes_no_majority() -> None:
 
 def test_a_file_that_was_put_right_is_read_while_the_manager_runs() -> None:
     """Else it would go on as a wish, and with another file that is edited later it would remove a node."""
-    cluster = Cluster(World(1), ["n1", "n2"])
-    assert cluster.wait(lambda: all(cluster.agreed(name) for name in ("n1", "n2")) and not rest.busy(cluster.stage), 60 * SECOND)
+    cluster = AdministeredCluster(World(1), ["n1", "n2"])
+    assert cluster.wait(lambda: all(cluster.agreed(name) for name in ("n1", "n2")) and not idle.busy(cluster), 60 * SECOND)
     right = cluster.agreed("n1")
     assert right is not None
 
     def files() -> list[Agreed | None]:
-        told = cluster.ask("n1")
+        told = cluster.ask_settings("n1")
         assert told is not None
         return [each.file for each in told.nodes]
 
@@ -144,9 +144,9 @@ def test_a_file_that_was_put_right_is_read_while_the_manager_runs() -> None:
 
 def test_another_machine_of_the_same_name_is_in_another_boot() -> None:
     """Else the keys of its transitions are those of the former one, and the other nodes take a new action for one that they know."""
-    cluster = Cluster(World(1), ["n1", "n2"])
+    cluster = AdministeredCluster(World(1), ["n1", "n2"])
     assert cluster.wait(lambda: all(cluster.agreed(name) for name in ("n1", "n2")), 60 * SECOND)
-    former, present = cluster.stage.nodes["n1"], cluster.agreed("n1")
+    former, present = cluster.nodes["n1"], cluster.agreed("n1")
     assert present is not None
     former.power_off()
     new = cluster.add_machine("n1", present.bare)

@@ -7,17 +7,17 @@ import pytest
 
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings import changes
-from quorate.simulation.daily import rest
-from quorate.simulation.life.cluster import Cluster
+from quorate.simulation.daily import idle
+from quorate.simulation.life.cluster import AdministeredCluster
 from quorate.simulation.world import World
 
 NODES = ("n1", "n2")
 
 
 @pytest.fixture
-def cluster() -> Cluster:
-    made = Cluster(World(1), NODES)
-    assert made.wait(lambda: all(made.agreed(name) for name in NODES) and not rest.busy(made.stage), 60 * SECOND)
+def cluster() -> AdministeredCluster:
+    made = AdministeredCluster(World(1), NODES)
+    assert made.wait(lambda: all(made.agreed(name) for name in NODES) and not idle.busy(made), 60 * SECOND)
     return made
 
 
@@ -27,16 +27,16 @@ def device(name: str) -> dict[str, str]:
 
 @pytest.mark.parametrize("change", ["added", "moved", "weighed"])
 @pytest.mark.parametrize("lost", NODES)
-def test_the_other_node_has_its_quorum(cluster: Cluster, change: str, lost: str) -> None:
+def test_the_other_node_has_its_quorum(cluster: AdministeredCluster, change: str, lost: str) -> None:
     (other,) = set(NODES) - {lost}
     present = cluster.agreed("n1")
     assert present is not None
     following = changes.arbiter_added(present, "disk", "disk", device("a"))
     if change == "weighed":  # nodes need more votes than their arbiter
         following = msgspec.structs.replace(following, nodes=tuple(msgspec.structs.replace(each, votes=2) for each in following.nodes))
-    cluster.stage.arbiters.build(following.arbiters)
+    cluster.arbiters.build(following.arbiters)
     if change != "added":
-        assert cluster.ask("n1", following) is not None and cluster.rests()
+        assert cluster.ask_settings("n1", following) is not None and cluster.rests()
         moved_from = cluster.agreed("n1")
         assert moved_from is not None and moved_from.arbiters
         more = {"votes": "2"} if change == "weighed" else device("b")
@@ -51,10 +51,10 @@ def test_the_other_node_has_its_quorum(cluster: Cluster, change: str, lost: str)
     while not is_open():
         assert cluster.world.now < end, "the change has not begun"
         cluster.world.run_until(cluster.world.now + MILLISECOND)
-    cluster.stage.nodes[lost].power_off()
+    cluster.nodes[lost].power_off()
 
     def serves() -> bool:
-        manager = cluster.stage.nodes[other].manager
+        manager = cluster.nodes[other].manager
         return manager is not None and lost not in manager.situation.online and manager.situation.rights.take_over
 
     assert cluster.wait(serves, 30 * SECOND)

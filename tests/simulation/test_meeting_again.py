@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.simulation.cluster import SimulatedCluster
-from quorate.simulation.configuration import one_service
-from quorate.simulation.pairs import plan_of
+from quorate.simulation.random_faults.cluster import PlannedCluster
+from quorate.simulation.random_faults.configuration import one_service
+from quorate.simulation.random_faults.pairs import plan_of
 
 SWITCH_MS = 9_000
 
@@ -15,16 +15,17 @@ SWITCH_MS = 9_000
 @pytest.mark.parametrize("apart_ms", [3_000, 5_000])
 def test_the_one_that_is_switched_off_is_fenced_once(monkeypatch: pytest.MonkeyPatch, apart_ms: int) -> None:
     """Its state is the newer one when they meet, and knows nothing of the order."""
-    cluster = SimulatedCluster(1, plan_of(("fencing", ())))
+    cluster = PlannedCluster(1, plan_of(("fencing", ())))
     cluster.configuration = one_service(sorted(cluster.nodes), stonith=True)
     cluster.form()
     cluster.in_trouble = True
-    cluster.device.longest_ms = SWITCH_MS
+    cluster.power_switch.ns = (50 * MILLISECOND, SWITCH_MS * MILLISECOND)
     monkeypatch.setattr(cluster, "between", lambda low, high: high)
-    (serving,) = cluster.ground.owners("service1")
+    (serving,) = cluster.owners("service1")
     (other,) = set(cluster.nodes) - {serving}
     boots = {name: node.machine.boot for name, node in cluster.nodes.items()}
-    parted = cluster.last_trouble["*"] = cluster.world.now
+    parted = cluster.world.now
+    cluster.excuse()
     cluster.network.partition([1], [2])
     for number in range(6):
         at = parted + (1_900 + 150 * number) * MILLISECOND
@@ -32,7 +33,7 @@ def test_the_one_that_is_switched_off_is_fenced_once(monkeypatch: pytest.MonkeyP
     cluster.world.run_until(parted + apart_ms * MILLISECOND)
     cluster.network.heal()
     for _ in range(90):
-        cluster.last_trouble["*"] = cluster.world.now
+        cluster.excuse()
         cluster.world.run_until(cluster.world.now + SECOND)
     assert cluster.outcome.fencings == 1
     assert {name: node.machine.boot - boots[name] for name, node in cluster.nodes.items()} == {serving: 0, other: 1}
@@ -41,19 +42,19 @@ def test_the_one_that_is_switched_off_is_fenced_once(monkeypatch: pytest.MonkeyP
 
 def test_a_node_that_boots_faster_than_its_power_switch_works_is_not_fenced_again_and_again(monkeypatch: pytest.MonkeyPatch) -> None:
     """A virtual machine has crashed and is there again when the hypervisor carries out the order."""
-    cluster = SimulatedCluster(1, plan_of(("fencing", ())))
+    cluster = PlannedCluster(1, plan_of(("fencing", ())))
     cluster.configuration = one_service(sorted(cluster.nodes), stonith=True)
     cluster.form()
     cluster.in_trouble = True
-    cluster.device.longest_ms = SWITCH_MS
+    cluster.power_switch.ns = (50 * MILLISECOND, SWITCH_MS * MILLISECOND)
     monkeypatch.setattr(cluster, "between", lambda low, high: high if high == SWITCH_MS else low)
-    (serving,) = cluster.ground.owners("service1")
+    (serving,) = cluster.owners("service1")
     (other,) = set(cluster.nodes) - {serving}
-    cluster.last_trouble["*"] = cluster.world.now
+    cluster.excuse()
     cluster.nodes[other].power_off()
     cluster.world.after(5 * SECOND, cluster.nodes[other].boot)
     for _ in range(120):
-        cluster.last_trouble["*"] = cluster.world.now
+        cluster.excuse()
         cluster.world.run_until(cluster.world.now + SECOND)
     assert cluster.outcome.fencings == 1
     assert not cluster.unsettled()

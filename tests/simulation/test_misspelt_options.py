@@ -7,10 +7,10 @@ import pytest
 
 from quorate.core.quorum.conditions import Presence
 from quorate.model.ids import SECOND
-from quorate.simulation.cluster import SimulatedCluster
-from quorate.simulation.configuration import one_service
-from quorate.simulation.plan import Plan
-from quorate.simulation.recipes import RECIPES, Recipe
+from quorate.simulation.random_faults.cluster import PlannedCluster
+from quorate.simulation.random_faults.configuration import one_service
+from quorate.simulation.random_faults.plan import Plan
+from quorate.simulation.random_faults.recipes import RECIPES, Recipe
 
 
 @pytest.mark.parametrize(("value", "presence"), [("ture", Presence.LOST), ("False", Presence.LAPSED)])
@@ -19,15 +19,15 @@ def test_a_lost_node_counts_as_fenced_only_without_fencing(
 ) -> None:
     """Two nodes with a lock service, without watchdogs, and a device that knows neither of them: one is cut off for two minutes."""
     monkeypatch.setitem(RECIPES, "bare", Recipe(name="bare", text="", arbiters=RECIPES["lock"].arbiters))
-    cluster = SimulatedCluster(3, Plan(size=2, trouble_ns=0, kinds=("partition",), two_node=False, policy="stop", recipe="bare"))
+    cluster = PlannedCluster(3, Plan(size=2, trouble_ns=0, kinds=("partition",), two_node=False, policy="stop", recipe="bare"))
     made = one_service(sorted(cluster.nodes), stonith=True)
     xml = made.xml.replace(b'name="stonith-enabled" value="true"', f'name="stonith-enabled" value="{value}"'.encode())
     xml = xml.replace(b'name="pcmk_host_list" value="n1 n2"', b'name="pcmk_host_list" value="n8 n9"')
     assert b"n8 n9" in xml and value.encode() in xml
     cluster.configuration = msgspec.structs.replace(made, xml=xml)
-    cluster.ground.exclusive = made.exclusive
+    cluster.one_owner.exclusive = made.exclusive
     cluster.form()
-    (owner,) = cluster.ground.owners("service1")
+    (owner,) = cluster.owners("service1")
     (other,) = set(cluster.nodes) - {owner}
     cluster.nodes[owner].unplugged = True
     cluster.nodes[owner].power_off()
@@ -35,4 +35,4 @@ def test_a_lost_node_counts_as_fenced_only_without_fencing(
     manager = cluster.nodes[other].manager
     assert manager is not None and manager.situation.rights.fence
     assert manager.state.presence(owner) is presence
-    assert cluster.ground.owners("service1") == ([other] if presence is Presence.LAPSED else [])
+    assert cluster.owners("service1") == ([other] if presence is Presence.LAPSED else [])

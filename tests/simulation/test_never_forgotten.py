@@ -8,7 +8,7 @@ import pytest
 from quorate.analysis.shell import crm
 from quorate.model.cib.holdings import held
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.simulation.daily import rest
+from quorate.simulation.daily import idle
 from quorate.simulation.daily.configuration import Piece, document, primitive
 from quorate.simulation.daily.run import Day
 
@@ -21,7 +21,7 @@ def formed(service: str) -> tuple[Day, str]:
     """The day, and the node that has the service."""
     day = Day(1, crm, given=document(NAMES, [Piece(id="web", xml=service)], {"stonith-enabled": "true"}, 100))
     day._form()
-    return day, day.stage.owners("web")[0]
+    return day, day.cluster.owners("web")[0]
 
 
 @pytest.mark.parametrize("begins, ends", [NODE, CLUSTER], ids=["node", "cluster"])
@@ -32,12 +32,12 @@ def test_a_refresh_looks_for_what_is_no_longer_configured(begins: str, ends: str
     for command in (begins.format(node=node), f"-F configure {change}", f"resource {asked.format(node=node)}"):
         assert day.crm(command) == 0
         assert day.rests()
-    assert day.stage.owners("web") == [node]
-    rest.check_known(day.stage)
+    assert day.cluster.owners("web") == [node]
+    idle.check_known(day.cluster)
     assert day.crm(ends.format(node=node)) == 0
     day.world.run_until(day.world.now + SECOND)
     assert day.rests()
-    assert day.stage.owners("web") == []
+    assert day.cluster.owners("web") == []
 
 
 def test_a_refresh_forgets_what_has_ended_by_itself() -> None:
@@ -45,10 +45,10 @@ def test_a_refresh_forgets_what_has_ended_by_itself() -> None:
     for command in (f"node maintenance {node}", "-F configure delete web"):
         assert day.crm(command) == 0
         assert day.rests()
-    day.stage.dies(node, "web")
+    day.cluster.dies(node, "web")
     assert day.crm("resource refresh") == 0
     assert day.rests()
-    dc = rest.dc_of(day.stage)
+    dc = idle.dc_of(day.cluster)
     assert dc is not None and held(dc.state.cib, node) == ()
 
 
@@ -58,13 +58,13 @@ def test_a_probe_in_the_midst_of_a_live_migration_is_not_the_last_word() -> None
     target = next(name for name in NAMES if name != source)
     assert day.crm(f"resource move web {target}") == 0
     day.world.run_until(day.world.now + 300 * MILLISECOND)
-    assert any(each.operation == "migrate_to" for each in day.stage.nodes[source].machine.agents.values())
+    assert any(each.operation == "migrate_to" for each in day.cluster.nodes[source].machine.agents.values())
     for command in (CLUSTER[0], *["resource refresh"] * 3):
         assert day.crm(command) == 0
         day.world.run_until(day.world.now + 600 * MILLISECOND)
     assert day.rests()
-    assert day.stage.owners("web") == [target]
-    rest.check_known(day.stage)
+    assert day.cluster.owners("web") == [target]
+    idle.check_known(day.cluster)
     assert day.crm(CLUSTER[1]) == 0
     assert day.rests()
-    assert day.stage.owners("web") == [target]
+    assert day.cluster.owners("web") == [target]

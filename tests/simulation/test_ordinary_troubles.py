@@ -15,8 +15,8 @@ from quorate.simulation.daily.campaign import hunt
 from quorate.simulation.daily.configuration import Piece, document, primitive
 from quorate.simulation.daily.playbook import play
 from quorate.simulation.daily.run import Day
-from quorate.simulation.ground import Violation
-from quorate.simulation.views import Views
+from quorate.simulation.engines.views import Views
+from quorate.simulation.world import Violation
 
 PLANTED = (
     "same-attribute-counts", "last-order-counts", "device-minds-letters", "ban-minds-letters", "unreadable-date-bans",
@@ -47,17 +47,17 @@ def one() -> Day:
 def test_a_member_to_whom_nothing_can_be_said(one: Day, monkeypatch: pytest.MonkeyPatch) -> None:
     """The members stay together, though no message gets through, as with links that work in one direction each."""
     monkeypatch.setattr(Views, "_look", lambda self: None)
-    one.stage.network.partition([1], [2], [3])
+    one.cluster.network.partition([1], [2], [3])
     for name in one.names:
-        serial, request = one.stage.new_request("test")
-        one.stage.ask(name, protocol.AttributeSet(serial=serial, request=request, name="seen", value="1", node=name))
+        serial, request = one.cluster.new_request("test")
+        one.cluster.ask(name, protocol.AttributeSet(serial=serial, request=request, name="seen", value="1", node=name))
     with pytest.raises(Violation, match="stands-still"):
         one.world.run_until(one.world.now + 10 * SECOND)
 
 
 def test_a_service_that_is_down_and_nobody_is_told_why(one: Day, monkeypatch: pytest.MonkeyPatch) -> None:
     one.crm("resource unmanage one")
-    one.stage.dies(one.stage.owners("one")[0], "one")
+    one.cluster.dies(one.cluster.owners("one")[0], "one")
     one.world.run_until(one.world.now + 3 * untold.LONG_NS)  # whoever asks is told that it is not managed
     told = json.loads(one._explained("one"))
     monkeypatch.setattr(untold, "CAUSES", ("not_running",))
@@ -69,8 +69,8 @@ def test_a_service_that_is_down_and_nobody_is_told_why(one: Day, monkeypatch: py
 def test_a_service_is_not_down_without_a_word_because_its_failure_expires_as_one_asks(one: Day) -> None:
     """The plan that starts it is a moment away."""
     one.crm("resource unmanage one")
-    one.stage.dies(one.stage.owners("one")[0], "one")
-    explained, said = untold.Untold(one.stage, lambda resource: next(answers)), one._explained("one")
+    one.cluster.dies(one.cluster.owners("one")[0], "one")
+    explained, said = untold.Untold(one.cluster, lambda resource: next(answers)), one._explained("one")
     answers = iter([json.dumps({"waiting": [], "primitives": []}), said, json.dumps({"waiting": [], "primitives": []}), said])
     explained.watch()
     one.world.run_until(one.world.now + 3 * untold.LONG_NS)

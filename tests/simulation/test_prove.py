@@ -10,7 +10,7 @@ import pytest
 from quorate.analysis.incidents.facts import Fact, Kind
 from quorate.analysis.proof import against, store
 from quorate.analysis.proof.inputs import Inputs
-from quorate.analysis.proof.plain import as_json
+from quorate.analysis.proof.json_output import as_json
 from quorate.analysis.proof.proof import NO_FAULT, Proof, prove
 from quorate.analysis.proof.recorded import longest
 from quorate.analysis.proof.remedies import remedies

@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from quorate.analysis.shell import crm
-from quorate.simulation.campaign import plan_for
-from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.daily.playbook import BOOK
 from quorate.simulation.daily.run import Day
-from quorate.simulation.play import play
+from quorate.simulation.random_faults.campaign import plan_for
+from quorate.simulation.random_faults.cluster import PlannedCluster
+from quorate.simulation.random_faults.play import play
 
 from .taped import Tapes
 
@@ -18,8 +18,8 @@ from .taped import Tapes
 def test_a_day_of_many_resources_is_replayed_with_equal_effects(seed: int):
     """Clones that are promoted, migrations, and what administrators type."""
     tapes, day = Tapes(), Day(seed, crm)
-    for node in day.stage.nodes.values():
-        node._make_manager = tapes.make
+    for node in day.cluster.nodes.values():
+        node.make_manager = tapes.make
     assert day.run(BOOK).violation == ""
     assert tapes.differing() == []
     assert tapes.events > 300
@@ -28,7 +28,7 @@ def test_a_day_of_many_resources_is_replayed_with_equal_effects(seed: int):
 @pytest.mark.parametrize("seed", range(1, 4))
 def test_a_run_is_replayed_with_equal_effects(seed: int):
     tapes = Tapes()
-    outcome = play(SimulatedCluster(seed, plan_for(seed), make_manager=tapes.make))
+    outcome = play(PlannedCluster(seed, plan_for(seed), make_manager=tapes.make))
     assert outcome.violation == ""
     assert tapes.differing() == []
     assert tapes.events > 500

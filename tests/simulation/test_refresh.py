@@ -16,10 +16,10 @@ def test_what_stands_on_a_promoted_database_runs_on() -> None:
     ):
         assert day.crm(f"-F configure {line}") == 0
     assert day.rests()
-    machines = {name: node.machine for name, node in day.stage.nodes.items()}
-    (home,) = day.stage.owners("client")
-    since = machines[home].lives["client"].since
+    machines = {name: node.machine for name, node in day.cluster.nodes.items()}
+    (home,) = day.cluster.owners("client")
+    since = machines[home].services["client"].since
     for asked in ("refresh ms", f"refresh ms {home}", "refresh client"):
         assert day.crm(f"resource {asked}") == 0
         assert day.rests()
-        assert machines[home].lives["client"].since == since, asked
+        assert machines[home].services["client"].since == since, asked

@@ -6,7 +6,7 @@ import pytest
 
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings import changes
-from quorate.simulation.life.cluster import Cluster
+from quorate.simulation.life.cluster import AdministeredCluster
 from quorate.simulation.life.run import LOCK
 from quorate.simulation.world import World
 
@@ -15,27 +15,26 @@ from quorate.simulation.world import World
 def test_a_renamed_node_is_not_fenced_when_it_joins(alone_ms: int) -> None:
     """On Corosync it is always alone for a moment. Then it has a history of its own, which no node of the cluster is called after."""
     world = World(1)
-    cluster = Cluster(world, ["n1", "n2"], (LOCK,))
-    stage = cluster.stage
+    cluster = AdministeredCluster(world, ["n1", "n2"], (LOCK,))
     world.run_until(80 * SECOND)
-    renamed = stage.nodes["n2"]
+    renamed = cluster.nodes["n2"]
     boot = renamed.machine.boot
     renamed.ask_to_stop()
     world.run_until(world.now + 20 * SECOND)
     present = cluster.present("n1")
     assert present is not None
-    answer = cluster.ask("n1", changes.node_renamed(present, "n2", "m2"))
+    answer = cluster.ask_settings("n1", changes.node_renamed(present, "n2", "m2"))
     assert answer is not None and answer.rc == 0
 
-    stage.network.partition((1,), (2,))
-    stage.views.wires_changed()
+    cluster.network.partition((1,), (2,))
+    cluster.wires_changed()
     renamed.start_software()
     world.run_until(world.now + alone_ms * MILLISECOND)
-    stage.network.heal()
-    stage.views.wires_changed()
+    cluster.network.heal()
+    cluster.wires_changed()
     world.run_until(world.now + 10 * SECOND)
 
-    manager = stage.nodes["n1"].manager
+    manager = cluster.nodes["n1"].manager
     assert manager is not None and "n2" in manager.situation.online and not manager.state.fences
     assert renamed.machine.is_on and renamed.machine.boot == boot
     assert [each.get("uname") for each in manager.state.cib.status.iterfind("node_state[@id='2']")] == ["m2"]

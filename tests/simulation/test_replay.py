@@ -17,9 +17,8 @@ from quorate.analysis.replay.sources import find
 from quorate.analysis.replay.terminal import day, say
 from quorate.model.ids import SECOND
 from quorate.model.state.recording import Frames, opened
-from quorate.simulation.cluster import SimulatedCluster
-from quorate.simulation.machine import WALL_EPOCH
-from quorate.simulation.plan import Plan
+from quorate.simulation.node import WALL_EPOCH
+from quorate.simulation.random_faults.cluster import PlannedCluster
 from quorate.tools.cli.crm_report import write_archive
 from quorate.tools.failure import CommandFailed
 
@@ -33,7 +32,7 @@ AHEAD_S = 100  # n3's clock
 def report(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     """Of three nodes; n1 loses its power in second 30."""
     tapes = Tapes(every=10_000)
-    cluster = SimulatedCluster(3, Plan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make)
+    cluster = PlannedCluster(3, Plan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make)
     cluster.form()
     cluster.world.run_until(LOST_S * SECOND)
     cluster.nodes["n1"].unplugged = True

@@ -9,7 +9,7 @@ from quorate.simulation.daily.run import Day
 
 
 def failing_clone(meta: str, stickiness: int) -> Day:
-    """The stage's observers object to 40 transitions in half a minute."""
+    """The simulated cluster's observers object to 40 transitions in half a minute."""
     one = Piece(id="one", xml=primitive("one", "Service"))
     day = Day(4, crm, given=document(["n1", "n2", "n3"], [one], {}, stickiness))
     day._form()

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
+from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.daily.configuration import Piece, document, primitive
-from quorate.simulation.stage import Stage
 from quorate.simulation.world import World
 
 SETTINGS = """
@@ -31,23 +31,23 @@ def test_a_node_that_was_stopped_and_sees_nobody_serves_nothing_and_fences_nobod
     """Its cables were out when it was started again. The other serves, where clients reach it."""
     world = World(1)
     cib = document(["n1", "n2"], [Piece(id="web", xml=primitive("web", "Service"))], {}, 100)
-    stage = Stage.of(world, Settings.parse(SETTINGS, "quorate.toml"), cib)
-    for node in stage.nodes.values():
+    cluster = SimulatedCluster.of(world, Settings.parse(SETTINGS, "quorate.toml"), cib)
+    for node in cluster.nodes.values():
         node.boot()
     world.run_until(20 * SECOND)
-    (serving,) = stage.owners("web")
-    idle = next(name for name in stage.nodes if name != serving)
-    stage.nodes[idle].ask_to_stop()
+    (serving,) = cluster.owners("web")
+    idle = next(name for name in cluster.nodes if name != serving)
+    cluster.nodes[idle].ask_to_stop()
     world.run_until(40 * SECOND)
-    assert stage.nodes[idle].departed
-    stage.network.partition([1], [2])
-    stage.views.wires_changed()
-    stage.nodes[idle].start_software()
+    assert cluster.nodes[idle].departed
+    cluster.network.partition([1], [2])
+    cluster.wires_changed()
+    cluster.nodes[idle].start_software()
     world.run_until(120 * SECOND)
-    assert stage.owners("web") == [serving]
-    assert stage.nodes[serving].machine.is_on
-    stage.network.heal()
-    stage.views.wires_changed()
+    assert cluster.owners("web") == [serving]
+    assert cluster.nodes[serving].machine.is_on
+    cluster.network.heal()
+    cluster.wires_changed()
     world.run_until(160 * SECOND)
-    assert stage.owners("web") == [serving]
-    assert {node.manager.situation.rights.quorate for node in stage.nodes.values() if node.manager} == {True}
+    assert cluster.owners("web") == [serving]
+    assert {node.manager.situation.rights.quorate for node in cluster.nodes.values() if node.manager} == {True}

@@ -8,9 +8,9 @@ import sys
 
 import pytest
 
-from quorate.simulation.storage.acts import ACTS
 from quorate.simulation.storage.campaign import hunt, main, run_seed
 from quorate.simulation.storage.planted import BUGS
+from quorate.simulation.storage.scenarios import ACTS
 
 ONE = """
 from quorate.simulation.storage.campaign import run_seed

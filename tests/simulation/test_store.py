@@ -8,9 +8,9 @@ import sys
 
 import pytest
 
-from quorate.simulation.store.acts import ACTS
 from quorate.simulation.store.campaign import hunt, main, run_seed
 from quorate.simulation.store.planted import BUGS
+from quorate.simulation.store.scenarios import ACTS
 
 ONE = """
 from quorate.simulation.store.campaign import run_seed

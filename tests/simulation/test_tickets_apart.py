@@ -6,11 +6,11 @@ import pytest
 
 from quorate.analysis.shell import crm
 from quorate.model.ids import SECOND
-from quorate.simulation.daily.acts import cut_off, heal
+from quorate.simulation.cluster import FenceDevice
 from quorate.simulation.daily.configuration import document
 from quorate.simulation.daily.expected import is_granted
 from quorate.simulation.daily.run import Day
-from quorate.simulation.stage import Device
+from quorate.simulation.daily.scenarios import cut_off, heal
 
 GRANT, REVOKE = ("-t site-a -g --force -S owner -v1 -S term -v1", "-t site-a -r --force -S owner -v0 -S term -v1")
 
@@ -20,8 +20,8 @@ def apart() -> Day:
     """Nobody fences n3, which is cut off."""
     day = Day(4, crm, given=document(["n1", "n2", "n3"], [], {"no-quorum-policy": "freeze"}, 100))
     day._form()
-    day.stage.devices["power"] = Device(fail=1.0)
-    assert crm(day.stage, "n1", GRANT, "crm_ticket")[0] == 0
+    day.cluster.devices["power"] = FenceDevice(fail=1.0)
+    assert crm(day.cluster, "n1", GRANT, "crm_ticket")[0] == 0
     day.rests()
     return day
 
@@ -32,7 +32,7 @@ def parted(day: Day) -> None:
 
 
 def granted(day: Day, node: str) -> bool:
-    manager = day.stage.nodes[node].manager
+    manager = day.cluster.nodes[node].manager
     assert manager is not None
     return is_granted(manager.state.cib.configuration, "site-a")
 
@@ -43,16 +43,16 @@ def meet(day: Day) -> None:
 
 
 def test_a_grant_is_refused_and_changes_nothing(apart: Day) -> None:
-    assert crm(apart.stage, "n1", REVOKE, "crm_ticket")[0] == 0
+    assert crm(apart.cluster, "n1", REVOKE, "crm_ticket")[0] == 0
     parted(apart)
-    code, said = crm(apart.stage, "n3", GRANT, "crm_ticket")
+    code, said = crm(apart.cluster, "n3", GRANT, "crm_ticket")
     assert code and "has no quorum" in said and not granted(apart, "n3")
-    assert crm(apart.stage, "n1", GRANT, "crm_ticket")[0] == 0
+    assert crm(apart.cluster, "n1", GRANT, "crm_ticket")[0] == 0
 
 
 def test_a_revocation_holds_there_and_is_told_to_the_others_when_they_meet(apart: Day) -> None:
     parted(apart)
-    code, said = crm(apart.stage, "n3", REVOKE, "crm_ticket")
+    code, said = crm(apart.cluster, "n3", REVOKE, "crm_ticket")
     assert code and "on this side only" in said
     apart.world.run_until(apart.world.now + SECOND)
     assert not granted(apart, "n3") and granted(apart, "n1")
@@ -61,20 +61,20 @@ def test_a_revocation_holds_there_and_is_told_to_the_others_when_they_meet(apart
 
 
 def test_a_revocation_is_told_although_the_clock_of_who_granted_it_was_ahead(apart: Day) -> None:
-    assert crm(apart.stage, "n1", f"-t site-a --force -S last-granted -v {2**40}", "crm_ticket")[0] == 0
+    assert crm(apart.cluster, "n1", f"-t site-a --force -S last-granted -v {2**40}", "crm_ticket")[0] == 0
     apart.rests()
     parted(apart)
-    crm(apart.stage, "n3", REVOKE, "crm_ticket")
+    crm(apart.cluster, "n3", REVOKE, "crm_ticket")
     meet(apart)
     assert not any(granted(apart, name) for name in apart.names)
 
 
 def test_a_newer_grant_of_the_others_stays(apart: Day) -> None:
     parted(apart)
-    crm(apart.stage, "n3", REVOKE, "crm_ticket")
+    crm(apart.cluster, "n3", REVOKE, "crm_ticket")
     apart.world.run_until(apart.world.now + 2 * SECOND)
     for order in (REVOKE, GRANT):
-        assert crm(apart.stage, "n1", order, "crm_ticket")[0] == 0
+        assert crm(apart.cluster, "n1", order, "crm_ticket")[0] == 0
     meet(apart)
     assert all(granted(apart, name) for name in apart.names)
 
@@ -84,18 +84,18 @@ def test_a_newer_grant_of_the_others_stays(apart: Day) -> None:
 def test_booths_own_count_decides_and_no_clock(apart: Day, clock: int, term: int, stays: bool) -> None:
     """The others were given another grant, and the clock of who gave it is wrong."""
     parted(apart)
-    assert crm(apart.stage, "n3", REVOKE.replace("-S term -v1", "-S term -v2"), "crm_ticket")[0]
+    assert crm(apart.cluster, "n3", REVOKE.replace("-S term -v1", "-S term -v2"), "crm_ticket")[0]
     grant = f"{GRANT.replace('-S term -v1', f'-S term -v{term}')} -S last-granted -v {clock}"
-    assert crm(apart.stage, "n1", grant, "crm_ticket")[0] == 0
+    assert crm(apart.cluster, "n1", grant, "crm_ticket")[0] == 0
     meet(apart)
     assert {granted(apart, name) for name in apart.names} == {stays}
 
 
 @pytest.mark.parametrize("order", [GRANT, REVOKE])
 def test_an_order_is_not_confirmed_if_the_quorum_is_lost_while_it_is_on_its_way(apart: Day, order: str) -> None:
-    assert crm(apart.stage, "n1", REVOKE if order == GRANT else GRANT, "crm_ticket")[0] == 0
+    assert crm(apart.cluster, "n1", REVOKE if order == GRANT else GRANT, "crm_ticket")[0] == 0
     apart.rests()
     cut_off(apart, "n3")  # n3 has not noticed it yet
-    assert crm(apart.stage, "n3", order, "crm_ticket")[0]
+    assert crm(apart.cluster, "n3", order, "crm_ticket")[0]
     meet(apart)
     assert not any(granted(apart, name) for name in apart.names)

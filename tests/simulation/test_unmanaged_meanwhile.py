@@ -11,15 +11,15 @@ from quorate.simulation.daily.run import Day
 
 
 def test_what_stands_behind_a_promotion_waits_for_it_though_it_is_unmanaged_meanwhile() -> None:
-    """The stage's observers object to a start before its time."""
+    """The simulated cluster's observers object to a start before its time."""
     day = Day(4, crm, given=document(["n1", "n2", "n3"], [database((), random.Random(2))], {}, 100))
     day._form()
     assert day.crm("resource stop ms") == 0
     assert day.rests()
     assert day.crm("resource start ms") == 0
-    agents = [node.machine.agents for node in day.stage.nodes.values()]
+    agents = [node.machine.agents for node in day.cluster.nodes.values()]
     while not any(running.operation == "promote" for each in agents for running in each.values()):
         day.world.run_until(day.world.now + SECOND // 20)
     assert day.crm("resource unmanage ms") == 0
     day.world.run_until(day.world.now + 20 * SECOND)
-    assert len(day.stage.owners("app")) == 1
+    assert len(day.cluster.owners("app")) == 1

@@ -1,4 +1,4 @@
-"""`quorate update` on the simulated stage. Many more seeds: `quorate simulate --daily --acts update-leader-dies,...`."""
+"""`quorate update` in the simulated cluster. Many more seeds: `quorate simulate --daily --acts update-leader-dies,...`."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import pytest
 
 from quorate.analysis.planted import BUGS
 from quorate.analysis.shell import crm
-from quorate.simulation.daily import update_acts
+from quorate.simulation.daily import update_scenarios
 from quorate.simulation.daily.campaign import run_seed
 from quorate.simulation.daily.playbook import BOOK
 
@@ -30,4 +30,4 @@ def test_a_planted_bug_is_caught(name: str) -> None:
 
 
 def test_other_days_have_no_update() -> None:
-    assert set(update_acts.ACTS) <= set(BOOK.named)
+    assert set(update_scenarios.ACTS) <= set(BOOK.named)

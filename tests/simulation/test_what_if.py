@@ -12,8 +12,8 @@ from quorate.analysis.whatif import command
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
-from quorate.simulation.daily.rest import busy
-from quorate.simulation.stage import Stage
+from quorate.simulation.cluster import SimulatedCluster
+from quorate.simulation.daily.idle import busy
 from quorate.simulation.world import World
 from quorate.tools.failure import CommandFailed
 
@@ -52,48 +52,48 @@ CIB = b"""<cib epoch="1" num_updates="0" admin_epoch="0" validate-with="pacemake
 </configuration><status/></cib>"""
 
 
-def standby(stage: Stage) -> None:
+def standby(cluster: SimulatedCluster) -> None:
     """A person empties db1, and the database needs longer for its stop than it may."""
-    stage.agents.times = lambda node, effect: 25 * SECOND if (effect.resource, effect.operation) == ("pgsql", "stop") else None
-    serial, request = stage.new_request("standby")
+    cluster.agents.times = lambda node, effect: 25 * SECOND if (effect.resource, effect.operation) == ("pgsql", "stop") else None
+    serial, request = cluster.new_request("standby")
     pair = b'<nvpair id="nodes-1-standby" name="standby" value="on"/>'
     xml = b'<nodes><node id="1" uname="db1"><instance_attributes id="nodes-1">' + pair + b"</instance_attributes></node></nodes>"
     change = protocol.CibChange(
         serial=serial, request=request, kind="modify", section="nodes", allow_create=True, command="crm node standby db1", xml=xml
     )
-    stage.ask("db2", change)
+    cluster.ask("db2", change)
 
 
-def power(stage: Stage) -> None:
-    stage.nodes["db1"].unplugged = True
-    stage.nodes["db1"].power_off()
+def power(cluster: SimulatedCluster) -> None:
+    cluster.nodes["db1"].unplugged = True
+    cluster.nodes["db1"].power_off()
 
 
-def attribute(stage: Stage) -> None:
-    serial, request = stage.new_request("standby")
-    stage.ask("db2", protocol.AttributeSet(serial=serial, request=request, name="standby", value="on", node="db1"))
+def attribute(cluster: SimulatedCluster) -> None:
+    serial, request = cluster.new_request("standby")
+    cluster.ask("db2", protocol.AttributeSet(serial=serial, request=request, name="standby", value="on", node="db1"))
 
 
-def dies(stage: Stage) -> None:
+def dies(cluster: SimulatedCluster) -> None:
     """The database ends by itself, and cannot be stopped: its node is fenced before anybody misses it."""
-    stage.agents.failing.add(("db1", "pgsql", "stop"))
-    stage.dies("db1", "pgsql")
+    cluster.agents.failing.add(("db1", "pgsql", "stop"))
+    cluster.dies("db1", "pgsql")
 
 
 TROUBLES = {trouble.__name__: trouble for trouble in (standby, power, attribute, dies)}
 
 
-def recorded(trouble: Callable[[Stage], None], directory: Path) -> None:
+def recorded(trouble: Callable[[SimulatedCluster], None], directory: Path) -> None:
     tapes, world = Tapes(every=100_000), World(5)
-    stage = Stage.of(world, Settings.parse(SETTINGS, "test"), CIB)
-    for node in stage.nodes.values():
-        node._make_manager = tapes.make
+    cluster = SimulatedCluster.of(world, Settings.parse(SETTINGS, "test"), CIB)
+    for node in cluster.nodes.values():
+        node.make_manager = tapes.make
         node.boot()
     world.run_until(5 * SECOND)
-    while busy(stage):
+    while busy(cluster):
         world.run_until(world.now + SECOND)
     world.run_until(world.now + 30 * SECOND)
-    trouble(stage)
+    trouble(cluster)
     world.run_until(world.now + 90 * SECOND)
     assert tapes.differing() == []
     tapes.write(directory)

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.simulation import campaign
-from quorate.simulation.command import main
-from quorate.simulation.plan import Outcome, Plan
+from quorate.simulation.random_faults import campaign
+from quorate.simulation.random_faults.command import main
+from quorate.simulation.random_faults.plan import Outcome, Plan
 
 
 @pytest.mark.parametrize(
@@ -49,7 +49,7 @@ def test_a_campaign_over_named_defences_has_these_and_tells_how_to_replay(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     Recorded.plans = []
-    monkeypatch.setattr(campaign, "SimulatedCluster", Recorded)
+    monkeypatch.setattr(campaign, "PlannedCluster", Recorded)
     monkeypatch.setattr(campaign, "play", Recorded.run)
     chosen = ["--recipes", "lock,disk-lapse", "--faults", "partition,power-cut"]
     assert main(["--jobs", "1", "--seeds", "4", *chosen]) == 1
@@ -66,7 +66,7 @@ def test_a_planted_bug_is_shown_again_by_the_seed_that_has_caught_it(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     Recorded.plans = []
-    monkeypatch.setattr(campaign, "SimulatedCluster", Recorded)
+    monkeypatch.setattr(campaign, "PlannedCluster", Recorded)
     monkeypatch.setattr(campaign, "play", Recorded.run)
     planted = ["--jobs", "1", "--mutant", "lease-from-answer"]
     assert main([*planted, "--first", "5", "--seeds", "3"]) == 0

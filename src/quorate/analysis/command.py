@@ -39,6 +39,6 @@ def simulate(arguments: tuple[str, ...]) -> None:
         from quorate.simulation.store import campaign as store
 
         raise SystemExit(store.main([each for each in arguments if each != STORE]))
-    from quorate.simulation import command
+    from quorate.simulation.random_faults import command
 
     raise SystemExit(command.main(list(arguments)))

@@ -37,7 +37,7 @@ from quorate.model.fencing import devices
 from quorate.model.graph import ActionKind
 from quorate.model.rules import evaluate_rule
 from quorate.model.update import Run, Step
-from quorate.simulation.daily import drill_acts
+from quorate.simulation.daily import drill_scenarios
 from quorate.simulation.daily.campaign import Bug
 from quorate.tools.cli import crm_ticket, resource_changes
 from quorate.tools.commands import parameters
@@ -119,12 +119,12 @@ def dates_not_awaited() -> list[Any]:
 
 @bug("a drill has a way there, and none back", "left-drill", "plain")
 def no_way_back() -> list[Any]:
-    return [mock.patch.object(drill_acts, "detour", lambda *given, turn, end, **more: detour(*given, turn=turn, end=turn, **more))]
+    return [mock.patch.object(drill_scenarios, "detour", lambda *given, turn, end, **more: detour(*given, turn=turn, end=turn, **more))]
 
 
 @bug("the way there has no end", "left-drill", "plain")
 def drill_without_end() -> list[Any]:
-    return [mock.patch.object(drill_acts, "detour", lambda *given, turn, end, **more: detour(*given, turn=end, end=end + 1, **more))]
+    return [mock.patch.object(drill_scenarios, "detour", lambda *given, turn, end, **more: detour(*given, turn=end, end=end + 1, **more))]
 
 
 @bug("a hard drill has only the way back, so a home that boots at once gets the service", "left-drill", "plain")
@@ -132,12 +132,12 @@ def hard_drill_stays() -> list[Any]:
     def way(resource: str, home: str, target: str, *, mark: str, **times: Any) -> bytes:
         return detour(resource, home, None if mark else target, **times)
 
-    return [mock.patch.object(drill_acts, "detour", way)]
+    return [mock.patch.object(drill_scenarios, "detour", way)]
 
 
 @bug("a hard drill moves the service before the power is cut", "left-drill", "plain")
 def hard_drill_moves_first() -> list[Any]:
-    return [mock.patch.object(drill_acts, "detour", lambda *given, mark, **times: detour(*given, **times))]
+    return [mock.patch.object(drill_scenarios, "detour", lambda *given, mark, **times: detour(*given, **times))]
 
 
 # ---- updates ------------------------------------------------------------------------------------------------------------

@@ -9,7 +9,7 @@ import io
 
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
-from quorate.simulation.stage import Stage
+from quorate.simulation.cluster import SimulatedCluster
 from quorate.tools.cli import crm_ticket
 from quorate.tools.client import ANSWER_SECONDS, AnswerT
 from quorate.tools.explain import command as explain
@@ -28,26 +28,26 @@ def _explain(call: Invocation) -> int:
 PROGRAMS = {"crm": shell.main, "crm_ticket": crm_ticket.main, "explain": _explain}
 
 
-class StageWire:
+class SimulatedWire:
     """The socket of one node's manager. A manager that ends takes the open question with it."""
 
-    def __init__(self, stage: Stage, node: str) -> None:
+    def __init__(self, cluster: SimulatedCluster, node: str) -> None:
         self.client = "crm"
         self.user = "root"
-        self._stage = stage
+        self._cluster = cluster
         self._node = node
 
     def new_key(self) -> str:
-        return self._stage.new_request("crm")[1]
+        return self._cluster.new_request("crm")[1]
 
     def next_serial(self) -> int:
-        return self._stage.new_request("crm")[0]
+        return self._cluster.new_request("crm")[0]
 
     def ask(self, request: protocol.Request, answer: type[AnswerT], *, timeout: float = ANSWER_SECONDS) -> AnswerT:
         heard: list[protocol.Answer] = []
-        world, process = self._stage.world, self._stage.nodes[self._node].manager_process
+        world, process = self._cluster.world, self._cluster.nodes[self._node].manager_process
         end, run = world.now + int(timeout * SECOND), process.run
-        self._stage.ask(self._node, request, heard.append)
+        self._cluster.ask(self._node, request, heard.append)
         while not heard:
             if process.run != run or not process.alive:
                 raise CommandFailed(Exit.DISCONNECT, f"The connection to the cluster on {self._node} was lost")
@@ -64,12 +64,12 @@ class StageWire:
         pass
 
 
-def crm(stage: Stage, node: str, text: str, program: str = "crm") -> tuple[int, str]:
+def crm(cluster: SimulatedCluster, node: str, text: str, program: str = "crm") -> tuple[int, str]:
     """Run `crm TEXT`, or another of PROGRAMS, as if typed on `node`. Return its exit code, and all that it said."""
     said = io.StringIO()
-    wall = float(stage.nodes[node].wall)
+    wall = float(cluster.nodes[node].wall)
     call = Invocation(
-        name=program, args=text.split(), out=said, err=said, user="root", wall=lambda: wall, wire=StageWire(stage, node),
+        name=program, args=text.split(), out=said, err=said, user="root", wall=lambda: wall, wire=SimulatedWire(cluster, node),
         asks_agents=False,
     )
     try:

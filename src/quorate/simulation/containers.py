@@ -11,32 +11,32 @@ from quorate.core import effects as fx
 from quorate.model.cib import bundles
 from quorate.model.cib.document import Element
 
-from .ground import Violation
-from .remotes import RemoteStageNode
+from .ground_truth import Machine
+from .observers import Observer
+from .remotes import SimulatedRemote
 from .services import plain
-from .stage import Observer
-from .stage_node import StageMachine
+from .world import Violation
 
 if TYPE_CHECKING:
-    from .stage import Stage
+    from .cluster import SimulatedCluster
 
 
-class ContainerNode(RemoteStageNode, Observer):
+class ContainerNode(SimulatedRemote, Observer):
     """`container`: the resource that provides it. `inside`: the only one whose agent may be called there."""
 
-    def __init__(self, name: str, container: str, inside: str, stage: Stage) -> None:
-        super().__init__(StageMachine(name=name, id=0), stage)
+    def __init__(self, name: str, container: str, inside: str, cluster: SimulatedCluster) -> None:
+        super().__init__(Machine(name=name, id=0), cluster)
         self.container = container
         self._inside = inside
-        self._stage = stage
+        self._cluster = cluster
 
     def boot(self) -> None:
-        if self._stage.owners(self.container):
+        if self._cluster.owners(self.container):
             super().boot()
 
     def kill_daemon(self) -> None:
-        for host in self._stage.owners(self.container):
-            self._stage.dies(host, self.container)
+        for host in self._cluster.owners(self.container):
+            self._cluster.dies(host, self.container)
 
     def begins(self, node: str, effect: fx.RunAgent) -> None:
         if node == self.name and plain(effect.resource) != self._inside:
@@ -47,12 +47,12 @@ class ContainerNode(RemoteStageNode, Observer):
             self.boot()
 
     def ended_life(self, node: str, resource: str) -> None:
-        if resource == self.container and not self._stage.owners(self.container):
-            self._stage.calls.closed_by(self)  # the kernel of its machine lives, and says so
+        if resource == self.container and not self._cluster.owners(self.container):
+            self._cluster.calls.closed_by(self)  # the kernel of its machine lives, and says so
             self._vanish()
 
     def lost_power(self, node: str) -> None:
-        if node != self.name and not self._stage.owners(self.container):
+        if node != self.name and not self._cluster.owners(self.container):
             self._vanish()
 
     def _vanish(self) -> None:
@@ -60,21 +60,20 @@ class ContainerNode(RemoteStageNode, Observer):
         self.is_plugged = True
 
 
-def add_containers(stage: Stage, configuration: Element) -> list[ContainerNode]:
+def add_containers(cluster: SimulatedCluster, configuration: Element) -> list[ContainerNode]:
     """Of all bundles that have a primitive inside. None of them runs yet."""
     found = [
-        ContainerNode(name, container, inside.get("id", ""), stage)
+        ContainerNode(name, container, inside.get("id", ""), cluster)
         for bundle in bundles.filled(configuration)
         for inside in bundle.iterchildren("primitive")
         for container, name in bundles.containers_of(bundle).items()
     ]
     for each in found:
-        stage.remotes[each.name] = each
-        stage.ground.machines[each.name] = each.machine
-    stage.observers += found
+        cluster.remotes[each.name] = each
+    cluster.observers += found
     return found
 
 
-def machines(stage: Stage) -> int:
+def machines(cluster: SimulatedCluster) -> int:
     """On how many places a service can run that is in no bundle."""
-    return sum(not isinstance(each, ContainerNode) for each in stage.places.values())
+    return sum(not isinstance(each, ContainerNode) for each in cluster.places.values())

@@ -332,7 +332,7 @@ def snapshot_skipped() -> list[Any]:
 
 @mutant("a restarted manager leaves the agents of the former one in action", kinds="restart-in-action")
 def orphans_live() -> list[Any]:
-    from .machine import SimulatedNode
+    from .node import SimulatedNode
 
     return [mock.patch.object(SimulatedNode, "ends_orphans", False)]
 

@@ -1,7 +1,7 @@
 """Remote nodes in virtual time: a machine with `quorate remote`, and the connections over which managers serve it.
 
-Decided here: nothing about the cluster. `RemoteStageNode` drives `core/remotes/node` as the daemon does, with the stage's agents; `Calls`
-carries what both sides say, in order and with delay, as long as the machine is plugged in and both processes live.
+Decided here: nothing about the cluster. `SimulatedRemote` drives `core/remotes/node` as the daemon does, with the simulated cluster's
+agents; `Calls` carries what both sides say, in order and with delay, as long as the machine is plugged in and both processes live.
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ from quorate.core import events as ev
 from quorate.core.remotes import RemoteNode
 from quorate.core.remotes.node import Leave, Out, Say
 from quorate.model.entries import Position
-from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.ids import SECOND
 from quorate.model.messages import protocol, remote
 
-from .process import START_NS, Process
-from .stage_node import Audience, StageMachine, StageNode
+from .ground_truth import START_NS, Machine, Process
+from .node import SimulatedNode, Surroundings
 
 DELAY_NS = 200_000
 AGAIN_NS = SECOND  # after which a kernel asks for a connection once more
@@ -29,24 +29,25 @@ RESTART_NS = SECOND  # as systemd has it
 _NOTHING = ev.StoredState(promised=0, position=Position(0, 0), cib=None)
 
 
-class Company(Audience, Protocol):
-    """The stage, as remote nodes and their connections see it."""
+class Company(Surroundings, Protocol):
+    """The simulated cluster, as remote nodes and their connections see it."""
 
     @property
-    def nodes(self) -> Mapping[str, StageNode]: ...
+    def nodes(self) -> Mapping[str, SimulatedNode]: ...
     @property
-    def remotes(self) -> Mapping[str, RemoteStageNode]: ...
+    def remotes(self) -> Mapping[str, SimulatedRemote]: ...
     @property
     def calls(self) -> Calls: ...
 
 
-class RemoteStageNode(StageNode):
-    """`machine.lives` is what is true of its services. It has no engine; `daemon` stands where others have their manager."""
+class SimulatedRemote(SimulatedNode):
+    """A remote node. It has no engine, and `daemon` stands where other nodes have their manager."""
 
-    def __init__(self, machine: StageMachine, stage: Company) -> None:
+    def __init__(self, machine: Machine, cluster: Company) -> None:
         self.machine = machine
-        self.around = self.stage = stage
-        self.engine = self.manager = None
+        self.around = self.cluster = cluster
+        self.runner = cluster.runner_for(self)
+        self.manager = None
         self.engine_process, self.manager_process = Process(), Process()
         self.departed = self.gave_up = False
         self.daemon: RemoteNode | None = None
@@ -65,19 +66,19 @@ class RemoteStageNode(StageNode):
 
     def power_off(self) -> None:
         was_on = self.machine.is_on
-        self.machine.power_off(self.around.clock.now)
+        self.machine.power_off(self.around.world.now)
         self._end(self.manager_process)
         self.daemon = None
         if was_on:
-            self.stage.calls.fell_silent(self)
-            self.around.lost_power(self.name)
+            self.cluster.calls.fell_silent(self)
+            self.around.notify(lambda observer: observer.lost_power(self.name))
 
     def kill_daemon(self) -> None:
         """kill -9. Services stay, agents become orphans; it is started again."""
         if self.daemon is not None:
             self._end(self.manager_process)
             self.daemon = None
-            self.stage.calls.closed_by(self)
+            self.cluster.calls.closed_by(self)
             self._start_daemon_later(RESTART_NS)
 
     def reboot(self, off_ns: int) -> None:
@@ -103,19 +104,18 @@ class RemoteStageNode(StageNode):
 
     def _start_daemon_later(self, pause: int) -> None:
         boot = self.machine.boot
-        self.around.clock.after(pause, lambda: self._start_daemon(boot))
+        self.around.world.after(pause, lambda: self._start_daemon(boot))
 
     def _start_daemon(self, boot: int) -> None:
         if not self.machine.is_on or self.machine.boot != boot or self.daemon is not None:
             return
-        for running in list(self.machine.agents.values()):
-            self._cut_short(running)
+        self.runner.end_orphans()
         self._runs += 1
         process = self.manager_process
         process.run, process.alive = process.run + 1, True
         self.daemon = RemoteNode(self.name, self.machine.boot_id, f"{self.name}-run{self._runs}")
-        started = ev.Started(boot_id="", incarnation=0, stored=_NOTHING, wall=self._wall(), facts=self.machine.facts)
-        self.carry_out(self.daemon.handle(started, self.around.clock.now))
+        started = ev.Started(boot_id="", incarnation=0, stored=_NOTHING, wall=self.wall, facts=self.machine.facts)
+        self.carry_out(self.daemon.handle(started, self.around.world.now))
 
     def _end(self, process: Process) -> None:
         process.alive = False
@@ -124,11 +124,11 @@ class RemoteStageNode(StageNode):
 
     # ---- the daemon's driver ----------------------------------------------------------------------------------------
 
-    def _to_manager(self, event: ev.Outer) -> None:
+    def learns(self, event: ev.Outer) -> None:
         """What agents and timers tell."""
         if self.daemon is None or isinstance(event, ev.FileRead | ev.RemoteHeard | ev.RemoteLost):
             return
-        now, wall = self.around.clock.now, self._wall()
+        now, wall = self.around.world.now, self.wall
         if wall != self._wall_told:
             self._wall_told = wall
             self.carry_out(self.daemon.handle(ev.WallClock(wall=wall), now))
@@ -138,30 +138,28 @@ class RemoteStageNode(StageNode):
         for out in outs:
             match out:
                 case Say(message=message):
-                    self.stage.calls.says(self, message)
+                    self.cluster.calls.says(self, message)
                 case Leave() if self._off_ns is None:
                     self._end(self.manager_process)
                     self.daemon, self.departed = None, True
-                    self.stage.calls.closed_by(self)
+                    self.cluster.calls.closed_by(self)
                     return
                 case Leave():
                     self.power_off()
-                    self.around.clock.after(self._off_ns or 0, self.boot)
+                    self.around.world.after(self._off_ns or 0, self.boot)
                     return
-                case fx.LoadMetadata():
-                    self._later(5 * MILLISECOND, ev.MetadataLoaded(agent=out.agent, xml=self.around.agents.metadata(out.agent)))
                 case fx.Report():
                     self.around.observe(self.name, out)
                 case _:
                     self._manager_effect(out)
 
-    def _give_score(self, effect: fx.RunAgent, score: str | None) -> None:
+    def give_score(self, effect: fx.RunAgent, score: str | None) -> None:
         machine = effect.meta.get("physical_host", "") if effect.meta.get("container_attribute_target") == "host" else ""
-        self._set_attribute("score", "master-" + effect.resource.partition(":")[0], score, machine)
+        self.set_attribute("score", "master-" + effect.resource.partition(":")[0], score, machine)
 
-    def _set_attribute(self, purpose: str, name: str, value: str | None, node: str = "") -> None:
+    def set_attribute(self, purpose: str, name: str, value: str | None, node: str = "") -> None:
         """By way of the host. Without one it fails. `node`: whose, if not its own."""
-        host = self.stage.nodes.get(self.daemon.host) if self.daemon is not None else None
+        host = self.cluster.nodes.get(self.daemon.host) if self.daemon is not None else None
         if host is not None:
             serial, request = self.around.new_request(purpose)
             host.ask(serial, protocol.AttributeSet(serial=serial, request=request, name=name, value=value, node=node or self.name))
@@ -170,8 +168,8 @@ class RemoteStageNode(StageNode):
 class Call(msgspec.Struct, eq=False):
     """One connection. `run`, `daemon_run`: of the processes at its ends; another run knows nothing of it."""
 
-    caller: StageNode
-    far: RemoteStageNode
+    caller: SimulatedNode
+    far: SimulatedRemote
     number: int
     run: int
     daemon_run: int
@@ -182,11 +180,11 @@ class Call(msgspec.Struct, eq=False):
 class Calls:
     """`perform` takes the effects of managers."""
 
-    def __init__(self, stage: Company) -> None:
-        self._stage = stage
+    def __init__(self, cluster: Company) -> None:
+        self._cluster = cluster
         self._calls: list[Call] = []
 
-    def perform(self, caller: StageNode, effect: fx.CallRemote | fx.ToRemote | fx.HangUp) -> None:
+    def perform(self, caller: SimulatedNode, effect: fx.CallRemote | fx.ToRemote | fx.HangUp) -> None:
         present = next((call for call in self._calls if call.caller is caller and call.far.name == effect.node), None)
         match effect:
             case fx.CallRemote():
@@ -205,14 +203,14 @@ class Calls:
             if not call.is_over and call.far.is_plugged and callable(action):
                 action()
 
-        self._stage.clock.after(DELAY_NS, act)
+        self._cluster.world.after(DELAY_NS, act)
 
-    def _dial(self, caller: StageNode, effect: fx.CallRemote, former: int | None = None) -> None:
+    def _dial(self, caller: SimulatedNode, effect: fx.CallRemote, former: int | None = None) -> None:
         """`former`: the run of the manager for which a first packet was lost."""
         run = caller.manager_process.run
         if former not in (None, run):
             return
-        far = self._stage.remotes.get(effect.node)
+        far = self._cluster.remotes.get(effect.node)
 
         def fails(cause: str) -> None:
             if caller.manager_process.run == run:
@@ -220,11 +218,11 @@ class Calls:
 
         if far is None or not far.is_plugged or not far.machine.is_on:
             if former is not None:
-                self._stage.clock.after(CONNECT_NS - AGAIN_NS, lambda: fails("no answer"))
+                self._cluster.world.after(CONNECT_NS - AGAIN_NS, lambda: fails("no answer"))
             else:
-                self._stage.clock.after(AGAIN_NS, lambda: self._dial(caller, effect, run))
+                self._cluster.world.after(AGAIN_NS, lambda: self._dial(caller, effect, run))
         elif far.daemon is None:
-            self._stage.clock.after(DELAY_NS, lambda: fails("Connection refused"))
+            self._cluster.world.after(DELAY_NS, lambda: fails("Connection refused"))
         else:
             call = Call(caller, far, effect.call, run, far.manager_process.run)
             self._calls.append(call)
@@ -238,7 +236,7 @@ class Calls:
             call.caller.learns(ev.RemoteHeard(node=call.far.name, call=call.number, message=message))
 
     def _arrives(self, call: Call, message: remote.ToRemote) -> None:
-        far, now = call.far, self._stage.clock.now
+        far, now = call.far, self._cluster.world.now
         if far.daemon is None or far.manager_process.run != call.daemon_run:
             return
         if not isinstance(message, remote.Begin):
@@ -259,10 +257,10 @@ class Calls:
             self._later(former, lambda: self._hears(former, refusal))
         far.carry_out(outs)
 
-    def _session_of(self, far: RemoteStageNode) -> Call | None:
+    def _session_of(self, far: SimulatedRemote) -> Call | None:
         return next((call for call in self._calls if call.far is far and call.is_session), None)
 
-    def says(self, far: RemoteStageNode, message: remote.FromRemote) -> None:
+    def says(self, far: SimulatedRemote, message: remote.FromRemote) -> None:
         call = self._session_of(far)
         if call is not None:
             self._later(call, lambda: self._hears(call, message))
@@ -277,21 +275,21 @@ class Calls:
         self._calls.remove(call)
         far = call.far
         if call.is_session and far.daemon is not None and far.manager_process.run == call.daemon_run:
-            far.carry_out(far.daemon.lost(self._stage.clock.now))
+            far.carry_out(far.daemon.lost(self._cluster.world.now))
         if cause and call.caller.manager_process.run == call.run:
             call.caller.learns(ev.RemoteLost(node=far.name, call=call.number, cause=cause))
 
-    def closed_by(self, end: StageNode) -> None:
+    def closed_by(self, end: SimulatedNode) -> None:
         """A process at one end has died, and its kernel says so."""
         for call in [call for call in self._calls if end in (call.caller, call.far)]:
             self._end(call, "the connection was closed")
 
-    def fell_silent(self, end: StageNode) -> None:
+    def fell_silent(self, end: SimulatedNode) -> None:
         """A machine has lost its power, or its cable: the other end notices it by the silence."""
         for call in [call for call in self._calls if end in (call.caller, call.far)]:
-            self._stage.clock.after(SILENCE_NS, lambda call=call: self._silent(call, end))  # type: ignore[misc]
+            self._cluster.world.after(SILENCE_NS, lambda call=call: self._silent(call, end))  # type: ignore[misc]
 
-    def _silent(self, call: Call, end: StageNode) -> None:
-        is_back = isinstance(end, RemoteStageNode) and end.is_plugged and end.manager_process.run == call.daemon_run
+    def _silent(self, call: Call, end: SimulatedNode) -> None:
+        is_back = isinstance(end, SimulatedRemote) and end.is_plugged and end.manager_process.run == call.daemon_run
         if not is_back:
             self._end(call, "it is silent")

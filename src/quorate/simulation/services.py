@@ -1,8 +1,8 @@
 """Simulated resource agents, and what is true of the services that they handle, whatever the cluster believes.
 
-A kind of agent is named by its type (`ocf:simulated:TYPE`). It knows its OCF actions, how long they take, which parameter it
-cannot do without, and whether it can reload. What is true of a service stands in its `Life`: its role, the parameters with which it
-runs, whom it was told to follow. Durations and failures can be given from outside (`Agents.times`, `Agents.failing`).
+A kind of agent is named by its type (`ocf:simulated:TYPE`). It knows its OCF actions, how long they take, which parameter it cannot do
+without, and whether it can reload. What is true of a service stands in its `RunningService`: its role, the parameters with which it runs,
+whom it was told to follow. Durations and failures can be given from outside (`Agents.times`, `Agents.failing`).
 """
 
 from __future__ import annotations
@@ -14,10 +14,13 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.model.ids import MILLISECOND
 
-from .machine import METADATA_FENCE
+from .ground_truth import RunningService
 
 OCF_OK, OCF_ERROR, OCF_UNSUPPORTED, OCF_UNCONFIGURED, OCF_NOT_RUNNING, OCF_PROMOTED = 0, 1, 3, 6, 7, 8
 PROMOTED_SCORE, REPLICA_SCORE = "10", "5"
+METADATA_FENCE = b"""<resource-agent name="fence_sim"><parameters><parameter name="port" required="0"><content type="string"/>
+</parameter></parameters><actions><action name="on" automatic="0"/><action name="off"/><action name="reboot"/><action name="status"/>
+<action name="list"/><action name="monitor"/><action name="metadata"/></actions></resource-agent>"""
 
 
 def plain(resource: str) -> str:
@@ -25,7 +28,7 @@ def plain(resource: str) -> str:
     return resource.partition(":")[0]
 
 
-class Kind(msgspec.Struct, frozen=True, kw_only=True):
+class AgentKind(msgspec.Struct, frozen=True, kw_only=True):
     """`reload`: the action that changes parameters without a restart ("" none, "reload" of OCF 1.0, "reload-agent" of 1.1).
     `needs`: without this parameter every action ends with "not configured". `ms`: how long its actions take at most. `writes`: the
     attribute of its node that each monitor sets, "same" for ever to the same value, "new" until the next reboot to another one."""
@@ -56,46 +59,43 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
         ).encode()
 
 
-KINDS: dict[str, Kind] = {
-    "Service": Kind(),
-    "Address": Kind(needs="ip"),
-    "Reloads": Kind(reload="reload-agent"),
-    "ReloadsOld": Kind(reload="reload"),
-    "Database": Kind(is_promotable=True, ms={"promote": 4_000, "demote": 1_500}),
-    "Guest": Kind(migrates=True, ms={"migrate_to": 3_000}),
-    "Slow": Kind(ms={"start": 45_000, "stop": 2_000}),
-    "Heavy": Kind(ms={"start": 3_000, "stop": 7_000}),
-    "Flaky": Kind(is_flaky=True),
-    "Broken": Kind(always_fails=frozenset({"start"})),
-    "Writer": Kind(writes="same"),
-    "Counter": Kind(writes="new"),
-    "remote": Kind(always_fails=frozenset({"start", "stop", "monitor"})),  # the stock one, which is not meant to be called
+KINDS: dict[str, AgentKind] = {
+    "Service": AgentKind(),
+    "Address": AgentKind(needs="ip"),
+    "Reloads": AgentKind(reload="reload-agent"),
+    "ReloadsOld": AgentKind(reload="reload"),
+    "Database": AgentKind(is_promotable=True, ms={"promote": 4_000, "demote": 1_500}),
+    "Guest": AgentKind(migrates=True, ms={"migrate_to": 3_000}),
+    "Slow": AgentKind(ms={"start": 45_000, "stop": 2_000}),
+    "Heavy": AgentKind(ms={"start": 3_000, "stop": 7_000}),
+    "Flaky": AgentKind(is_flaky=True),
+    "Broken": AgentKind(always_fails=frozenset({"start"})),
+    "Writer": AgentKind(writes="same"),
+    "Counter": AgentKind(writes="new"),
+    "remote": AgentKind(always_fails=frozenset({"start", "stop", "monitor"})),  # the stock one, which is not meant to be called
 }
 
 
-def kind_of(agent: str) -> Kind:
+def kind_of(agent: str) -> AgentKind:
     return KINDS.get(agent, KINDS["Service"])
 
 
-class Life(msgspec.Struct):
-    """A service that runs on one machine. `follows`: of a replica, whom it was told to follow. `told`: the score it last gave."""
-
-    since: int
-    agent: str
-    parameters: dict[str, str]
-    is_promoted: bool = False
-    follows: str = ""
-    is_whole: bool = True  # False while its start, or its end, is under way
-
-
-class Outcome(msgspec.Struct, frozen=True):
+class AgentResult(msgspec.Struct, frozen=True):
     rc: int
     ns: int
     hangs: bool = False
 
 
+class AgentFaults(msgspec.Struct):
+    """The chances, from 0 to 1, that an action of an agent fails or hangs."""
+
+    fail: float = 0.0
+    slow: float = 0.0
+    long_starts: bool = False  # a start takes seconds, as of a database
+
+
 class Agents:
-    """`outcome` says what an action will come to, `carry_out` makes it true. Machines are given as their tables of lives."""
+    """The resource agents of a cluster. `outcome` says how an action will end, and `AgentRunner` carries it out."""
 
     def __init__(self, between: Callable[[int, int], int]) -> None:
         self._between = between
@@ -103,7 +103,7 @@ class Agents:
         self.failing: set[tuple[str, str, str]] = set()  # node, resource, operation; membership only
         self.hanging: set[tuple[str, str, str]] = set()
 
-    def kind(self, resource: str, agent: str) -> Kind:
+    def kind(self, resource: str, agent: str) -> AgentKind:
         """What the agent can do for this resource; `agent` is the type alone."""
         return kind_of(agent)
 
@@ -116,7 +116,7 @@ class Agents:
         action = (node, effect.resource, effect.operation)
         return action in self.failing or action in self.hanging
 
-    def outcome(self, node: str, effect: fx.RunAgent, life: Life | None) -> Outcome:
+    def outcome(self, node: str, effect: fx.RunAgent, life: RunningService | None) -> AgentResult:
         operation = effect.operation
         kind = self.kind(effect.resource, effect.agent)
         ns = self.times(node, effect)
@@ -125,33 +125,33 @@ class Agents:
             changes = operation not in ("monitor", "notify")
             ns = self._between(most // 2, most) * MILLISECOND if most else self._between(5, 300 if changes else 60) * MILLISECOND
         if kind.needs and not effect.parameters.get(kind.needs):
-            return Outcome(OCF_UNCONFIGURED, 20 * MILLISECOND)
+            return AgentResult(OCF_UNCONFIGURED, 20 * MILLISECOND)
         if (node, effect.resource, effect.operation) in self.hanging:
-            return Outcome(OCF_ERROR, (effect.timeout_ms + 1_000) * MILLISECOND)
+            return AgentResult(OCF_ERROR, (effect.timeout_ms + 1_000) * MILLISECOND)
         if self.is_made_to_fail(node, effect):
-            return Outcome(OCF_ERROR, ns)
+            return AgentResult(OCF_ERROR, ns)
         if operation in kind.always_fails:
-            return Outcome(OCF_ERROR, ns)
+            return AgentResult(OCF_ERROR, ns)
         match operation:
             case "start":
-                return Outcome(OCF_OK, ns if life is None else 20 * MILLISECOND)
+                return AgentResult(OCF_OK, ns if life is None else 20 * MILLISECOND)
             case "stop":
-                return Outcome(OCF_OK, ns if life is not None else 20 * MILLISECOND)
+                return AgentResult(OCF_OK, ns if life is not None else 20 * MILLISECOND)
             case "monitor":
                 active = OCF_PROMOTED if life is not None and life.is_promoted else OCF_OK
-                return Outcome(OCF_NOT_RUNNING if life is None else active, ns)
+                return AgentResult(OCF_NOT_RUNNING if life is None else active, ns)
             case "promote" | "demote" if kind.is_promotable:
-                return Outcome(OCF_OK if life is not None else OCF_NOT_RUNNING, ns)
+                return AgentResult(OCF_OK if life is not None else OCF_NOT_RUNNING, ns)
             case "notify":
-                return Outcome(OCF_OK, ns)
+                return AgentResult(OCF_OK, ns)
             case "reload" | "reload-agent" if kind.reload:  # the runner knows by which of the two names the agent has it
-                return Outcome(OCF_OK if life is not None else OCF_NOT_RUNNING, ns)
+                return AgentResult(OCF_OK if life is not None else OCF_NOT_RUNNING, ns)
             case "migrate_to" | "migrate_from" if kind.migrates:
-                return Outcome(OCF_OK if life is not None else OCF_ERROR, ns)
-        return Outcome(OCF_UNSUPPORTED, 20 * MILLISECOND)
+                return AgentResult(OCF_OK if life is not None else OCF_ERROR, ns)
+        return AgentResult(OCF_UNSUPPORTED, 20 * MILLISECOND)
 
 
-def hear(life: Life, node: str, meta: dict[str, str]) -> None:
+def hear(life: RunningService, node: str, meta: dict[str, str]) -> None:
     """A notification, with what it carried: a replica follows whom the others promoted."""
     if meta.get("notify_type") == "post" and meta.get("notify_operation") == "promote":
         promoted = (meta.get("notify_promote_uname") or "").split()

@@ -13,11 +13,11 @@ import msgspec
 
 from quorate.model.ids import MILLISECOND, SECOND
 
-from .ground import Violation
+from .world import Violation
 
 if TYPE_CHECKING:
-    from .stage import Stage
-    from .stage_node import StageNode
+    from .cluster import SimulatedCluster
+    from .node import SimulatedNode
 
 LOOK_NS = 500 * MILLISECOND
 TOKENS = 2
@@ -34,23 +34,23 @@ class _Place(msgspec.Struct):
 class Standstill:
     """`watch` begins it."""
 
-    def __init__(self, stage: Stage) -> None:
-        self._stage = stage
+    def __init__(self, cluster: SimulatedCluster) -> None:
+        self._cluster = cluster
         self._places: dict[str, _Place] = {}
 
     def watch(self) -> None:
         self._look()
-        self._stage.clock.after(LOOK_NS, self.watch)
+        self._cluster.world.after(LOOK_NS, self.watch)
 
     def _look(self) -> None:
-        stage, now = self._stage, self._stage.clock.now
-        if any(_stands(node, now) for node in stage.nodes.values()) or stage.views.is_crowded:
+        cluster, now = self._cluster, self._cluster.world.now
+        if any(_stands(node, now) for node in cluster.nodes.values()) or cluster.views.is_crowded:
             self._places.clear()
             return
-        limit = TOKENS * stage.views.token_ns + SLACK_NS
-        for name, node in stage.nodes.items():
+        limit = TOKENS * cluster.views.token_ns + SLACK_NS
+        for name, node in cluster.nodes.items():
             replication = node.manager.replication if node.manager is not None else None
-            position, has_more = stage.views.heard(node.id)
+            position, has_more = cluster.views.heard(node.id)
             if replication is None or replication.view is None or (replication.is_stable() and not has_more):
                 self._places.pop(name, None)
                 continue
@@ -63,6 +63,6 @@ class Standstill:
                 raise Violation("stands-still", f"{name} is together with {members}, and for {seconds:.1f} s nothing gets through")
 
 
-def _stands(node: StageNode, now: int) -> bool:
+def _stands(node: SimulatedNode, now: int) -> bool:
     """Somebody has stopped one of its processes."""
     return any(process.stopped_until > now for process in (node.engine_process, node.manager_process))

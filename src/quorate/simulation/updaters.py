@@ -1,4 +1,4 @@
-"""The updaters of a stage's machines: `core/update/updater` with simulated tasks, driven as `host/update` drives it.
+"""The updaters of a simulated cluster's machines: `core/update/updater` with simulated tasks, driven as `host/update` drives it.
 
 Decided here: nothing about a run. A machine's job is on its disk, so it outlives the power; the updater's memory does not.
 """
@@ -14,9 +14,9 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.model.update import WORD, Survey, Updates
 
-from .remotes import RemoteStageNode
-from .stage import Stage
-from .stage_node import StageNode
+from .cluster import SimulatedCluster
+from .node import SimulatedNode
+from .remotes import SimulatedRemote
 
 LOOK_NS = 500 * MILLISECOND
 CLIENT = 3
@@ -38,8 +38,8 @@ class Doings:
 class SimulatedUpdater:
     """It runs whenever its machine is on, until `end`."""
 
-    def __init__(self, stage: Stage, place: StageNode, doings: Doings) -> None:
-        self._stage, self._place, self._doings = stage, place, doings
+    def __init__(self, cluster: SimulatedCluster, place: SimulatedNode, doings: Doings) -> None:
+        self._cluster, self._place, self._doings = cluster, place, doings
         self.disk = Job()
         self.updater: Updater | None = None
         self.task: Task | None = None
@@ -54,19 +54,19 @@ class SimulatedUpdater:
         """With what it has started. systemd starts it again."""
         self.updater = None
 
-    def _manager(self) -> tuple[StageNode, Manager] | None:
+    def _manager(self) -> tuple[SimulatedNode, Manager] | None:
         """That answers on this machine."""
-        place: StageNode | None = self._place
-        if isinstance(place, RemoteStageNode):
-            place = self._stage.nodes.get(place.daemon.host) if place.daemon is not None and place.is_plugged else None
-        if place is None or place.manager is None or place.manager_process.stopped_until > self._stage.clock.now:
+        place: SimulatedNode | None = self._place
+        if isinstance(place, SimulatedRemote):
+            place = self._cluster.nodes.get(place.daemon.host) if place.daemon is not None and place.is_plugged else None
+        if place is None or place.manager is None or place.manager_process.stopped_until > self._cluster.world.now:
             return None
         return place, place.manager
 
     def _look(self) -> None:
         if self._is_over:
             return
-        self._stage.clock.after(LOOK_NS, self._look)
+        self._cluster.world.after(LOOK_NS, self._look)
         machine = self._place.machine
         if not machine.is_on:
             return
@@ -87,11 +87,11 @@ class SimulatedUpdater:
         if asked is not None and seen is not None:
             self._tell(*asked, updater, seen)
 
-    def _tell(self, host: StageNode, manager: Manager, updater: Updater, seen: Seen) -> None:
+    def _tell(self, host: SimulatedNode, manager: Manager, updater: Updater, seen: Seen) -> None:
         word, name = updater.word(seen), self._place.name
         text = None if word is None else word.text
         if manager.situation.synced and known_attribute(manager.state.cib, name, WORD) != text:
-            serial, request = self._stage.new_request("word")
+            serial, request = self._cluster.new_request("word")
             host.ask(CLIENT, protocol.AttributeSet(serial=serial, request=request, name=WORD, value=text, node=name, private=True))
 
     def _is_alive(self, updater: Updater) -> bool:
@@ -99,7 +99,7 @@ class SimulatedUpdater:
 
     def _begin(self, updater: Updater, task: Task) -> None:
         name, job = self._place.name, updater.job
-        self._stage.told(name, f"its updater begins to {task.value}")
+        self._cluster.world.note(name, f"its updater begins to {task.value}")
         self._doings.task_begins(name, task, job)
 
         def done() -> None:
@@ -114,7 +114,7 @@ class SimulatedUpdater:
         else:
             if task is Task.JOIN:
                 self._join(updater)
-            self._stage.clock.after(self._doings.takes_ns(name, task), done)
+            self._cluster.world.after(self._doings.takes_ns(name, task), done)
 
     def _leave(self, then: Callable[[], None], boot: int | None = None) -> None:
         """As `systemctl stop`: it returns when the node has left."""
@@ -125,19 +125,19 @@ class SimulatedUpdater:
         if place.departed or place.gave_up:
             then()
             return
-        if isinstance(place, RemoteStageNode):
+        if isinstance(place, SimulatedRemote):
             place.stop_daemon()
         elif place.manager is not None and not place.manager.leaving:
             place.ask_to_stop()
-        self._stage.clock.after(LOOK_NS, lambda: self._leave(then, boot))
+        self._cluster.world.after(LOOK_NS, lambda: self._leave(then, boot))
 
     def _join(self, updater: Updater) -> None:
         """As `systemctl start`: after a stop that is under way."""
         place = self._place
         if not self._is_alive(updater):
             return
-        if place.is_leaving if isinstance(place, RemoteStageNode) else place.manager is not None and place.manager.leaving:
-            self._stage.clock.after(LOOK_NS, lambda: self._join(updater))
+        if place.is_leaving if isinstance(place, SimulatedRemote) else place.manager is not None and place.manager.leaving:
+            self._cluster.world.after(LOOK_NS, lambda: self._join(updater))
         else:
             place.start_software()
 
@@ -145,10 +145,10 @@ class SimulatedUpdater:
         place = self._place
         if self._is_alive(updater):
             place.power_off()
-            self._stage.clock.after(self._doings.takes_ns(place.name, Task.REBOOT), place.boot)
+            self._cluster.world.after(self._doings.takes_ns(place.name, Task.REBOOT), place.boot)
 
 
-def updates_of(stage: Stage) -> Updates | None:
+def updates_of(cluster: SimulatedCluster) -> Updates | None:
     """As a member has them that may act on them."""
-    managers = (node.manager for node in stage.nodes.values() if node.manager is not None)
+    managers = (node.manager for node in cluster.nodes.values() if node.manager is not None)
     return next((manager.updating.updates for manager in managers if manager.updating.stands), None)

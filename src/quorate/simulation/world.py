@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import heapq
 import random
+import traceback
 import zlib
 from collections import deque
 from collections.abc import Callable
@@ -20,7 +21,19 @@ BACKLOG_MAX = 400  # what a paused computer's socket buffers hold
 
 
 class Violation(AssertionError):
-    """An invariant does not hold. The text names it, the nodes and the virtual time."""
+    """A rule is broken. `code` names the rule, and `seen` says what happened. The group layer's rules have a sentence in place of both."""
+
+    def __init__(self, code: str, seen: str = "") -> None:
+        super().__init__(f"{code}: {seen}" if seen else code)
+        self.code = code
+
+
+def violation_of(error: Exception) -> str:
+    """The text for an error that has ended a run. An error that is no `Violation` is a bug, and is told with its place."""
+    if isinstance(error, Violation):
+        return str(error)
+    place = traceback.extract_tb(error.__traceback__)[-1]
+    return f"exception: {type(error).__name__}: {error} ({place.filename.rsplit('/', 1)[-1]}:{place.lineno})"
 
 
 class World:

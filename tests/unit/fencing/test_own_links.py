@@ -8,9 +8,9 @@ from quorate.model import entries
 from quorate.model.cib.private import set_private
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
-from quorate.simulation.cluster import SimulatedCluster
-from quorate.simulation.configuration import one_service
-from quorate.simulation.pairs import plan_of
+from quorate.simulation.random_faults.cluster import PlannedCluster
+from quorate.simulation.random_faults.configuration import one_service
+from quorate.simulation.random_faults.pairs import plan_of
 
 from .test_fencer import lost, rig_with
 from .test_race import HEAD_START_MS, first_shot_ms, half
@@ -85,13 +85,13 @@ def test_nothing_is_taken_back_while_somebody_is_lost_who_cannot_hear_it() -> No
 
 
 def test_if_the_cables_of_the_active_node_are_pulled_one_after_the_other_nobody_waits() -> None:
-    cluster = SimulatedCluster(1, plan_of(("fencing", ())))
+    cluster = PlannedCluster(1, plan_of(("fencing", ())))
     cluster.configuration = one_service(sorted(cluster.nodes), stonith=True)
     cluster.form()
     cluster.in_trouble = True
-    (active,) = cluster.ground.owners("service1")
+    (active,) = cluster.owners("service1")
     (other,) = set(cluster.nodes) - {active}
-    cluster.last_trouble["*"] = cluster.world.now
+    cluster.excuse()
     pulled = cluster.nodes[active]
     for source, target in ((1, 2), (2, 1)):
         cluster.network.cut(source, target, "net0")
@@ -107,6 +107,6 @@ def test_if_the_cables_of_the_active_node_are_pulled_one_after_the_other_nobody_
             fence(by, effect, done)  # type: ignore[arg-type]
 
     cluster.fence = reached  # type: ignore[assignment]
-    while cluster.ground.owners("service1") != [other]:
+    while cluster.owners("service1") != [other]:
         assert cluster.world.now < began + 3 * SECOND
         cluster.world.run_until(cluster.world.now + 20 * MILLISECOND)

@@ -36,15 +36,15 @@ def test_the_other_node_goes_on(change: str, lost: str) -> None:
     life = Life("n1", "n2", arbiters=() if change == "a first one" else (LOCK,))
     following = CASES[change](life.holds())
     for arbiter in following.arbiters:
-        if arbiter.name not in life.stage.arbiters.models:
-            life.stage.arbiters.add(arbiter)
+        if arbiter.name not in life.arbiters.models:
+            life.arbiters.add(arbiter)
     life.ask_later("n1", following)
     (other,) = {"n1", "n2"} - {lost}
     while life.agreed(other).former is None:
         life.world.step()
-    life.stage.nodes[lost].power_off()
-    here = life.stage.nodes[other].manager
-    life.until(lambda: life.stage.owners("vip") == life.stage.owners("db") == [other])
+    life.nodes[lost].power_off()
+    here = life.nodes[other].manager
+    life.until(lambda: life.owners("vip") == life.owners("db") == [other])
     assert here.situation.rights.quorate
     life.until(lambda: life.agreed(other).former is None)
 
@@ -56,8 +56,8 @@ def test_a_node_fails_while_a_quorum_disk_moves() -> None:
     life.ask_later("n1", changes.arbiter_changed(life.holds(), "disk", {"device": "/dev/new"}))
     while life.agreed("n1").former is None:
         life.world.step()
-    life.stage.nodes["n2"].power_off()
-    here = life.stage.nodes["n1"].manager
-    life.until(lambda: life.stage.owners("vip") == life.stage.owners("db") == ["n1"])
+    life.nodes["n2"].power_off()
+    here = life.nodes["n1"].manager
+    life.until(lambda: life.owners("vip") == life.owners("db") == ["n1"])
     assert here.situation.rights.quorate
     life.until(lambda: life.agreed("n1").former is None)

@@ -37,8 +37,8 @@ def test_a_change_while_a_node_is_away_takes_nobodys_quorum(names: tuple[str, ..
     if change in ("arbiter remove", "arbiter change") and not arbiters:
         pytest.skip("there is no arbiter")
     life = Life(*names, arbiters=arbiters)
-    here = life.stage.nodes["n1"]
-    life.stage.nodes["n2"].ask_to_stop()
+    here = life.nodes["n1"]
+    life.nodes["n2"].ask_to_stop()
     life.until(lambda: "n2" not in here.manager.situation.online and here.manager.situation.rights.quorate)
     life.rests()
     try:
@@ -47,15 +47,15 @@ def test_a_change_while_a_node_is_away_takes_nobodys_quorum(names: tuple[str, ..
         assert str(error)
         return  # refused before anything is asked
     for arbiter in following.arbiters:
-        if arbiter.name not in life.stage.arbiters.models:
-            life.stage.arbiters.add(arbiter)
+        if arbiter.name not in life.arbiters.models:
+            life.arbiters.add(arbiter)
 
     def lacks_quorum() -> bool:
         return here.manager.situation.synced and not here.manager.situation.rights.keep
 
     answers = life.ask_later("n1", following)
     assert not life.wait(lacks_quorum, 40 * SECOND), (answers, life.holds())
-    assert life.stage.owners("vip") and life.holds().former is None
+    assert life.owners("vip") and life.holds().former is None
     if answers[0].rc:
         assert answers[0].message and "n2" in [node.name for node in life.holds().nodes]
     back = "n12" if "n12" in [node.name for node in life.holds().nodes] else "n2"
@@ -64,19 +64,19 @@ def test_a_change_while_a_node_is_away_takes_nobodys_quorum(names: tuple[str, ..
     if back == "n12":
         life.add_machine(back, life.holds())  # the same machine, which the simulation knows by its name
     else:
-        life.stage.nodes[back].start_software()
-    boots = [node.machine.boot for node in life.stage.nodes.values()]
+        life.nodes[back].start_software()
+    boots = [node.machine.boot for node in life.nodes.values()]
     assert not life.wait(lacks_quorum, 200 * SECOND)
-    assert back in here.manager.situation.online and life.stage.owners("vip") and set(life.holds().awaited) <= {"n9"}
-    assert boots == [node.machine.boot for node in life.stage.nodes.values()], "a healthy node has ended itself"
+    assert back in here.manager.situation.online and life.owners("vip") and set(life.holds().awaited) <= {"n9"}
+    assert boots == [node.machine.boot for node in life.nodes.values()], "a healthy node has ended itself"
 
 
 @pytest.mark.parametrize("token_ms", [3_000, 6_000, 30_000])
 def test_a_long_token_takes_nobodys_quorum_between_two_renewals(token_ms: int) -> None:
     """Who did not ask the arbiter itself counts its grant a token less."""
     life = Life("n1", "n2", "n3", arbiters=(LOCK,))
-    life.stage.nodes["n3"].power_off()
-    here = [life.stage.nodes[name].manager for name in ("n1", "n2")]
+    life.nodes["n3"].power_off()
+    here = [life.nodes[name].manager for name in ("n1", "n2")]
     life.until(lambda: all("n3" not in each.situation.online and each.situation.rights.quorate for each in here))
     life.rests()
 
@@ -86,7 +86,7 @@ def test_a_long_token_takes_nobodys_quorum_between_two_renewals(token_ms: int) -
     answers = life.ask_later("n1", changes.options_set(life.holds(), {"token_ms": str(token_ms)}))
     assert not life.wait(lacks_quorum, 60 * SECOND)
     assert answers[0].rc == 0 and life.holds().token_ms == token_ms
-    office = life.stage.arbiters.models["office"]
+    office = life.arbiters.models["office"]
     office.is_down = True  # one question has no answer
     life.world.after(2 * SECOND, office.heal)
     assert not life.wait(lacks_quorum, 60 * SECOND)

@@ -10,7 +10,7 @@ from .test_settings import Life
 
 def counted(life: Life, name: str) -> set[int]:
     """Milliseconds, by everything of a manager that waits for lost nodes."""
-    manager = life.stage.nodes[name].manager
+    manager = life.nodes[name].manager
     assert manager is not None
     judged = manager.arbitration_inputs.arbitration._token_ns // 1_000_000
     return {manager.effective_token.token_ms, manager.fencer.token_ms, manager.controller.token_ms, judged}
@@ -29,11 +29,11 @@ def test_a_longer_token_counts_at_once_and_a_shorter_one_when_all_have_followed(
 
 def test_for_a_node_that_is_lost_meanwhile_the_longer_one_counts_on() -> None:
     life = Life("n1", "n2", "n3")
-    life.stage.observers.clear()
-    life.stage.devices["power"].fail = 1.0
+    life.observers.clear()
+    life.devices["power"].fail = 1.0
     assert life.tell("n1", options_set(life.holds(), {"token_ms": "4000"})).rc == 0
     assert life.tell("n1", options_set(life.holds(), {"token_ms": "1000"})).rc == 0
-    life.stage.nodes["n3"].power_off()
+    life.nodes["n3"].power_off()
     life.world.run_until(life.world.now + 120 * SECOND)
     life.tell("n1")
     assert counted(life, "n1") == {4_000}

@@ -8,7 +8,6 @@ import pytest
 from quorate.core.manager.signs import ATTRIBUTE, Sign, written
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
-from quorate.simulation.stage import Device
 
 from .test_engine_search import Life
 
@@ -17,29 +16,29 @@ class Parted(Life):
     """As soon as the network is whole, each node says that the other one answers."""
 
     def part(self) -> None:
-        self.stage.devices.setdefault("power", Device()).fail = 1.0
+        self.power_switch.fail = 1.0
         self.ask_later("n1", msgspec.structs.replace(self.present_of("n1"), engine="corosync"))
         while len(self.having()) != 1:
             self.world.step()
-        self.stage.network.partition([1], [2])
-        self.stage.views.wires_changed()
+        self.network.partition([1], [2])
+        self.wires_changed()
 
     def having(self) -> list[str]:
-        return [name for name in self.stage.nodes if self.present_of(name).engine == "corosync"]
+        return [name for name in self.nodes if self.present_of(name).engine == "corosync"]
 
     def heal(self) -> None:
-        self.stage.network.heal()
-        self.stage.views.wires_changed()
+        self.network.heal()
+        self.wires_changed()
         self._look()
 
     def _look(self) -> None:
         for name, other in (("n1", "n2"), ("n2", "n1")):
-            manager = self.stage.nodes[name].manager
+            manager = self.nodes[name].manager
             here = manager is not None and other in manager.situation.online
-            serial, request = self.stage.new_request("signs")
+            serial, request = self.new_request("signs")
             value = None if here else written([Sign(kind="answers", node=other, link="net0")])
             said = protocol.AttributeSet(serial=serial, request=request, name=ATTRIBUTE, value=value, private=True)
-            self.stage.ask(name, said, lambda answer: None)
+            self.ask(name, said, lambda answer: None)
         self.world.after(2 * SECOND, self._look)
 
 
@@ -51,10 +50,10 @@ def test_they_find_each_other_when_the_network_is_whole(stonith: str, parted_s: 
     life.until(life.is_calm)
     life.part()
     life.world.run_until(life.world.now + parted_s * SECOND)
-    boots = {name: node.machine.boot for name, node in life.stage.nodes.items()}
+    boots = {name: node.machine.boot for name, node in life.nodes.items()}
     life.heal()
     life.until(lambda: life.is_calm() and len(set(life.engines.values())) == 1, 90)
-    assert boots == {name: node.machine.boot for name, node in life.stage.nodes.items()}
+    assert boots == {name: node.machine.boot for name, node in life.nodes.items()}
 
 
 def test_a_node_that_is_off_is_not_looked_for() -> None:
@@ -62,7 +61,7 @@ def test_a_node_that_is_off_is_not_looked_for() -> None:
     life = Parted("n1", "n2")
     life.part()
     (serving,) = life.having()
-    other = next(name for name in life.stage.nodes if name != serving)
-    life.stage.nodes[other].power_off()
+    other = next(name for name in life.nodes if name != serving)
+    life.nodes[other].power_off()
     life.world.run_until(life.world.now + 60 * SECOND)
     assert not [line for line in life.world.trace if f" {serving} " in line and "engine-sought" in line]

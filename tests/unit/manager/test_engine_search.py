@@ -11,29 +11,29 @@ from quorate.core.manager import Manager
 from quorate.model.ids import SECOND
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.changes import options_set
-from quorate.simulation.daily import rest
-from quorate.simulation.life.cluster import Cluster
-from quorate.simulation.stage import Observer
+from quorate.simulation.daily import idle
+from quorate.simulation.life.cluster import AdministeredCluster
+from quorate.simulation.observers import Observer
 from quorate.simulation.world import World
 
 
-class Life(Cluster):
+class Life(AdministeredCluster):
     def __init__(self, *names: str) -> None:
         super().__init__(World(1), names)
         self.until(self.is_calm)
 
     def until(self, is_so: object, longest_s: int = 120) -> None:
         assert callable(is_so)
-        assert self.wait(is_so, longest_s * SECOND), "\n".join([*list(self.world.trace)[-60:], rest.busy(self.stage)])
+        assert self.wait(is_so, longest_s * SECOND), "\n".join([*list(self.world.trace)[-60:], idle.busy(self)])
 
     def is_calm(self) -> bool:
-        found = [self.agreed(name) for name in self.stage.nodes]
+        found = [self.agreed(name) for name in self.nodes]
         is_agreed = all(each is not None and each.former is None and each == found[0] for each in found)
-        return is_agreed and not rest.busy(self.stage) and not rest.missing(self.stage)
+        return is_agreed and not idle.busy(self) and not idle.missing(self)
 
     @property
     def engines(self) -> dict[str, str]:
-        return {name: node.runs_engine for name, node in self.stage.nodes.items()}
+        return {name: node.runs_engine for name, node in self.nodes.items()}
 
     def present_of(self, name: str) -> Agreed:
         agreed = self.agreed(name)
@@ -42,12 +42,12 @@ class Life(Cluster):
 
     def change_engine(self, engine: str = "corosync") -> tuple[str, str]:
         """Some node has agreed with the others on another engine when one that has not loses its power: (that one, some other)."""
-        first = next(iter(self.stage.nodes))
+        first = next(iter(self.nodes))
         self.ask_later(first, msgspec.structs.replace(self.present_of(first), engine=engine))
-        while not (having := [name for name in self.stage.nodes if self.present_of(name).engine == engine]):
+        while not (having := [name for name in self.nodes if self.present_of(name).engine == engine]):
             self.world.step()
-        lost = max(set(self.stage.nodes) - set(having))
-        self.stage.nodes[lost].power_off()
+        lost = max(set(self.nodes) - set(having))
+        self.nodes[lost].power_off()
         return lost, having[0]
 
 
@@ -61,7 +61,7 @@ class Fenced(Observer):
 
 def fenced_of(life: Life) -> list[str]:
     watcher = Fenced()
-    life.stage.observers.append(watcher)
+    life.observers.append(watcher)
     return watcher.seen
 
 
@@ -70,17 +70,17 @@ def test_a_node_that_returns_with_the_former_engine_finds_the_others(size: int) 
     life = Life(*[f"n{i + 1}" for i in range(size)])
     lost, other = life.change_engine()
     life.until(lambda: life.present_of(other).former is None)
-    life.stage.nodes[lost].boot()
+    life.nodes[lost].boot()
     assert (life.engines[lost], life.engines[other]) == ("heartbeat", "corosync")
     life.until(life.is_calm, 40)
     assert set(life.engines.values()) == {"corosync"}
     life.world.run_until(life.world.now + 2 * SECOND)
-    assert {node.machine.disk.between for node in life.stage.nodes.values()} == {()}, "the change is over on all nodes"
+    assert {node.machine.disk.between for node in life.nodes.values()} == {()}, "the change is over on all nodes"
 
 
 def pair_that_does_not_wait() -> Life:
     life = Life("n1", "n2")
-    told = life.ask("n1", options_set(life.present_of("n1"), {"wait_for_all": "false"}))
+    told = life.ask_settings("n1", options_set(life.present_of("n1"), {"wait_for_all": "false"}))
     assert told is not None and not told.rc
     return life
 
@@ -88,9 +88,9 @@ def pair_that_does_not_wait() -> Life:
 def test_who_may_go_on_alone_looks_first_and_shoots_nobody() -> None:
     life = pair_that_does_not_wait()
     lost, other = life.change_engine()
-    life.until(lambda: life.stage.owners("vip") == [other] and life.present_of(other).former is None)
+    life.until(lambda: life.owners("vip") == [other] and life.present_of(other).former is None)
     fenced = fenced_of(life)
-    life.stage.nodes[lost].boot()
+    life.nodes[lost].boot()
     life.until(life.is_calm, 40)
     assert (fenced, set(life.engines.values())) == ([], {"corosync"})
 
@@ -98,13 +98,13 @@ def test_who_may_go_on_alone_looks_first_and_shoots_nobody() -> None:
 def test_who_may_go_on_alone_does_so_when_it_has_looked_once() -> None:
     life = pair_that_does_not_wait()
     lost, other = life.change_engine()
-    life.stage.nodes[other].power_off()
-    life.stage.nodes[other].unplugged = True
-    life.stage.nodes[lost].boot()
-    life.until(lambda: life.stage.owners("vip") == [lost], 60)
-    runs = life.stage.nodes[lost].engine_process.run
+    life.nodes[other].power_off()
+    life.nodes[other].unplugged = True
+    life.nodes[lost].boot()
+    life.until(lambda: life.owners("vip") == [lost], 60)
+    runs = life.nodes[lost].engine_process.run
     life.world.run_until(life.world.now + 300 * SECOND)
-    assert (life.engines[lost], life.stage.nodes[lost].engine_process.run) == ("heartbeat", runs), "it serves, and looks for nobody"
+    assert (life.engines[lost], life.nodes[lost].engine_process.run) == ("heartbeat", runs), "it serves, and looks for nobody"
 
 
 @pytest.mark.parametrize("size", [2, 3])
@@ -113,9 +113,9 @@ def test_after_a_power_cut_in_the_midst_all_meet_again(size: int) -> None:
     life = Life(*[f"n{i + 1}" for i in range(size)])
     life.change_engine()
     life.world.run_until(life.world.now + SECOND // 10)
-    for node in life.stage.nodes.values():
+    for node in life.nodes.values():
         node.power_off()
-    for node in life.stage.nodes.values():
+    for node in life.nodes.values():
         node.boot()
     life.until(life.is_calm)
     assert len(set(life.engines.values())) == 1
@@ -124,18 +124,18 @@ def test_after_a_power_cut_in_the_midst_all_meet_again(size: int) -> None:
 
 def test_who_waits_for_a_node_that_is_off_keeps_its_engine_if_no_change_is_open() -> None:
     life = Life("n1", "n2")
-    for node in life.stage.nodes.values():
+    for node in life.nodes.values():
         node.power_off()
-    life.stage.nodes["n1"].boot()
-    runs = life.stage.nodes["n1"].engine_process.run
+    life.nodes["n1"].boot()
+    runs = life.nodes["n1"].engine_process.run
     life.world.run_until(life.world.now + 300 * SECOND)
-    assert life.stage.nodes["n1"].engine_process.run == runs
+    assert life.nodes["n1"].engine_process.run == runs
 
 
 def test_that_a_change_is_open_is_forgotten_after_the_settings_are_kept(monkeypatch: pytest.MonkeyPatch) -> None:
     """A node that loses its power between the two would have the former engine, and would not look for the others."""
     life, handle = Life("n1", "n2"), Manager.handle
-    told: dict[str, list[str]] = {name: [] for name in life.stage.nodes}
+    told: dict[str, list[str]] = {name: [] for name in life.nodes}
 
     def noted(manager: Manager, event: ev.Outer, now: int) -> list[fx.Effect]:
         effects = handle(manager, event, now)
@@ -155,26 +155,26 @@ def test_that_a_change_is_open_is_forgotten_after_the_settings_are_kept(monkeypa
 def test_the_last_node_to_change_its_engine_keeps_what_it_runs() -> None:
     """Its supervisor comes late, so for a moment it is alone on the former engine, without quorum."""
     life = Life("n1", "n2", "n3")
-    life.until(lambda: life.stage.owners("vip"))
-    owners = life.stage.owners("vip")
-    node = life.stage.nodes[owners[0]]
+    life.until(lambda: life.owners("vip"))
+    owners = life.owners("vip")
+    node = life.nodes[owners[0]]
     switch = node._switch_engine
     node._switch_engine = lambda wanted, run: life.world.after(5 * SECOND // 2, lambda: switch(wanted, run))  # type: ignore[method-assign]
     life.ask_later("n1", msgspec.structs.replace(life.present_of("n1"), engine="corosync"))
     end = life.world.now + 15 * SECOND
     while life.world.now < end:
         life.world.step()
-        assert life.stage.owners("vip") == owners
+        assert life.owners("vip") == owners
     assert life.is_calm() and set(life.engines.values()) == {"corosync"}
 
 
 def test_a_change_that_no_supervisor_makes_is_over_in_time() -> None:
     """Whoever took it for open would keep what it runs after a later loss of quorum."""
     life = Life("n1", "n2", "n3")
-    for node in life.stage.nodes.values():
+    for node in life.nodes.values():
         node._switch_engine = lambda wanted, run: None  # type: ignore[method-assign]
     life.ask_later("n1", msgspec.structs.replace(life.present_of("n1"), engine="corosync"))
-    managers = [node.manager for node in life.stage.nodes.values() if node.manager is not None]
+    managers = [node.manager for node in life.nodes.values() if node.manager is not None]
     life.until(lambda: all(manager.settings.awaits_engine for manager in managers))
     life.until(lambda: not any(manager.settings.awaits_engine for manager in managers), 10)
     assert life.is_calm() and set(life.engines.values()) == {"heartbeat"}

@@ -12,34 +12,34 @@ from quorate.core.quorum.rights import Electorate, Known, rights
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.settings.agreed import Agreed
-from quorate.simulation.daily import rest
+from quorate.simulation.daily import idle
 from quorate.simulation.daily.checkers import Health, Owners
-from quorate.simulation.life.cluster import Cluster, first_settings
+from quorate.simulation.life.cluster import AdministeredCluster, first_settings
 from quorate.simulation.world import World
 
 PAIR, THREE = (Agreed.of(first_settings(names)) for names in (["n1", "n2"], ["n1", "n2", "n3"]))
 
 
-class Edited(Cluster):
+class Edited(AdministeredCluster):
     """n1 knows a third node, n2 does not."""
 
     def __init__(self) -> None:
         super().__init__(World(1), ["n1", "n2"])
-        for node in self.stage.nodes.values():
+        for node in self.nodes.values():
             node.power_off()
         self.edit("n1", THREE)
-        for node in self.stage.nodes.values():
+        for node in self.nodes.values():
             node.boot()
-        self.stage.observers += [Owners(self.stage), Health(self.stage)]
+        self.observers += [Owners(self), Health(self)]
 
     def until(self, is_so: Callable[[], bool]) -> None:
-        assert self.wait(is_so, 90 * SECOND), "\n".join([*list(self.world.trace)[-60:], rest.busy(self.stage)])
+        assert self.wait(is_so, 90 * SECOND), "\n".join([*list(self.world.trace)[-60:], idle.busy(self)])
 
     def pass_time(self, seconds: int) -> None:
         self.world.run_until(self.world.now + seconds * SECOND)
 
     def manager(self, name: str) -> Manager:
-        manager = self.stage.nodes[name].manager
+        manager = self.nodes[name].manager
         assert manager is not None
         return manager
 
@@ -47,9 +47,9 @@ class Edited(Cluster):
         return " ".join(each.told.text for each in self.manager(name).waiting_for.waiting(self.world.now))
 
     def restart(self, name: str) -> None:
-        self.stage.nodes[name].ask_to_stop()
-        self.until(lambda: self.stage.nodes[name].departed)
-        self.stage.nodes[name].start_software()
+        self.nodes[name].ask_to_stop()
+        self.until(lambda: self.nodes[name].departed)
+        self.nodes[name].start_software()
 
 
 def test_they_have_no_rights_together_and_say_what_differs() -> None:
@@ -59,7 +59,7 @@ def test_they_have_no_rights_together_and_say_what_differs() -> None:
         rights = cluster.manager(name).situation.rights
         assert (rights.quorate, rights.fence, rights.write, rights.take_over) == (False, False, False, False)
         assert cluster.agreed(name) is None
-    assert not cluster.stage.owners("vip")
+    assert not cluster.owners("vip")
     assert "in the quorate.toml of n2 node n3 is missing" in cluster.told("n1")
     assert "in the quorate.toml of n1 node n3 is added" in cluster.told("n2")
 
@@ -69,12 +69,12 @@ def test_neither_side_has_rights_when_they_lose_each_other() -> None:
     cluster.pass_time(30)
     cluster.add_machine("n3", THREE)
     cluster.pass_time(30)
-    cluster.stage.network.partition([1, 3], [2])
-    cluster.stage.views.wires_changed()
+    cluster.network.partition([1, 3], [2])
+    cluster.wires_changed()
     cluster.pass_time(60)
-    assert all(node.machine.is_on for node in cluster.stage.nodes.values())
+    assert all(node.machine.is_on for node in cluster.nodes.values())
     assert all(not cluster.manager(name).situation.rights.fence for name in ("n1", "n2", "n3"))
-    cluster.stage.nodes["n3"].kill_manager()
+    cluster.nodes["n3"].kill_manager()
     cluster.pass_time(30)
     assert not cluster.manager("n3").situation.rights.fence
     assert "stonith_admin --confirm n2" in cluster.told("n1")
@@ -86,7 +86,7 @@ def test_it_is_over_when_the_file_is_mended() -> None:
     cluster.edit("n1", PAIR)
     cluster.restart("n1")
     cluster.until(lambda: cluster.agreed("n1") is not None and cluster.agreed("n1") == cluster.agreed("n2"))
-    cluster.until(lambda: not rest.busy(cluster.stage) and len(cluster.stage.owners("vip")) == 1)
+    cluster.until(lambda: not idle.busy(cluster) and len(cluster.owners("vip")) == 1)
 
 
 def test_a_command_to_stop_is_obeyed_though_nobody_can_let_the_node_go() -> None:
@@ -94,17 +94,17 @@ def test_a_command_to_stop_is_obeyed_though_nobody_can_let_the_node_go() -> None
     for asked in ("n1", "n2"):
         cluster = Edited()
         cluster.pass_time(30)
-        serial, request = cluster.stage.new_request("stop")
-        cluster.stage.ask(asked, protocol.Shutdown(serial=serial, request=request, node="n1"), lambda _: None)
-        cluster.until(lambda cluster=cluster: cluster.stage.nodes["n1"].departed)  # type: ignore[misc]
+        serial, request = cluster.new_request("stop")
+        cluster.ask(asked, protocol.Shutdown(serial=serial, request=request, node="n1"), lambda _: None)
+        cluster.until(lambda cluster=cluster: cluster.nodes["n1"].departed)  # type: ignore[misc]
 
 
 def test_links_and_times_give_no_right_and_may_differ() -> None:
     cluster = Edited()
-    cluster.stage.nodes["n1"].power_off()
+    cluster.nodes["n1"].power_off()
     cluster.edit("n1", msgspec.structs.replace(PAIR, token_ms=3_000, token_min_ms=250))
-    cluster.stage.nodes["n1"].boot()
-    cluster.until(lambda: len(cluster.stage.owners("vip")) == 1)
+    cluster.nodes["n1"].boot()
+    cluster.until(lambda: len(cluster.owners("vip")) == 1)
 
 
 def test_what_runs_runs_on() -> None:
@@ -117,8 +117,8 @@ def test_what_runs_runs_on() -> None:
 def test_who_has_never_met_the_others_waits_for_them() -> None:
     """By its own list it would have a majority, and so have they by theirs."""
     cluster = Edited()
-    cluster.stage.network.partition([1, 3], [2])
-    cluster.stage.views.wires_changed()
+    cluster.network.partition([1, 3], [2])
+    cluster.wires_changed()
     cluster.add_machine("n3", THREE)
     cluster.pass_time(90)
     assert cluster.manager("n1").situation.rights.quorate

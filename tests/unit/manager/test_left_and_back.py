@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from quorate.model.ids import SECOND
 from quorate.model.settings.changes import node_removed
-from quorate.simulation.life.cluster import Cluster
+from quorate.simulation.life.cluster import AdministeredCluster
 from quorate.simulation.world import World
 
 from .test_settings import Life
@@ -12,12 +12,12 @@ from .test_settings import Life
 
 def test_what_was_stopped_at_the_end_is_not_taken_for_running_at_the_next_start() -> None:
     """Else a node that finds no quorum reboots because of a service that it does not have."""
-    life = Cluster(World(1), ["n1", "n2"])
+    life = AdministeredCluster(World(1), ["n1", "n2"])
     assert life.rests()
-    owner = life.stage.nodes[life.stage.owners("vip")[0]]
+    owner = life.nodes[life.owners("vip")[0]]
     owner.ask_to_stop()
     assert life.wait(lambda: owner.departed, 30 * SECOND)
-    assert not owner.machine.lives
+    assert not owner.machine.services
     owner.start_software()
     assert life.wait(lambda: owner.manager is not None, 5 * SECOND)
     assert owner.manager is not None and owner.manager.executor.services() == ()
@@ -26,7 +26,7 @@ def test_what_was_stopped_at_the_end_is_not_taken_for_running_at_the_next_start(
 def test_a_node_that_was_removed_is_not_started_again() -> None:
     """As `kept_settings.with_agreed` refuses it on a real node."""
     life = Life("n1", "n2", "n3")
-    gone = life.stage.nodes["n3"]
+    gone = life.nodes["n3"]
     gone.ask_to_stop()
     life.until(lambda: gone.departed and not any(each.is_here for each in life.tell("n1").nodes if each.node == "n3"))
     told = life.tell("n1", node_removed(life.holds(), "n3"))

@@ -5,19 +5,19 @@ from __future__ import annotations
 from quorate.core.manager.no_view import NO_VIEW_STOP_NS
 from quorate.model.engine import group
 from quorate.model.ids import SECOND
-from quorate.simulation.life.cluster import Cluster
+from quorate.simulation.life.cluster import AdministeredCluster
 from quorate.simulation.world import World
 
 
 def test_an_engine_that_ends_again_and_again_gives_no_new_time() -> None:
     """The others wait for its node from the first end on."""
-    life = Cluster(World(1), ["n1", "n2"])
+    life = AdministeredCluster(World(1), ["n1", "n2"])
     assert life.rests()
-    owner = life.stage.nodes[life.stage.owners("vip")[0]]
+    owner = life.nodes[life.owners("vip")[0]]
     owner.engine_process.alive = False  # nothing more comes from it
     began = life.world.now
     for _ in range(3):
         owner.hears(group.EngineGone(cause="killed"))
         life.world.run_until(life.world.now + NO_VIEW_STOP_NS // 2)
     life.world.run_until(began + NO_VIEW_STOP_NS + 2 * SECOND)
-    assert "vip" not in owner.machine.lives
+    assert "vip" not in owner.machine.services

@@ -13,7 +13,6 @@ from quorate.model.messages import protocol
 from quorate.model.messages.settings import SettingsChange, SettingsReply
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.changes import node_moved, node_renamed
-from quorate.simulation.stage import Device
 
 from .test_engine_search import Life
 
@@ -21,10 +20,10 @@ KEY = Sign(kind="key", node="n3", link="net0", address="10.0.0.3")
 
 
 def asked(life: Life, following: Agreed, *, force: bool = False, replaces: str = "") -> SettingsReply:
-    serial, request = life.stage.new_request("settings")
+    serial, request = life.new_request("settings")
     answers: list[object] = []
     change = SettingsChange(serial=serial, request=request, next=following, force=force, replaces=replaces)
-    life.stage.ask("n1", change, answers.append)
+    life.ask("n1", change, answers.append)
     life.until(lambda: answers, 25)
     assert isinstance(answers[0], SettingsReply)
     return answers[0]
@@ -35,22 +34,22 @@ def replaced(life: Life, *, force: bool = False) -> SettingsReply:
 
 
 def presence(life: Life) -> Presence:
-    manager = life.stage.nodes["n1"].manager
+    manager = life.nodes["n1"].manager
     assert manager is not None
     return manager.state.presence("n3")
 
 
 def stopped() -> Life:
     life = Life("n1", "n2", "n3")
-    life.stage.nodes["n3"].ask_to_stop()
+    life.nodes["n3"].ask_to_stop()
     life.until(lambda: presence(life) is Presence.LEFT)
     return life
 
 
 def sees(life: Life, *signs: Sign) -> None:
-    serial, request = life.stage.new_request("signs")
+    serial, request = life.new_request("signs")
     said = protocol.AttributeSet(serial=serial, request=request, name=ATTRIBUTE, value=written(signs), private=True)
-    life.stage.ask("n2", said, lambda answer: None)
+    life.ask("n2", said, lambda answer: None)
     life.world.run_until(life.world.now + SECOND)
 
 
@@ -70,9 +69,9 @@ def test_a_member_is_not_replaced() -> None:
 def test_a_lost_node_that_may_serve_is_not_replaced_by_any_force(force: bool) -> None:
     """The first boot of the new machine would set its services free."""
     life = Life("n1", "n2", "n3")
-    life.stage.devices.setdefault("power", Device()).fail = 1.0
-    life.stage.network.partition([1, 2], [3])
-    life.stage.views.wires_changed()
+    life.power_switch.fail = 1.0
+    life.network.partition([1, 2], [3])
+    life.wires_changed()
     life.until(lambda: presence(life) is Presence.LOST)
     told = replaced(life, force=force)
     assert told.rc == 107 and "stonith_admin --confirm n3" in told.message

@@ -18,30 +18,30 @@ from quorate.model.sentences import say
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.changes import node_added, node_removed, options_set
 from quorate.model.words import in_words
-from quorate.simulation.daily import rest
+from quorate.simulation.daily import idle
 from quorate.simulation.daily.checkers import Health, Owners
-from quorate.simulation.life.cluster import Cluster, address, first_settings
-from quorate.simulation.stage import Observer
+from quorate.simulation.life.cluster import AdministeredCluster, address, first_settings
+from quorate.simulation.observers import Observer
 from quorate.simulation.world import World
 
 
-class Life(Cluster):
+class Life(AdministeredCluster):
     """Whole, and each wait has an end."""
 
     def __init__(self, *names: str, arbiters: tuple[Arbiter, ...] = ()) -> None:
         super().__init__(World(1), names, arbiters)
-        self.stage.observers += [Owners(self.stage), Health(self.stage)]
-        self.until(lambda: self.epoch("n1") == 1 and not rest.busy(self.stage) and not rest.missing(self.stage))
+        self.observers += [Owners(self), Health(self)]
+        self.until(lambda: self.epoch("n1") == 1 and not idle.busy(self) and not idle.missing(self))
 
     def until(self, is_so: Callable[[], bool]) -> None:
-        assert self.wait(is_so, 90 * SECOND), "\n".join([*list(self.world.trace)[-60:], rest.busy(self.stage)])
+        assert self.wait(is_so, 90 * SECOND), "\n".join([*list(self.world.trace)[-60:], idle.busy(self)])
 
     def epoch(self, name: str) -> int:
         agreed = self.agreed(name)
         return agreed.epoch if agreed is not None else 0
 
     def tell(self, name: str, following: Agreed | None = None, *, force: bool = False) -> SettingsReply:
-        told = self.ask(name, following, force=force)
+        told = self.ask_settings(name, following, force=force)
         assert told is not None
         return told
 
@@ -51,9 +51,9 @@ class Life(Cluster):
         return agreed
 
     def restart(self, name: str) -> None:
-        self.stage.nodes[name].ask_to_stop()
-        self.until(lambda: self.stage.nodes[name].departed)
-        self.stage.nodes[name].start_software()
+        self.nodes[name].ask_to_stop()
+        self.until(lambda: self.nodes[name].departed)
+        self.nodes[name].start_software()
 
 
 def test_the_first_settings_are_those_of_the_files() -> None:
@@ -66,39 +66,39 @@ def test_the_first_settings_are_those_of_the_files() -> None:
 
 def test_a_time_is_changed_everywhere_and_nothing_moves() -> None:
     life = Life("n1", "n2")
-    owner = life.stage.owners("vip")
+    owner = life.owners("vip")
     told = life.tell("n2", options_set(life.holds(), {"token_ms": "3000"}))
     assert (told.rc, told.message) == (0, "")
     assert told.agreed is not None and (told.agreed.epoch, told.agreed.token_ms, told.agreed.former) == (2, 3000, None)
-    for node in life.stage.nodes.values():
+    for node in life.nodes.values():
         assert node.manager is not None and node.manager.configuration.token_ms == 3000
         assert node.machine.disk.settings == told.agreed
-    assert life.stage.owners("vip") == owner
+    assert life.owners("vip") == owner
 
 
 @pytest.mark.parametrize("size", [1, 2, 3])
 def test_a_cluster_grows_and_shrinks_under_its_service(size: int) -> None:
     names = [f"n{i + 1}" for i in range(size)]
     life = Life(*names)
-    owner, new = life.stage.owners("vip"), f"n{size + 1}"
+    owner, new = life.owners("vip"), f"n{size + 1}"
     told = life.tell("n1", node_added(life.holds(), new, [address(new)]))
     assert told.rc == 0, told
     assert told.agreed is not None and told.agreed.awaited == (new,)
     life.world.run_until(life.world.now + 60 * SECOND)
-    assert life.stage.owners("vip") == owner  # nobody fences it, or waits for it
+    assert life.owners("vip") == owner  # nobody fences it, or waits for it
     life.add_machine(new, told.agreed)
-    life.until(lambda: life.agreed(new) == life.agreed("n1") and not life.holds().awaited and not rest.busy(life.stage))
+    life.until(lambda: life.agreed(new) == life.agreed("n1") and not life.holds().awaited and not idle.busy(life))
     assert life.holds().quorum.two_node is (size == 1)
-    assert life.stage.owners("vip") == owner
+    assert life.owners("vip") == owner
     refused = life.tell("n1", node_removed(life.holds(), new))
     assert (refused.rc, refused.said) == (107, say("refusals.node-runs", node=new))
-    life.stage.nodes[new].ask_to_stop()
-    life.until(lambda: life.stage.nodes[new].departed and not any(each.is_here for each in life.tell("n1").nodes if each.node == new))
+    life.nodes[new].ask_to_stop()
+    life.until(lambda: life.nodes[new].departed and not any(each.is_here for each in life.tell("n1").nodes if each.node == new))
     assert life.tell("n1", node_removed(life.holds(), new)).rc == 0
-    manager = life.stage.nodes["n1"].manager
+    manager = life.nodes["n1"].manager
     assert manager is not None and new not in manager.state.nodes and f'uname="{new}"'.encode() not in manager.state.cib.serialize()
     life.world.run_until(life.world.now + 60 * SECOND)
-    assert life.stage.owners("vip") == owner
+    assert life.owners("vip") == owner
 
 
 def test_a_file_that_was_edited_on_one_node_counts_for_nothing_and_is_told() -> None:
@@ -106,12 +106,12 @@ def test_a_file_that_was_edited_on_one_node_counts_for_nothing_and_is_told() -> 
     edited = msgspec.structs.replace(life.holds().bare, token_ms=5_000)
     life.edit("n2", edited)
     life.restart("n2")
-    life.until(lambda: life.agreed("n2") is not None and not rest.busy(life.stage))
+    life.until(lambda: life.agreed("n2") is not None and not idle.busy(life))
     told = life.tell("n1")
     assert told.agreed is not None and (told.agreed.epoch, told.agreed.token_ms) == (1, 1_000)
     assert [each.file for each in told.nodes] == [None, edited]
     for name in ("n1", "n2"):
-        manager = life.stage.nodes[name].manager
+        manager = life.nodes[name].manager
         assert manager is not None and manager.configuration.token_ms == 1_000
         (banner,) = manager.settings.banners()
         assert banner.code == "manager.file-differs" and banner.fields["node"] == "n2"
@@ -128,7 +128,7 @@ def test_files_that_were_edited_alike_everywhere_are_taken() -> None:
     for name in ("n1", "n2"):
         life.edit(name, edited)
         life.restart(name)
-    life.until(lambda: life.epoch("n1") == 2 and not rest.busy(life.stage))
+    life.until(lambda: life.epoch("n1") == 2 and not idle.busy(life))
     assert life.holds().says_the_same(edited)
 
 
@@ -137,33 +137,33 @@ def test_a_file_that_was_edited_before_the_last_change_is_no_wish() -> None:
     life = Life("n1", "n2")
     life.edit("n1", msgspec.structs.replace(life.holds().bare, token_ms=5_000))
     life.restart("n1")
-    life.until(lambda: life.agreed("n1") is not None and not rest.busy(life.stage))
-    life.stage.nodes["n2"].ask_to_stop()
-    life.until(lambda: life.stage.nodes["n2"].departed and not life.tell("n1").nodes[1].is_here)
+    life.until(lambda: life.agreed("n1") is not None and not idle.busy(life))
+    life.nodes["n2"].ask_to_stop()
+    life.until(lambda: life.nodes["n2"].departed and not life.tell("n1").nodes[1].is_here)
     assert life.tell("n1", node_removed(life.holds(), "n2")).rc == 0
     for _ in range(2):
         life.world.run_until(life.world.now + 30 * SECOND)
         assert life.holds().names == ("n1",) and life.holds().token_ms == 1_000
         life.restart("n1")
-        life.until(lambda: life.agreed("n1") is not None and not rest.busy(life.stage))
+        life.until(lambda: life.agreed("n1") is not None and not idle.busy(life))
 
 
 def test_nobody_changes_settings_while_a_node_may_act_by_the_former_ones() -> None:
     life = Life("n1", "n2", "n3")
-    life.stage.observers.clear()
-    life.stage.devices["power"].fail = 1.0
-    life.stage.nodes["n3"].power_off()
+    life.observers.clear()
+    life.devices["power"].fail = 1.0
+    life.nodes["n3"].power_off()
     life.until(lambda: not life.tell("n1").nodes[2].is_here)
     refused = life.tell("n1", options_set(life.holds(), {"token_ms": "3000"}), force=True)
     assert (refused.rc, refused.said) == (107, say("refusals.node-may-act", node="n3"))
-    life.stage.nodes["n3"].boot()
+    life.nodes["n3"].boot()
     life.until(lambda: life.tell("n1", options_set(life.holds(), {"token_ms": "3000"})).rc == 0)
 
 
 def test_a_change_that_stops_everything_is_refused_unless_somebody_insists() -> None:
     life = Life("n1", "n2", "n3")
-    life.stage.nodes["n3"].ask_to_stop()
-    life.until(lambda: life.stage.nodes["n3"].departed and not life.tell("n1").nodes[2].is_here)
+    life.nodes["n3"].ask_to_stop()
+    life.until(lambda: life.nodes["n3"].departed and not life.tell("n1").nodes[2].is_here)
     heavy = options_set(life.holds(), {"votes.n3": "5"})
     refused = life.tell("n1", heavy)
     assert (refused.rc, refused.said) == (106, say("refusals.costs-quorum", votes=2, total=7, needed=4))
@@ -194,50 +194,50 @@ class Stops(Observer):
 
 def stops_of(life: Life) -> list[str]:
     watcher = Stops()
-    life.stage.observers.append(watcher)
+    life.observers.append(watcher)
     return watcher.seen
 
 
 def engines(life: Life) -> set[str]:
-    return {node.runs_engine for node in life.stage.nodes.values()}
+    return {node.runs_engine for node in life.nodes.values()}
 
 
 @pytest.mark.parametrize("size", [2, 3])
 def test_all_nodes_change_their_engine_together_and_nothing_moves(size: int) -> None:
     life = Life(*[f"n{i + 1}" for i in range(size)])
-    owner, stops = life.stage.owners("vip"), stops_of(life)
+    owner, stops = life.owners("vip"), stops_of(life)
     for engine in ("corosync", "heartbeat"):
         told = life.tell("n2", on(life, engine))
         assert (told.rc, told.message) == (0, "")
         assert told.agreed is not None and (told.agreed.engine, told.agreed.former) == (engine, None)
         assert engines(life) == {engine}
-        life.until(lambda: not rest.busy(life.stage))
-        assert life.stage.owners("vip") == owner
+        life.until(lambda: not idle.busy(life))
+        assert life.owners("vip") == owner
     life.world.run_until(life.world.now + 60 * SECOND)
-    assert life.stage.owners("vip") == owner and stops == []
+    assert life.owners("vip") == owner and stops == []
 
 
 @pytest.mark.parametrize("size", [2, 3])
 def test_where_one_cannot_start_the_new_engine_all_go_back(size: int) -> None:
     life = Life(*[f"n{i + 1}" for i in range(size)])
-    owner, stops = life.stage.owners("vip"), stops_of(life)
-    life.stage.nodes["n2"].lacks_engines.add("corosync")
+    owner, stops = life.owners("vip"), stops_of(life)
+    life.nodes["n2"].lacks_engines.add("corosync")
     told = life.tell("n1", on(life, "corosync"))
     assert told.rc == 107 and "the nodes did not meet on corosync within 8 s; heartbeat is back" in told.message
-    life.until(lambda: engines(life) == {"heartbeat"} and not rest.busy(life.stage) and not rest.missing(life.stage))
+    life.until(lambda: engines(life) == {"heartbeat"} and not idle.busy(life) and not idle.missing(life))
     assert life.holds().engine == "heartbeat" and life.epoch("n1") == 1
-    assert life.stage.owners("vip") == owner and stops == []
+    assert life.owners("vip") == owner and stops == []
 
 
 @pytest.mark.parametrize(("there_s", "back_s", "code"), [(6, 0, 0), (60, 5, 107)])
 def test_on_a_busy_machine_engines_start_late_and_nothing_is_stopped(there_s: int, back_s: int, code: int) -> None:
     life = Life("n1", "n2", "n3")
-    owner, stops = life.stage.owners("vip"), stops_of(life)
-    life.stage.nodes[owner[0]].slow_engines = {"corosync": there_s * SECOND, "heartbeat": back_s * SECOND}
+    owner, stops = life.owners("vip"), stops_of(life)
+    life.nodes[owner[0]].slow_engines = {"corosync": there_s * SECOND, "heartbeat": back_s * SECOND}
     assert life.tell("n1", on(life, "corosync")).rc == code
-    life.until(lambda: not rest.busy(life.stage) and not rest.missing(life.stage))
+    life.until(lambda: not idle.busy(life) and not idle.missing(life))
     assert engines(life) == {"heartbeat" if code else "corosync"}
-    assert life.stage.owners("vip") == owner and stops == []
+    assert life.owners("vip") == owner and stops == []
 
 
 def test_without_fencing_the_others_wait_for_all_stops_of_a_node_that_does_not_come_back() -> None:
@@ -247,19 +247,19 @@ def test_without_fencing_the_others_wait_for_all_stops_of_a_node_that_does_not_c
         following = node_added(life.holds(), name, [address(name)])
         assert life.tell("n1", following).rc == 0
         life.add_machine(name, life.holds())
-        life.until(lambda: not rest.busy(life.stage) and not rest.missing(life.stage))
-    assert life.stage.owners("vip") == life.stage.owners("db") == ["n1"]
+        life.until(lambda: not idle.busy(life) and not idle.missing(life))
+    assert life.owners("vip") == life.owners("db") == ["n1"]
     assert life.set_option("n1", "stonith-enabled", "false")
-    life.stage.agents.times = lambda node, effect: 15 * SECOND if effect.operation == "stop" else None
-    life.stage.nodes["n1"].slow_engines = {"corosync": 200 * SECOND, "heartbeat": 200 * SECOND}
-    life.ask("n2", on(life, "corosync"))
-    life.until(lambda: bool(life.stage.owners("vip") and life.stage.owners("db")) and "vip" not in life.stage.nodes["n1"].machine.lives)
+    life.agents.times = lambda node, effect: 15 * SECOND if effect.operation == "stop" else None
+    life.nodes["n1"].slow_engines = {"corosync": 200 * SECOND, "heartbeat": 200 * SECOND}
+    life.ask_settings("n2", on(life, "corosync"))
+    life.until(lambda: bool(life.owners("vip") and life.owners("db")) and "vip" not in life.nodes["n1"].machine.services)
 
 
 def test_the_engine_changes_only_while_everybody_is_here() -> None:
     life = Life("n1", "n2", "n3")
-    life.stage.nodes["n3"].ask_to_stop()
-    life.until(lambda: life.stage.nodes["n3"].departed and not life.tell("n1").nodes[2].is_here)
+    life.nodes["n3"].ask_to_stop()
+    life.until(lambda: life.nodes["n3"].departed and not life.tell("n1").nodes[2].is_here)
     refused = life.tell("n1", on(life, "corosync"))
     assert (refused.rc, refused.said) == (107, say("refusals.engine-needs-all", nodes=("n3",), first="n3"))
     both = msgspec.structs.replace(on(life, "corosync"), token_ms=3000)
@@ -282,7 +282,7 @@ def test_a_file_that_the_cluster_had_no_time_to_write_is_no_wish(by_cluster: boo
 
 def test_under_corosync_a_node_is_removed_when_its_corosync_has_left_the_ring() -> None:
     life = Life("n1", "n2", "n3")
-    manager = life.stage.nodes["n1"].manager
+    manager = life.nodes["n1"].manager
     assert manager is not None and manager.settings.agreed is not None
     agreed, view = msgspec.structs.replace(manager.settings.agreed, engine="corosync"), manager.situation.view
     without = node_removed(agreed, "n3")
@@ -294,10 +294,10 @@ def test_under_corosync_a_node_is_removed_when_its_corosync_has_left_the_ring() 
 def test_who_has_only_the_first_step_of_a_change_learns_of_its_end() -> None:
     """Else it stays with a node that was removed, and nobody has quorum with it."""
     life = Life("n1", "n2", "n3")
-    life.stage.observers.clear()  # whom the others fence is nothing to it
-    life.stage.network.partition([life.stage.nodes["n1"].id], [life.stage.nodes[name].id for name in ("n2", "n3")])
-    life.stage.views.wires_changed()
-    manager = life.stage.nodes["n1"].manager
+    life.observers.clear()  # whom the others fence is nothing to it
+    life.network.partition([life.nodes["n1"].id], [life.nodes[name].id for name in ("n2", "n3")])
+    life.wires_changed()
+    manager = life.nodes["n1"].manager
     assert manager is not None and manager.settings.agreed is not None
     life.until(lambda: not manager.situation.rights.write)
     first = agreement.begun(manager.settings.agreed, node_removed(manager.settings.agreed, "n2"))
@@ -310,7 +310,7 @@ def test_who_has_only_the_first_step_of_a_change_learns_of_its_end() -> None:
 
 def test_a_member_of_a_former_release_must_be_upgraded_before_the_token_adapts() -> None:
     life = Life("n1", "n2")
-    hellos = life.stage.nodes["n1"].manager._cluster.replica._hellos  # type: ignore[union-attr]
+    hellos = life.nodes["n1"].manager._cluster.replica._hellos  # type: ignore[union-attr]
     hellos["n2"] = msgspec.structs.replace(hellos["n2"], rules=0)
     told = life.tell("n1", options_set(life.holds(), {"token_min_ms": "250"}))
     assert told.rc == 78 and told.message.startswith("n2 runs a version")
@@ -320,7 +320,7 @@ def test_a_member_of_a_former_release_must_be_upgraded_before_the_token_adapts()
 def test_a_member_cannot_take_the_name_of_a_remote_node() -> None:
     life = Life("n1", "n2")
     remote = '<resources><primitive id="n3" class="ocf" provider="pacemaker" type="remote"/></resources>'
-    manager = life.stage.nodes["n1"].manager
+    manager = life.nodes["n1"].manager
     assert manager is not None
     cib = manager._cluster.state.cib
     cib.configuration.replace(cib.configuration.find("resources"), etree.fromstring(remote))

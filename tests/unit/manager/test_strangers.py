@@ -13,7 +13,7 @@ from .test_settings import Life
 
 def warnings(life: Life, name: str) -> tuple[Sentence, ...]:
     answers: list[protocol.Answer] = []
-    life.stage.ask(name, protocol.StatusQuery(serial=life.stage.new_request("status")[0], cib=False), answers.append)
+    life.ask(name, protocol.StatusQuery(serial=life.new_request("status")[0], cib=False), answers.append)
     life.until(lambda: bool(answers))
     assert isinstance(answers[0], protocol.StatusReply)
     return answers[0].sentences
@@ -21,7 +21,7 @@ def warnings(life: Life, name: str) -> tuple[Sentence, ...]:
 
 def made_foreign(life: Life, name: str) -> None:
     """Its disk comes from a cluster that was set up beside this one."""
-    disk = life.stage.nodes[name].machine.disk
+    disk = life.nodes[name].machine.disk
     assert disk.cib is not None and disk.settings is not None
     own, other = disk.settings.identity.encode(), b"f" * 32
     disk.cib = disk.cib.replace(own, other)
@@ -31,48 +31,48 @@ def made_foreign(life: Life, name: str) -> None:
 
 def test_it_gets_nothing_and_nobody_fences_it() -> None:
     life = Life("n1", "n2", "n3")
-    life.stage.nodes["n3"].ask_to_stop()
-    life.until(lambda: life.stage.nodes["n3"].departed)
+    life.nodes["n3"].ask_to_stop()
+    life.until(lambda: life.nodes["n3"].departed)
     made_foreign(life, "n3")
-    owner = life.stage.owners("vip")
-    life.stage.nodes["n3"].start_software()
+    owner = life.owners("vip")
+    life.nodes["n3"].start_software()
     life.world.run_until(life.world.now + 90 * SECOND)
-    assert life.stage.owners("vip") == owner
-    assert life.stage.nodes["n3"].machine.is_on
+    assert life.owners("vip") == owner
+    assert life.nodes["n3"].machine.is_on
     agreed = life.agreed("n3")
     assert agreed is not None and agreed.identity == "f" * 32
     for name in ("n1", "n3"):
         assert say("manager.stranger", node="n3") in warnings(life, name)
-    manager = life.stage.nodes["n1"].manager
+    manager = life.nodes["n1"].manager
     assert manager is not None and manager.situation.online == ("n1", "n2") and manager.situation.rights.take_over
-    life.stage.network.partition([1, 2], [3])
-    life.stage.views.wires_changed()
+    life.network.partition([1, 2], [3])
+    life.wires_changed()
     life.world.run_until(life.world.now + 60 * SECOND)
-    assert life.stage.owners("vip") == owner
-    life.stage.network.heal()
-    life.stage.views.wires_changed()
+    assert life.owners("vip") == owner
+    life.network.heal()
+    life.wires_changed()
     life.restart("n3")  # and its state is moved away
-    assert life.stage.nodes["n3"].machine.is_on
+    assert life.nodes["n3"].machine.is_on
 
 
 def test_of_two_clusters_at_work_that_meet_one_stops_and_nobody_is_fenced() -> None:
     life = Life("n1", "n2")
-    life.stage.nodes["n2"].ask_to_stop()
-    life.until(lambda: life.stage.nodes["n2"].departed)
+    life.nodes["n2"].ask_to_stop()
+    life.until(lambda: life.nodes["n2"].departed)
     made_foreign(life, "n2")
-    life.stage.observers.clear()  # there will be two owners: somebody says that n1 is off, and it is not
-    life.stage.network.partition([1], [2])
-    life.stage.views.wires_changed()
-    life.stage.nodes["n2"].start_software()
+    life.observers.clear()  # there will be two owners: somebody says that n1 is off, and it is not
+    life.network.partition([1], [2])
+    life.wires_changed()
+    life.nodes["n2"].start_software()
     life.world.run_until(life.world.now + 20 * SECOND)
-    confirmed = protocol.FenceConfirmed(serial=life.stage.new_request("confirm")[0], request="confirm-n1", target="n1")
-    life.stage.ask("n2", confirmed, lambda _: None)
-    life.until(lambda: len(life.stage.owners("vip")) == 2)
-    life.stage.network.heal()
-    life.stage.views.wires_changed()
-    life.until(lambda: len(life.stage.owners("vip")) == 1)
+    confirmed = protocol.FenceConfirmed(serial=life.new_request("confirm")[0], request="confirm-n1", target="n1")
+    life.ask("n2", confirmed, lambda _: None)
+    life.until(lambda: len(life.owners("vip")) == 2)
+    life.network.heal()
+    life.wires_changed()
+    life.until(lambda: len(life.owners("vip")) == 1)
     life.world.run_until(life.world.now + 60 * SECOND)
-    (owner,) = life.stage.owners("vip")
-    manager = life.stage.nodes[owner].manager
+    (owner,) = life.owners("vip")
+    manager = life.nodes[owner].manager
     assert manager is not None and manager.situation.rights.take_over
-    assert all(node.machine.is_on and node.machine.boot == 1 for node in life.stage.nodes.values())
+    assert all(node.machine.is_on and node.machine.boot == 1 for node in life.nodes.values())

@@ -9,8 +9,8 @@ from lxml import etree
 from quorate.analysis.proof.faults import Fault
 from quorate.analysis.proof.inputs import Inputs
 from quorate.analysis.proof.proof import formed
+from quorate.analysis.proof.proved_cluster import ProvedCluster
 from quorate.analysis.proof.runs import play
-from quorate.analysis.proof.scene import Scene
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
 
@@ -20,14 +20,14 @@ from .trial import DOWN
 SEEDS = (1,)  # a move and a power cut that is asked for have no races
 
 
-def predicted_ms(inputs: Inputs, service: Service, begin: Callable[[Scene], None], hits: tuple[str, ...] = ()) -> int:
+def predicted_ms(inputs: Inputs, service: Service, begin: Callable[[ProvedCluster], None], hits: tuple[str, ...] = ()) -> int:
     """The longest time without one of the service's parts. -1: it cannot be played. `DOWN`: one of them stays down."""
     found = []
     for seed in SEEDS:
-        scene, is_formed = formed(inputs.settings, inputs.cib, inputs.recorded)
+        cluster, is_formed = formed(inputs.settings, inputs.cib, inputs.recorded)
         if not is_formed:
             return -1
-        run = play(scene, Fault(said=say("proving.nothing-fails"), kind="planned", begin=begin, hits=hits), seed)
+        run = play(cluster, Fault(said=say("proving.nothing-fails"), kind="planned", begin=begin, hits=hits), seed)
         if run.problem:
             return -1
         if set(run.down) & set(service.parts):
@@ -36,27 +36,27 @@ def predicted_ms(inputs: Inputs, service: Service, begin: Callable[[Scene], None
     return max(found)
 
 
-def by_move(service: Service, home: str, target: str) -> Callable[[Scene], None]:
+def by_move(service: Service, home: str, target: str) -> Callable[[ProvedCluster], None]:
     """The step that moves a service in the simulator: somebody on `home` prefers `target`."""
     constraint = etree.Element("rsc_location", id="drill", rsc=service.id, node=target, score="INFINITY")
     if service.is_promotable:
         constraint.set("role", "Promoted")
 
-    def begin(scene: Scene) -> None:
-        scene.watch.begin()
-        serial, request = scene.new_request("drill")
+    def begin(cluster: ProvedCluster) -> None:
+        cluster.watch.begin()
+        serial, request = cluster.new_request("drill")
         data = etree.tostring(constraint)
-        scene.ask(home, protocol.CibChange(serial=serial, request=request, kind="create", section="constraints", xml=data))
+        cluster.ask(home, protocol.CibChange(serial=serial, request=request, kind="create", section="constraints", xml=data))
 
     return begin
 
 
-def by_power(home: str, asker: str) -> Callable[[Scene], None]:
+def by_power(home: str, asker: str) -> Callable[[ProvedCluster], None]:
     """The fence device cuts the power of `home`; `asker` asks for it."""
 
-    def begin(scene: Scene) -> None:
-        scene.watch.begin()
-        serial, request = scene.new_request("drill")
-        scene.ask(asker, protocol.FenceAsked(serial=serial, request=request, target=home, action="reboot"))
+    def begin(cluster: ProvedCluster) -> None:
+        cluster.watch.begin()
+        serial, request = cluster.new_request("drill")
+        cluster.ask(asker, protocol.FenceAsked(serial=serial, request=request, target=home, action="reboot"))
 
     return begin

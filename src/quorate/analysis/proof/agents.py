@@ -1,4 +1,4 @@
-"""Agents of any configuration on the stage: they do what they are configured for, in the time that is known of them.
+"""Agents of any configuration in the simulated cluster: they do what they are configured for, in the time that is known of them.
 
 What happens inside an agent is not simulated. `troubles` says which action of which resource on which node does not go well.
 """
@@ -10,16 +10,16 @@ from collections.abc import Callable, Mapping
 from quorate.core import effects as fx
 from quorate.core.doctor.fencing import CONTROLLERS
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.simulation.machine import METADATA_FENCE
+from quorate.simulation.ground_truth import RunningService
 from quorate.simulation.services import (
+    METADATA_FENCE,
     OCF_ERROR,
     OCF_NOT_RUNNING,
     OCF_OK,
     OCF_PROMOTED,
+    AgentKind,
+    AgentResult,
     Agents,
-    Kind,
-    Life,
-    Outcome,
     plain,
 )
 
@@ -30,8 +30,8 @@ FAILS, HANGS = "fails", "times out"
 IDLE_NS = 20 * MILLISECOND  # an action that finds nothing to do
 DEMOTES_DEAD = ("pgsql", "pgsqlms", "galera")  # their demote is content with a database that has ended; that of mysql or redis is not
 CLEARS_NS = SECOND  # a stop after a service that has ended by itself, at most: it has nothing to wait for
-_PLAIN, _PROMOTABLE = Kind(), Kind(is_promotable=True)
-_ALL = Kind(is_promotable=True, migrates=True).metadata("agent")
+_PLAIN, _PROMOTABLE = AgentKind(), AgentKind(is_promotable=True)
+_ALL = AgentKind(is_promotable=True, migrates=True).metadata("agent")
 _CONTROLLER = b"""<resource-agent name="controller"><parameters><parameter name="ip"><content type="string"/></parameter></parameters>
 <actions><action name="on" automatic="0"/><action name="off"/><action name="reboot"/><action name="status"/><action name="monitor"/>
 <action name="metadata"/></actions></resource-agent>"""
@@ -46,7 +46,7 @@ class ConfiguredAgents(Agents):
         self.troubles: dict[tuple[str, str, str], str] = {}  # node, primitive, operation -> FAILS, HANGS
         self.dead: set[tuple[str, str]] = set()  # node, primitive: it ended by itself, and its stop has to clear away; membership only
 
-    def kind(self, resource: str, agent: str) -> Kind:
+    def kind(self, resource: str, agent: str) -> AgentKind:
         service = self._services.get(plain(resource))
         return _PROMOTABLE if service is not None and service.manner is Manner.PROMOTED else _PLAIN
 
@@ -56,36 +56,36 @@ class ConfiguredAgents(Agents):
             return _ALL
         return _CONTROLLER if rest.rpartition(":")[2] in CONTROLLERS else METADATA_FENCE
 
-    def outcome(self, node: str, effect: fx.RunAgent, life: Life | None) -> Outcome:
+    def outcome(self, node: str, effect: fx.RunAgent, life: RunningService | None) -> AgentResult:
         resource, operation = plain(effect.resource), effect.operation
         trouble = self.troubles.get((node, resource, operation)) or self._trouble_outside(node, resource, operation, life)
         if trouble == HANGS:
-            return Outcome(OCF_ERROR, effect.timeout_ms * MILLISECOND + SECOND)
+            return AgentResult(OCF_ERROR, effect.timeout_ms * MILLISECOND + SECOND)
         ns = self._times.ns(resource, operation, effect.agent)
         if trouble == FAILS:
-            return Outcome(OCF_ERROR, ns)
+            return AgentResult(OCF_ERROR, ns)
         match operation:
             case "monitor":
                 active = OCF_PROMOTED if life is not None and life.is_promoted else OCF_OK
-                return Outcome(OCF_NOT_RUNNING if life is None else active, ns)
+                return AgentResult(OCF_NOT_RUNNING if life is None else active, ns)
             case "start":
-                return Outcome(OCF_OK, ns if life is None else IDLE_NS)
+                return AgentResult(OCF_OK, ns if life is None else IDLE_NS)
             case "stop":
                 if life is not None:
-                    return Outcome(OCF_OK, ns)
+                    return AgentResult(OCF_OK, ns)
                 clears = (node, resource) in self.dead
                 self.dead.discard((node, resource))
-                return Outcome(OCF_OK, min(ns, CLEARS_NS) if clears else IDLE_NS)
+                return AgentResult(OCF_OK, min(ns, CLEARS_NS) if clears else IDLE_NS)
             case "notify":
-                return Outcome(OCF_OK, ns)
+                return AgentResult(OCF_OK, ns)
         is_content = life is not None or (operation == "demote" and self._agent_of(resource) in DEMOTES_DEAD)
-        return Outcome(OCF_OK if is_content else OCF_NOT_RUNNING, ns)
+        return AgentResult(OCF_OK if is_content else OCF_NOT_RUNNING, ns)
 
     def _agent_of(self, resource: str) -> str:
         service = self._services.get(resource)
         return service.agent if service is not None else ""
 
-    def _trouble_outside(self, node: str, resource: str, operation: str, life: Life | None) -> str:
+    def _trouble_outside(self, node: str, resource: str, operation: str, life: RunningService | None) -> str:
         """Without its server a file system can be neither looked at nor unmounted."""
         service = self._services.get(resource)
         if service is None or not service.needs or not self.lacks(node, service):

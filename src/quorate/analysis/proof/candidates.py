@@ -1,7 +1,8 @@
 """What may help against a fault that ends badly: the likeliest first, each as the lines that an administrator would type or write.
 
-Nothing here is known to help; who plays it finds out. The stage does not know what a service needs from another one, or that a machine has
-two power supplies. So nothing is proposed that lets a service run without its data, or fences a node with one device where two are named.
+Nothing here is known to help; who plays it finds out. The simulated cluster does not know what a service needs from another one, or that a
+machine has two power supplies. So nothing is proposed that lets a service run without its data, or fences a node with one device where two
+are named.
 """
 
 from __future__ import annotations
@@ -28,8 +29,8 @@ from quorate.tools.explain.causes import Because
 from quorate.tools.explain.trials import BY_FENCING, can_be_typed
 
 from .configured import machine_of, machines, meta
-from .dated import failures
 from .places import hosts_of, network_of
+from .shifted_status import failures
 from .verdicts import Verdict, Word
 
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ from quorate.model.settings import SettingsError
 
 from . import against, pictures, show
 from .inputs import Inputs, NothingToProve, read, read_other
-from .plain import as_json
+from .json_output import as_json
 from .proof import Proof, prove
 from .remedies import remedies
 from .text import lines

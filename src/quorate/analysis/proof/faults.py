@@ -18,14 +18,14 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
+from quorate.simulation.observers import Observer
 from quorate.simulation.services import plain
-from quorate.simulation.stage import Observer
 
 from .agents import FAILS, HANGS
 from .places import ELSEWHERE, Place
-from .scene import Scene
+from .proved_cluster import ProvedCluster
 
-Begin = Callable[[Scene], None]
+Begin = Callable[[ProvedCluster], None]
 RACES, ONE_WAY = 8, 4
 MANY = 15  # services: the end of each is played once
 SLOW_NS = (SECOND, 4 * SECOND)  # for each write
@@ -54,10 +54,11 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True):
         return in_words(self.said)
 
 
-def faults(scene: Scene) -> tuple[Fault, ...]:
+def faults(cluster: ProvedCluster) -> tuple[Fault, ...]:
     """For the cluster as it stands: who serves what decides what can be lost."""
     found = [
-        *_of_nodes(scene), *_of_remotes(scene), *_of_networks(scene), *_of_devices(scene), *_of_arbiters(scene), *_of_services(scene),
+        *_of_nodes(cluster), *_of_remotes(cluster), *_of_networks(cluster), *_of_devices(cluster),
+        *_of_arbiters(cluster), *_of_services(cluster),
     ]  # fmt: skip
     return tuple(
         msgspec.structs.replace(each, id=f"c{number}", key=each.key or each.text) for number, each in enumerate(found, start=1)
@@ -80,18 +81,18 @@ def pairs(found: Iterable[Fault], nodes: Collection[str]) -> tuple[Fault, ...]:
 
 
 def _after(first: Fault, second: Fault) -> Begin:
-    def begin(scene: Scene) -> None:
-        first.begin(scene)
-        scene.world.run_until(scene.world.now + scene.between(SECOND, PAUSE_NS))
-        second.begin(scene)
+    def begin(cluster: ProvedCluster) -> None:
+        first.begin(cluster)
+        cluster.world.run_until(cluster.world.now + cluster.between(SECOND, PAUSE_NS))
+        second.begin(cluster)
 
     return begin
 
 
 def _at_once(act: Begin) -> Begin:
-    def begin(scene: Scene) -> None:
-        scene.watch.begin()
-        act(scene)
+    def begin(cluster: ProvedCluster) -> None:
+        cluster.watch.begin()
+        act(cluster)
 
     return begin
 
@@ -99,84 +100,84 @@ def _at_once(act: Begin) -> Begin:
 # ---- nodes --------------------------------------------------------------------------------------------------------------
 
 
-def _of_nodes(scene: Scene) -> Iterator[Fault]:
-    for name in scene.nodes:
+def _of_nodes(cluster: ProvedCluster) -> Iterator[Fault]:
+    for name in cluster.nodes:
         yield Fault(kind="node", said=say("proving.loses-power", node=name), hits=(name,), begin=_power(name))
-    for name in scene.nodes:
+    for name in cluster.nodes:
         yield Fault(kind="node", said=say("proving.hangs", node=name), hits=(name,), begin=_freeze(name))
-    for name in scene.nodes:
+    for name in cluster.nodes:
         yield Fault(kind="process", said=say("proving.manager-killed", node=name), begin=_at_once(_kill(name, "manager")))
-    for name in scene.nodes:
+    for name in cluster.nodes:
         yield Fault(kind="process", said=say("proving.engine-killed", node=name), begin=_at_once(_kill(name, "engine")))
-    for name in scene.nodes:
+    for name in cluster.nodes:
         yield Fault(kind="disk", said=say("proving.disk-full", node=name), begin=_at_once(_disk(name, is_full=True)), seeds=1)
         yield Fault(kind="disk", said=say("proving.disk-slow", node=name), begin=_at_once(_disk(name, is_full=False)), seeds=1)
         yield Fault(kind="clock", said=say("proving.clock", node=name), begin=_at_once(_clock(name)), seeds=1)
-    for name in scene.nodes if len(scene.nodes) > 1 else ():
+    for name in cluster.nodes if len(cluster.nodes) > 1 else ():
         yield Fault(kind="planned", said=say("proving.standby", node=name), begin=_at_once(_standby(name)))
 
 
 def _freeze(name: str) -> Begin:
-    return _at_once(lambda scene: scene.freeze(name))
+    return _at_once(lambda cluster: cluster.freeze(name))
 
 
 def _power(name: str) -> Begin:
-    return _at_once(lambda scene: scene.lose_power(name))
+    return _at_once(lambda cluster: cluster.lose_power(name))
 
 
 def _kill(name: str, process: str) -> Begin:
-    return lambda scene: scene.nodes[name].kill_manager() if process == "manager" else scene.nodes[name].kill_engine()
+    return lambda cluster: cluster.nodes[name].kill_manager() if process == "manager" else cluster.nodes[name].kill_engine()
 
 
 def _disk(name: str, *, is_full: bool) -> Begin:
-    def act(scene: Scene) -> None:
-        disk = scene.nodes[name].machine.disk
+    def act(cluster: ProvedCluster) -> None:
+        disk = cluster.nodes[name].machine.disk
         disk.is_full, disk.delay_ns = is_full, disk.delay_ns if is_full else SLOW_NS
 
     return act
 
 
 def _clock(name: str) -> Begin:
-    def act(scene: Scene) -> None:
-        scene.nodes[name].ahead_s = HOUR_S
+    def act(cluster: ProvedCluster) -> None:
+        cluster.nodes[name].ahead_s = HOUR_S
 
     return act
 
 
 def _standby(name: str) -> Begin:
-    def act(scene: Scene) -> None:
+    def act(cluster: ProvedCluster) -> None:
         nodes = etree.Element("nodes")
-        node = etree.SubElement(nodes, "node", id=str(scene.nodes[name].id), uname=name)
+        node = etree.SubElement(nodes, "node", id=str(cluster.nodes[name].id), uname=name)
         pairs = etree.SubElement(node, "instance_attributes", id=f"proof-{name}")
         etree.SubElement(pairs, "nvpair", id=f"proof-{name}-standby", name="standby", value="on")
-        serial, request = scene.new_request("standby")
+        serial, request = cluster.new_request("standby")
         change = protocol.CibChange(
             serial=serial, request=request, kind="modify", section="nodes", xml=etree.tostring(nodes), allow_create=True
         )
-        scene.ask(name, change)
+        cluster.ask(name, change)
 
     return act
 
 
-def _of_remotes(scene: Scene) -> Iterator[Fault]:
+def _of_remotes(cluster: ProvedCluster) -> Iterator[Fault]:
     """A guest loses its power with its service, so that this is no fault of its own."""
-    for name in scene.remotes:
-        if name not in scene.guest_names:
+    for name in cluster.remotes:
+        if name not in cluster.guest_names:
             yield Fault(kind="node", said=say("proving.loses-power", node=name), hits=(name,), begin=_power(name))
         yield Fault(kind="node", said=say("proving.hangs", node=name), hits=(name,), begin=_freeze(name))
         yield Fault(kind="process", said=say("proving.remote-killed", node=name), begin=_at_once(_kill_daemon(name)), seeds=1)
-        if name not in scene.guest_names:
+        if name not in cluster.guest_names:
             yield Fault(kind="network", said=say("proving.cut", node=name), hides=name, begin=_at_once(_unplug(name)))
 
 
 def _kill_daemon(name: str) -> Begin:
-    return lambda scene: scene.remotes[name].kill_daemon()
+    return lambda cluster: cluster.remotes[name].kill_daemon()
 
 
 def _unplug(name: str) -> Begin:
-    def act(scene: Scene) -> None:
-        scene.unplug(name)
-        scene.watch.hide(name)
+    def act(cluster: ProvedCluster) -> None:
+        cluster.unplug(name)
+        cluster.watch.hide(name)
 
     return act
 
@@ -184,26 +185,27 @@ def _unplug(name: str) -> Begin:
 # ---- networks -----------------------------------------------------------------------------------------------------------
 
 
-def _of_networks(scene: Scene) -> Iterator[Fault]:
-    if len(scene.nodes) < 2:
+def _of_networks(cluster: ProvedCluster) -> Iterator[Fault]:
+    if len(cluster.nodes) < 2:
         return
-    joined = [place for place in scene.switches if place.links]
-    beside = [place for place in scene.switches if not place.links and place.name != ELSEWHERE and (place.hosts or len(_others(place)) > 1)]
+    joined = [place for place in cluster.switches if place.links]
+    others = [place for place in cluster.switches if not place.links and place.name != ELSEWHERE]
+    beside = [place for place in others if place.hosts or len(_others(place)) > 1]
     for place in [*joined, *beside]:
         key = f"network of {place.links[0] if place.links else place.name}"
         seeds = RACES if joined == [place] else 2
         said = say("proving.place-fail" if len(place.links) > 1 else "proving.place-fails", place=_named(place))
         yield Fault(kind="network", said=said, key=key, begin=_switch_off([place]), seeds=seeds)
-    for host in dict.fromkeys(host for place in scene.switches for host in place.hosts):
+    for host in dict.fromkeys(host for place in cluster.switches for host in place.hosts):
         yield Fault(kind="outside", said=say("proving.silent", host=host), begin=_silence(host))
     for pair in itertools.combinations(joined, 2) if len(joined) > 2 else ():
         said = say("proving.both-fail", one=_named(pair[0]), other=_named(pair[1]))
         yield Fault(kind="network", said=said, begin=_switch_off(pair), count=2)
     if len(joined) > 1:
         yield Fault(kind="network", said=say("proving.links-fail"), begin=_switch_off(joined), seeds=RACES, count=len(joined))
-    if len(joined) < len(scene.switches):
-        yield Fault(kind="network", said=say("proving.networks-fail"), begin=_switch_off(scene.switches), count=len(scene.switches))
-    names = list(scene.nodes)
+    if len(joined) < len(cluster.switches):
+        yield Fault(kind="network", said=say("proving.networks-fail"), begin=_switch_off(cluster.switches), count=len(cluster.switches))
+    names = list(cluster.nodes)
     for name in names:
         yield Fault(kind="network", said=say("proving.cut", node=name), hides=name, begin=_isolate(name))
     if len(names) > 3:
@@ -222,7 +224,7 @@ def _of_networks(scene: Scene) -> Iterator[Fault]:
 
 
 def _silence(host: str) -> Begin:
-    return _at_once(lambda scene: scene.silence(host))
+    return _at_once(lambda cluster: cluster.silence(host))
 
 
 def _named(place: Place) -> Sentence:
@@ -241,48 +243,48 @@ def _others(place: Place) -> list[str]:
 def _switch_off(places: Iterable[Place]) -> Begin:
     chosen = list(places)
 
-    def act(scene: Scene) -> None:
+    def act(cluster: ProvedCluster) -> None:
         links = [link for place in chosen for link in place.links]
-        scene.part(itertools.permutations(scene.nodes, 2), links)
-        scene.darken([place.name for place in chosen])
+        cluster.part(itertools.permutations(cluster.nodes, 2), links)
+        cluster.darken([place.name for place in chosen])
 
     return _at_once(act)
 
 
 def _isolate(name: str) -> Begin:
-    def act(scene: Scene) -> None:
-        others = [other for other in scene.nodes if other != name]
-        scene.part([pair for other in others for pair in ((name, other), (other, name))])
-        scene.darken([place.name for place in scene.switches], [name])
-        for hidden in (name, *scene.guests.on(name)):
-            scene.watch.hide(hidden)
+    def act(cluster: ProvedCluster) -> None:
+        others = [other for other in cluster.nodes if other != name]
+        cluster.part([pair for other in others for pair in ((name, other), (other, name))])
+        cluster.darken([place.name for place in cluster.switches], [name])
+        for hidden in (name, *cluster.guests.on(name)):
+            cluster.watch.hide(hidden)
 
     return _at_once(act)
 
 
 def _cut(pairs: list[tuple[str, str]]) -> Begin:
-    return _at_once(lambda scene: scene.part(pairs))
+    return _at_once(lambda cluster: cluster.part(pairs))
 
 
 # ---- fence devices and arbiters -------------------------------------------------------------------------------------------
 
 
-def _of_devices(scene: Scene) -> Iterator[Fault]:
-    for device in scene.power:
+def _of_devices(cluster: ProvedCluster) -> Iterator[Fault]:
+    for device in cluster.power:
         yield Fault(kind="device", said=say("proving.fails", device=device), begin=_break(device))
-    for name in [each for each in scene.places if each not in scene.guest_names]:
-        for device in [each.id for each in scene.power.values() if _is_for(each, name)]:
-            has_own = scene.power[device].agent not in CONTROLLERS
+    for name in [each for each in cluster.places if each not in cluster.guest_names]:
+        for device in [each.id for each in cluster.power.values() if _is_for(each, name)]:
+            has_own = cluster.power[device].agent not in CONTROLLERS
             said = say("proving.power-and" if has_own else "proving.lose-power", node=name, device=device)
             yield Fault(kind="device", said=said, hits=(name,), begin=_after_device(device, name), count=2)
 
 
 def _break(device: str) -> Begin:
-    return _at_once(lambda scene: scene.broken.add(device))
+    return _at_once(lambda cluster: cluster.broken.add(device))
 
 
 def _break_arbiter(name: str) -> Begin:
-    return _at_once(lambda scene: scene.break_arbiter(name))
+    return _at_once(lambda cluster: cluster.break_arbiter(name))
 
 
 def _is_for(device: Device, name: str) -> bool:
@@ -290,41 +292,41 @@ def _is_for(device: Device, name: str) -> bool:
 
 
 def _after_device(device: str, name: str) -> Begin:
-    def act(scene: Scene) -> None:
-        scene.broken.add(device)
-        scene.lose_power(name)
+    def act(cluster: ProvedCluster) -> None:
+        cluster.broken.add(device)
+        cluster.lose_power(name)
 
     return _at_once(act)
 
 
-def _of_arbiters(scene: Scene) -> Iterator[Fault]:
-    names = [name for name, model in scene.arbiters.models.items() if model.arbiter.nature is not Nature.POSTPONE]
+def _of_arbiters(cluster: ProvedCluster) -> Iterator[Fault]:
+    names = [name for name, model in cluster.arbiters.models.items() if model.arbiter.nature is not Nature.POSTPONE]
     for arbiter in names:
         yield Fault(kind="arbiter", said=say("proving.fails", device=arbiter), begin=_break_arbiter(arbiter))
-    for name in scene.nodes:
+    for name in cluster.nodes:
         for arbiter in names:
             said = say("proving.power-and", node=name, device=arbiter)
             yield Fault(kind="arbiter", said=said, hits=(name,), begin=_after_arbiter(arbiter, name), count=2)
 
 
-    shared = [place for place in scene.switches if len(place.arbiters) > 1]
-    for name, place in itertools.product(scene.nodes, shared):
+    shared = [place for place in cluster.switches if len(place.arbiters) > 1]
+    for name, place in itertools.product(cluster.nodes, shared):
         said = say("proving.power-and", node=name, device=_named(place))
         yield Fault(kind="arbiter", said=said, hits=(name,), begin=_after_network(place, name), count=2)
 
 
 def _after_network(place: Place, name: str) -> Begin:
-    def begin(scene: Scene) -> None:
-        _switch_off([place])(scene)
-        scene.lose_power(name)
+    def begin(cluster: ProvedCluster) -> None:
+        _switch_off([place])(cluster)
+        cluster.lose_power(name)
 
     return begin
 
 
 def _after_arbiter(arbiter: str, name: str) -> Begin:
-    def act(scene: Scene) -> None:
-        scene.break_arbiter(arbiter)
-        scene.lose_power(name)
+    def act(cluster: ProvedCluster) -> None:
+        cluster.break_arbiter(arbiter)
+        cluster.lose_power(name)
 
     return _at_once(act)
 
@@ -335,18 +337,18 @@ _TROUBLES = (("proving.dies-fails", "start", FAILS), ("proving.dies-late", "star
              ("proving.dies-late", "stop", HANGS))  # fmt: skip
 
 
-def _of_services(scene: Scene) -> Iterator[Fault]:
+def _of_services(cluster: ProvedCluster) -> Iterator[Fault]:
     """On the node where it serves; a service that does not run cannot fail."""
-    for name, service in scene.services.items():
-        where = scene.watch.where(name)
+    for name, service in cluster.services.items():
+        where = cluster.watch.where(name)
         if not where:
             continue
-        seeds = 2 if len(scene.services) <= MANY else 1
+        seeds = 2 if len(cluster.services) <= MANY else 1
         yield Fault(kind="service", said=say("proving.dies", service=name), service=name, begin=_ends(where[0], name), seeds=seeds)
         for code, operation, how in _TROUBLES:
             said = say(code, service=name, operation=operation)
             yield Fault(kind="service", said=said, service=name, begin=_ends(where[0], name, operation, how), seeds=1)
-        others = [other for other in scene.nodes if other != where[0]]
+        others = [other for other in cluster.nodes if other != where[0]]
         if len(others) == 1 and service.top == name:
             said = say("proving.power-then", node=others[0], service=name)
             yield Fault(kind="service", said=said, service=name, hits=(others[0],), begin=_ends(where[0], name, lost=others[0]), count=2)
@@ -355,37 +357,37 @@ def _of_services(scene: Scene) -> Iterator[Fault]:
 def _ends(node: str, service: str, operation: str = "", how: str = "", lost: str = "") -> Begin:
     """Right after a monitor has found it well: nobody notices for as long as can be."""
 
-    def begin(scene: Scene) -> None:
+    def begin(cluster: ProvedCluster) -> None:
         if lost:
-            scene.lose_power(lost)
-            scene.rests(60 * SECOND)
+            cluster.lose_power(lost)
+            cluster.rests(60 * SECOND)
         if operation:
-            scene.doings.troubles[node, service, operation] = how
-        if scene.services[service].monitor_ms:
-            scene.observers.append(_AfterMonitor(scene, node, service))
+            cluster.doings.troubles[node, service, operation] = how
+        if cluster.services[service].monitor_ms:
+            cluster.observers.append(_AfterMonitor(cluster, node, service))
         else:
-            scene.watch.begin()
-            scene.ends(node, service)
+            cluster.watch.begin()
+            cluster.ends(node, service)
 
     return begin
 
 
 class _AfterMonitor(Observer):
-    def __init__(self, scene: Scene, node: str, service: str) -> None:
-        self._scene, self._node, self._service = scene, node, service
+    def __init__(self, cluster: ProvedCluster, node: str, service: str) -> None:
+        self._cluster, self._node, self._service = cluster, node, service
         self._is_over = False
-        longest_ns = 2 * scene.services[service].monitor_ms * MILLISECOND + 60 * SECOND
-        scene.clock.after(longest_ns, self._strike)  # it never looks
+        longest_ns = 2 * cluster.services[service].monitor_ms * MILLISECOND + 60 * SECOND
+        cluster.world.after(longest_ns, self._strike)  # it never looks
 
     def ended(self, node: str, effect: fx.RunAgent, rc: int) -> None:
         is_it = node == self._node and plain(effect.resource) == self._service and effect.operation == "monitor"
         if is_it and effect.interval_ms and rc in (0, 8):
-            self._scene.clock.after(1, self._strike)
+            self._cluster.world.after(1, self._strike)
 
     def _strike(self) -> None:
         if self._is_over:
             return
         self._is_over = True
-        self._scene.observers.remove(self)
-        self._scene.watch.begin()
-        self._scene.ends(self._node, self._service)
+        self._cluster.observers.remove(self)
+        self._cluster.watch.begin()
+        self._cluster.ends(self._node, self._service)

@@ -23,8 +23,8 @@ from quorate.tools.failure import CommandFailed
 from quorate.tools.invocation import from_process
 from quorate.tools.setup.files import config_path, is_running, read_settings
 
-from . import dated
 from . import recorded as recordings
+from . import shifted_status
 from .configured import services
 from .left_out import after_maintenance, without
 from .powerless import Powerless, without_power
@@ -111,7 +111,7 @@ def read_other(inputs: Inputs, file: str) -> Inputs:
 def _playable(settings: Settings, cib: Cib, source: str) -> tuple[Cib, tuple[str, ...]]:
     """As it is at this moment, and what it lacks then. Raises NothingToProve."""
     _check(settings, cib, source)
-    return without(dated.at(cib, from_process("quorate", []).now()))
+    return without(shifted_status.at(cib, from_process("quorate", []).now()))
 
 
 def read_file(file: str) -> Cib:

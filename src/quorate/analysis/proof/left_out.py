@@ -1,5 +1,5 @@
-"""What a configuration has and the stage has not: bundles without a service that the cluster runs inside, and a maintenance of the whole
-cluster. They are taken out before a proof, and told."""
+"""What a configuration has and the simulated cluster has not: bundles without a service that the cluster runs inside, and a maintenance of
+the whole cluster. They are taken out before a proof, and told."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def without(cib: Cib) -> tuple[Cib, tuple[str, ...]]:
 
 
 def after_maintenance(cib: Cib) -> Cib:
-    """What runs goes on running then. On the stage nothing runs yet, so nothing would be started."""
+    """What runs goes on running then. In the simulated cluster nothing runs yet, so nothing would be started."""
     copy = cib.copy()
     for pair in [each for each in copy.configuration.iterfind("crm_config//nvpair") if each.get("name") == "maintenance-mode"]:
         pair.set("value", "false")

@@ -13,12 +13,12 @@ from quorate.model.settings import Settings
 from quorate.simulation.world import World
 
 from .agents import DEMOTES_DEAD
+from .children import carried_out
 from .configured import Manner, on_fail
 from .faults import RACES, Fault, faults, pairs
-from .forks import carried_out
-from .returns import Known, Where
+from .proved_cluster import ProvedCluster
+from .rejoin import Known, Where
 from .runs import Run, decoded, encoded, play, without_fault
-from .scene import Scene
 from .times import Late, Measured, late
 from .verdicts import Verdict, judged
 
@@ -47,10 +47,10 @@ class Proof(msgspec.Struct, kw_only=True):
         return next((each for each in self.verdicts if each.text == text), None)
 
 
-def formed(settings: Settings, cib: Cib, recorded: Measured | None = None) -> tuple[Scene, bool]:
+def formed(settings: Settings, cib: Cib, recorded: Measured | None = None) -> tuple[ProvedCluster, bool]:
     """The cluster at rest, and whether it has come to rest."""
-    scene = Scene.made(World("proof"), settings, cib, recorded)
-    return scene, scene.form()
+    cluster = ProvedCluster.made(World("proof"), settings, cib, recorded)
+    return cluster, cluster.form()
 
 
 def prove(
@@ -58,44 +58,44 @@ def prove(
     in_pairs: bool = False, recorded: Measured | None = None,
 ) -> Proof:  # fmt: skip
     """`chosen`: faults that are played. `seeds`: at most so many of each. `in_pairs`: two at a time instead."""
-    scene, _ = formed(settings, cib, recorded)
-    order = tuple(scene.services)
-    serves = bool(settings.store.nodes) or any(scene.watch.serves(name) for name in order)
-    known = faults(scene)
-    found = [fault for fault in (pairs(known, scene.nodes) if in_pairs else known) if chosen(fault)] if serves else []
+    cluster, _ = formed(settings, cib, recorded)
+    order = tuple(cluster.services)
+    serves = bool(settings.store.nodes) or any(cluster.watch.serves(name) for name in order)
+    known = faults(cluster)
+    found = [fault for fault in (pairs(known, cluster.nodes) if in_pairs else known) if chosen(fault)] if serves else []
     works = [(fault, seed) for fault in found for seed in range(1, min(seeds, fault.seeds) + 1)]
     runs: dict[str, list[Run]] = {fault.id: [] for fault in found}
     rests: dict[str, Where] = {}  # a copy of this process has what there is when it begins
-    for number, data in carried_out([_work(scene, *each, rests) for each in works], jobs or processors()):
+    for number, data in carried_out([_work(cluster, *each, rests) for each in works], jobs or processors()):
         run = decoded(data)
         runs[works[number][0].id].append(run)
         if run.rest:
             rests[run.rest] = run.where
     verdicts = [verdict(fault, sorted(runs[fault.id], key=lambda run: run.seed), order) for fault in found]
-    idle = without_fault(scene)
+    idle = without_fault(cluster)
     if idle.down:
-        nothing = Fault(id="c0", said=say("proving.no-fault"), key=NO_FAULT, kind="none", begin=lambda scene: None)
+        nothing = Fault(id="c0", said=say("proving.no-fault"), key=NO_FAULT, kind="none", begin=lambda cluster: None)
         verdicts.insert(0, verdict(nothing, [idle], order))
     return Proof(
         verdicts=verdicts,
         services=order,
-        tops={name: service.top for name, service in scene.services.items()},
-        monitors={name: service.monitor_ms for name, service in scene.services.items()},
-        clones=tuple(name for name, service in scene.services.items() if service.manner is Manner.MANY),
-        promoted=tuple(name for name, service in scene.services.items() if service.manner is Manner.PROMOTED),
+        tops={name: service.top for name, service in cluster.services.items()},
+        monitors={name: service.monitor_ms for name, service in cluster.services.items()},
+        clones=tuple(name for name, service in cluster.services.items() if service.manner is Manner.MANY),
+        promoted=tuple(name for name, service in cluster.services.items() if service.manner is Manner.PROMOTED),
         off=idle.off,
         demotes={
             name: wish
-            for name, service in scene.services.items()
+            for name, service in cluster.services.items()
             if service.agent not in DEMOTES_DEAD and (wish := on_fail(cib, name, "demote"))
         },
-        heard=tuple(name for name, service in scene.services.items() if service.is_heard),
-        late=late(cib, scene.services.values(), scene.times),
+        heard=tuple(name for name, service in cluster.services.items() if service.is_heard),
+        late=late(cib, cluster.services.values(), cluster.times),
     )
 
 
-def _work(scene: Scene, fault: Fault, seed: int, known: Known) -> Callable[[], bytes]:
-    return lambda: encoded(play(scene, fault, seed, known=known))
+def _work(cluster: ProvedCluster, fault: Fault, seed: int, known: Known) -> Callable[[], bytes]:
+    return lambda: encoded(play(cluster, fault, seed, known=known))
 
 
 def verdict(fault: Fault, runs: Sequence[Run], order: Sequence[str]) -> Verdict:

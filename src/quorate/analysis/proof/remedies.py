@@ -1,4 +1,4 @@
-"""Remedies: what an administrator would type against a fault that ends badly, tried on the stage before it is told.
+"""Remedies: what an administrator would type against a fault that ends badly, tried in the simulated cluster before it is told.
 
 A candidate is a few lines. Those for `crm` are carried out by the shell itself, on a copy of the configuration; then the fault is played
 again, with those of its kind. Only what helps there and makes nothing worse is told.
@@ -18,18 +18,18 @@ from lxml import etree
 
 from quorate.model.cib import Cib
 from quorate.model.sentences import Sentence
-from quorate.simulation.machine import WALL_EPOCH
+from quorate.simulation.node import WALL_EPOCH
 from quorate.tools.invocation import Invocation
 from quorate.tools.shell import main as shell
 
 from .candidates import LONG_MONITOR_MS, Candidate, against, command_of, is_harmless
-from .dated import drop, failures
+from .children import carried_out
 from .faults import MANY
-from .forks import carried_out
 from .inputs import Inputs
 from .powerless import with_power
 from .proof import NO_FAULT, Proof, prove
-from .scene import staged
+from .proved_cluster import staged
+from .shifted_status import drop, failures
 from .verdicts import Verdict, Word
 
 TRIALS_MAX = 24  # configurations that are played in all

@@ -12,13 +12,13 @@ from quorate.model.arbiters import Nature
 from quorate.model.cib import Cib
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.values import INFINITY
-from quorate.simulation.ground import violation_of
+from quorate.simulation.world import violation_of
 from quorate.tools.explain import causes
 
 from .configured import Manner
 from .faults import Fault
-from .returns import Known, Rest, awaits_return
-from .scene import STEP_NS, Scene
+from .proved_cluster import STEP_NS, ProvedCluster
+from .rejoin import Known, Rest, awaits_return
 from .story import Line, Story
 from .watch import Span
 
@@ -67,106 +67,106 @@ encoded = msgspec.msgpack.Encoder().encode
 decoded = msgspec.msgpack.Decoder(Run).decode
 
 
-def play(scene: Scene, fault: Fault, seed: int, traced: bool = False, known: Known | None = None) -> Run:
-    """The scene is spent afterwards. `traced`: with the time line. `known`: what need not be played again."""
-    run, story, rest = Run(seed=seed), Story(scene), None
+def play(cluster: ProvedCluster, fault: Fault, seed: int, traced: bool = False, known: Known | None = None) -> Run:
+    """The cluster is spent afterwards. `traced`: with the time line. `known`: what need not be played again."""
+    run, story, rest = Run(seed=seed), Story(cluster), None
     if traced:
-        scene.observers.append(story)
-    before = [name for name in scene.services if scene.watch.serves(name)]
+        cluster.observers.append(story)
+    before = [name for name in cluster.services if cluster.watch.serves(name)]
     try:
-        scene.world.reseed(f"proof/{seed}")
-        scene.world.run_until(scene.world.now + scene.between(0, SECOND))
-        fault.begin(scene)
-        rest = _pass(scene, fault, before, known or {})
-        _judge(scene, fault, before, run)
+        cluster.world.reseed(f"proof/{seed}")
+        cluster.world.run_until(cluster.world.now + cluster.between(0, SECOND))
+        fault.begin(cluster)
+        rest = _pass(cluster, fault, before, known or {})
+        _judge(cluster, fault, before, run)
     except Exception as error:  # a mistake of ours, told with its place
         run.problem = violation_of(error)
-    run.digest = scene.world.digest
+    run.digest = cluster.world.digest
     if rest is not None and not traced:  # the same, whether the return was played or not
         run.rest, run.digest = rest.name, rest.digest
         run.where = (known or {}).get(rest.name, run.where)
     if traced:
-        run.story, run.spans = tuple(story.lines), scene.watch.spans()
+        run.story, run.spans = tuple(story.lines), cluster.watch.spans()
     return run
 
 
-def without_fault(scene: Scene) -> Run:
+def without_fault(cluster: ProvedCluster) -> Run:
     """What does not run although nothing has failed, and is not meant to be stopped."""
-    down = tuple(name for name in scene.services if not scene.watch.serves(name))
-    because = why(scene, down) if down else {}
-    tops = {scene.services[name].top for name, causes in because.items() if any(cause.kind in INTENDED for cause in causes)}
-    off = tuple(name for name in down if scene.services[name].top in tops)
+    down = tuple(name for name in cluster.services if not cluster.watch.serves(name))
+    because = why(cluster, down) if down else {}
+    tops = {cluster.services[name].top for name, causes in because.items() if any(cause.kind in INTENDED for cause in causes)}
+    off = tuple(name for name in down if cluster.services[name].top in tops)
     down = tuple(name for name in down if name not in off)
     because = {name: causes for name, causes in because.items() if name in down}
-    is_quorate = bool(scene.quorate)
+    is_quorate = bool(cluster.quorate)
     away = dict.fromkeys(down, 0)
-    return Run(seed=0, away_ms=away, down=down, off=off, because=because, is_quorate=is_quorate, digest=scene.world.digest)
+    return Run(seed=0, away_ms=away, down=down, off=off, because=because, is_quorate=is_quorate, digest=cluster.world.digest)
 
 
-def _pass(scene: Scene, fault: Fault, before: list[str], known: Known) -> Rest | None:
+def _pass(cluster: ProvedCluster, fault: Fault, before: list[str], known: Known) -> Rest | None:
     """The rest before fenced nodes came back, if that has interrupted nothing."""
-    world, watch = scene.world, scene.watch
+    world, watch = cluster.world, cluster.watch
     rest = None
-    interval_ns = scene.services[fault.service].monitor_ms * MILLISECOND if fault.service else 0
+    interval_ns = cluster.services[fault.service].monitor_ms * MILLISECOND if fault.service else 0
     while watch.began is None:
         world.run_until(world.now + STEP_NS)
     began = watch.began
-    patience_ns = QUIET_NS + interval_ns + _postponed_ns(scene) + scene.longest_stop_ms * MILLISECOND + scene.forgets_ns
-    patience_ns += scene.starts_ns
+    patience_ns = QUIET_NS + interval_ns + _postponed_ns(cluster) + cluster.longest_stop_ms * MILLISECOND + cluster.forgets_ns
+    patience_ns += cluster.starts_ns
     end = began + WATCHED_NS + patience_ns
     while world.now < min(end, watch.changed_at + patience_ns):
         world.run_until(world.now + STEP_NS)
-        if world.now < watch.changed_at + LEAST_NS + scene.notices_ns:
+        if world.now < watch.changed_at + LEAST_NS + cluster.notices_ns:
             continue
-        if _is_well(scene, before) and not scene.busy():
-            return rest if rest is not None and rest.name and rest.is_kept(scene) else None
-        if rest is None and awaits_return(scene) and _all_serve(scene, before) and not scene.busy():
-            rest = Rest.of(scene)
+        if _is_well(cluster, before) and not cluster.busy():
+            return rest if rest is not None and rest.name and rest.is_kept(cluster) else None
+        if rest is None and awaits_return(cluster) and _all_serve(cluster, before) and not cluster.busy():
+            rest = Rest.of(cluster)
             if rest.name in known:
                 return rest
     return None
 
 
-def _postponed_ns(scene: Scene) -> int:
+def _postponed_ns(cluster: ProvedCluster) -> int:
     """What arbiters that wait for time put off."""
-    found = [each.number("takeover_ms") for each in scene.settings.arbiters if each.nature is Nature.POSTPONE and each.kind == "delay"]
+    found = [each.number("takeover_ms") for each in cluster.settings.arbiters if each.nature is Nature.POSTPONE and each.kind == "delay"]
     return max(found, default=0) * MILLISECOND
 
 
-def _is_well(scene: Scene, before: list[str]) -> bool:
+def _is_well(cluster: ProvedCluster, before: list[str]) -> bool:
     """Everything serves, and nobody is still to come back or to be fenced."""
-    present = all(node.machine.is_on or node.unplugged for node in scene.places.values()) and not scene.unfenced
-    return present and _all_serve(scene, before)
+    present = all(node.machine.is_on or node.unplugged for node in cluster.places.values()) and not cluster.unfenced
+    return present and _all_serve(cluster, before)
 
 
-def _all_serve(scene: Scene, before: list[str]) -> bool:
-    return all(scene.watch.serves(name) for name in before)
+def _all_serve(cluster: ProvedCluster, before: list[str]) -> bool:
+    return all(cluster.watch.serves(name) for name in before)
 
 
-def _judge(scene: Scene, fault: Fault, before: list[str], run: Run) -> None:
-    watch = scene.watch
+def _judge(cluster: ProvedCluster, fault: Fault, before: list[str], run: Run) -> None:
+    watch = cluster.watch
     run.away_ms = {name: watch.away_ns(name) // MILLISECOND for name in before if watch.away_ns(name)}
-    run.where = {name: tuple(watch.where(name)) for name in scene.services}
+    run.where = {name: tuple(watch.where(name)) for name in cluster.services}
     run.times = {name: watch.times_away.get(name, 1) for name in run.away_ms}
     run.down = tuple(name for name in before if not watch.serves(name))
     run.owners = dict(watch.owners)
     run.fenced = {name: by for name, by in watch.fenced.items() if name not in fault.hits}
     run.struck = tuple(sorted(watch.struck))
     run.astray, run.refused = dict(watch.astray), dict(watch.refused)
-    run.unfenced = scene.unfenced
+    run.unfenced = cluster.unfenced
     run.off_ms = {name: ns // MILLISECOND for name, ns in watch.off_ns.items()}
     run.was_dark = watch.was_dark
-    run.is_quorate = bool(scene.quorate)
+    run.is_quorate = bool(cluster.quorate)
     if run.down:
-        run.because = why(scene, run.down)
+        run.because = why(cluster, run.down)
         causes = [cause for each in run.because.values() for cause in each if cause.kind in ("fencing", "node-unclean")]
         run.awaited = tuple(sorted({cause.node for cause in causes if cause.node}))
 
 
-def why(scene: Scene, names: tuple[str, ...]) -> dict[str, tuple[causes.Because, ...]]:
+def why(cluster: ProvedCluster, names: tuple[str, ...]) -> dict[str, tuple[causes.Because, ...]]:
     """Of services that do not run, as the scheduler has it; one for each group or clone."""
-    judges = [node for node in scene.awake() if node.manager is not None and node.manager.situation.synced]
-    judges.sort(key=lambda node: (node.name in scene.watch.unreachable, node.name not in scene.quorate, node.name))
+    judges = [node for node in cluster.awake() if node.manager is not None and node.manager.situation.synced]
+    judges.sort(key=lambda node: (node.name in cluster.watch.unreachable, node.name not in cluster.quorate, node.name))
     if not judges or judges[0].manager is None:
         return {}
     done = schedule(judges[0].manager.state.cib.root, judges[0].wall, explained=True)
@@ -174,7 +174,7 @@ def why(scene: Scene, names: tuple[str, ...]) -> dict[str, tuple[causes.Because,
     found: dict[str, tuple[causes.Because, ...]] = {}
     tops: set[str] = set()
     for name in names:
-        top = scene.services[name].top
+        top = cluster.services[name].top
         rsc = causes.find(done.working_set, name)
         if top in tops or rsc is None or len(found) >= EXPLAINED_MAX:
             continue
@@ -182,18 +182,18 @@ def why(scene: Scene, names: tuple[str, ...]) -> dict[str, tuple[causes.Because,
         views = [causes.explain(done, part) for part in primitives(rsc)]
         told = [cause for view in views for cause in (*view.blocked, *view.not_running, *view.not_promoted, *view.awaited, *view.failures)]
         told += [cause for view in views for one in view.nodes if one.verdict != "chosen" for cause in one.because]
-        found[name] = tuple(dict.fromkeys((*told, *_kept_apart(scene, judges[0].manager.state.cib, name))))
+        found[name] = tuple(dict.fromkeys((*told, *_kept_apart(cluster, judges[0].manager.state.cib, name))))
     return found
 
 
-def _kept_apart(scene: Scene, cib: Cib, name: str) -> Iterator[causes.Because]:
+def _kept_apart(cluster: ProvedCluster, cib: Cib, name: str) -> Iterator[causes.Because]:
     """Constraints by which no node may have both this promoted instance and another service, which serves now."""
-    top = scene.services[name].top
-    constraints = cib.section("constraints") if scene.services[name].manner is Manner.PROMOTED else None
+    top = cluster.services[name].top
+    constraints = cib.section("constraints") if cluster.services[name].manner is Manner.PROMOTED else None
     for each in constraints.iterchildren("rsc_colocation") if constraints is not None else ():
         ends = {each.get("rsc"), each.get("with-rsc")}
         if top not in ends or (each.get("score") or "").upper() != "-INFINITY":
             continue
         other = next(iter(ends - {top}), None)
-        if any(service.top == other and scene.watch.serves(service.id) for service in scene.services.values()):
+        if any(service.top == other and cluster.watch.serves(service.id) for service in cluster.services.values()):
             yield causes.Because(kind="colocation", subject=each.get("id"), resource=other, score=-INFINITY)

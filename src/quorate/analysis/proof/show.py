@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from .children import carried_out
 from .faults import faults, pairs
-from .forks import carried_out
 from .inputs import Inputs, NothingToProve
 from .proof import NO_FAULT, Proof, formed, prove
 from .runs import Run, decoded, encoded, play
@@ -28,10 +28,10 @@ def _again(inputs: Inputs, each: Verdict) -> Run:
     """With all that was to be seen."""
 
     def work() -> bytes:
-        scene, _ = formed(inputs.settings, inputs.cib, inputs.recorded)
-        known = faults(scene)
-        fault = next(fault for fault in (pairs(known, scene.nodes) if "-" in each.id else known) if fault.id == each.id)
-        return encoded(play(scene, fault, each.worst.seed, traced=True))
+        cluster, _ = formed(inputs.settings, inputs.cib, inputs.recorded)
+        known = faults(cluster)
+        fault = next(fault for fault in (pairs(known, cluster.nodes) if "-" in each.id else known) if fault.id == each.id)
+        return encoded(play(cluster, fault, each.worst.seed, traced=True))
 
     return next(decoded(data) for _, data in carried_out([work], 1))
 

@@ -7,9 +7,9 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.model.ids import MILLISECOND
 from quorate.model.words.reports import sentence
-from quorate.simulation.stage import Observer
+from quorate.simulation.observers import Observer
 
-from .scene import Scene
+from .proved_cluster import ProvedCluster
 
 LINES_MAX = 200
 _QUIET = ("debug", "info")
@@ -27,17 +27,17 @@ class Line(msgspec.Struct, frozen=True, kw_only=True):
 class Story(Observer):
     """`lines`: from the beginning of the fault on. What a node says again and again is told once."""
 
-    def __init__(self, scene: Scene) -> None:
-        self._scene = scene
+    def __init__(self, cluster: ProvedCluster) -> None:
+        self._cluster = cluster
         self.lines: list[Line] = []
         self._said: set[tuple[str, str]] = set()
 
     def _tell(self, who: str, text: str, *, again: bool = True) -> None:
-        began = self._scene.watch.began
+        began = self._cluster.watch.began
         if began is None or len(self.lines) >= LINES_MAX or (not again and (who, text) in self._said):
             return
         self._said.add((who, text))
-        self.lines.append(Line(ms=(self._scene.clock.now - began) // MILLISECOND, who=who, text=text))
+        self.lines.append(Line(ms=(self._cluster.world.now - began) // MILLISECOND, who=who, text=text))
 
     def reported(self, node: str, report: fx.Report) -> None:
         if report.severity not in _QUIET:

@@ -11,10 +11,10 @@ from quorate.tools.explain.causes import Because
 from quorate.tools.explain.text import said
 
 from . import store
-from .far import guests, remote_nodes
 from .inputs import Inputs
 from .proof import NO_FAULT, Proof
 from .remedies import Remedy, is_unseen
+from .remote_nodes import guests, remote_nodes
 from .times import Times
 from .verdicts import Verdict, Word
 
@@ -124,7 +124,7 @@ def cause_of(each: Verdict, proof: Proof) -> object:
 
 
 def _what_to_do(todo: Sequence[str], first: Verdict) -> list[str]:
-    """What helped on the stage, and how to see the first of the faults again."""
+    """What helped in the simulated cluster, and how to see the first of the faults again."""
     again = f"again: quorate prove --show {first.id}"
     found = [f"{'':<{HEAD}}do: {line}" for line in todo]
     if first.text == NO_FAULT or (not found and first.word < Word.ALL_DOWN):

@@ -12,13 +12,13 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.model.ids import MILLISECOND
+from quorate.simulation.observers import Observer
 from quorate.simulation.services import plain
-from quorate.simulation.stage import Observer
 
 from .configured import Manner, Service
 
 if TYPE_CHECKING:
-    from .scene import Scene
+    from .proved_cluster import ProvedCluster
 
 _NO_TAKEOVER = "no right to take over"
 
@@ -35,8 +35,8 @@ class Span(msgspec.Struct, frozen=True, kw_only=True):
 class Watch(Observer):
     """`begin` starts the measuring. `owners`: nodes that had a service at the same time, where only one may."""
 
-    def __init__(self, scene: Scene, services: Mapping[str, Service]) -> None:
-        self._scene = scene
+    def __init__(self, cluster: ProvedCluster, services: Mapping[str, Service]) -> None:
+        self._cluster = cluster
         self._services = services
         self._serving: dict[str, set[str]] = {name: set() for name in services}  # on which nodes
         self._away_since: dict[str, int] = {}
@@ -63,7 +63,7 @@ class Watch(Observer):
         """What is away now has been away before. With a second fault the measuring goes on."""
         if self.began is not None:
             return
-        self.began = self.changed_at = self._scene.clock.now
+        self.began = self.changed_at = self._cluster.world.now
         self._away_since = {name: self.began for name in self._services if not self.serves(name)}
         self._away_ns.clear()
         self.times_away.clear()
@@ -85,7 +85,7 @@ class Watch(Observer):
     def away_ns(self, service: str) -> int:
         """In all, since the beginning."""
         since = self._away_since.get(service)
-        return self._away_ns.get(service, 0) + (self._scene.clock.now - since if since is not None else 0)
+        return self._away_ns.get(service, 0) + (self._cluster.world.now - since if since is not None else 0)
 
     def spans(self) -> tuple[Span, ...]:
         """Of services and of nodes without power, as they ended; then those that last."""
@@ -97,15 +97,15 @@ class Watch(Observer):
 
     def _mark(self, node: str, service: str, is_so: bool) -> None:
         if is_so:
-            self._open.setdefault((node, service), self._scene.clock.now)
+            self._open.setdefault((node, service), self._cluster.world.now)
             return
         since = self._open.pop((node, service), None)
         if since is not None and self.began is not None:
-            self._spans.append(Span(node=node, service=service, since=self._ms(since), until=self._ms(self._scene.clock.now)))
+            self._spans.append(Span(node=node, service=service, since=self._ms(since), until=self._ms(self._cluster.world.now)))
 
     def boots(self, node: str) -> None:
         """It has power again."""
-        self.changed_at = self._scene.clock.now
+        self.changed_at = self._cluster.world.now
         self._mark(node, "", False)
 
     def freeze(self, node: str) -> None:
@@ -134,7 +134,7 @@ class Watch(Observer):
     def ended(self, node: str, effect: fx.RunAgent, rc: int) -> None:
         name = plain(effect.resource)
         if name in self._services and rc == 0 and effect.operation in ("start", "promote", "demote", "migrate_from", "stop"):
-            life = self._scene.places[node].machine.lives.get(effect.resource)
+            life = self._cluster.places[node].machine.services.get(effect.resource)
             self._set(name, node, life is not None and (life.is_promoted or self._services[name].manner is not Manner.PROMOTED))
 
     def _ends(self, name: str, operation: str) -> bool:
@@ -144,11 +144,11 @@ class Watch(Observer):
         name = plain(resource)
         if name not in self._services:
             return
-        if self._scene.places[node].machine.lives[resource].is_whole:  # it came over alive
+        if self._cluster.places[node].machine.services[resource].is_whole:  # it came over alive
             self._set(name, node, True)
         manner = self._services[name].manner
         if manner is Manner.ONE or (manner is Manner.MANY and ":" in resource):
-            self.count(name, self._scene.owners(resource))
+            self.count(name, self._cluster.owners(resource))
 
     def _takes_over(self, resource: str) -> str:
         """The operation by which a node becomes an owner; "" where any number of nodes may have an instance."""
@@ -159,7 +159,7 @@ class Watch(Observer):
 
     def promoted(self, node: str, resource: str) -> None:
         name = plain(resource)
-        lives = {other: each.machine.lives for other, each in self._scene.places.items()}
+        lives = {other: each.machine.services for other, each in self._cluster.places.items()}
         promoted = [
             other for other in lives if any(plain(one) == name and life.is_promoted for one, life in lives[other].items())
         ]
@@ -170,7 +170,7 @@ class Watch(Observer):
         """These have the service, which only one may."""
         if len(owners) > 1 and self.began is not None and name not in self.owners:
             self.owners[name] = tuple(owners)
-            self._scene.world.note("truth", f"{name} is active on {' and '.join(owners)}")
+            self._cluster.world.note("truth", f"{name} is active on {' and '.join(owners)}")
 
     def ended_life(self, node: str, resource: str) -> None:
         if plain(resource) in self._services:
@@ -193,16 +193,16 @@ class Watch(Observer):
         elif report.code == "fenced":
             self.unfenced.pop(fields["target"], None)
             if self.began is not None:
-                self.off_ns.setdefault(fields["target"], self._scene.clock.now - self.began)
+                self.off_ns.setdefault(fields["target"], self._cluster.world.now - self.began)
 
     def lost_power(self, node: str) -> None:
         self.frozen.discard(node)
-        self.changed_at = self._scene.clock.now
+        self.changed_at = self._cluster.world.now
         for name, nodes in self._serving.items():
             nodes.discard(node)
             self._mark(node, name, False)
         self._mark(node, "", True)
-        self.was_dark = self.was_dark or not any(each.machine.is_on for each in self._scene.nodes.values())
+        self.was_dark = self.was_dark or not any(each.machine.is_on for each in self._cluster.nodes.values())
         self._look_all()
 
     # ---- counting ---------------------------------------------------------------------------------------------------
@@ -217,7 +217,7 @@ class Watch(Observer):
             self._look(name)
 
     def _look(self, name: str) -> None:
-        now, since = self._scene.clock.now, self._away_since.get(name)
+        now, since = self._cluster.world.now, self._away_since.get(name)
         if self.serves(name):
             if since is not None:
                 self.changed_at = now

@@ -11,7 +11,7 @@ from quorate.analysis.drill.services import services
 from quorate.analysis.proof.configured import Manner, timeout_ms
 from quorate.analysis.proof.inputs import Inputs
 from quorate.analysis.proof.proof import formed
-from quorate.analysis.proof.scene import FORM_NS, STEP_NS, Scene
+from quorate.analysis.proof.proved_cluster import FORM_NS, STEP_NS, ProvedCluster
 from quorate.core.update.telling import cause_of
 from quorate.core.update.updater import Job, Result, Task
 from quorate.model.cib import Cib
@@ -60,27 +60,27 @@ class _AsPlanned(Doings):
 
 
 def predicted(inputs: Inputs, plan: Plan, now: int) -> Prediction:
-    scene, is_formed = formed(inputs.settings, inputs.cib, inputs.recorded)
-    if not is_formed or not _placed(scene, inputs, now):
+    cluster, is_formed = formed(inputs.settings, inputs.cib, inputs.recorded)
+    if not is_formed or not _placed(cluster, inputs, now):
         return Prediction(problem="the simulated cluster does not come to rest")
-    for name, place in scene.places.items():
-        if name not in scene.guest_names:
-            SimulatedUpdater(scene, place, _AsPlanned(plan))
-    scene.watch.begin()
+    for name, place in cluster.places.items():
+        if name not in cluster.guest_names:
+            SimulatedUpdater(cluster, place, _AsPlanned(plan))
+    cluster.watch.begin()
     options = Options(reboot="never", watch_s=0, may_stop=plan.run.options.may_stop, timeout_s=plan.run.options.timeout_s)
-    if refused := _wish(scene, "plan", plan.turns, options):
+    if refused := _wish(cluster, "plan", plan.turns, options):
         return Prediction(problem=refused)
     moves: list[Move] = []
-    last, before, allowed = ("", Step.SURVEYING), _places(scene), _allowed_ms(scene, inputs.cib)
-    end = scene.world.now + (len(plan.turns) + 1) * (FORM_NS + 3 * scene.starts_ns)
-    while scene.world.now < end:
-        scene.world.run_until(scene.world.now + STEP_NS)
-        if (run := _run(scene)) is None:
+    last, before, allowed = ("", Step.SURVEYING), _places(cluster), _allowed_ms(cluster, inputs.cib)
+    end = cluster.world.now + (len(plan.turns) + 1) * (FORM_NS + 3 * cluster.starts_ns)
+    while cluster.world.now < end:
+        cluster.world.run_until(cluster.world.now + STEP_NS)
+        if (run := _run(cluster)) is None:
             continue
-        if run.step is Step.PLANNED and (refused := _wish(scene, "begin", plan.turns, options)):
+        if run.step is Step.PLANNED and (refused := _wish(cluster, "begin", plan.turns, options)):
             return Prediction(problem=refused)
         if (run.node, run.step) != last and last[1] in _MOVING:
-            after = _places(scene)
+            after = _places(cluster)
             moves += _moves(*last, before, after, allowed)
             before = after
         last = (run.node, run.step)
@@ -89,28 +89,28 @@ def predicted(inputs: Inputs, plan: Plan, now: int) -> Prediction:
     return Prediction(moves=tuple(moves), problem="it does not end")
 
 
-def _run(scene: Scene) -> Run | None:
-    updates = updates_of(scene)
+def _run(cluster: ProvedCluster) -> Run | None:
+    updates = updates_of(cluster)
     return None if updates is None else updates.run or next(reversed(updates.earlier), None)
 
 
-def _asked(scene: Scene, request: protocol.Request) -> str:
+def _asked(cluster: ProvedCluster, request: protocol.Request) -> str:
     """Why it is refused; "" when it is done."""
     answers: list[protocol.Answer] = []
-    scene.ask(next(iter(scene.nodes)), request, answers.append)
-    end = scene.world.now + FORM_NS
-    while not answers and scene.world.now < end:
-        scene.world.run_until(scene.world.now + STEP_NS)
+    cluster.ask(next(iter(cluster.nodes)), request, answers.append)
+    end = cluster.world.now + FORM_NS
+    while not answers and cluster.world.now < end:
+        cluster.world.run_until(cluster.world.now + STEP_NS)
     return getattr(answers[0], "message", "") if answers else "the simulated cluster does not answer"
 
 
-def _wish(scene: Scene, verb: str, turns: tuple[Turn, ...], options: Options) -> str:
-    serial, key = scene.new_request("update")
+def _wish(cluster: ProvedCluster, verb: str, turns: tuple[Turn, ...], options: Options) -> str:
+    serial, key = cluster.new_request("update")
     wish = protocol.UpdateChange(serial=serial, request=key, verb="plan", run=_RUN, turns=turns, options=options)
-    return _asked(scene, msgspec.structs.replace(wish, verb=verb))
+    return _asked(cluster, msgspec.structs.replace(wish, verb=verb))
 
 
-def _placed(scene: Scene, inputs: Inputs, now: int) -> bool:
+def _placed(cluster: ProvedCluster, inputs: Inputs, now: int) -> bool:
     """A simulated cluster starts its services anywhere. They are brought to where they really are."""
     constraints = etree.Element("constraints")
     for service in services(inputs.cib, now):
@@ -120,10 +120,10 @@ def _placed(scene: Scene, inputs: Inputs, now: int) -> bool:
             etree.SubElement(constraints, "rsc_location", where | role)
     changes = [("modify", constraints), *(("delete", each) for each in constraints)] if len(constraints) else []
     for number, (kind, xml) in enumerate(changes):
-        serial, key = scene.new_request("placed")
+        serial, key = cluster.new_request("placed")
         data = etree.tostring(xml)
-        _asked(scene, protocol.CibChange(serial=serial, request=key, kind=kind, section="constraints", xml=data, allow_create=True))
-        if number in (0, len(changes) - 1) and not scene.rests(FORM_NS + scene.starts_ns):
+        _asked(cluster, protocol.CibChange(serial=serial, request=key, kind=kind, section="constraints", xml=data, allow_create=True))
+        if number in (0, len(changes) - 1) and not cluster.rests(FORM_NS + cluster.starts_ns):
             return False
     return True
 
@@ -131,18 +131,18 @@ def _placed(scene: Scene, inputs: Inputs, now: int) -> bool:
 _Places = dict[str, tuple[tuple[str, ...], dict[str, int]]]  # by group or clone: where it serves, and how long each part was away so far
 
 
-def _places(scene: Scene) -> _Places:
+def _places(cluster: ProvedCluster) -> _Places:
     found: _Places = {}
-    for name, service in scene.services.items():
+    for name, service in cluster.services.items():
         nodes, away = found.get(service.top, ((), {}))
-        found[service.top] = (tuple(sorted({*nodes, *scene.watch.where(name)})), {**away, name: scene.watch.away_ns(name)})
+        found[service.top] = (tuple(sorted({*nodes, *cluster.watch.where(name)})), {**away, name: cluster.watch.away_ns(name)})
     return found
 
 
-def _allowed_ms(scene: Scene, cib: Cib) -> Counter[str]:
+def _allowed_ms(cluster: ProvedCluster, cib: Cib) -> Counter[str]:
     """What the time-outs allow for a move of each group or clone: all its parts stop and start, one after the other."""
     found: Counter[str] = Counter()
-    for name, service in scene.services.items():
+    for name, service in cluster.services.items():
         operations = ("stop", "start", *(("demote", "promote") if service.manner is Manner.PROMOTED else ()))
         found[service.top] += sum(timeout_ms(cib, name, operation) for operation in operations)
     return found

@@ -23,8 +23,8 @@ from quorate.tools.history.incidents.serving import interruptions
 
 from . import changes
 from .outcome import Outcome, differences, outcome, told
+from .reenactment import NEVER, CannotPlay, Needs, play
 from .script import Script, What, script
-from .stage import NEVER, CannotPlay, Needs, play
 
 MORE_NS = SECOND  # that an action is taken to have needed at least, beyond the timeout that ended it
 

@@ -1,7 +1,7 @@
-"""What befell a cluster in a recorded incident, as a script for the stage: who was lost when, which service died, what people typed,
-and how long each action took or that it failed.
+"""What befell a cluster in a recorded incident, as a script for the simulated cluster: who was lost when, which service died, what people
+typed, and how long each action took or that it failed.
 
-Not in the script: what the cluster did about it. That is what the stage shows.
+Not in the script: what the cluster did about it. That is what the simulated cluster shows.
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""An administrator's daily work on the stage: configurations, commands, small troubles, and what must hold all the while."""
+"""An administrator's daily work in the simulated cluster: configurations, commands, small troubles, and what must hold all the while."""

@@ -1,4 +1,4 @@
-"""What must hold all the while, from the truth of the machines alone. Each checker is an observer of the stage."""
+"""What must hold all the while, from the truth of the machines alone. Each checker is an observer of the simulated cluster."""
 
 from __future__ import annotations
 
@@ -9,15 +9,15 @@ from quorate.core import effects as fx
 from quorate.core.quorum.conditions import Presence
 from quorate.model.ids import SECOND
 from quorate.simulation.containers import ContainerNode
-from quorate.simulation.ground import Violation
-from quorate.simulation.remotes import RemoteStageNode
-from quorate.simulation.stage import Observer
+from quorate.simulation.observers import Observer
+from quorate.simulation.remotes import SimulatedRemote
+from quorate.simulation.world import Violation
 
 from .expected import expected
 
 if TYPE_CHECKING:
     from quorate.core.manager import Manager
-    from quorate.simulation.stage import Stage
+    from quorate.simulation.cluster import SimulatedCluster
 
 SETTLED_NS = 5 * SECOND
 LOOP_NS = 30 * SECOND
@@ -37,27 +37,27 @@ def is_shared(configuration: Any, resource: str) -> bool:
     return False
 
 
-def _manager(stage: Stage, node: str) -> Manager | None:
+def _manager(cluster: SimulatedCluster, node: str) -> Manager | None:
     """The node's, or of a remote node its host's."""
-    place = stage.places[node]
-    if isinstance(place, RemoteStageNode) and place.daemon is not None and place.daemon.host:
-        return stage.nodes[place.daemon.host].manager
+    place = cluster.places[node]
+    if isinstance(place, SimulatedRemote) and place.daemon is not None and place.daemon.host:
+        return cluster.nodes[place.daemon.host].manager
     return place.manager
 
 
 class Owners(Observer):
     """An exclusive resource is active once; of a promotable clone one instance is promoted."""
 
-    def __init__(self, stage: Stage) -> None:
-        self._stage = stage
+    def __init__(self, cluster: SimulatedCluster) -> None:
+        self._cluster = cluster
         self.was_shared: set[str] = set()  # membership only: such as were cloned once are judged at rest
         self.may_be_two = False  # the operator has insisted on it
 
     def came_to_life(self, node: str, resource: str) -> None:
-        owners = self._stage.owners(resource)
+        owners = self._cluster.owners(resource)
         if len(owners) < 2 or resource in self.was_shared or self.may_be_two:
             return
-        manager = _manager(self._stage, node)
+        manager = _manager(self._cluster, node)
         if manager is not None and is_shared(manager.state.cib.configuration, resource):
             self.was_shared.add(resource)
             return
@@ -66,8 +66,8 @@ class Owners(Observer):
     def promoted(self, node: str, resource: str) -> None:
         promoted = [
             name
-            for name, other in self._stage.places.items()
-            if (life := other.machine.lives.get(resource)) is not None and life.is_promoted
+            for name, other in self._cluster.places.items()
+            if (life := other.machine.services.get(resource)) is not None and life.is_promoted
         ]
         if len(promoted) > 1 and not self.may_be_two:
             raise Violation("two-promoted", f"{resource} is promoted on {' and '.join(promoted)}")
@@ -77,17 +77,17 @@ class Order(Observer):
     """What is ordered behind a start or a promotion begins after that has really ended, whoever asked for it. Without any fencing the
     operator's word has a lost node for off: what goes on there is its own."""
 
-    def __init__(self, stage: Stage) -> None:
-        self._stage = stage
+    def __init__(self, cluster: SimulatedCluster) -> None:
+        self._cluster = cluster
 
     def begins(self, node: str, effect: fx.RunAgent) -> None:
         if effect.operation != "start":
             return
-        manager = _manager(self._stage, node)
+        manager = _manager(self._cluster, node)
         if manager is None:
             return
         for first, action, is_near in before_start_of(manager.state.cib.configuration, effect.resource):
-            for name, other in self._stage.places.items():
+            for name, other in self._cluster.places.items():
                 if (is_near and name != node) or manager.state.presence(name) is Presence.LAPSED:
                     continue
                 for running in other.machine.agents.values():
@@ -128,20 +128,20 @@ def _members(configuration: Any, id: str | None) -> set[str]:
 class Health(Observer):
     """Nothing healthy is fenced. `excuse` names a node that has had a trouble for which it may be."""
 
-    def __init__(self, stage: Stage) -> None:
-        self._stage = stage
+    def __init__(self, cluster: SimulatedCluster) -> None:
+        self._cluster = cluster
         self._excused: set[str] = set()  # membership only
         self._excused_at = -SETTLED_NS
         self._forgotten: set[str] = set()  # membership only: they have left, and so have all who saw it
 
     def excuse(self, *nodes: str) -> None:
-        self._excused.update(nodes or self._stage.nodes)
-        self._excused_at = self._stage.clock.now
+        self._excused.update(nodes or self._cluster.nodes)
+        self._excused_at = self._cluster.world.now
 
     @property
     def is_settled(self) -> bool:
         """The last trouble is so long ago that the cluster has noticed it."""
-        return self._stage.clock.now - self._excused_at >= SETTLED_NS
+        return self._cluster.world.now - self._excused_at >= SETTLED_NS
 
     def forgive(self) -> None:
         """All is well again: what was is no reason any more."""
@@ -149,14 +149,14 @@ class Health(Observer):
 
     def lost_power(self, node: str) -> None:
         """Perhaps by an order of before, when all is well again. That is no news to the others, who do not know why it is gone."""
-        if not isinstance(self._stage.places.get(node), ContainerNode):  # a node that was renamed has no place under this name
+        if not isinstance(self._cluster.places.get(node), ContainerNode):  # a node that was renamed has no place under this name
             self.excuse(node)
 
     def reported(self, node: str, report: fx.Report) -> None:
         """A cluster that starts anew knows nothing of a node that is missing, and fences it (`startup-fencing`)."""
         if report.code != "view-changed":
             return
-        nodes = self._stage.nodes
+        nodes = self._cluster.nodes
         self._forgotten.discard(node)
         if not any(each.manager is not None and each.manager.situation.synced and not each.departed for each in nodes.values()):
             self._forgotten.update(name for name, each in nodes.items() if each.departed)
@@ -166,17 +166,17 @@ class Health(Observer):
             raise Violation("ended-itself", f"nothing was wrong, and {node} ended itself: {cause}")
 
     def ended(self, node: str, effect: fx.RunAgent, rc: int) -> None:
-        if effect.operation in ("stop", "demote") and rc and effect.resource in self._stage.places[node].machine.lives:
-            if self._stage.agents.is_made_to_fail(node, effect):
+        if effect.operation in ("stop", "demote") and rc and effect.resource in self._cluster.places[node].machine.services:
+            if self._cluster.agents.is_made_to_fail(node, effect):
                 self.excuse(node)
 
     def fences(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
-        is_orphan = target in self._stage.remotes and bool(self._excused)  # nobody may be left to serve it
+        is_orphan = target in self._cluster.remotes and bool(self._excused)  # nobody may be left to serve it
         # those who saw it leave may have lost their power since: they have to take it for a node that may serve
-        has_left = target in self._stage.nodes and self._stage.nodes[target].departed
+        has_left = target in self._cluster.nodes and self._cluster.nodes[target].departed
         is_unknown = has_left and (bool(self._excused) or target in self._forgotten)
         if effect.action != "on" and target not in self._excused and not is_orphan and not is_unknown:
-            manager = self._stage.nodes[by].manager
+            manager = self._cluster.nodes[by].manager
             fences = manager.state.fences.values() if manager is not None else ()
             causes = [fence.request.cause for fence in fences if fence.request.target == target]
             raise Violation("healthy-fenced", f"{by} fences {target}, which has had no trouble: {causes[-1] if causes else '?'}")
@@ -197,8 +197,8 @@ class Calm(Observer):
 class Restless(Observer):
     """No endless loop of transitions. Two halves of a cluster that both may go on take a remote node from each other again and again."""
 
-    def __init__(self, stage: Stage, owners: Owners) -> None:
-        self._stage = stage
+    def __init__(self, cluster: SimulatedCluster, owners: Owners) -> None:
+        self._cluster = cluster
         self._owners = owners
         self._begun: deque[int] = deque(maxlen=LOOP_TRANSITIONS)
 
@@ -208,7 +208,7 @@ class Restless(Observer):
         if self._owners.may_be_two:
             self._begun.clear()
             return
-        now = self._stage.clock.now
+        now = self._cluster.world.now
         self._begun.append(now)
         if len(self._begun) == LOOP_TRANSITIONS and now - self._begun[0] < LOOP_NS:
             raise Violation("restless", f"{LOOP_TRANSITIONS} transitions in {(now - self._begun[0]) / SECOND:.0f} s")
@@ -217,20 +217,20 @@ class Restless(Observer):
 class Races(Observer):
     """Of two nodes that lose sight of each other one is left."""
 
-    def __init__(self, stage: Stage) -> None:
-        self._stage = stage
+    def __init__(self, cluster: SimulatedCluster) -> None:
+        self._cluster = cluster
         self._shooters: dict[str, tuple[int, str]] = {}  # who is to be switched off: since when, by whom
         self._shots: dict[str, tuple[int, str]] = {}  # who has lost its power so: when, by whom
 
     def fences(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
         if effect.action != "on":
-            self._shooters[target] = (self._stage.clock.now, by)
+            self._shooters[target] = (self._cluster.world.now, by)
 
     def lost_power(self, node: str) -> None:
         """An order that a device has not carried out soon has failed. One that was given after the next boot has another reason."""
-        now = self._stage.clock.now
+        now = self._cluster.world.now
         ordered, by = self._shooters.pop(node, (0, ""))
-        if len(self._stage.nodes) != 2 or not by or now - ordered > SHOT_NS:
+        if len(self._cluster.nodes) != 2 or not by or now - ordered > SHOT_NS:
             return
         self._shots[node] = (now, by)
         at, shooter = self._shots.get(by, (-(10**18), ""))
@@ -241,11 +241,11 @@ class Races(Observer):
 class Frozen(Observer):
     """With the policy freeze, however it is written, a node without quorum stops nothing that should run as it does."""
 
-    def __init__(self, stage: Stage) -> None:
-        self._stage = stage
+    def __init__(self, cluster: SimulatedCluster) -> None:
+        self._cluster = cluster
 
     def begins(self, node: str, effect: fx.RunAgent) -> None:
-        manager = self._stage.places[node].manager
+        manager = self._cluster.places[node].manager
         if effect.operation != "stop" or manager is None or manager.leaving:
             return
         if not manager.situation.synced or manager.situation.rights.quorate:
@@ -253,8 +253,8 @@ class Frozen(Observer):
         configuration = manager.state.cib.configuration
         found = configuration.find("crm_config//nvpair[@name='no-quorum-policy']")
         policy = "" if found is None else str(found.get("value"))
-        life = self._stage.nodes[node].machine.lives.get(effect.resource)
-        wanted = expected(configuration, len(self._stage.nodes)).get(effect.resource.partition(":")[0])
+        life = self._cluster.nodes[node].machine.services.get(effect.resource)
+        wanted = expected(configuration, len(self._cluster.nodes)).get(effect.resource.partition(":")[0])
         if life is None or wanted is None or not wanted.active or not wanted.parameters.items() <= life.parameters.items():
             return
         if policy.lower() == "freeze":
@@ -264,19 +264,19 @@ class Frozen(Observer):
 class Watched(Observer):
     """What runs is looked at, as often as it is configured."""
 
-    def __init__(self, stage: Stage) -> None:
-        self._stage = stage
+    def __init__(self, cluster: SimulatedCluster) -> None:
+        self._cluster = cluster
         self._looked: dict[tuple[str, str], int] = {}
 
     def begins(self, node: str, effect: fx.RunAgent) -> None:
         if effect.operation == "monitor":
-            self._looked[node, effect.resource] = self._stage.clock.now
+            self._looked[node, effect.resource] = self._cluster.world.now
 
     def check(self, configuration: Any) -> None:
         """All has been at rest for longer than `WATCHED_NS`."""
         monitored = {op.getparent().getparent().get("id") for op in configuration.iterfind("resources//operations/op[@name='monitor']")}
-        for name, place in self._stage.places.items():
-            for resource in sorted(place.machine.lives):
-                is_old = self._looked.get((name, resource), 0) < self._stage.clock.now - WATCHED_NS
+        for name, place in self._cluster.places.items():
+            for resource in sorted(place.machine.services):
+                is_old = self._looked.get((name, resource), 0) < self._cluster.world.now - WATCHED_NS
                 if is_old and resource.partition(":")[0] in monitored:
                     raise Violation("not-watched", f"{resource} runs on {name}, and no monitor has run for {WATCHED_NS // SECOND} s")

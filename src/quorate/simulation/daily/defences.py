@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.simulation.stage import Device
+from quorate.simulation.cluster import FenceDevice
 
-from .acts import BACK_S, Act, configuration_of, cut_off, heal, returns
 from .configuration import pairs
 from .run import Day
+from .scenarios import BACK_S, Act, configuration_of, cut_off, heal, returns
 
 DEVICE = "power"  # as `configuration.power` names it
 LETTER = "sbd"
@@ -20,7 +20,7 @@ INSISTING = "two-nodes-without-defence"
 
 
 def _alone(day: Day, *names: str) -> list[str]:
-    return [each for each in names if len(day.stage.owners(each)) == 1]
+    return [each for each in names if len(day.cluster.owners(each)) == 1]
 
 
 def _until(day: Day, is_so: Callable[[], bool], seconds: int) -> bool:
@@ -39,13 +39,13 @@ def stop_that_fails(day: Day) -> str:
     resource = day.luck.choice(_alone(day, "one", "httpd", "store", "shop", "mail") or [""])
     if not resource:
         return ""
-    owner = day.stage.owners(resource)[0]
-    machine, boot = day.stage.places[owner].machine, day.stage.places[owner].machine.boot
-    day.stage.agents.failing.add((owner, resource, "stop"))
+    owner = day.cluster.owners(resource)[0]
+    machine, boot = day.cluster.places[owner].machine, day.cluster.places[owner].machine.boot
+    day.cluster.agents.failing.add((owner, resource, "stop"))
     day.crm(f"node standby {owner}")
     if not _until(day, lambda: not machine.is_on or machine.boot > boot, FENCED_S):
         day.must(f"{resource} could not be stopped on {owner}", f"the node is not fenced after {FENCED_S} s", "not-fenced")
-    day.stage.agents.failing.discard((owner, resource, "stop"))
+    day.cluster.agents.failing.discard((owner, resource, "stop"))
     returns(day, resource, BACK_S, f"could not be stopped on {owner}, which was fenced")
     _until(day, lambda: machine.is_on and day.rests(0), 40)
     day.wait(5_000, 5_000)
@@ -62,17 +62,17 @@ def device_fails(day: Day) -> str:
     resource = day.luck.choice(_alone(day, "one", "vip", "vm", "mail", "app") or [""])
     if not resource:
         return ""
-    owner = day.stage.owners(resource)[0]
-    device = day.stage.devices.setdefault(DEVICE, Device())
+    owner = day.cluster.owners(resource)[0]
+    device = day.cluster.power_switch
     hangs, is_cut, broken = day.luck.random() < 0.3, day.luck.random() < 0.5, day.luck.randint(3, 30)
     device.fail, device.hang = (0.0, 1.0) if hangs else (1.0, 0.0)
     if is_cut:
         cut_off(day, owner)
     else:
         day.health.excuse(owner)
-        day.stage.places[owner].power_off()
+        day.cluster.places[owner].power_off()
     day.wait(broken * 1_000, broken * 1_000)
-    if not is_cut and not day.stage.places[owner].machine.is_on and (others := day.stage.owners(resource)):
+    if not is_cut and not day.cluster.places[owner].machine.is_on and (others := day.cluster.owners(resource)):
         day.must(f"{owner} is lost and could not be fenced", f"{resource} is active on {others[0]}", "not-awaited")
     device.fail = device.hang = 0.0
     # each pause between two attempts is as long as all before it
@@ -89,8 +89,8 @@ def feigned_fencing(day: Day) -> str:
     if not resource or not day.write("resources", f'<primitive id="{LETTER}" class="stonith" type="fence_sbd">{hosts}</primitive>'):
         return ""
     day.rests()
-    owners = day.stage.owners(resource)
-    day.stage.devices[LETTER], device = Device(feigns=True), day.stage.devices.setdefault(DEVICE, Device())
+    owners = day.cluster.owners(resource)
+    day.cluster.devices[LETTER], device = FenceDevice(feigns=True), day.cluster.power_switch
     broken = day.luck.randint(5, 20)
     if len(owners) == 1:
         device.fail = 1.0
@@ -111,22 +111,22 @@ def without_letter(day: Day) -> None:
 
 def dies_meanwhile(day: Day) -> str:
     """A node is lost and its power switch hangs; elsewhere a service dies that has nothing to do with it: it does not wait."""
-    if day.stage.remotes or not day.is_well():  # it may have its place on the remote node, whose new host waits for the fencing
+    if day.cluster.remotes or not day.is_well():  # it may have its place on the remote node, whose new host waits for the fencing
         return ""
     configuration = configuration_of(day)
     stays = configuration is not None and configuration.xpath("rsc_defaults//nvpair[@name='resource-stickiness' and @value > 0]")
     resource = day.luck.choice(_alone(day, "one", "vip", "httpd", "vm") or [""])
     if not stays or not resource:
         return ""
-    (owner,) = day.stage.owners(resource)
+    (owner,) = day.cluster.owners(resource)
     lost = day.luck.choice([name for name in day.names if name != owner])
-    machine, device = day.stage.nodes[lost].machine, day.stage.devices.setdefault(DEVICE, Device())
+    machine, device = day.cluster.nodes[lost].machine, day.cluster.power_switch
     device.hang = 1.0
     day.health.excuse(lost)
-    day.stage.nodes[lost].power_off()
+    day.cluster.nodes[lost].power_off()
     day.wait(4_000, 15_000)
-    if day.stage.owners(resource) == [owner]:
-        day.stage.dies(owner, resource)
+    if day.cluster.owners(resource) == [owner]:
+        day.cluster.dies(owner, resource)
         returns(day, resource, BACK_S, f"died on {owner} while the power switch of {lost} hangs")
     device.hang = 0.0
     _until(day, lambda: machine.is_on and day.rests(0), 2 * ATTEMPT_S)

@@ -3,33 +3,33 @@
 from __future__ import annotations
 
 from . import (
-    acts,
-    backup_acts,
-    bundle_acts,
+    backup_scenarios,
+    bundle_scenarios,
     defences,
-    drill_acts,
-    late_acts,
-    reload_acts,
-    remote_acts,
+    drill_scenarios,
+    late_scenarios,
+    reload_scenarios,
+    remote_scenarios,
+    scenarios,
     strangers,
-    update_acts,
+    update_scenarios,
 )
 from .run import Day, Outcome, Playbook
 
-NAMED = update_acts.ACTS | bundle_acts.ACTS
-ACTS = acts.ACTS | defences.ACTS | backup_acts.ACTS | strangers.STRANGERS | late_acts.ACTS | drill_acts.ACTS | NAMED
+NAMED = update_scenarios.ACTS | bundle_scenarios.ACTS
+ACTS = scenarios.ACTS | defences.ACTS | backup_scenarios.ACTS | strangers.STRANGERS | late_scenarios.ACTS | drill_scenarios.ACTS | NAMED
 
 
 def _put_right(day: Day) -> None:
-    reload_acts.put_right(day)
-    remote_acts.put_right(day)
+    reload_scenarios.put_right(day)
+    remote_scenarios.put_right(day)
     defences.with_defence(day)
     defences.without_letter(day)
     strangers.lift_ban(day)
 
 
-HARMLESS = acts.HARMLESS | backup_acts.HARMLESS | strangers.HARMLESS
-BOOK = Playbook(acts=ACTS, harmless=HARMLESS, remote=remote_acts.REMOTE, named=NAMED, put_right=_put_right)
+HARMLESS = scenarios.HARMLESS | backup_scenarios.HARMLESS | strangers.HARMLESS
+BOOK = Playbook(acts=ACTS, harmless=HARMLESS, remote=remote_scenarios.REMOTE, named=NAMED, put_right=_put_right)
 
 
 def play(day: Day) -> Outcome:

@@ -18,13 +18,12 @@ from quorate.core.manager import ManagerConfiguration
 from quorate.model.cib import parse_fragment
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
+from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.containers import add_containers
-from quorate.simulation.ground import Violation, violation_of
-from quorate.simulation.stage import Stage
 from quorate.simulation.standstill import Standstill
-from quorate.simulation.world import World
+from quorate.simulation.world import Violation, World, violation_of
 
-from . import configuration, rest
+from . import configuration, idle
 from .checkers import SETTLED_NS, WATCHED_NS, Calm, Frozen, Health, Order, Owners, Races, Restless, Watched
 from .expected import left_alone
 from .untold import Untold
@@ -39,7 +38,7 @@ ANSWER_NS = 30 * SECOND
 class Shell(Protocol):
     """Types a command of the crm shell, or of another program, on a node: its exit code, and what it said."""
 
-    def __call__(self, stage: Stage, node: str, text: str, program: str = "crm") -> tuple[int, str]: ...
+    def __call__(self, cluster: SimulatedCluster, node: str, text: str, program: str = "crm") -> tuple[int, str]: ...
 
 
 class Outcome(msgspec.Struct):
@@ -103,18 +102,19 @@ class Day:
         if "capitals" in pieces or given is None and not kinds and random.Random(f"{seed}/letters").random() < 0.3:
             cib = configuration.in_capitals(cib)
         self.is_sticky = b'name="resource-stickiness" value="0"' not in cib  # else services may move whenever nodes come and go
-        self.stage = Stage(self.world, settings, cib)
+        self.cluster = SimulatedCluster(self.world, settings, cib)
         if has_remote:
-            self.stage.add_remote(configuration.REMOTE)
-        add_containers(self.stage, parse_fragment(cib))
-        self.owners, self.health, self.calm, self.watched = Owners(self.stage), Health(self.stage), Calm(), Watched(self.stage)
-        stage = self.stage
-        self.stage.observers += [
-            self.owners, Order(stage), self.health, self.calm, Restless(stage, self.owners), Races(stage), Frozen(stage), self.watched,
+            self.cluster.add_remote(configuration.REMOTE)
+        add_containers(self.cluster, parse_fragment(cib))
+        self.owners, self.health, self.calm, self.watched = Owners(self.cluster), Health(self.cluster), Calm(), Watched(self.cluster)
+        cluster = self.cluster
+        self.cluster.observers += [
+            self.owners, Order(cluster), self.health, self.calm, Restless(cluster, self.owners), Races(cluster), Frozen(cluster),
+            self.watched,
         ]  # fmt: skip
-        Standstill(stage).watch()
-        Untold(stage, self._explained).watch()
-        self.stage.agents.times = _busy_machine(random.Random(f"{seed}/monitors"))
+        Standstill(cluster).watch()
+        Untold(cluster, self._explained).watch()
+        self.cluster.agents.times = _busy_machine(random.Random(f"{seed}/monitors"))
         self._shell = shell
         self._kinds = kinds
         self.outcome = Outcome(seed=seed, nodes=size)
@@ -123,13 +123,13 @@ class Day:
 
     @property
     def names(self) -> list[str]:
-        return list(self.stage.nodes)
+        return list(self.cluster.nodes)
 
     def pick(self, *, joined: bool = False) -> str | None:
         """A node that is on; `joined`: and whose manager has joined."""
         fitting = [
             name
-            for name, node in self.stage.nodes.items()
+            for name, node in self.cluster.nodes.items()
             if node.machine.is_on and not node.departed and (not joined or node.manager is not None and node.manager.situation.synced)
         ]
         return self.luck.choice(fitting) if fitting else None
@@ -140,14 +140,14 @@ class Day:
         if node is None:
             return 1
         self.world.note("admin", f"on {node}: {program} {text}")
-        code, said = self._shell(self.stage, node, text, program)
+        code, said = self._shell(self.cluster, node, text, program)
         if code:
             self.world.note("admin", f"it ends with {code}: {said.strip()[:200]}")
         return code
 
     def _explained(self, resource: str) -> str:
-        dc = rest.dc_of(self.stage)
-        code, said = self._shell(self.stage, dc.configuration.node, resource, "explain") if dc is not None else (1, "")
+        dc = idle.dc_of(self.cluster)
+        code, said = self._shell(self.cluster, dc.configuration.node, resource, "explain") if dc is not None else (1, "")
         return said if code == 0 else ""
 
     def write(self, section: str, inner: str) -> bool:
@@ -155,12 +155,12 @@ class Day:
         node = self.pick(joined=True)
         if node is None:
             return False
-        serial, request = self.stage.new_request("written")
+        serial, request = self.cluster.new_request("written")
         answers: list[protocol.Answer] = []
         xml = f"<{section}>{inner}</{section}>".encode()
         change = protocol.CibChange(serial=serial, request=request, kind="modify", section=section, xml=xml, allow_create=True)
         self.world.note("program", f"on {node}: {inner}")
-        self.stage.ask(node, change, answers.append)
+        self.cluster.ask(node, change, answers.append)
         end = self.world.now + ANSWER_NS
         while not answers and self.world.now < end:
             self.world.run_until(self.world.now + 10 * MILLISECOND)
@@ -172,27 +172,27 @@ class Day:
     def rests(self, longest: int = PAUSE_NS) -> bool:
         """Until nothing goes on, or for `longest`. Whether it is so."""
         end = self.world.now + longest
-        while rest.busy(self.stage):
+        while idle.busy(self.cluster):
             if self.world.now >= end:
                 return False
             self.world.run_until(self.world.now + LOOK_NS)
         return True
 
     def has_joined(self, name: str) -> bool:
-        manager = self.stage.nodes[name].manager
+        manager = self.cluster.nodes[name].manager
         return manager is not None and manager.situation.synced
 
     def is_whole(self) -> bool:
         """Nobody is away or has just been in trouble, and everything runs."""
-        everybody = all(node.machine.is_on and not node.departed for node in self.stage.nodes.values())
-        everybody = everybody and all(far.machine.is_on and far.is_plugged for far in self.stage.remotes.values())
-        return everybody and self.health.is_settled and not self.stage.network.has_cuts() and not rest.missing(self.stage)
+        everybody = all(node.machine.is_on and not node.departed for node in self.cluster.nodes.values())
+        everybody = everybody and all(far.machine.is_on and far.is_plugged for far in self.cluster.remotes.values())
+        return everybody and self.health.is_settled and not self.cluster.network.has_cuts() and not idle.missing(self.cluster)
 
     def is_well(self) -> bool:
         """At rest and whole, and the cluster may do what it should."""
         if not self.health.is_settled:
             self.world.run_until(self.world.now + SETTLED_NS)
-        dc = rest.dc_of(self.stage) if self.rests() and self.is_whole() else None
+        dc = idle.dc_of(self.cluster) if self.rests() and self.is_whole() else None
         return dc is not None and not left_alone(dc.state.cib.configuration)
 
     def must(self, after: str, seen: str, code: str) -> None:
@@ -215,25 +215,25 @@ class Day:
         return outcome
 
     def _form(self) -> None:
-        for i, node in enumerate(self.stage.nodes.values()):
+        for i, node in enumerate(self.cluster.nodes.values()):
             self.world.after(i * MILLISECOND, node.boot)
-        for far in self.stage.remotes.values():
+        for far in self.cluster.remotes.values():
             far.boot()
         end = self.world.now + FORM_NS
         self.world.run_until(2 * SECOND)
-        while why := rest.busy(self.stage) or rest.missing(self.stage):
+        while why := idle.busy(self.cluster) or idle.missing(self.cluster):
             if self.world.now > end:
                 raise Violation("no-start", f"the cluster does not come up: {why}")
             self.world.run_until(self.world.now + LOOK_NS)
 
     def _work(self, book: Playbook) -> None:
         drawn = (each for each in book.acts if each not in book.named)
-        kinds = self._kinds or tuple(each for each in drawn if self.stage.remotes or each not in book.remote)
+        kinds = self._kinds or tuple(each for each in drawn if self.cluster.remotes or each not in book.remote)
         chosen = self.luck.sample(kinds, min(len(kinds), 8))
         for _ in range(self.luck.randint(3, 5)):
             is_calm = self.luck.random() < 0.6 and self.rests()
             if is_calm:
-                rest.check_known(self.stage)
+                idle.check_known(self.cluster)
             name = self.luck.choice(chosen)
             self.calm.expected = ""
             if is_calm and name in book.harmless and self.is_whole():
@@ -255,18 +255,18 @@ class Day:
         book.put_right(self)
         self.owners.may_be_two = False
         end, again = self.world.now + PEACE_NS, self.world.now + 40 * SECOND
-        while why := rest.busy(self.stage) or rest.missing(self.stage):
+        while why := idle.busy(self.cluster) or idle.missing(self.cluster):
             if self.world.now > end:
                 raise Violation("no-rest", f"at the end not all is well: {why}")
             if self.world.now > again:
                 again = self.world.now + 40 * SECOND
                 book.put_right(self)
             self.world.run_until(self.world.now + LOOK_NS)
-        rest.check(self.stage)
+        idle.check(self.cluster)
         self._check_watched()
 
     def _check_watched(self) -> None:
         self.world.run_until(self.world.now + WATCHED_NS + SECOND)
-        dc = rest.dc_of(self.stage)
-        if dc is not None and not rest.busy(self.stage):
+        dc = idle.dc_of(self.cluster)
+        if dc is not None and not idle.busy(self.cluster):
             self.watched.check(dc.state.cib.configuration)

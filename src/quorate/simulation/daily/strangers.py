@@ -5,10 +5,10 @@ from __future__ import annotations
 
 from quorate.model.ids import SECOND
 
-from . import rest
-from .acts import ACTS, BACK_S, WRITES_NS, Act, _must_stand_still, _resources, configuration_of, returns
+from . import idle
 from .expected import is_granted, left_alone
 from .run import Day
+from .scenarios import ACTS, BACK_S, WRITES_NS, Act, _must_stand_still, _resources, configuration_of, returns
 
 TICKET = "site-a"
 BAN = "written-by-others"
@@ -48,7 +48,7 @@ def _opens_branch(day: Day) -> bool:
 def _order(day: Day, is_grant: bool) -> bool:
     """As booth has it (`ticket_write`): the owner, the expiry and the term go with the grant."""
     word, expires = ("-g", 1_700_000_600 + day.world.now // SECOND) if is_grant else ("-r", 0)
-    for owner in day.stage.owners("branch"):
+    for owner in day.cluster.owners("branch"):
         day.health.excuse(owner)  # by loss-policy=fence it is fenced for the loss
     for _ in range(BOOTH_TRIES):
         if day.crm(f"-t {TICKET} {word} --force -S owner -v{int(is_grant)} -S expires -v{expires} -S term -v1", "crm_ticket") == 0:
@@ -60,16 +60,16 @@ def _order(day: Day, is_grant: bool) -> bool:
 def _check_ticket(day: Day, is_grant: bool) -> None:
     """What booth was told to be done is done: else two sites have the service, or none. A grant may end with the node that has taken it,
     if that loses the race of two nodes just then: nothing runs without it, and booth grants it again."""
-    runs = {name: (node.machine.boot, node.manager_process.run) for name, node in day.stage.nodes.items()}
-    dc = rest.dc_of(day.stage) if day.rests() else None
-    unbroken = [runs[name] == (node.machine.boot, node.manager_process.run) for name, node in day.stage.nodes.items()]
+    runs = {name: (node.machine.boot, node.manager_process.run) for name, node in day.cluster.nodes.items()}
+    dc = idle.dc_of(day.cluster) if day.rests() else None
+    unbroken = [runs[name] == (node.machine.boot, node.manager_process.run) for name, node in day.cluster.nodes.items()]
     stays = all(unbroken) if is_grant else any(unbroken)
     if dc is None or not stays or left_alone(dc.state.cib.configuration):
         return  # where all begin anew, no ticket is granted
     if is_granted(dc.state.cib.configuration, TICKET) is not is_grant:
         word = "granted" if is_grant else "revoked"
         day.must(f"booth was told that {TICKET} is {word}", "the cluster has it otherwise", "ticket-ignored")
-    if not is_grant and (owners := day.stage.owners("branch")):
+    if not is_grant and (owners := day.cluster.owners("branch")):
         day.must(f"{TICKET} was revoked", f"branch runs on {' '.join(owners)}", "ticket-ignored")
 
 
@@ -94,9 +94,9 @@ def writing_agent(day: Day) -> str:
 def _must_plan_nothing(day: Day) -> None:
     """All is at rest, each monitor has told its first result, and what is written changes nothing. A failure may expire meanwhile."""
     day.wait(FIRST_MS, FIRST_MS)
-    before = sum(node.plans for node in day.stage.nodes.values())
+    before = sum(node.plans for node in day.cluster.nodes.values())
     day.wait(QUIET_MS, QUIET_MS)
-    made = sum(node.plans for node in day.stage.nodes.values()) - before
+    made = sum(node.plans for node in day.cluster.nodes.values()) - before
     if made > PLANS_MAX:
         day.must("an agent writes the same attribute again and again", f"{made} plans were made for it", "planned-in-vain")
 
@@ -106,22 +106,22 @@ def _must_plan_nothing(day: Day) -> None:
 
 def _alone(day: Day) -> list[str]:
     """Top resources that one node has, and that another one could take."""
-    return [each for each in ("one", "vm", "mail", "store", "shop") if each in _resources(day) and len(day.stage.owners(each)) == 1]
+    return [each for each in ("one", "vm", "mail", "store", "shop") if each in _resources(day) and len(day.cluster.owners(each)) == 1]
 
 
 def ban_in_capitals(day: Day) -> str:
     """NODE1 is node1: what is banned from it does not stay there."""
     resource = day.luck.choice(_alone(day) or [""]) if day.is_well() else ""
-    if not resource or not day.stage.owners(resource):
+    if not resource or not day.cluster.owners(resource):
         return ""
-    (owner,) = day.stage.owners(resource)
+    (owner,) = day.cluster.owners(resource)
     name = owner.upper()
     rule = f'<rule id="{BAN}-rule" score="-INFINITY"><expression id="{BAN}-e" attribute="#uname" operation="eq" value="{name}"/></rule>'
     plain = f'<rsc_location id="{BAN}" rsc="{resource}" node="{name}" score="-INFINITY"/>'
     written = plain if day.luck.random() < 0.5 else f'<rsc_location id="{BAN}" rsc="{resource}">{rule}</rsc_location>'
     if not day.write("constraints", written):
         return ""
-    if day.rests() and resource in day.stage.places[owner].machine.lives:
+    if day.rests() and resource in day.cluster.places[owner].machine.services:
         day.must(f"{resource} was banned from {name}", f"it runs on {owner}", "forbidden-node")
     lift_ban(day)
     if day.is_whole():

@@ -12,13 +12,13 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from quorate.model.ids import SECOND
-from quorate.simulation.ground import Violation
+from quorate.simulation.world import Violation
 
-from . import rest
+from . import idle
 from .expected import expected
 
 if TYPE_CHECKING:
-    from quorate.simulation.stage import Stage
+    from quorate.simulation.cluster import SimulatedCluster
 
 LOOK_NS = 5 * SECOND
 PLANNED_NS = 2 * LOOK_NS  # a plan begins to be carried out long before
@@ -32,8 +32,8 @@ Explain = Callable[[str], str]
 class Untold:
     """`watch` begins it."""
 
-    def __init__(self, stage: Stage, explain: Explain) -> None:
-        self._stage = stage
+    def __init__(self, cluster: SimulatedCluster, explain: Explain) -> None:
+        self._cluster = cluster
         self._explain = explain
         self._planned_at = 0  # when the DC last had nothing to plan
         self._down: dict[str, int] = {}  # primitive -> since when no node has it
@@ -44,16 +44,16 @@ class Untold:
         self._silent &= set(long_down)
         for resource in long_down:
             self._ask_for(resource)
-        self._stage.clock.after(LOOK_NS, self.watch)
+        self._cluster.world.after(LOOK_NS, self.watch)
 
     def _long_down(self) -> list[str]:
-        stage, now = self._stage, self._stage.clock.now
-        dc = rest.dc_of(stage)
+        cluster, now = self._cluster, self._cluster.world.now
+        dc = idle.dc_of(cluster)
         if dc is None:
             self._down.clear()
             return []
-        active = {resource.partition(":")[0] for place in stage.places.values() for resource in place.machine.lives}
-        wanted = {name for name, each in expected(dc.state.cib.configuration, len(stage.places)).items() if each.least}
+        active = {resource.partition(":")[0] for place in cluster.places.values() for resource in place.machine.services}
+        wanted = {name for name, each in expected(dc.state.cib.configuration, len(cluster.places)).items() if each.least}
         self._down = {name: self._down.get(name, now) for name in sorted(wanted - active)}
         is_shown = any(not request.interval_ms for request in dc.state.pending.values())  # as starting, stopping, or being looked for
         is_planning = not dc.controller.is_idle and now - self._planned_at < PLANNED_NS
@@ -66,9 +66,9 @@ class Untold:
             return
         told = json.loads(said)
         if told["waiting"] or any(_is_told(each) for each in told["primitives"]):
-            self._down[resource] = self._stage.clock.now  # asked again later
+            self._down[resource] = self._cluster.world.now  # asked again later
         elif resource in self._silent:
-            seconds = (self._stage.clock.now - since) // SECOND
+            seconds = (self._cluster.world.now - since) // SECOND
             raise Violation("down-untold", f"{resource} has run nowhere for {seconds} s, and nothing says why")
         else:
             self._silent.add(resource)

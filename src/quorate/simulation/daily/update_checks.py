@@ -14,9 +14,10 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.model.update import Survey
 from quorate.model.words import in_words
-from quorate.simulation.ground import Disk, Violation
-from quorate.simulation.stage import Observer
+from quorate.simulation.ground_truth import Disk
+from quorate.simulation.observers import Observer
 from quorate.simulation.updaters import Doings
+from quorate.simulation.world import Violation
 
 from .run import Day
 
@@ -29,7 +30,7 @@ class Patching(Doings, Observer):
     the boot of its order."""
 
     def __init__(self, day: Day, *, reboots: bool) -> None:
-        self._day, self._stage = day, day.stage
+        self._day, self._cluster = day, day.cluster
         self._reboots = reboots
         self.fails: set[Task] = set()
         self.breaks = ""
@@ -68,19 +69,19 @@ class Patching(Doings, Observer):
 
     def _against(self, node: str, job: Job) -> str:
         answers: list[protocol.Answer] = []
-        if (asked := node if node in self._stage.nodes else self._day.pick(joined=True)) is not None:
-            self._stage.ask(asked, protocol.StatusQuery(serial=self._stage.new_request("clear")[0]), answers.append)
+        if (asked := node if node in self._cluster.nodes else self._day.pick(joined=True)) is not None:
+            self._cluster.ask(asked, protocol.StatusQuery(serial=self._cluster.new_request("clear")[0]), answers.append)
         if not answers or not isinstance(status := answers[0], protocol.StatusReply) or status.cib is None:
             return "the cluster does not answer"
         cib = Cib.parse(status.cib)
-        if len(self._stage.nodes) == 2:  # the stage has no quorate.toml that would say `two_node`: only the services are asked for
+        if len(self._cluster.nodes) == 2:  # a day has no quorate.toml that would say `two_node`: only the services are asked for
             status = protocol.StatusReply(serial=0)
-        return in_words(against_leaving(cib, status, None, node, self._stage.places[node].wall, ()))
+        return in_words(against_leaving(cib, status, None, node, self._cluster.places[node].wall, ()))
 
     # ---- what must hold ---------------------------------------------------------------------------------------------
 
     def task_begins(self, node: str, task: Task, job: Job) -> None:
-        machine = self._stage.places[node].machine
+        machine = self._cluster.places[node].machine
         if task in (Task.LEAVE, Task.INSTALL):
             self._done[node, job.key, task] += 1
             if self._done[node, job.key, task] > 1:
@@ -88,8 +89,8 @@ class Patching(Doings, Observer):
         if task is Task.LEAVE:
             self._leaves(node, job)
         if task is Task.INSTALL:
-            if machine.lives or not self._stage.places[node].departed:
-                raise Violation("installs-as-member", f"{node} installs, and has not left the cluster or runs {sorted(machine.lives)}")
+            if machine.services or not self._cluster.places[node].departed:
+                raise Violation("installs-as-member", f"{node} installs, and has not left the cluster or runs {sorted(machine.services)}")
             self.patched += [node] if node not in self.patched else []
             self.unchecked.add(node)
         if task is Task.REBOOT and not job.key:
@@ -99,24 +100,24 @@ class Patching(Doings, Observer):
         self._goes_out(node)
         if self.is_doubted and node not in self.patched:
             raise Violation("goes-on", f"there was a doubt about {self.patched[-1:]}, and {node} is updated")
-        machine = self._stage.places[node].machine
-        if lives := [each for each in sorted(machine.lives) if self._is_service(each)]:
+        machine = self._cluster.places[node].machine
+        if lives := [each for each in sorted(machine.services) if self._is_service(each)]:
             raise Violation("not-empty", f"{node} leaves for its update, and runs {' '.join(lives)}")
-        holders = [each for each in self._stage.nodes.values() if _has_order(each.machine.disk, job.key)]
-        present = [each for each in self._stage.nodes.values() if each.machine.is_on and not each.departed]
-        if len(present) == len(self._stage.nodes) and 2 * len(holders) <= len(present) and not self._stage.network.has_cuts():
+        holders = [each for each in self._cluster.nodes.values() if _has_order(each.machine.disk, job.key)]
+        present = [each for each in self._cluster.nodes.values() if each.machine.is_on and not each.departed]
+        if len(present) == len(self._cluster.nodes) and 2 * len(holders) <= len(present) and not self._cluster.network.has_cuts():
             raise Violation("uncommitted", f"{node} acts on an order that only {len(holders)} disks have")
 
     def _is_service(self, resource: str) -> bool:
-        return resource != "power" and resource not in self._stage.remotes
+        return resource != "power" and resource not in self._cluster.remotes
 
     def _goes_out(self, node: str) -> None:
         if others := [name for name in self.out if name != node and not self._has_joined(name)]:
             raise Violation("two-out", f"{node} leaves for an update or a reboot while {others[0]} is out for one")
-        self.out = {node: self._stage.places[node].machine.boot}
+        self.out = {node: self._cluster.places[node].machine.boot}
 
     def _has_joined(self, name: str) -> bool:
-        place = self._stage.places[name]
+        place = self._cluster.places[name]
         manager = place.manager
         is_here = manager is not None and manager.situation.synced and not manager.leaving
         return is_here and (place.machine.boot != self.out[name] or name in self.patched)
@@ -127,11 +128,11 @@ class Patching(Doings, Observer):
 
     def came_to_life(self, node: str, resource: str) -> None:
         if resource.partition(":")[0] == self.breaks and node in self.installed:
-            self._stage.clock.after(DIES_NS, lambda: self._dies(node, resource))
+            self._cluster.world.after(DIES_NS, lambda: self._dies(node, resource))
 
     def _dies(self, node: str, resource: str) -> None:
         if self.breaks:
-            self._stage.dies(node, resource)
+            self._cluster.dies(node, resource)
 
 
 def _has_order(disk: Disk, key: str) -> bool:

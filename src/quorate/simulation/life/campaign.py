@@ -10,16 +10,16 @@ from collections.abc import Sequence
 
 from quorate.simulation.daily.campaign import Bug, asked_for, caught, outcomes
 
-from . import acts, away_acts
+from . import away_scenarios, scenarios
 from .planted import BUGS
 from .run import Life, Outcome
 
-ACTS = acts.ACTS | away_acts.ACTS
+ACTS = scenarios.ACTS | away_scenarios.ACTS
 
 
 def life_of(seed: int, kinds: tuple[str, ...] = ()) -> Life:
     """Where changes while a node is away can come, some have an arbiter or a remote node from the beginning."""
-    if kinds and not away_acts.ACTS.keys() & set(kinds):
+    if kinds and not away_scenarios.ACTS.keys() & set(kinds):
         return Life(seed, kinds)
     has_arbiter, has_remote = (random.Random(f"{seed}/{what}").random() < part for what, part in (("arbiter", 0.4), ("remote", 0.2)))
     return Life(seed, kinds, has_arbiter=has_arbiter, has_remote=has_remote)

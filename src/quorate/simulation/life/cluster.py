@@ -1,4 +1,4 @@
-"""A cluster with an administrator, on the stage: nodes that are added and taken away, files, requests about settings.
+"""A cluster with an administrator, in the simulated cluster: nodes that are added and taken away, files, requests about settings.
 
 Decided here: nothing about the cluster. A machine that is new has the file of the others and an empty disk.
 """
@@ -16,10 +16,10 @@ from quorate.model.messages import protocol
 from quorate.model.messages.settings import SettingsChange, SettingsQuery, SettingsReply
 from quorate.model.settings import Node, Quorum, Settings, UdpLink
 from quorate.model.settings.agreed import Agreed, agreed_in
-from quorate.simulation.daily import rest
+from quorate.simulation.cluster import SimulatedCluster, settings_of_nodes
+from quorate.simulation.daily import idle
 from quorate.simulation.daily.configuration import REMOTE, Piece, pairs, power, primitive
-from quorate.simulation.stage import Stage
-from quorate.simulation.stage_node import StageNode
+from quorate.simulation.node import SimulatedNode
 from quorate.simulation.world import World
 
 STEP_NS = 100 * MILLISECOND
@@ -57,28 +57,27 @@ def first_settings(names: Sequence[str], arbiters: tuple[Arbiter, ...] = ()) -> 
     )  # fmt: skip
 
 
-class Cluster:
-    """`stage.nodes` are all machines that there are; whom the cluster knows says `agreed`."""
+class AdministeredCluster(SimulatedCluster):
+    """`cluster.nodes` are all machines that there are; whom the cluster knows says `agreed`."""
 
     def __init__(self, world: World, names: Sequence[str], arbiters: tuple[Arbiter, ...] = (), site: Piece | None = None) -> None:
-        self.world = world
         self._settings = first_settings(names, arbiters)
-        self.stage = Stage.of(world, self._settings, cib_of(site))
+        super().__init__(world, settings_of_nodes(self._settings), cib_of(site), [link.name for link in self._settings.links])
         for name in names:
-            self.stage.nodes[name].boot()
+            self.nodes[name].boot()
         if site is not None:
-            self.stage.add_remote(REMOTE).boot()
+            self.add_remote(REMOTE).boot()
 
     # ---- machines and files -----------------------------------------------------------------------------------------
 
-    def add_machine(self, name: str, file: Agreed) -> StageNode:
+    def add_machine(self, name: str, file: Agreed) -> SimulatedNode:
         """New, or the place of one that is gone: the disk is empty."""
-        node = self.stage.add(self._local(name, file))
+        node = self.add(self._local(name, file))
         node.boot()
         return node
 
     def free_name(self) -> str:
-        taken = {id_of(name) for name in self.stage.nodes}
+        taken = {id_of(name) for name in self.nodes}
         return next(f"n{i}" for i in range(1, 99) if i not in taken)
 
     def other_name(self, name: str) -> str:
@@ -86,9 +85,9 @@ class Cluster:
 
     def edit(self, name: str, file: Agreed) -> None:
         """Somebody edits the quorate.toml of a node; it is read when the software starts, and a few seconds later where that runs."""
-        node = self.stage.nodes[name]
+        node = self.nodes[name]
         node.manager_configuration = self._local(name, file)
-        self.world.after(self.stage.between(0, LOOK_NS), node.look_at_file)
+        self.world.after(self.between(0, LOOK_NS), node.look_at_file)
 
     def _local(self, name: str, file: Agreed) -> ManagerConfiguration:
         return ManagerConfiguration.of(msgspec.structs.replace(file.over(self._settings), node=name), "simulated")
@@ -104,15 +103,15 @@ class Cluster:
         return True
 
     def rests(self, longest_ns: int = 60 * SECOND) -> bool:
-        return self.wait(lambda: not rest.busy(self.stage) and not rest.missing(self.stage), longest_ns)
+        return self.wait(lambda: not idle.busy(self) and not idle.missing(self), longest_ns)
 
     # ---- what holds -------------------------------------------------------------------------------------------------
 
     def agreed(self, name: str) -> Agreed | None:
-        manager = self.stage.nodes[name].manager
+        manager = self.nodes[name].manager
         return agreed_in(manager.state.cib) if manager is not None else None
 
-    def ask(
+    def ask_settings(
         self, name: str, following: Agreed | None = None, *, force: bool = False, longest_ns: int = 25 * SECOND
     ) -> SettingsReply | None:
         """The answer, as a command gets it; None: there is none in time."""
@@ -122,7 +121,7 @@ class Cluster:
 
     def ask_later(self, name: str, following: Agreed | None = None, *, force: bool = False) -> list[SettingsReply]:
         """The answer will stand in the list."""
-        serial, request = self.stage.new_request("settings")
+        serial, request = self.new_request("settings")
         answers: list[SettingsReply] = []
 
         def heard(answer: object) -> None:
@@ -131,23 +130,23 @@ class Cluster:
 
         change = SettingsQuery(serial=serial)
         if following is None:
-            self.stage.ask(name, change, heard)
+            self.ask(name, change, heard)
         else:
-            self.stage.ask(name, SettingsChange(serial=serial, request=request, next=following, force=force), heard)
+            self.ask(name, SettingsChange(serial=serial, request=request, next=following, force=force), heard)
         return answers
 
     def set_option(self, node: str, name: str, value: str, longest_ns: int = 25 * SECOND) -> bool:
         """Of the cluster, asked for on this node. Whether it was done."""
-        serial, request = self.stage.new_request("option")
+        serial, request = self.new_request("option")
         pair = f'<nvpair id="option-{name}" name="{name}" value="{value}"/>'
         xml = f'<crm_config><cluster_property_set id="cib-bootstrap-options">{pair}</cluster_property_set></crm_config>'
         answers: list[object] = []
         change = protocol.CibChange(
             serial=serial, request=request, client="simulated", kind="modify", section="crm_config", xml=xml.encode(), allow_create=True
         )
-        self.stage.ask(node, change, answers.append)
+        self.ask(node, change, answers.append)
         return self.wait(lambda: bool(answers), longest_ns) and not getattr(answers[0], "rc", 1)
 
     def present(self, name: str) -> Agreed | None:
-        told = self.ask(name)
+        told = self.ask_settings(name)
         return told.agreed if told is not None else None

@@ -15,17 +15,15 @@ from quorate.core.quorum.agreement import electorate_of
 from quorate.model.arbiters import Arbiter
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings.agreed import Agreed, agreed_in
-from quorate.simulation.daily import rest
+from quorate.simulation.daily import idle
 from quorate.simulation.daily.checkers import Calm, Health, Owners
 from quorate.simulation.daily.configuration import remote_site
 from quorate.simulation.daily.untold import Untold
-from quorate.simulation.ground import Violation, violation_of
-from quorate.simulation.stage import Device
 from quorate.simulation.standstill import Standstill
-from quorate.simulation.world import World
+from quorate.simulation.world import Violation, World, violation_of
 
 from .aim import worst_sides
-from .cluster import Cluster, id_of
+from .cluster import AdministeredCluster, id_of
 
 FORM_NS = 60 * SECOND
 PEACE_NS = 180 * SECOND
@@ -56,23 +54,22 @@ class Life:
         self.world = World(seed)
         names = [f"n{i + 1}" for i in range(self.luck.choice((1, 2, 2, 3, 3)))]
         site = remote_site(random.Random(f"{seed}/site")) if has_remote else None
-        self.cluster = Cluster(self.world, names, (LOCK,) if has_arbiter and len(names) > 1 else (), site)
-        self.stage = self.cluster.stage
-        self.owners, self.health = Owners(self.stage), Health(self.stage)
+        self.cluster = AdministeredCluster(self.world, names, (LOCK,) if has_arbiter and len(names) > 1 else (), site)
+        self.owners, self.health = Owners(self.cluster), Health(self.cluster)
         self.calm = Calm()
-        self.stage.observers += [self.owners, self.health, self.calm]
+        self.cluster.observers += [self.owners, self.health, self.calm]
         self.told: dict[int, Agreed] = {}  # what a client was told to hold, by epoch
         self.doubts: set[str] = set()  # nodes whose coming or going no command has confirmed; membership only
         self.kept_away = ""  # a node that nobody switches on yet
         self._kinds = kinds
-        self.outcome = Outcome(seed=seed, nodes=len(self.stage.nodes))
+        self.outcome = Outcome(seed=seed, nodes=len(self.cluster.nodes))
         self._is_peace = False  # no fault begins any more
 
     def run(self, acts: Mapping[str, Callable[[Life], str]]) -> Outcome:
         try:
             self._watch()
-            Standstill(self.stage).watch()
-            Untold(self.stage, self._awaited).watch()
+            Standstill(self.cluster).watch()
+            Untold(self.cluster, self._awaited).watch()
             self._settle("the cluster does not form", FORM_NS)
             for _ in range(self.luck.randint(4, 7)):
                 name = self.luck.choice(self._kinds or tuple(acts))
@@ -94,7 +91,7 @@ class Life:
     @property
     def members(self) -> list[str]:
         """Whose manager has joined."""
-        return [name for name, node in self.stage.nodes.items() if node.manager is not None and node.manager.situation.synced]
+        return [name for name, node in self.cluster.nodes.items() if node.manager is not None and node.manager.situation.synced]
 
     def present(self) -> Agreed | None:
         return self.cluster.present(self.luck.choice(self.members)) if self.members else None
@@ -105,7 +102,7 @@ class Life:
         able = self._part_for(following) if troubled else []
         if troubled and not able:
             self._trouble()
-        told = self.cluster.ask(self.luck.choice(able or self.members), following)
+        told = self.cluster.ask_settings(self.luck.choice(able or self.members), following)
         if told is None or told.rc or told.agreed is None:
             self.world.note("admin", f"not done: {told.message if told is not None else 'no answer'}")
             return False
@@ -149,11 +146,11 @@ class Life:
         configurations at the last look."""
         if self._is_peace:
             return  # it did not come to that
-        now = [(id(manager), manager.state.cib.configuration_changes) for node in self.stage.nodes.values() if (manager := node.manager)]
+        now = [(id(manager), manager.state.cib.configuration_changes) for node in self.cluster.nodes.values() if (manager := node.manager)]
         if now == seen and self.world.now < until:
             self.world.after(TEAR_NS, lambda: self._tear(until, at_the_second, now))
             return
-        steps = {name: (agreed.epoch, agreed.former is None) for name in self.stage.nodes if (agreed := self.cluster.agreed(name))}
+        steps = {name: (agreed.epoch, agreed.former is None) for name in self.cluster.nodes if (agreed := self.cluster.agreed(name))}
         newest = max(steps.values(), default=(0, True))
         having = [name for name, step in steps.items() if step == newest]
         if len(having) < len(steps) and newest[1] is at_the_second:
@@ -166,7 +163,7 @@ class Life:
         """One fault, at a moment that nobody has chosen."""
         if self._is_peace:
             return
-        nodes = self.stage.nodes
+        nodes = self.cluster.nodes
         name = self.luck.choice(sorted(nodes))
         kind = self.luck.choice(("kill-manager", "kill-engine", "power", "cut", "cut", "stall", "crowd"))
         self.world.note("fault", f"{kind} {name}")
@@ -188,32 +185,32 @@ class Life:
 
     def lose_power(self, name: str) -> None:
         self.health.excuse(name)
-        self.stage.nodes[name].power_off()
+        self.cluster.nodes[name].power_off()
 
     def lose_sight(self, name: str, *, alone: bool = False) -> None:
         """The cluster falls into two sides."""
-        others = [other for other in self.stage.nodes if other != name]
+        others = [other for other in self.cluster.nodes if other != name]
         self.luck.shuffle(others)
         self._part([name, *others[: 0 if alone else self.luck.randint(0, max(0, len(others) - 1))]])
 
     def _part(self, side: Collection[str]) -> None:
         self.health.excuse()
-        nodes = self.stage.nodes
-        self.stage.network.partition(*([node.id for name, node in nodes.items() if (name in side) is here] for here in (True, False)))
-        self.stage.views.wires_changed()
+        nodes = self.cluster.nodes
+        self.cluster.network.partition(*([node.id for name, node in nodes.items() if (name in side) is here] for here in (True, False)))
+        self.cluster.wires_changed()
 
     def stand_still(self, name: str, span_ms: tuple[int, int]) -> None:
         """All of the cluster's processes of a node; what it serves goes on."""
         self.health.excuse(name)
-        self.stage.nodes[name].stop_process("both", self.luck.randint(*span_ms) * MILLISECOND)
+        self.cluster.nodes[name].stop_process("both", self.luck.randint(*span_ms) * MILLISECOND)
 
     def crowd(self, name: str) -> None:
         """The line of a node is slow: what its manager has to say waits."""
-        self.stage.views.crowd(self.stage.nodes[name].id, self.luck.randint(500, 6_000) * MILLISECOND)
+        self.cluster.views.crowd(self.cluster.nodes[name].id, self.luck.randint(500, 6_000) * MILLISECOND)
 
     def break_power_switch(self) -> None:
         """No node can be fenced, until all is mended."""
-        self.stage.devices.setdefault("power", Device()).fail = 1.0
+        self.cluster.power_switch.fail = 1.0
 
     # ---- phases -----------------------------------------------------------------------------------------------------
 
@@ -221,10 +218,10 @@ class Life:
         """After a while all is well again, and somebody switches on what is off."""
         self.world.run_until(self.world.now + self.luck.randint(0, 25) * SECOND)
         self._is_peace = True
-        self.stage.devices.setdefault("power", Device()).fail = 0.0
-        self.stage.network.heal()
-        self.stage.views.wires_changed()
-        for node in self.stage.nodes.values():
+        self.cluster.power_switch.fail = 0.0
+        self.cluster.network.heal()
+        self.cluster.wires_changed()
+        for node in self.cluster.nodes.values():
             node.slow_engines = {}
         self.world.run_until(self.world.now + NOTICED_NS)
         self.world.after(20 * SECOND, self._switch_on)
@@ -237,23 +234,23 @@ class Life:
             return
         names = {node.name for node in agreed.nodes}
         for name in sorted(self.doubts):
-            if name in names and name not in self.stage.nodes:
+            if name in names and name not in self.cluster.nodes:
                 self.cluster.add_machine(name, agreed)
-            elif name not in names and name in self.stage.nodes:
-                self.stage.nodes.pop(name).power_off()
+            elif name not in names and name in self.cluster.nodes:
+                self.cluster.nodes.pop(name).power_off()
 
     def truth(self) -> Agreed | None:
         """What holds, where nothing is under way."""
         for name in self.members:
-            manager, agreed = self.stage.nodes[name].manager, self.cluster.agreed(name)
+            manager, agreed = self.cluster.nodes[name].manager, self.cluster.agreed(name)
             if manager is not None and manager.situation.rights.write and agreed is not None and agreed.former is None:
                 return agreed if manager.replication is not None and manager.replication.is_stable() else None
         return None
 
     def _switch_on(self) -> None:
-        for far in self.stage.remotes.values():
+        for far in self.cluster.remotes.values():
             far.boot()
-        for name, node in self.stage.nodes.items():
+        for name, node in self.cluster.nodes.items():
             if name == self.kept_away:
                 continue
             if not node.machine.is_on:
@@ -269,13 +266,13 @@ class Life:
 
     def _unsettled(self) -> str:
         self._look_at_doubts()
-        if why := rest.busy(self.stage) or rest.missing(self.stage):
+        if why := idle.busy(self.cluster) or idle.missing(self.cluster):
             return why
-        found = [self.cluster.agreed(name) for name in self.stage.nodes]
+        found = [self.cluster.agreed(name) for name in self.cluster.nodes]
         if any(each is None or each.former is not None or each != found[0] for each in found):
             return f"the settings are not the same everywhere: {[each and (each.epoch, each.former is not None) for each in found]}"
         assert found[0] is not None
-        if found[0].awaited or {node.name for node in found[0].nodes} != set(self.stage.nodes):
+        if found[0].awaited or {node.name for node in found[0].nodes} != set(self.cluster.nodes):
             return f"{' '.join(found[0].awaited) or 'somebody'} is not a node yet, or still"
         return ""
 
@@ -283,7 +280,7 @@ class Life:
         """All the while: of two sides that have lost each other one has quorum, unless each of two nodes may go on alone."""
         sides = [
             manager
-            for node in self.stage.nodes.values()
+            for node in self.cluster.nodes.values()
             if (manager := node.manager) is not None and manager.situation.synced and manager.situation.rights.quorate
             and node.manager_process.stopped_until <= self.world.now and node.engine_process.alive
         ]  # fmt: skip
@@ -296,7 +293,7 @@ class Life:
     def _awaited(self, resource: str) -> str:
         """What any member's status says that the cluster waits for, in the form of `quorate explain`. Besides, a service is down only where
         nothing keeps the nodes apart, and `quorate explain` names the option."""
-        managers = [node.manager for node in self.stage.nodes.values() if node.manager is not None]
+        managers = [node.manager for node in self.cluster.nodes.values() if node.manager is not None]
         waiting = [each.code for manager in managers for each in manager.waiting_for.waiting(self.world.now)]
         if any(not manager.controller.options(manager.state).stonith_enabled for manager in managers):
             waiting.append(resource)
@@ -304,13 +301,13 @@ class Life:
 
     def _check(self) -> None:
         """At rest: nothing that a client was told is undone, and replicas are equal."""
-        agreed = self.cluster.agreed(next(iter(self.stage.nodes)))
+        agreed = self.cluster.agreed(next(iter(self.cluster.nodes)))
         assert agreed is not None
         if self.told and max(self.told) > agreed.epoch:
             raise Violation("lost-settings", f"a client was told of epoch {max(self.told)}, and there is only {agreed.epoch}")
         if agreed.epoch in self.told:
             self.note(agreed)
-        rest.check(self.stage)
+        idle.check(self.cluster)
 
 
 def _shares_quorum(manager: Manager) -> bool:

@@ -9,9 +9,9 @@ from collections.abc import Iterable, Sequence
 
 from quorate.simulation.daily.campaign import Bug, asked_for, caught, outcomes
 
-from .acts import ACTS
 from .planted import BUGS
 from .run import Outcome, Pair
+from .scenarios import ACTS
 
 DESCRIPTION = "Two controllers that serve one volume, in virtual time: takeovers, and a fault at any step of them."
 

@@ -17,8 +17,7 @@ from quorate.core.volume_export.facts import Facts, State, Table
 from quorate.core.volume_export.machine import Front
 from quorate.core.volume_export.notices import Notice
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.simulation.ground import Violation
-from quorate.simulation.world import Computer, World
+from quorate.simulation.world import Computer, Violation, World
 
 from .client import PING_NS, WIRE_NS, Client, Connection, Write
 from .shelf import Shelf

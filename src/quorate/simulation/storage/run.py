@@ -11,8 +11,7 @@ import msgspec
 from quorate.core.volume_export.facts import State
 from quorate.core.volume_export.machine import HOLD_LIMIT_NS
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.simulation.ground import Violation, violation_of
-from quorate.simulation.world import World
+from quorate.simulation.world import Violation, World, violation_of
 
 from .client import Client
 from .controller import Controller

@@ -6,7 +6,7 @@ whole here; torn blocks are a matter of the real disks.
 
 from __future__ import annotations
 
-from quorate.simulation.ground import Violation
+from quorate.simulation.world import Violation
 
 BLOCKS = 6
 

@@ -9,9 +9,9 @@ from collections.abc import Iterable, Sequence
 
 from quorate.simulation.daily.campaign import Bug, asked_for, caught, outcomes
 
-from .acts import ACTS, SINGLE
 from .planted import BUGS
 from .run import Outcome, Pair
+from .scenarios import ACTS, SINGLE
 
 DESCRIPTION = "Two nodes with a store, in virtual time: power cuts, cable cuts, disks that hang, processes that are replaced."
 

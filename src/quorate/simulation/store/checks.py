@@ -22,7 +22,7 @@ from __future__ import annotations
 from quorate.core.store.machine import Mode, Store
 from quorate.model.ids import SECOND
 from quorate.model.store.entries import Event
-from quorate.simulation.ground import Violation
+from quorate.simulation.world import Violation
 
 from .parts import Node, Pair
 

@@ -11,7 +11,7 @@ from quorate.core.store import events as ev
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.store import requests as rq
 from quorate.model.store.entries import Compare, Put, Refill, Transaction
-from quorate.simulation.ground import Violation
+from quorate.simulation.world import Violation
 
 from .parts import Node, Pair
 

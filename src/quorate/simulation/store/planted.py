@@ -20,7 +20,7 @@ from quorate.model.store.between import Have, Message
 from quorate.model.store.entries import Crew, Event, Image, Mark, Refill, encode
 from quorate.simulation.daily.campaign import Bug
 
-from . import acts
+from . import scenarios
 from .manager import Managers
 
 BUGS: dict[str, Bug] = {}
@@ -320,7 +320,7 @@ def given_up_disk_alone() -> list[Any]:
         given_up.switch_on()
         pair.manager.confirmed(given_up)
 
-    return [mock.patch.object(acts, "comes_back", comes_back)]
+    return [mock.patch.object(scenarios, "comes_back", comes_back)]
 
 
 @bug("an accepted loss raises the generation by one, and not to the time", "found-disk")

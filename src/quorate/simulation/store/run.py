@@ -9,8 +9,7 @@ from collections.abc import Callable, Mapping
 import msgspec
 
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.simulation.ground import Violation, violation_of
-from quorate.simulation.world import World
+from quorate.simulation.world import Violation, World, violation_of
 
 from .checks import Checks
 from .client import Client

@@ -1,0 +1,430 @@
+"""The simulated cluster of a proof: the cluster of one quorate.toml and one CIB, with all around it that can fail.
+
+Beside the nodes there are the networks, in which links, arbiters, fence devices and other machines can be reached or not; power
+switches, of which each knows its machines; watchdogs; and what the status section remembers.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable
+from functools import partial
+
+from lxml import etree
+
+from quorate.core import effects as fx
+from quorate.core import events as ev
+from quorate.core.arbitration import disk_timing
+from quorate.core.doctor.bonds import bonds_to_devices
+from quorate.core.quorum.conditions import longest_stop_ms
+from quorate.model.arbiters import Nature, Verdict
+from quorate.model.cib import Cib
+from quorate.model.fencing.devices import Device, read_devices
+from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.messages import protocol
+from quorate.model.settings import SerialLink, Settings
+from quorate.simulation.cluster import SimulatedCluster
+from quorate.simulation.containers import add_containers
+from quorate.simulation.node import SimulatedNode
+from quorate.simulation.observers import Observer
+from quorate.simulation.remotes import SimulatedRemote
+from quorate.simulation.services import plain
+from quorate.simulation.world import World
+
+from .agents import ConfiguredAgents
+from .configured import Service, failure_timeout_ms, machines, monitor_ms, services
+from .places import hosts_of, network_of, places
+from .remote_nodes import Guests, containers, guests, remote_nodes
+from .shifted_status import FAILURES
+from .times import Measured, Times
+from .watch import Watch
+
+TIMED_OUT = 124  # as the simulated cluster has the end of a fence agent by its timeout
+AGENTS = 2  # the connection of agents that ask their manager
+FORM_NS = 180 * SECOND
+STEP_NS = 250 * MILLISECOND
+NEWS_NS = 20 * MILLISECOND  # until a node hears that a service has ended
+BOOT_NS = 60 * SECOND  # until a machine that was switched on runs the cluster's software again
+SHOT_NS = (4 * SECOND, 5 * SECOND)  # what a power switch needs, as long as nobody has measured it
+ASKED_NS = (50 * MILLISECOND, 300 * MILLISECOND)
+SILENT_NS = 10 * SECOND  # after which an agent gives up a device that does not answer
+FORGETS_NS_MAX = 900 * SECOND
+DISK_AGENT, WITNESS_AGENT = "fence_quorate_disk", "fence_quorate_witness"
+_KEPT = ("master-", "last-failure-", "#", "shutdown", "terminate", "probe_complete")
+_HEALTH = "#health"
+
+
+class ProvedCluster(SimulatedCluster):
+    """`form` starts the cluster; then faults may begin. Methods in the middle are what can fail."""
+
+    @classmethod
+    def made(cls, world: World, settings: Settings, cib: Cib, recorded: Measured | None = None) -> ProvedCluster:
+        """`cib`: with the status that it came with. Neither is changed."""
+        cluster = cls.of(world, settings, staged(cib, settings))
+        cluster.prepare(settings, cib, recorded)
+        return cluster
+
+    def prepare(self, settings: Settings, cib: Cib, recorded: Measured | None) -> None:
+        self.settings = settings
+        self.services: dict[str, Service] = {each.id: each for each in services(cib)}
+        self.power: dict[str, Device] = {device.id: device for device in read_devices(cib)}
+        self.times = Times(cib, recorded)
+        self.agents = self.doings = ConfiguredAgents(self.between, self.services, self.times)
+        self.doings.lacks = lambda node, service: not all(self.answers(node, host) for host in service.needs)
+        asked = (host for service in self.services.values() for host in (*service.needs, *(service.ping.hosts if service.ping else ())))
+        hosts = dict.fromkeys(asked)
+        self.switches = places(settings, tuple(self.power.values()), hosts)
+        self.silent: set[str] = set()  # machines outside that do not answer; membership only
+        self.dark: set[tuple[str, str]] = set()  # node, network that it does not reach; membership only
+        self.broken: set[str] = set()  # fence devices; membership only
+        self.broken_arbiters: set[str] = set()  # membership only
+        self.longest_stop_ms = longest_stop_ms(cib)
+        starts = [self.times.ns(each.id, operation, each.agent) for each in self.services.values() for operation in ("start", "promote")]
+        self.starts_ns = sum(starts)  # all services, one after the other
+        looking = (each.monitor_ms for each in self.services.values() if each.ping is not None)
+        self.notices_ns = max((*looking, _device_monitor_ms(cib)), default=0) * MILLISECOND  # what agents look for outside
+        self.forgets_ns = min(FORGETS_NS_MAX, failure_timeout_ms(cib) * MILLISECOND)  # failures, by themselves
+        self.watch = Watch(self, self.services)
+        provided = guests(cib)
+        for name in (*remote_nodes(cib), *provided.values()):
+            self.add_remote(name)
+        provided |= {each.container: each.name for each in add_containers(self, cib.configuration)}
+        self.guests = Guests(self, provided, containers(cib))
+        self.guest_names = frozenset(provided.values())
+        self.machines = machines(self.power.values(), tuple(self.places))
+        self.observers += [self.watch, _Pings(self), *([self.guests] if provided else [])]
+        self._attributes = _attributes(cib, tuple(self.places))
+        self._tickets = cib.status.find("tickets")
+        for link in settings.links:
+            if isinstance(link, SerialLink):
+                self._join_two(link)
+        if settings.watchdog.device:
+            self._starves_ns = (disk_timing.STALE_MS + settings.watchdog.timeout_ms) * MILLISECOND
+            self._patience_ns = (settings.manager_stall_ms + settings.watchdog.timeout_ms) * MILLISECOND
+            self._fed: dict[str, int] = {}
+            self._armed: set[str] = set()  # boots; membership only
+            self.world.after(SECOND, self._look_at_watchdogs)
+
+    def _join_two(self, link: SerialLink) -> None:
+        for a in self.nodes.values():
+            for b in self.nodes.values():
+                if a is not b and not {a.name, b.name} <= set(link.devices):
+                    self.network.cut(a.id, b.id, link.name)
+
+    # ---- the beginning ----------------------------------------------------------------------------------------------
+
+    def form(self) -> bool:
+        """Whether the cluster has come to rest; what does not run then does not run without any fault."""
+        for node in self.nodes.values():
+            node.boot()
+        for name, far in self.remotes.items():
+            if name not in self.guest_names:
+                far.boot()
+        if not self.rests(FORM_NS + self.starts_ns):
+            return False
+        self._remember()
+        return self.rests(FORM_NS + self.starts_ns)
+
+    def _remember(self) -> None:
+        """Tickets, failures and attributes of nodes, as the status section has them; agents that are played set their own."""
+        name = next(iter(self.nodes))
+        if self._tickets is not None and len(self._tickets):
+            status = etree.Element("status")
+            status.append(etree.fromstring(etree.tostring(self._tickets)))
+            serial, request = self.new_request("tickets")
+            xml = etree.tostring(status)
+            self.ask(name, protocol.CibChange(serial=serial, request=request, kind="modify", section="status", xml=xml, allow_create=True))
+        for node, attribute, value in self._attributes:
+            self.set_attribute(node, attribute, value)
+            if attribute.startswith(FAILURES):
+                self.set_attribute(node, f"last-failure-{attribute.removeprefix(FAILURES)}", str(self.places[node].wall))
+        self.world.run_until(self.world.now + 2 * SECOND)
+
+    def set_attribute(self, node: str, name: str, value: str) -> None:
+        asked = self.nodes.get(node) or next(iter(self.awake()), None)  # a remote node asks by way of a member
+        if asked is not None and asked.manager is not None:
+            serial, request = self.new_request("attribute")
+            asked.ask(AGENTS, protocol.AttributeSet(serial=serial, request=request, name=name, value=value, node=node))
+
+    def listed(self, device: str) -> str:
+        return "\n".join(name for name in self.places if name not in self.guest_names)
+
+    # ---- rest -------------------------------------------------------------------------------------------------------
+
+    def rests(self, longest_ns: int) -> bool:
+        """Lets time pass until nothing goes on, or for so long."""
+        end = self.world.now + longest_ns
+        quiet_since = None
+        while self.world.now < end:
+            self.world.run_until(self.world.now + STEP_NS)
+            quiet_since = None if self.busy() else quiet_since or self.world.now
+            if quiet_since is not None and self.world.now - quiet_since >= 2 * SECOND:
+                return True
+        return False
+
+    def awake(self) -> list[SimulatedNode]:
+        """Nodes whose manager can act."""
+        now = self.world.now
+        return [
+            node
+            for node in self.nodes.values()
+            if node.machine.is_on and node.manager is not None and node.manager_process.stopped_until <= now and not node.departed
+        ]
+
+    def busy(self) -> str:
+        """What goes on among those that can act; "" when nothing does. A fencing that fails again and again is nothing to wait for."""
+        for node in self.nodes.values():
+            if node.machine.is_on and node.manager is None and not node.departed and not node.gave_up:
+                return f"{node.name} starts"
+        for node in self.awake():
+            manager = node.manager
+            assert manager is not None
+            if not manager.situation.synced or manager.situation.dc is None or manager.replication is None:
+                return f"{node.name} has not joined"
+            if not manager.replication.is_stable():
+                return f"the log of {node.name} is not stable"
+            if manager.situation.dc == node.name and not manager.controller.is_idle:
+                return f"the DC {node.name} works"
+            for running in node.machine.agents.values():
+                if running.operation != "monitor":
+                    return f"{running.resource} {running.operation} on {node.name}"
+        for far in self.remotes.values():
+            for running in far.machine.agents.values() if far.is_plugged else ():
+                if running.operation != "monitor":
+                    return f"{running.resource} {running.operation} on {far.name}"
+        return ""
+
+    @property
+    def quorate(self) -> list[str]:
+        """Nodes that can act and have quorum."""
+        return [node.name for node in self.awake() if node.manager is not None and node.manager.situation.rights.quorate]
+
+    @property
+    def unfenced(self) -> dict[str, str]:
+        """Nodes that are really lost, and that the others cannot fence: why. Who is cut off itself may say so of all others."""
+        here = {node.name for node in self.awake()} | {name for name, far in self.remotes.items() if far.machine.is_on and far.is_plugged}
+        here -= self.watch.unreachable
+        return {name: why for name, why in self.watch.unfenced.items() if name not in here}
+
+    # ---- what can fail ----------------------------------------------------------------------------------------------
+
+    def lose_power(self, name: str) -> None:
+        """The cord is out: nobody switches it on again."""
+        self.places[name].unplugged = True
+        self.places[name].power_off()
+
+    def freeze(self, name: str) -> None:
+        """The whole machine stands still with its guests, for longer than anybody watches."""
+        for guest in list(self.guests.on(name)):
+            self.freeze(guest)
+        if name in self.remotes:
+            self.unplug(name)
+            self.watch.freeze(name)
+        elif self.nodes[name].machine.is_on:
+            self.nodes[name].stop_process("both", 10**6 * SECOND, is_killable=False)
+            self.watch.freeze(name)
+
+    def unplug(self, name: str) -> None:
+        """No member reaches a remote node any more."""
+        self.remotes[name].is_plugged = False
+        self.calls.fell_silent(self.remotes[name])
+
+    def part(self, pairs: Iterable[tuple[str, str]], links: Iterable[str] | None = None) -> None:
+        """Nothing arrives from the first at the second any more."""
+        for source, target in pairs:
+            for link in self.network.links if links is None else links:
+                self.network.cut(self.nodes[source].id, self.nodes[target].id, link)
+        self.wires_changed()
+
+    def darken(self, networks: Collection[str], nodes: Iterable[str] | None = None) -> None:
+        """These nodes (None: all) do not reach what is in these networks beside the nodes themselves."""
+        for name in self.nodes if nodes is None else nodes:
+            self.dark |= {(name, network) for network in networks}
+        self._look_outside()
+
+    def answers(self, node: str, host: str) -> bool:
+        """Whether a machine outside the cluster does, to a node."""
+        return host not in self.silent and (node, network_of(host)) not in self.dark
+
+    def silence(self, host: str) -> None:
+        """A machine outside the cluster fails."""
+        self.silent.add(host)
+        self._look_outside()
+
+    def break_arbiter(self, name: str) -> None:
+        self.broken_arbiters.add(name)
+        self._look_outside()
+
+    def _look_outside(self) -> None:
+        """Who does without what from now on."""
+        for name, service in self.services.items():
+            for node in self.watch.where(name):
+                if not all(self.answers(node, host) for host in service.needs):
+                    self.watch.fails(name, node)
+        for name, model in self.arbiters.models.items():
+            arbiter, hosts = model.arbiter, hosts_of(model.arbiter)
+            need = arbiter.number("need") if arbiter.kind == "reference" else 1
+            for node in self.nodes:
+                reached = sum(self.answers(node, host) for host in hosts)
+                is_cut = name in self.broken_arbiters or (bool(hosts) and reached < need)
+                if is_cut and arbiter.nature is Nature.VETO:
+                    model.says[node] = Verdict.OBJECTS
+                elif is_cut:
+                    model.cut.add(node)
+
+    def ends(self, node: str, service: str) -> None:
+        """A service ends by itself. A cluster node hears of it at once, if anybody tells."""
+        for resource in [each for each in self.places[node].machine.services if plain(each) == service]:
+            self.doings.dead.add((node, service))
+            self.dies(node, resource)
+            if self.services[service].is_heard and node in self.nodes:
+                self.world.after(NEWS_NS, partial(self.nodes[node].learns, ev.ServiceNews(about="service", name=resource)))
+
+    # ---- power ------------------------------------------------------------------------------------------------------
+
+    def fence(self, by: str, effect: fx.RunFenceAgent, done: Callable[[int], None]) -> None:
+        device, target = self.power.get(effect.device), effect.parameters.get("nodename", "")
+        action = effect.action
+        if device is None or not self._reaches(by, device):
+            self.world.after(min(SILENT_NS, effect.timeout_ms * MILLISECOND), lambda: done(1))
+            return
+        if action not in ("off", "reboot", "on"):
+            is_off = action == "status" and target in self.places and not self.places[target].machine.is_on
+            self.world.after(self.between(*ASKED_NS), lambda: done(2 if is_off else 0))
+            return
+        self.notify(lambda observer: observer.fences(by, effect, target))
+        machine = self.places.get(self.machines.get(device.id, target))
+
+        def act() -> None:
+            if machine is None or not self._obeys(device, machine):
+                done(1)
+                return
+            meant = "" if machine.name == target else f", and {target} was meant"
+            if meant and action != "on":
+                self.watch.astray.setdefault(machine.name, device.id)
+            self.world.note(device.id, f"{action} {machine.name} for {by}{meant}")
+            if action != "on":
+                if isinstance(machine, SimulatedRemote) and machine.name in self.watch.frozen:
+                    machine.is_plugged = True  # it was silent because it stood still
+                machine.power_off()
+            if action != "off":
+                self.world.after(BOOT_NS, lambda: self._boots(machine))
+            done(0)
+
+        known = self.times.fencing_ms(device.id)
+        span = SHOT_NS if known is None else (known * MILLISECOND * 4 // 5, known * MILLISECOND)
+        needs, may = self.between(*span), effect.timeout_ms * MILLISECOND
+        if device.agent == DISK_AGENT and machine is not None:
+            needs = self._letter_ns(machine)
+        self.world.after(min(needs, may), act if needs <= may else lambda: done(TIMED_OUT))
+
+    def _boots(self, node: SimulatedNode) -> None:
+        node.boot()
+        if node.machine.is_on:
+            self.watch.boots(node.name)
+
+    def _reaches(self, node: str, device: Device) -> bool:
+        if device.id in self.broken:
+            return False
+        kind = {DISK_AGENT: "disk", WITNESS_AGENT: "witness"}.get(device.agent)
+        if kind is not None:
+            return any(model.arbiter.kind == kind and node not in model.cut for model in self.arbiters.models.values())
+        return not any(device.id in place.devices and (node, place.name) in self.dark for place in self.switches)
+
+    def _obeys(self, device: Device, machine: SimulatedNode) -> bool:
+        """A letter on the quorum disk is read by who is alive. The silence of others proves something only where they have a watchdog."""
+        if device.agent != DISK_AGENT:
+            return True
+        is_reader = machine in self.awake() and self._reaches(machine.name, device)
+        return is_reader or (bool(self.settings.watchdog.device) and not isinstance(machine, SimulatedRemote))
+
+    def _letter_ns(self, machine: SimulatedNode) -> int:
+        """Until a node counts as off that was sent a letter: soon if it answers, else when its watchdog has certainly struck."""
+        disk = next(model.arbiter for model in self.arbiters.models.values() if model.arbiter.kind == "disk")
+        times = disk_timing.times_of(self.settings, disk)
+        if machine in self.awake() and machine.name not in self.arbiters.models[disk.name].cut:
+            return (disk_timing.quiet_ms(times.interval_ms) + 2 * times.interval_ms) * MILLISECOND
+        return disk_timing.letter_wait_ms(disk_timing.death_ms(times), times.drift_ppm) * MILLISECOND
+
+    def _is_content(self, node: SimulatedNode) -> bool:
+        """It can read its letters, or is with most of the votes: else its disk process does not let the watchdog be fed."""
+        if not any(model.arbiter.kind == "disk" and node.name in model.cut for model in self.arbiters.models.values()):
+            return True
+        view = node.manager.situation.view if node.manager is not None else None
+        votes = {each.id: each.votes for each in self.settings.nodes}
+        return view is not None and 2 * sum(votes.get(member, 0) for member in view.members) > sum(votes.values())
+
+    def _look_at_watchdogs(self) -> None:
+        now, awake = self.world.now, {node.name for node in self.awake()}
+        for name, node in self.nodes.items():
+            boot = node.machine.boot_id
+            is_content = name in awake and self._is_content(node)
+            if is_content:
+                self._armed.add(boot)
+            is_idle = name in awake and boot not in self._armed
+            patience_ns = self._starves_ns if name in awake else self._patience_ns
+            if is_content or is_idle or not node.machine.is_on or node.departed or boot not in self._fed:
+                self._fed[boot] = now
+            elif now - self._fed[boot] >= patience_ns:
+                self.world.note(name, "the watchdog strikes")
+                self.watch.struck.add(name)
+                node.power_off()
+                self.world.after(BOOT_NS, lambda node=node: self._boots(node))  # type: ignore[misc]
+        self.world.after(SECOND, self._look_at_watchdogs)
+
+
+class _Pings(Observer):
+    """Agents that look for other machines, and tell in an attribute of their node how many answer."""
+
+    def __init__(self, cluster: ProvedCluster) -> None:
+        self._cluster = cluster
+        self._told: dict[tuple[str, str], str] = {}
+
+    def ended(self, node: str, effect: fx.RunAgent, rc: int) -> None:
+        service = self._cluster.services.get(plain(effect.resource))
+        ping = service.ping if service is not None else None
+        if ping is None or rc or effect.operation not in ("start", "monitor"):
+            return
+        reached = sum(self._cluster.answers(node, host) for host in ping.hosts)
+        value, key = str(reached * ping.weight), (self._cluster.places[node].machine.boot_id, ping.attribute)
+        if self._told.get(key) != value:
+            self._told[key] = value
+            self._cluster.set_attribute(node, ping.attribute, value)
+
+
+def _device_monitor_ms(cib: Cib) -> int:
+    """The longest interval at which a fence device is looked at that services are bound to."""
+    found = (cib.find_id(bond.device) for bond in bonds_to_devices(cib))
+    return max((monitor_ms(cib, device) for device in found if device is not None), default=0)
+
+
+# ---- what is put in the simulated cluster -------------------------------------------------------------------------------------------
+
+
+def staged(cib: Cib, settings: Settings) -> bytes:
+    """The configuration with the nodes of quorate.toml, without status and without what was agreed elsewhere."""
+    copy = cib.copy()
+    root = copy.root
+    for each in root.findall("configuration/crm_config/cluster_property_set[@id='quorate-settings']"):
+        parent = each.getparent()
+        assert parent is not None
+        parent.remove(each)
+    ids = {node.name: str(node.id) for node in settings.nodes}
+    for element in root.findall("configuration/nodes/node"):
+        parent, name = element.getparent(), element.get("uname") or ""
+        if name in ids:
+            element.set("id", ids[name])
+        elif element.get("type", "member") in ("member", "normal") and parent is not None:
+            parent.remove(element)
+    for child in list(copy.status):
+        copy.status.remove(child)
+    return etree.tostring(root)
+
+
+def _attributes(cib: Cib, names: Collection[str]) -> list[tuple[str, str, str]]:
+    """(node, name, value) of transient attributes: failures, and what the administrator or unknown agents have set."""
+    return [
+        (state.get("uname") or "", pair.get("name") or "", pair.get("value") or "")
+        for state in cib.status.iterchildren("node_state")
+        for pair in state.iterfind("transient_attributes/instance_attributes/nvpair")
+        if state.get("uname") in names and (not (name := pair.get("name") or "").startswith(_KEPT) or name.startswith(_HEALTH))
+    ]

@@ -1,0 +1,69 @@
+"""The configuration and its status as they are at one moment, for in the simulated cluster it is always the same day.
+
+Rules with dates are decided here, and failures that have expired are forgotten.
+"""
+
+from __future__ import annotations
+
+from quorate.core.scheduler import unpack
+from quorate.core.scheduler.facts.failcounts import Count, fail_count, fail_name
+from quorate.core.scheduler.outcome import primitives
+from quorate.model.cib import Cib
+from quorate.model.cib.document import Element
+from quorate.model.rules import RuleInput, evaluate_condition
+from quorate.simulation.services import plain
+
+FAILURES = "fail-count-"
+_ALWAYS, _NEVER = "2999-01-01", "1970-01-02"  # ends of a time in which every proof is, or none
+
+
+def at(cib: Cib, now: int) -> Cib:
+    """Another document. `now`: wall seconds, as a `LocalTime` where there are rules with dates."""
+    copy = cib.copy()
+    for pair in _expired(copy, now):
+        drop(pair)
+    for condition in list(copy.root.iter("date_expression")):
+        holds = evaluate_condition(condition, RuleInput(now=now))
+        for child in list(condition):
+            condition.remove(child)
+        for name in ("start", "end"):
+            condition.attrib.pop(name, "")
+        condition.attrib.update({"operation": "lt", "end": _ALWAYS if holds else _NEVER})
+    copy.touch()
+    return copy
+
+
+def drop(element: Element) -> None:
+    parent = element.getparent()
+    assert parent is not None
+    parent.remove(element)
+
+
+def failures(cib: Cib, resource: str = "", node: str = "") -> list[Element]:
+    """The fail counts in the status: all, or those of one resource or node."""
+    return [
+        pair
+        for state in cib.status.iterchildren("node_state")
+        if node in ("", state.get("uname"))
+        for pair in state.iterfind("transient_attributes/instance_attributes/nvpair")
+        if (name := pair.get("name") or "").startswith(FAILURES) and resource in ("", resource_of(name))
+    ]
+
+
+def resource_of(name: str) -> str:
+    """Of a fail count: the primitive, without the number of its instance."""
+    return plain(name.removeprefix(FAILURES).partition("#")[0])
+
+
+def _expired(cib: Cib, now: int) -> list[Element]:
+    if not failures(cib):
+        return []
+    ws = unpack(cib.root, now)
+    known = {plain(fail_name(each)): each for top in ws.resources for each in primitives(top)}
+    return [
+        pair
+        for node in ws.nodes
+        for name, rsc in known.items()
+        if (found := failures(cib, name, node.name)) and not fail_count(ws, node, rsc, Count.EFFECTIVE).count
+        for pair in found
+    ]

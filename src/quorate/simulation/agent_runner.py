@@ -1,0 +1,177 @@
+"""Runs the resource agents of one simulated node, and starts and stops the services on its machine.
+
+A start or a promotion is true from its beginning, a stop or a demotion at its end. An action that is killed has done its work or not, by
+chance.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Protocol
+
+from quorate.core import effects as fx
+from quorate.core import events as ev
+from quorate.model.ids import MILLISECOND
+
+from .ground_truth import Machine, Process, Running, RunningService
+from .observers import Observer
+from .services import (
+    OCF_OK,
+    OCF_PROMOTED,
+    PROMOTED_SCORE,
+    REPLICA_SCORE,
+    AgentFaults,
+    AgentResult,
+    Agents,
+    hear,
+    whom_to_follow,
+)
+from .world import World
+
+MIGRATIONS = frozenset({"migrate_to", "migrate_from"})
+
+
+class AgentNode(Protocol):
+    """What agents need of their node."""
+
+    machine: Machine
+    manager_process: Process
+
+    @property
+    def wall(self) -> int: ...
+    def learns(self, event: ev.Outer) -> None: ...
+    def learns_later(self, delay: int, event: ev.Event) -> None: ...
+    def give_score(self, effect: fx.RunAgent, score: str | None) -> None: ...
+    def set_attribute(self, purpose: str, name: str, value: str | None) -> None: ...
+
+
+class AgentSurroundings(Protocol):
+    """What agents need of the cluster."""
+
+    world: World
+    agents: Agents
+    agent_faults: AgentFaults
+
+    def chance(self, probability: float) -> bool: ...
+    def between(self, low: int, high: int) -> int: ...
+    def notify(self, event: Callable[[Observer], None]) -> None: ...
+    def moves(self, source: str, target: str, resource: str) -> None: ...
+    def dies(self, node: str, resource: str) -> None: ...
+
+
+class AgentRunner:
+    """The agents of one node. Their results and times come from `Agents`."""
+
+    def __init__(self, node: AgentNode, around: AgentSurroundings) -> None:
+        self._node, self._around = node, around
+        self._machine, self._name = node.machine, node.machine.name
+
+    def run(self, effect: fx.RunAgent) -> None:
+        around, machine = self._around, self._machine
+        outcome = around.agents.outcome(self._name, effect, machine.services.get(effect.resource))
+        running = self._begin(effect)
+        around.notify(lambda observer: observer.begins(self._name, effect))
+        if effect.operation == "start" and outcome.rc == 0 and effect.resource not in machine.services:
+            life = RunningService(since=around.world.now, agent=effect.agent, parameters=effect.parameters, is_whole=False)
+            life.follows = whom_to_follow(self._name, effect.meta)
+            machine.services[effect.resource] = life
+            around.notify(lambda observer: observer.came_to_life(self._name, effect.resource))
+        elif effect.operation == "promote" and outcome.rc == 0:
+            machine.services[effect.resource].is_promoted = True
+            around.notify(lambda observer: observer.promoted(self._name, effect.resource))
+        timeout = effect.timeout_ms * MILLISECOND
+        boot = machine.boot
+        around.world.after(min(outcome.ns, timeout), lambda: self._ends(effect, running, boot, outcome))
+
+    def end_orphans(self) -> None:
+        """Kills the actions that an earlier manager has left."""
+        for running in list(self._machine.agents.values()):
+            self._cut_short(running)
+
+    def _begin(self, effect: fx.RunAgent) -> Running:
+        now, run = self._around.world.now, self._node.manager_process.run
+        running = Running(key=effect.key, resource=effect.resource, operation=effect.operation, began_at=now, manager_run=run)
+        self._machine.agents[effect.key] = running
+        return running
+
+    def _is_current(self, running: Running, boot: int) -> bool:
+        return self._machine.is_on and self._machine.boot == boot and self._machine.agents.get(running.key) is running
+
+    def _ends(self, effect: fx.RunAgent, running: Running, boot: int, outcome: AgentResult) -> None:
+        if not self._is_current(running, boot):
+            return
+        timed_out = outcome.ns > effect.timeout_ms * MILLISECOND
+        if timed_out:
+            self._cut_short(running)
+        else:
+            del self._machine.agents[running.key]
+            if outcome.rc in (OCF_OK, OCF_PROMOTED):
+                self._has_done(effect)
+        rc = 1 if timed_out else outcome.rc
+        if rc == 0 and effect.operation in MIGRATIONS and effect.resource not in self._machine.services:
+            rc = 0 if effect.operation == "migrate_to" else 1
+        self._around.notify(lambda observer: observer.ended(self._name, effect, rc))
+        self._tell_end(running, rc, timed_out)
+
+    def _tell_end(self, running: Running, rc: int, timed_out: bool) -> None:
+        """Tells the end of an action to the manager that has begun it, if that one still runs."""
+        if self._node.manager_process.run == running.manager_run:
+            took_ms = (self._around.world.now - running.began_at) // MILLISECOND
+            self._node.learns(ev.AgentExited(key=running.key, rc=rc, timed_out=timed_out, started_at=self._node.wall, execution_ms=took_ms))
+
+    def _has_done(self, effect: fx.RunAgent) -> None:
+        """Makes true what a successful action has done."""
+        lives, resource = self._machine.services, effect.resource
+        life = lives.get(resource)
+        match effect.operation:
+            case "stop":
+                if lives.pop(resource, None) is not None:
+                    self._around.notify(lambda observer: observer.ended_life(self._name, resource))
+                    if life is not None and self._around.agents.kind(resource, life.agent).is_promotable:
+                        self._node.give_score(effect, None)
+                return
+            case "migrate_to":
+                self._around.moves(self._name, effect.meta.get("migrate_target", ""), resource)
+                return
+        if life is None:
+            return
+        kind = self._around.agents.kind(resource, life.agent)
+        match effect.operation:
+            case "start":
+                life.is_whole = True
+                if kind.is_flaky:
+                    self._around.dies(self._name, resource)
+                    return
+            case "demote":
+                life.is_promoted = False
+            case "reload" | "reload-agent":
+                life.parameters = effect.parameters
+            case "notify":
+                hear(life, self._name, effect.meta)
+                return
+            case "monitor" if kind.writes:
+                self._write(f"{effect.resource.partition(':')[0]}-seen", kind.writes)
+        if kind.is_promotable:
+            self._node.give_score(effect, PROMOTED_SCORE if life.is_promoted else REPLICA_SCORE)
+
+    def _cut_short(self, running: Running) -> None:
+        """Kills an action in its midst. Chance decides whether it has done its work."""
+        self._machine.agents.pop(running.key, None)
+        life = self._machine.services.get(running.resource)
+        if life is None or not self._around.chance(0.5):
+            return
+        if running.operation in ("start", "stop"):
+            del self._machine.services[running.resource]
+            self._around.notify(lambda observer: observer.ended_life(self._name, running.resource))
+        elif running.operation in ("promote", "demote"):
+            life.is_promoted = False
+
+    def kill(self, key: str) -> None:
+        running = self._machine.agents.get(key)
+        if running is not None:
+            self._cut_short(running)
+            self._node.learns_later(MILLISECOND, ev.AgentExited(key=key, rc=1, killed=True))
+
+    def _write(self, name: str, how: str) -> None:
+        """Sets an attribute as `attrd_updater` does, also if it has this value already."""
+        self._node.set_attribute("written", name, "yes" if how == "same" else str(self._node.wall))

@@ -1,0 +1,147 @@
+"""Whether the cluster is at rest, and what must hold when it is: what can run runs, as it is configured, and is known to run."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from quorate.core.scheduler import unpack
+from quorate.model.cib.holdings import host_of
+from quorate.model.ids import SECOND
+from quorate.simulation.containers import machines
+from quorate.simulation.node import WALL_EPOCH
+from quorate.simulation.remotes import SimulatedRemote
+from quorate.simulation.world import Violation
+
+from .expected import Expected, expected
+
+if TYPE_CHECKING:
+    from quorate.core.manager import Manager
+    from quorate.simulation.cluster import SimulatedCluster
+    from quorate.simulation.node import SimulatedNode
+
+
+def busy(cluster: SimulatedCluster) -> str:
+    """What goes on still, among the nodes that have a manager; "" when nothing does."""
+    dc: Manager | None = None
+    indexes = set()
+    for name, node in cluster.nodes.items():
+        manager = node.manager
+        if not node.machine.is_on or node.departed:
+            continue
+        if manager is None or not manager.situation.synced or manager.situation.dc is None:
+            return f"{name} has not joined"
+        assert manager.replication is not None
+        if not manager.replication.is_stable():
+            return f"{name}'s log is not stable"
+        indexes.add((str(manager.situation.view.id) if manager.situation.view else "", manager.replication.index))
+        if manager.situation.dc == name:
+            if dc is not None:
+                return "there are two DCs"
+            dc = manager
+        for running in node.machine.agents.values():
+            if running.operation != "monitor":
+                return f"{running.resource} {running.operation} runs on {name}"
+    for far in cluster.remotes.values():
+        for running in far.machine.agents.values():
+            if running.operation != "monitor":
+                return f"{running.resource} {running.operation} runs on {far.name}"
+    if dc is None:
+        return "there is no DC"
+    if len(indexes) > 1:
+        return "an entry is on its way"
+    if not dc.controller.is_idle:
+        return f"the DC is in {dc.controller.state_name}"
+    if any(fence.is_open for fence in dc.state.fences.values()):
+        return "a fencing is owed"
+    return ""
+
+
+def dc_of(cluster: SimulatedCluster) -> Manager | None:
+    for node in cluster.nodes.values():
+        if node.manager is not None and node.manager.situation.synced and node.manager.situation.dc == node.name:
+            return node.manager
+    return None
+
+
+def missing(cluster: SimulatedCluster) -> str:
+    """What does not run as the configuration asks for; "" when all does. For a whole cluster with nothing switched off."""
+    dc = dc_of(cluster)
+    if dc is None:
+        return "there is no DC"
+    for name, wanted in expected(dc.state.cib.configuration, machines(cluster)).items():
+        lives = [
+            (node.name, resource, life)
+            for node in cluster.places.values()
+            for resource, life in sorted(node.machine.services.items())
+            if resource.partition(":")[0] == name
+        ]
+        if not wanted.least <= len(lives) <= wanted.active:
+            return f"{name} is active on {' '.join(node for node, _, _ in lives) or 'no node'}, not on {wanted.active}"
+        promoted = [node for node, _, life in lives if life.is_promoted]
+        if len(promoted) != wanted.promoted:
+            return f"{name} is promoted on {' '.join(promoted) or 'no node'}, not on {wanted.promoted}"
+    return ""
+
+
+def check(cluster: SimulatedCluster) -> None:
+    """At rest, with everything running: it runs as configured, follows whom it was told to, and the cluster knows all of it."""
+    dc = dc_of(cluster)
+    assert dc is not None
+    digests = {node.manager.state.digest() for node in cluster.nodes.values() if node.manager is not None}
+    if len(digests) > 1:
+        raise Violation("replicas-differ", "at rest the replicas differ")
+    wanted = expected(dc.state.cib.configuration, machines(cluster))
+    check_known(cluster)
+    for node in cluster.places.values():
+        for resource, life in sorted(node.machine.services.items()):
+            each = wanted.get(resource.partition(":")[0])
+            if each is None:
+                continue
+            if dict(each.parameters) != {name: value for name, value in life.parameters.items() if name in each.parameters}:
+                raise Violation("stale-parameters", f"{resource} runs on {node.name} with {life.parameters}, not {dict(each.parameters)}")
+            _check_following(cluster, node, resource, each)
+
+
+def check_known(cluster: SimulatedCluster) -> None:
+    """At rest the cluster knows of everything that runs on its members, and of nothing that does not."""
+    dc = dc_of(cluster)
+    if dc is not None:
+        _check_pending(cluster, dc)
+    known = _known_places(cluster, dc) if dc is not None else set()
+    for node in cluster.places.values():
+        is_known = _is_connected(cluster, node) if isinstance(node, SimulatedRemote) else node.manager is not None
+        for resource in sorted(node.machine.services) if is_known and dc is not None else ():
+            if (node.name, resource) not in known:
+                raise Violation("forgotten", f"{resource} runs on {node.name}, and the cluster does not know of it")
+
+
+def _check_pending(cluster: SimulatedCluster, dc: Manager) -> None:
+    """What the status shows as under way is under way."""
+    under_way = {running.resource for node in cluster.places.values() for running in node.machine.agents.values()}
+    for history in dc.state.cib.status.iterfind("node_state/lrm/lrm_resources/lrm_resource"):
+        resource, record = history.get("id"), history.find("lrm_rsc_op[@op-status='-1']")
+        if record is not None and resource not in under_way:
+            raise Violation("pending-for-ever", f"{resource} {record.get('operation')} is shown as under way, and nothing runs")
+
+
+def _is_connected(cluster: SimulatedCluster, far: SimulatedRemote) -> bool:
+    """A daemon whose host has died does not notice it before another one calls, even if that host is up again."""
+    host = cluster.nodes.get(far.daemon.host) if far.daemon is not None else None
+    return host is not None and host.manager is not None and host_of(host.manager.state.cib, far.name) == host.name
+
+
+def _check_following(cluster: SimulatedCluster, node: SimulatedNode, resource: str, wanted: Expected) -> None:
+    life = node.machine.services[resource]
+    if not (wanted.promoted and wanted.is_notified) or life.is_promoted:
+        return
+    promoted = [name for name, other in cluster.places.items() if (one := other.machine.services.get(resource)) and one.is_promoted]
+    if promoted and life.follows not in promoted:
+        raise Violation(
+            "follows-nobody", f"{resource} on {node.name} follows {life.follows or 'nobody'}, and {promoted[0]} is promoted"
+        )
+
+
+def _known_places(cluster: SimulatedCluster, dc: Manager) -> set[tuple[str, str]]:
+    """(node, instance) of all that the cluster takes for active."""
+    ws = unpack(dc.state.cib.root, WALL_EPOCH + cluster.world.now // SECOND)
+    return {(place.name, rsc.history_id or rsc.id) for rsc in ws.all_resources for place in rsc.running_on}

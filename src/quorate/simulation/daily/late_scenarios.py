@@ -1,0 +1,65 @@
+"""A node boots, and what its agents need is not there yet: a daemon, a mount, a name server. Their probes fail or hang."""
+
+from __future__ import annotations
+
+from quorate.model.ids import SECOND
+
+from .run import Day
+from .scenarios import Act, returns
+
+NEEDED = ("monitor", "stop", "start")
+JOINS_S = 40
+PATIENCE_S = 170  # a probe, a stop, two more questions with their pauses, a fencing and a start
+LOOK_MS = 200
+
+
+def late_daemon(day: Day) -> str:
+    """What was never seen running there is no reason to stop what runs elsewhere."""
+    if not day.is_sticky or not day.is_well():
+        return ""
+    resource = day.luck.choice([each for each in ("one", "vip", "mail", "vm") if len(day.cluster.owners(each)) == 1] or [""])
+    if not resource or day.cluster.owners(resource)[0] not in day.cluster.nodes:
+        return ""
+    (owner,) = day.cluster.owners(resource)
+    late = day.luck.choice([name for name in day.names if name != owner])
+    hangs, seconds = day.luck.random() < 0.5, day.luck.randint(5, 40)
+    troubled = day.cluster.agents.hanging if hangs else day.cluster.agents.failing
+    troubled.update((late, resource, operation) for operation in NEEDED)
+    node = day.cluster.nodes[late]
+    day.health.excuse(late)
+    node.power_off()
+    day.world.after(day.luck.randint(3, 10) * SECOND, node.boot)
+    end = day.world.now + (JOINS_S + seconds) * SECOND
+    until = 0
+    while day.world.now < (until or end):
+        if day.cluster.owners(resource) != [owner]:
+            what = f"{late} has booted, and its agent for {resource} {'hangs' if hangs else 'fails'}"
+            day.must(what, f"{resource} was stopped on {owner}", "good-one-stopped")
+        if not until and day.has_joined(late):
+            until = day.world.now + seconds * SECOND
+        day.wait(LOOK_MS, LOOK_MS)
+    troubled.difference_update((late, resource, operation) for operation in NEEDED)
+    day.crm(f"resource cleanup {resource}")
+    return f"the agent for {resource} {'hangs' if hangs else 'fails'} on {late} for {seconds} s after it has booted"
+
+
+def never_ready(day: Day) -> str:
+    """All lose their power. On one node an agent only fails from then on, and nobody knows whether the service runs there. Another node
+    has it all the same after a while."""
+    resource = day.luck.choice([each for each in ("one", "mail", "vm") if len(day.cluster.owners(each)) == 1] or [""])
+    if not resource or day.cluster.remotes or not day.is_well():
+        return ""
+    late, hangs = day.luck.choice(day.names), day.luck.random() < 0.5
+    troubled = day.cluster.agents.hanging if hangs else day.cluster.agents.failing
+    troubled.update((late, resource, operation) for operation in NEEDED)
+    day.health.excuse()
+    for node in day.cluster.nodes.values():
+        node.power_off()
+        day.world.after(day.luck.randint(3, 10) * SECOND, node.boot)
+    returns(day, resource, JOINS_S + PATIENCE_S, f"was lost with all nodes, and its agent {'hangs' if hangs else 'fails'} on {late}")
+    troubled.difference_update((late, resource, operation) for operation in NEEDED)
+    day.crm(f"resource cleanup {resource}")
+    return f"all nodes lose their power, and the agent for {resource} {'hangs' if hangs else 'fails'} on {late} for good"
+
+
+ACTS: dict[str, Act] = {"late-daemon": late_daemon, "never-ready": never_ready}

@@ -1,0 +1,180 @@
+"""What happens to a remote node in a day. Only days that have one draw these."""
+
+from __future__ import annotations
+
+from quorate.model.cib.holdings import host_of
+from quorate.model.ids import SECOND
+from quorate.simulation.remotes import SimulatedRemote
+
+from . import scenarios
+from .expected import returns_soon
+from .run import Day
+from .scenarios import Act, act, harmless, returns
+
+REMOTE: set[str] = set()
+NOTICED_S = 40  # the loss of the connection, the next monitor, a stop and a start
+LEAVES_S = 30  # the stops of its services
+RACE_S = 30  # by then one of two nodes that have lost each other is off
+BACK_S = 40  # its daemon starts, the cluster calls it, and starts the connection
+
+
+def remote(run: Act) -> Act:
+    REMOTE.add(run.__name__.replace("_", "-"))
+    return run
+
+
+def _one(day: Day) -> SimulatedRemote | None:
+    return next((far for far in day.cluster.remotes.values() if far.machine.is_on and far.is_plugged), None)
+
+
+@remote
+@harmless
+def remote_restart(day: Day) -> str:
+    far = _one(day)
+    if far is None:
+        return ""
+    far.kill_daemon()
+    return f"the daemon of {far.name} is killed, and started again"
+
+
+@remote
+@harmless
+def remote_moves(day: Day) -> str:
+    """Its connection goes to another cluster node, alive."""
+    far, target = _one(day), day.pick(joined=True)
+    if far is None or target is None or day.crm(f"resource move {far.name} {target}"):
+        return ""
+    day.rests()
+    day.crm(f"resource clear {far.name}")
+    return f"{far.name} is served by {target}"
+
+
+@remote
+@act
+def remote_cut(day: Day) -> str:
+    """It is out of reach, for a moment or for so long that it is fenced."""
+    far = _one(day)
+    if far is None:
+        return ""
+    day.health.excuse(far.name)
+    scenarios.unplug(far)
+    seconds = day.luck.choice((2, 6, 14, 30))
+    day.world.after(seconds * SECOND, lambda: setattr(far, "is_plugged", True))
+    if seconds > 20:
+        day.wait(22_000, 29_000)  # else the end of the day mends it before anybody is sure
+    return f"{far.name} is out of reach for {seconds} s"
+
+
+@remote
+@act
+def remote_power(day: Day) -> str:
+    far = _one(day)
+    if far is None:
+        return ""
+    day.health.excuse(far.name)
+    far.power_off()
+    day.world.after(day.luck.randint(3, 30) * SECOND, far.boot)
+    return f"{far.name} loses power"
+
+
+@remote
+@act
+def remote_restart_and_death(day: Day) -> str:
+    """What dies after a restart of the daemon is noticed: somebody looks again."""
+    far = _one(day)
+    if far is None or not day.is_well():
+        return ""
+    configuration = scenarios.configuration_of(day)
+    running = [each for each in sorted(far.machine.services) if configuration is not None and returns_soon(configuration, each)]
+    if not running:
+        return ""
+    far.kill_daemon()
+    day.wait(3_000, 5_000)
+    day.rests()
+    running = [each for each in running if each in far.machine.services]
+    if not running:
+        return "the daemon is restarted"
+    resource = day.luck.choice(running)
+    day.cluster.dies(far.name, resource)
+    returns(day, resource, NOTICED_S, f"died on {far.name} after its daemon was restarted")
+    return f"{resource} dies on {far.name}, whose daemon was restarted"
+
+
+@remote
+@act
+def remote_reboot(day: Day) -> str:
+    """It may be away for longer than any cluster node tries to connect. It is connected again as soon as it is back."""
+    far = _one(day)
+    if far is None or not day.is_well():
+        return ""
+    day.health.excuse(far.name)
+    off_s = day.luck.choice((20, 100, 500))
+    far.reboot(off_s * SECOND)
+    day.wait(1_000 * (off_s + LEAVES_S), 1_000 * (off_s + LEAVES_S))
+    _must_be_connected(day, far, f"{far.name} was rebooted")
+    return f"{far.name} is rebooted, and is off for {off_s} s"
+
+
+@remote
+@act
+def remote_gone(day: Day) -> str:
+    """It is out of reach for so long that every cluster node has tried in vain to connect."""
+    far = _one(day)
+    if far is None or not day.is_well():
+        return ""
+    day.health.excuse(far.name)
+    scenarios.unplug(far)
+    day.wait(400_000, 700_000)
+    day.health.excuse(far.name)
+    far.is_plugged = True
+    far.boot()
+    _must_be_connected(day, far, f"{far.name} can be reached again")
+    return f"{far.name} was out of reach for long"
+
+
+@remote
+@act
+def remote_decides(day: Day) -> str:
+    """Two nodes lose each other. What runs on a remote node counts for the one that is connected to it, so that one goes on."""
+    far = _one(day)
+    if far is None or len(day.names) != 2 or not day.is_well() or "site" not in far.machine.services or far.daemon is None:
+        return ""
+    host = far.daemon.host
+    other = next(name for name in day.names if name != host)
+    day.crm("resource meta site set priority 100")
+    day.rests()
+    rivals = [each for each in sorted(day.cluster.nodes[other].machine.services) if len(day.cluster.owners(each)) == 1]
+    rival = day.luck.choice(rivals or [""])
+    if rival:
+        day.crm(f"resource meta {rival} set priority 50")
+    ends = {name: day.cluster.nodes[name].machine for name in day.names}
+    boots = {name: machine.boot for name, machine in ends.items()}
+    if day.is_well() and far.daemon is not None and far.daemon.host == host and "site" in far.machine.services:
+        scenarios.cut_off(day, host)
+        end = day.world.now + RACE_S * SECOND
+        while day.world.now < end and all(machine.is_on and machine.boot == boots[name] for name, machine in ends.items()):
+            day.wait(100, 100)
+        if not ends[host].is_on or ends[host].boot != boots[host]:
+            what = f"site on {far.name} has the highest priority, and {host} is connected to it"
+            day.must(what, f"{other} fences {host}", "wrong-one-fenced")
+        scenarios.heal(day)
+    for resource in ("site", rival) if rival else ("site",):
+        day.crm(f"resource meta {resource} delete priority")
+    return f"{host} and {other} lose each other, and {far.name} decides"
+
+
+def _must_be_connected(day: Day, far: SimulatedRemote, what: str) -> None:
+    """Soon, and without a word of the administrator."""
+    end = day.world.now + BACK_S * SECOND
+    while not any(node.manager is not None and host_of(node.manager.state.cib, far.name) for node in day.cluster.nodes.values()):
+        if day.world.now >= end:
+            day.must(what, f"it is not connected after {BACK_S} s", "remote-stays-away")
+        day.wait(500, 500)
+
+
+def put_right(day: Day) -> None:
+    """As `acts.put_right`, of remote nodes too."""
+    for far in day.cluster.remotes.values():
+        far.is_plugged = True
+        far.boot()
+    scenarios.put_right(day)

@@ -1,0 +1,279 @@
+"""A whole node whose group layer is Corosync: `SimulatedNode` with another engine process, and Corosync beside it.
+
+Decided here: nothing about the cluster. Three processes instead of two: Corosync (the model in `corosync`), the engine
+that is its client (`CorosyncGroup`, driven as `host/engine/corosync` does), and the manager. Each can be killed or
+stopped alone: an engine that stands still is fed by Corosync when it wakes; a Corosync that stands still holds up its
+engine at the next call; one that is killed is started again by the supervisor and found anew.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+
+from quorate.core import effects as fx
+from quorate.core.corosync import interface
+from quorate.core.corosync.machine import CorosyncGroup
+from quorate.core.manager import ManagerConfiguration
+from quorate.core.messaging import interface as engine_ev
+from quorate.model.engine import group
+from quorate.model.ids import MILLISECOND, NodeId
+from quorate.simulation.ground_truth import Machine, Process
+from quorate.simulation.network import Network
+from quorate.simulation.node import SimulatedNode, Surroundings
+from quorate.simulation.world import World
+
+from . import no_packets
+from .corosync import SimulatedCorosync
+
+_FIND_NS = 50 * MILLISECOND
+_TOUCH_NS = 500 * MILLISECOND  # so often the engine asks Corosync something and waits for the answer
+_RESTART_NS = 300 * MILLISECOND
+
+
+class CorosyncEngines(SimulatedCorosync):
+    """The model of Corosync as the engine of a cluster."""
+
+    def __init__(self, world: World, network: Network, settings: ManagerConfiguration) -> None:
+        super().__init__(world, network, (settings.file or settings).token_ms * MILLISECOND, settings.two_node)
+
+    def node(self, machine: Machine, around: Surroundings, settings: ManagerConfiguration) -> SimulatedNode:
+        self.network.attach(machine.id, no_packets)
+        return CorosyncSimulatedNode(machine, around, settings, self)
+
+    def wires_changed(self) -> None:
+        """Does nothing: the model looks at the network by itself."""
+
+
+class CorosyncSimulatedNode(SimulatedNode):
+    """A node with a third process, "corosync", which can be stopped and killed like the others."""
+
+    def __init__(self, machine: Machine, around: Surroundings, manager: ManagerConfiguration, corosync: SimulatedCorosync) -> None:
+        super().__init__(machine, around, manager)
+        self.group: CorosyncGroup | None = None
+        self.corosync_process = Process()
+        self._corosync = corosync
+        self._token_ms = corosync.token_ns // MILLISECOND
+        self._client = 0
+        self._found = False
+        self._stopped_at = 0
+        self._join: group.Join | None = None
+        self._started_in = 0  # the boot in which an engine has run already
+        corosync.add(self)
+
+    @property
+    def processes(self) -> dict[str, Process]:
+        return {"corosync": self.corosync_process, **super().processes}
+
+    # ---- as Corosync sees this node ---------------------------------------------------------------------------------
+
+    @property
+    def corosync_runs(self) -> bool:
+        return self.corosync_process.alive and self.corosync_process.stopped_until <= self.around.world.now
+
+    @property
+    def takes_heartbeats(self) -> bool:
+        return self.corosync_process.alive
+
+    @property
+    def engine_run(self) -> int:
+        return self.engine_process.run if self.engine_process.alive and self._found else 0
+
+    def heard(self, event: interface.Event, client: int) -> None:
+        def arrive() -> None:
+            if self._client == client:
+                self._tell_group(event)
+                self._tell_group(interface.Drained())
+
+        self._guarded(self.engine_process, arrive)
+
+    def heard_quorum(self, event: interface.Event) -> None:
+        self._guarded(self.engine_process, lambda: self._tell_group(event))
+
+    # ---- power and processes ----------------------------------------------------------------------------------------
+
+    def _start_software(self) -> None:
+        super()._start_software()
+        self._start_corosync(self.machine.boot)
+
+    def _engine_loses_power(self) -> None:
+        self.group = None
+        self._found = False
+        self._corosync.ended(self.id, orderly=False)
+
+    def kill_corosync(self) -> None:
+        """kill -9: the engine finds its handles dead; the supervisor starts Corosync again."""
+        if not self.corosync_process.alive:
+            return
+        self._end(self.corosync_process)
+        self._corosync.ended(self.id, orderly=False)
+        self.around.refuse(self.name)
+        run = self.engine_process.run
+        self._guarded(self.engine_process, lambda: self._lose_corosync() if self.engine_process.run == run else None)
+        boot = self.machine.boot
+        self.around.world.after(_RESTART_NS, lambda: self._start_corosync(boot))
+
+    def stop_process(self, which: str, duration: int, is_killable: bool = True) -> None:
+        if self.engine_process.stopped_until <= self.around.world.now:
+            self._stopped_at = self.around.world.now
+        super().stop_process(which, duration, is_killable)
+        if which == "corosync" and self.corosync_process.alive:
+            touch = min(duration, self.around.between(0, _TOUCH_NS))
+            run = self.corosync_process.run
+            self.around.world.after(touch, lambda: self._wait_for_corosync(run))
+
+    def _wait_for_corosync(self, run: int) -> None:
+        """A call of the engine's that Corosync does not answer while it stands still."""
+        corosync = self.corosync_process
+        if corosync.run == run and not self.corosync_runs and self.engine_process.alive:
+            now = self.around.world.now
+            if corosync.stopped_until > now >= self.engine_process.stopped_until:
+                self._stopped_at = now
+                super().stop_process("engine", corosync.stopped_until - now)
+
+    def _wake(self, process: Process, run: int) -> None:
+        if process is self.engine_process and process.run == run and process.stopped_until <= self.around.world.now:
+            slept = self.around.world.now - self._stopped_at if process.stopped_until else 0
+            if slept > self._token_ms * MILLISECOND // 2:
+                process.backlog.insert(0, lambda: self._tell_group(interface.Paused(gap_ms=slept // MILLISECOND)))
+        super()._wake(process, run)
+
+    def _end(self, process: Process) -> None:
+        super()._end(process)
+        if process is self.engine_process:
+            self.group = None
+            self._found = False
+            self._client += 1
+            if self.corosync_process.alive:
+                self._corosync.abandoned(self.id)
+            if self.departed or self.gave_up:
+                run = self.corosync_process.run
+                self.around.world.after(self.around.between(20, 500) * MILLISECOND, lambda: self._leave_ring(run))
+
+    def _leave_ring(self, run: int) -> None:
+        """Corosync takes its leave after its last client."""
+        if self.corosync_process.run == run:
+            self._end(self.corosync_process)
+            self._corosync.ended(self.id, orderly=True)
+
+    def _start_corosync(self, boot: int) -> None:
+        process = self.corosync_process
+        if (
+            self.machine.is_on
+            and self.machine.boot == boot
+            and not process.alive
+            and not (self.departed or self.gave_up)
+        ):
+            process.run += 1
+            process.alive = True
+            self._corosync.started(self.id)
+
+    # ---- the engine's driver ----------------------------------------------------------------------------------------
+
+    def _start_engine(self) -> None:
+        self._incarnations += 1
+        super()._start_engine()
+        first_number = self.wall if self._started_in == self.machine.boot else 0  # a restart: above the former run's
+        self._started_in = self.machine.boot
+        self.group = CorosyncGroup(NodeId(self.id), self._token_ms, first_number)
+        self._look_for_corosync(self.engine_process.run)
+
+    def _look_for_corosync(self, run: int) -> None:
+        process = self.engine_process
+        if process.run != run or not process.alive or self._found:
+            return
+        if self.corosync_runs:
+            self._found = True
+            self._corosync.attached(self.id)
+            self._tell_group(interface.Found())
+            return
+        self.around.world.after(_FIND_NS, lambda: self._guarded(process, lambda: self._look_for_corosync(run)))
+
+    def _lose_corosync(self) -> None:
+        if self._found:
+            self._found = False
+            self._client += 1
+            self._tell_group(interface.Lost(cause="Corosync is gone"))
+            self._look_for_corosync(self.engine_process.run)
+
+    def _to_engine(self, event: engine_ev.Event) -> None:
+        translated = _translated(event)
+        if translated is not None:
+            self._guarded(self.engine_process, lambda: self._tell_group(translated))
+
+    def _tell_group(self, event: interface.Event) -> None:
+        events: deque[interface.Event] = deque([event])
+        while events and self.group is not None:
+            for effect in self.group.handle(events.popleft(), self.around.world.now):
+                self._carry_out(effect, events)
+
+    def _carry_out(self, effect: interface.Effect, events: deque[interface.Event]) -> None:
+        clock = self.around.world
+        process = self.engine_process
+        match effect:
+            case interface.Multicast(data=data):
+                self._multicast(data, events)
+            case interface.ToManager(event=event):
+                heard = group.decode_event(group.encode(event))
+                run = process.run
+                clock.after(50_000, lambda: self._tell_manager(heard) if process.run == run else None)
+            case interface.SetTimer(name=name, at=at):
+                process.timers[name] = at
+                run = process.run
+                clock.after(max(0, at - clock.now), lambda: self._engine_timer(name, at, run))
+            case interface.CancelTimer(name=name):
+                process.timers.pop(name, None)
+            case interface.JoinGroup():
+                self._client += 1
+                self._corosync.join(self.id, self._client)
+            case interface.LeaveGroup():
+                self._client += 1
+                if self.corosync_process.alive:
+                    self._corosync.leave(self.id)
+            case interface.EngineReport(code=code, fields=fields):
+                self.around.world.note(self.name, code + " " + " ".join(f"{key}={value}" for key, value in fields))
+
+    def _tell_manager(self, event: group.EngineEvent) -> None:
+        """As the manager's end of the socket does: an engine that says that it has lost everything is joined again."""
+        self.hears(event)
+        if isinstance(event, group.EngineGone) and self._join is not None:
+            self._to_engine(engine_ev.ManagerRequest(request=self._join))
+
+    def _manager_effect(self, effect: fx.Effect) -> None:
+        if isinstance(effect, fx.ToEngine):
+            if isinstance(effect.request, group.Join):
+                self._join = effect.request
+            elif isinstance(effect.request, group.Leave):
+                self._join = None
+        super()._manager_effect(effect)
+
+    def _multicast(self, data: bytes, events: deque[interface.Event]) -> None:
+        """Queued, refused, or (while Corosync stands still) not answered until it wakes."""
+        if not self._found or not self.corosync_process.alive:
+            return  # the handle is dead: the engine will be told
+        if self.corosync_runs:
+            events.append(interface.Sent(accepted=self._corosync.multicast(self.id, data)))
+            return
+        self._wait_for_corosync(self.corosync_process.run)
+        again: deque[interface.Event] = deque()
+
+        def answered() -> None:
+            self._multicast(data, again)
+            for event in again:
+                self._tell_group(event)
+
+        self._guarded(self.engine_process, answered)
+
+
+def _translated(event: engine_ev.Event) -> interface.Event | None:
+    """What the node's driver tells the embedded engine, in the words of this one."""
+    match event:
+        case engine_ev.ManagerRequest(request=request):
+            return interface.ManagerRequest(request=request)
+        case engine_ev.ManagerGone(cause=cause):
+            return interface.ManagerGone(cause=cause)
+        case engine_ev.ManagerBack():
+            return interface.ManagerBack()
+        case engine_ev.TimerFired(name=name):
+            return interface.TimerFired(name=name)
+        case _:
+            return None  # its start and end are those of its process

@@ -1,0 +1,187 @@
+"""Nodes with quorate's own engine. The real `HeartbeatEngine` runs on each, and every packet travels through the simulated network."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from quorate.core.manager import ManagerConfiguration
+from quorate.core.membership.configuration import EngineConfiguration, LinkConfiguration, LinkKind, NodeConfiguration
+from quorate.core.messaging import interface as engine_ev
+from quorate.core.messaging import interface as engine_fx
+from quorate.core.messaging.engine import HeartbeatEngine
+from quorate.core.messaging.replay import ReplayWindow
+from quorate.model.engine import group, wire
+from quorate.model.ids import NodeId
+from quorate.simulation.ground_truth import Machine, Process
+from quorate.simulation.network import Network
+from quorate.simulation.node import SimulatedNode, Surroundings
+from quorate.simulation.world import World
+
+HEADER_BYTES = 24
+
+
+class CalmConfiguration(EngineConfiguration, frozen=True):
+    """Four beats in a token instead of ten: a third of a run's cost is beats. The group layer's own simulation has them all, and so has
+    a token that adapts."""
+
+    @property
+    def beat_ns(self) -> int:
+        return super().beat_ns if self.token_min_ms else self.token_ns // 4
+
+    @property
+    def beat_fast_ns(self) -> int:
+        return self.token_ns // 10
+
+
+class Datagram:
+    """What travels: the header, and the packet as bytes. Receivers share one decoded packet, which nobody can change."""
+
+    __slots__ = ("_packet", "data", "incarnation", "sequence")
+
+    def __init__(self, incarnation: int, sequence: int, data: bytes) -> None:
+        self.incarnation = incarnation
+        self.sequence = sequence
+        self.data = data
+        self._packet: wire.Packet | None = None
+
+    def __len__(self) -> int:
+        return HEADER_BYTES + len(self.data)
+
+    def packet(self) -> wire.Packet:
+        if self._packet is None:
+            self._packet = wire.decode(self.data)
+        return self._packet
+
+
+class HeartbeatEngines:
+    """The engines of a cluster, and the transport between them. The settings must have a `file`."""
+
+    def __init__(self, world: World, network: Network, settings: ManagerConfiguration) -> None:
+        self._network = network
+        self._sequence = 0
+
+    def node(self, machine: Machine, around: Surroundings, settings: ManagerConfiguration) -> SimulatedNode:
+        assert settings.file is not None
+        peers = tuple((NodeId(number), name) for name, number, _ in settings.nodes if name != machine.name)
+        configuration = CalmConfiguration(
+            agreed=settings.file,
+            node=NodeId(machine.id),
+            nodes=tuple(NodeConfiguration(id=NodeId(number), name=name) for name, number, _ in settings.nodes),
+            links=tuple(
+                LinkConfiguration(name=link, number=i, kind=LinkKind.UDP, peers=peers) for i, link in enumerate(self._network.links)
+            ),
+        )
+        node = HeartbeatNode(machine, around, settings, self, configuration)
+        self._network.attach(machine.id, self._receiver(node))
+        return node
+
+    def wires_changed(self) -> None:
+        """Does nothing: the engines notice it by their packets."""
+
+    def send(self, sender: HeartbeatNode, effect: engine_fx.SendPacket) -> None:
+        self._sequence += 1
+        datagram = Datagram(sender.engine_incarnation, self._sequence, wire.encode(effect.packet))
+        for peer in effect.peers:
+            self._network.send(effect.link, sender.machine.id, peer, datagram)
+
+    def _receiver(self, node: HeartbeatNode) -> Callable[[str, int, Datagram], None]:
+        windows: dict[tuple[int, str], tuple[int, ReplayWindow]] = {}
+
+        def receive(link: str, source: int, datagram: Datagram) -> None:
+            if not node.engine_process.alive:
+                return
+            incarnation, sequence = datagram.incarnation, datagram.sequence
+            known, window = windows.get((source, link), (0, None))
+            if incarnation < known:
+                return
+            if window is None or incarnation > known:
+                window = ReplayWindow()
+                windows[source, link] = (incarnation, window)
+            if window.is_replay(sequence):
+                return
+            window.accept(sequence)
+            node.receive(
+                engine_ev.PacketReceived(
+                    link=link,
+                    peer=NodeId(source),
+                    incarnation=incarnation,
+                    packet=datagram.packet(),
+                    size=len(datagram),
+                )
+            )
+
+        return receive
+
+
+class HeartbeatNode(SimulatedNode):
+    """A node that drives a `HeartbeatEngine`, as `host/engine` does."""
+
+    def __init__(
+        self, machine: Machine, around: Surroundings, manager: ManagerConfiguration, engines: HeartbeatEngines, engine: EngineConfiguration
+    ) -> None:
+        super().__init__(machine, around, manager)
+        self._engines, self._engine_configuration = engines, engine
+        self.engine: HeartbeatEngine | None = None
+        self.engine_incarnation = 0
+
+    def _start_engine(self) -> None:
+        self._incarnations += 1
+        super()._start_engine()
+        self.engine = HeartbeatEngine(self._engine_configuration)
+        self.engine_incarnation = self.machine.id << 64 | self.machine.boot << 32 | self._incarnations
+        started = engine_ev.Started(incarnation=self.engine_incarnation, counter_floor=self.machine.disk.counter)
+        self._to_engine(started)
+
+    def _engine_loses_power(self) -> None:
+        self.engine = None
+
+    def _end(self, process: Process) -> None:
+        super()._end(process)
+        if process is self.engine_process:
+            self.engine = None
+
+    def _to_engine(self, event: engine_ev.Event) -> None:
+        def run() -> None:
+            if self.engine is not None:
+                self._engine_effects(self.engine.handle(event, self.around.world.now))
+
+        self._guarded(self.engine_process, run)
+
+    def receive(self, event: engine_ev.PacketReceived) -> None:
+        """A packet from the wire (authenticated)."""
+        if self.engine_process.stopped_until > self.around.world.now and len(self.engine_process.backlog) > 2_000:
+            return  # the socket's buffer is full
+        self._to_engine(event)
+
+    def _engine_effects(self, effects: list[engine_fx.Effect]) -> None:
+        clock = self.around.world
+        process = self.engine_process
+        for effect in effects:
+            match effect:
+                case engine_fx.SendPacket():
+                    self._engines.send(self, effect)
+                case engine_fx.SetTimer():
+                    process.timers[effect.name] = effect.at
+                    run = process.run
+                    clock.after(
+                        max(0, effect.at - clock.now),
+                        lambda name=effect.name, at=effect.at, run=run: self._engine_timer(name, at, run),  # type: ignore[misc]
+                    )
+                case engine_fx.CancelTimer():
+                    process.timers.pop(effect.name, None)
+                case engine_fx.ToManager():
+                    event, run = effect.event, self.manager_process.run
+                    clock.after(50_000, lambda event=event, run=run: self._hears(event, run))  # type: ignore[misc]
+                case engine_fx.StoreCounter():
+                    self.machine.disk.counter = max(self.machine.disk.counter, effect.value)
+                case engine_fx.EngineReport():
+                    pass
+
+    def _hears(self, event: group.EngineEvent, run: int) -> None:
+        """The manager's end of the socket: what was for a former manager is gone with it; an engine that says that it has
+        lost everything is joined again."""
+        if self.manager_process.run != run:
+            return
+        self.hears(event)
+        if isinstance(event, group.EngineGone):
+            self._to_engine(engine_ev.ManagerRequest(request=group.Join(incarnation=self._manager_incarnation)))

@@ -1,0 +1,93 @@
+"""Nodes whose engine is the fast model in `views`. The daily work, the life of a cluster, `prove` and `what-if` use them."""
+
+from __future__ import annotations
+
+from lxml import etree
+
+from quorate.core import effects as fx
+from quorate.core.manager import ManagerConfiguration
+from quorate.core.messaging import interface as engine_ev
+from quorate.model.engine import group
+from quorate.model.ids import MILLISECOND
+from quorate.simulation.ground_truth import Machine, Process
+from quorate.simulation.network import Network
+from quorate.simulation.node import SimulatedNode, Surroundings
+from quorate.simulation.world import World
+
+from . import no_packets
+from .views import Views
+
+
+class ViewsEngines(Views):
+    """The model as the engine of a cluster."""
+
+    def __init__(self, world: World, network: Network, settings: ManagerConfiguration) -> None:
+        super().__init__(world, network, settings.token_ms * MILLISECOND)
+
+    def node(self, machine: Machine, around: Surroundings, settings: ManagerConfiguration) -> SimulatedNode:
+        self.network.attach(machine.id, no_packets)
+        return ViewsNode(machine, around, settings, self)
+
+
+class ViewsNode(SimulatedNode):
+    """A node that tells the model when its engine starts, stands still and ends. It also takes two shortcuts for speed."""
+
+    def __init__(self, machine: Machine, around: Surroundings, manager: ManagerConfiguration, views: Views) -> None:
+        super().__init__(machine, around, manager)
+        self._views = views
+        views.add(self)
+
+    def _engine_loses_power(self) -> None:
+        self._views.ended(self.id)
+
+    def stop_process(self, which: str, duration: int, is_killable: bool = True) -> None:
+        super().stop_process(which, duration, is_killable)
+        if which in ("engine", "both") and self.engine_process.alive:
+            self._views.slept(self.id)
+
+    def _wake(self, process: Process, run: int) -> None:
+        if process is self.engine_process and process.run == run and process.stopped_until <= self.around.world.now:
+            self._views.woke(self.id)
+        super()._wake(process, run)
+
+    def _end(self, process: Process) -> None:
+        super()._end(process)
+        if process is self.engine_process:
+            self._views.ended(self.id)
+
+    def _start_engine(self) -> None:
+        super()._start_engine()
+        agreed, file = self.machine.disk.settings, self.manager_configuration
+        if file.file is not None:
+            known = [node.id for node in agreed.nodes] if agreed is not None else [number for _, number, _ in file.nodes]
+            self.around.network.acquaint(self.id, known, self.runs_engine)
+        self._views.started(self.id, agreed)
+
+    def _to_engine(self, event: engine_ev.Event) -> None:
+        match event:
+            case engine_ev.ManagerRequest(request=request):
+                self._guarded(self.engine_process, lambda: self._views.asked(self.id, request))
+            case engine_ev.ManagerGone():
+                self._guarded(self.engine_process, lambda: self._views.manager_gone(self.id))
+            case engine_ev.ManagerBack() if self.manager is not None:
+                join = group.Join(incarnation=self._manager_incarnation)
+                self._guarded(self.engine_process, lambda: self._views.asked(self.id, join))
+            case engine_ev.StopRequested():
+                self._views.ended(self.id, said_goodbye=True)
+            case _:
+                pass
+
+    def _manager_effects(self, effects: list[fx.Effect]) -> None:
+        """Carries out the effects. Requests reach the engine without the delay of a socket."""
+        for effect in effects:
+            if isinstance(effect, fx.ToEngine):
+                self._to_engine(engine_ev.ManagerRequest(request=effect.request))
+            else:
+                self.around.observe(self.name, effect)
+                self._manager_effect(effect)
+            if not self.manager_process.alive:
+                return
+
+    def _scheduler_input(self, effect: fx.RunScheduler) -> etree._Element:
+        """The manager's own document, not a copy. The scheduler does not change it, and its answer holds nothing of it."""
+        return effect.cib.root

@@ -1,0 +1,71 @@
+"""The agents of a run with random faults: they only start, stop and monitor, and they fail or hang by chance."""
+
+from __future__ import annotations
+
+from quorate.core import effects as fx
+from quorate.model.ids import MILLISECOND, SECOND
+from quorate.simulation.agent_runner import AgentRunner
+from quorate.simulation.ground_truth import Running, RunningService
+from quorate.simulation.services import METADATA_FENCE, Agents
+
+METADATA_OCF = b"""<resource-agent name="Simulated"><version>1.0</version><parameters><parameter name="p" unique="0">
+<content type="string"/></parameter></parameters><actions><action name="start" timeout="20s"/><action name="stop" timeout="20s"/>
+<action name="monitor" timeout="20s" interval="10s"/></actions></resource-agent>"""
+
+
+class SimpleAgents(Agents):
+    """Agents that all have the same metadata."""
+
+    def metadata(self, agent: str) -> bytes:
+        return METADATA_FENCE if agent.startswith("stonith") else METADATA_OCF
+
+
+class RandomRunner(AgentRunner):
+    """Runs actions with the chances of `AgentFaults`. A start is true from some moment within it, a stop at its end."""
+
+    def run(self, effect: fx.RunAgent) -> None:
+        around, faults = self._around, self._around.agent_faults
+        slow = around.chance(faults.slow)
+        fails = around.chance(faults.fail) and effect.operation != "monitor"
+        timeout = effect.timeout_ms * MILLISECOND
+        duration = timeout + SECOND if slow else around.between(5 * MILLISECOND, 300 * MILLISECOND)
+        if faults.long_starts and effect.operation == "start" and not slow:
+            duration = around.between(2 * SECOND, 12 * SECOND)
+        running, boot = self._begin(effect), self._machine.boot
+
+        def becomes_active() -> None:
+            if self._is_current(running, boot):
+                self._activate(effect)
+
+        def ends() -> None:
+            if self._is_current(running, boot):
+                del self._machine.agents[running.key]
+                self._tell_end(running, self._result(effect, fails or duration > timeout), duration > timeout)
+
+        if effect.operation in ("start", "promote") and not (fails and around.chance(0.5)):
+            around.world.after(around.between(0, min(duration, timeout)), becomes_active)
+        around.world.after(min(duration, timeout), ends)
+
+    def _result(self, effect: fx.RunAgent, fails: bool) -> int:
+        """Makes true what the action has done, and returns its exit code."""
+        if effect.operation == "monitor":
+            return 0 if effect.resource in self._machine.services else 7
+        if effect.operation not in ("start", "promote", "stop"):
+            return 0
+        if fails:
+            return 1
+        if effect.operation != "stop":
+            self._activate(effect)
+        elif self._machine.services.pop(effect.resource, None) is not None:
+            self._around.notify(lambda observer: observer.ended_life(self._name, effect.resource))
+        return 0
+
+    def _activate(self, effect: fx.RunAgent) -> None:
+        if effect.resource not in self._machine.services:
+            service = RunningService(since=self._around.world.now, agent=effect.agent, parameters=effect.parameters)
+            self._machine.services[effect.resource] = service
+            self._around.notify(lambda observer: observer.came_to_life(self._name, effect.resource))
+
+    def _cut_short(self, running: Running) -> None:
+        """Kills an action. Its service stays as it is."""
+        self._machine.agents.pop(running.key, None)

@@ -1,0 +1,205 @@
+"""The rules about arbiters and the rights that follow from them, and the watchdog on which some of these rights rely."""
+
+from __future__ import annotations
+
+from quorate.core import effects as fx
+from quorate.model.arbiters import Arbiter, Nature, Verdict
+from quorate.model.ids import MILLISECOND, SECOND
+from quorate.simulation.cluster import SimulatedCluster
+from quorate.simulation.node import SimulatedNode
+from quorate.simulation.observers import Observer
+from quorate.simulation.world import Violation
+
+from .checkers import OneOwner, is_whole_view
+from .plan import Plan
+
+KEEP_SLACK_NS = 12 * SECOND  # for a stop that fails, the agents' own time, and the disk
+RACE_NS = 8 * SECOND
+
+
+class ArbiterRules(Observer):
+    """Checks grants, objections and postponed takeovers. `check_rights` must be called once a second."""
+
+    def __init__(self, cluster: SimulatedCluster, plan: Plan, owners: OneOwner) -> None:
+        self._cluster, self._plan, self._owners = cluster, plan, owners
+        self._keepless: dict[str, int] = {}  # node -> since when it has had no right to keep
+        self._shots: list[tuple[int, str, str]] = []  # when a device was told, by whom, at whom
+        self._against: dict[tuple[str, str], int] = {}  # (arbiter, node) -> since when it objects to it, or is silent
+        self._thinking: dict[str, int] = {}
+        self._beside_since: dict[str, int] = {}  # node -> ns since when it has had quorum beside a greater side that has it
+
+    def granted(self, arbiter: Arbiter, holder: str) -> None:
+        """While somebody gets the grant nobody on another side still counts it: not by any clock, not from any view."""
+        now = self._cluster.world.now
+        mine = self._view_of(holder)
+        for name, node in sorted(self._cluster.nodes.items()):
+            if name == holder or not _acts(node, now) or self._view_of(name) == mine:
+                continue
+            assert node.manager is not None
+            for line in node.manager.arbitration_inputs.arbitration.lines:
+                counted = line.heard is not None and line.heard.counts(now)
+                if line.arbiter.name == arbiter.name and line.votes and counted:
+                    raise Violation(
+                        "two-grants", f"{arbiter.name} grants to {holder}, and {name} still counts it"
+                    )
+
+    def _view_of(self, name: str) -> object:
+        manager = self._cluster.nodes[name].manager
+        return manager.situation.view.id if manager is not None and manager.situation.view is not None else None
+
+    def check_rights(self) -> None:
+        """Of two nodes with an arbiter that votes, never do both have the right to fence the other; and who has had no right
+        to keep for as long as its stops may take has stopped, or is off."""
+        cluster = self._cluster
+        now = cluster.world.now
+        self._note_objections(now)
+        if self.is_contended:
+            able = [name for name, node in sorted(cluster.nodes.items()) if self._may_fence(node, now)]
+            if len(able) > 1:
+                raise Violation("two-rights", f"{' and '.join(able)} may fence each other at the same moment")
+        if self._plan.defence.last_man_standing_ms >= 0:
+            self._check_one_side(now)
+        for name, node in sorted(cluster.nodes.items()):
+            self._check_kept(name, node, now)
+            self._check_thinking(name, node, now)
+
+    @property
+    def is_contended(self) -> bool:
+        """Of two nodes, one at most may have the right to fence the other."""
+        defence = self._plan.defence
+        return self._plan.size == 2 and (bool(self._cluster.arbiters.voting) or defence.tie_breaker)
+
+    def _check_one_side(self, now: int) -> None:
+        """Two views that both have quorum: no node is beside the greater one for longer than it takes to notice that its own is
+        over. Counted for each node, since several that stood still may wake one after the other."""
+        views: dict[object, list[str]] = {}
+        for name, node in sorted(self._cluster.nodes.items()):
+            manager = node.manager
+            awake = _acts(node, now) and node.engine_process.alive and node.engine_process.stopped_until <= now
+            if manager is not None and awake and manager.situation.synced and manager.situation.rights.quorate:
+                views.setdefault(self._view_of(name), []).append(name)
+        greatest = max(views.values(), key=len, default=[])
+        beside = [name for names in views.values() if names is not greatest for name in names]
+        self._beside_since = {name: self._beside_since.get(name, now) for name in beside}
+        for name, since in self._beside_since.items():
+            if now - since > 12 * SECOND:
+                sides = " | ".join(" ".join(names) for names in views.values())
+                raise Violation("two-electorates", f"{name} has had quorum beside others for {(now - since) // SECOND} s: {sides}")
+
+    def _note_objections(self, now: int) -> None:
+        """What is really so, whatever the nodes believe."""
+        for model in self._cluster.arbiters.models.values():
+            for name in sorted(self._cluster.nodes) if model.arbiter.nature is Nature.VETO else ():
+                speaks = not model.is_down and name not in model.cut and model.slow_ns < 1_900 * MILLISECOND
+                if speaks and model.says.get(name, Verdict.CLEAR) is Verdict.CLEAR:
+                    self._against.pop((model.arbiter.name, name), None)
+                else:
+                    self._against.setdefault((model.arbiter.name, name), now)
+
+    def _check_thinking(self, name: str, node: SimulatedNode, now: int) -> None:
+        manager = node.manager
+        if manager is None or not _acts(node, now) or not manager.situation.rights.deliberating:
+            self._thinking.pop(name, None)
+            return
+        since = self._thinking.setdefault(name, now)
+        if now - since > manager.arbitration_inputs.arbitration.moment_ms * MILLISECOND + 2 * SECOND:
+            raise Violation(
+                "thinks-too-long", f"{name} has kept what it runs for {(now - since) // SECOND} s without an arbiter"
+            )
+
+    def _may_fence(self, node: SimulatedNode, now: int) -> bool:
+        if not _acts(node, now) or node.manager is None:
+            return False
+        situation, judge = node.manager.situation, node.manager.arbitration_inputs
+        if not (situation.synced and situation.rights.fence and situation.absent):
+            return False
+        facts = judge.arbitration.facts
+        return facts.votes + judge.standing(now).granted >= node.manager.electorate.needed
+
+    def _check_kept(self, name: str, node: SimulatedNode, now: int) -> None:
+        manager = node.manager
+        exclusive = [each for each in sorted(node.machine.services) if each in self._owners.exclusive]
+        if manager is None or not manager.arbitration_inputs.is_bound or not _acts(node, now) or not exclusive:
+            self._keepless.pop(name, None)
+            return
+        if manager.situation.rights.keep or manager.situation.rights.policy not in ("stop", "suicide"):
+            self._keepless.pop(name, None)
+            return
+        since = self._keepless.setdefault(name, now)
+        inputs = manager.arbitration_inputs
+        limit = (inputs.longest_stop_ms() + inputs.arbitration.moment_ms) * MILLISECOND + KEEP_SLACK_NS
+        if now > since + limit:
+            raise Violation(
+                "kept-without-right", f"{name} has {' '.join(exclusive)} {(now - since) // SECOND} s after its right"
+            )
+
+    def reported(self, node: str, report: fx.Report) -> None:
+        """Forgets the shots when all nodes are in one view again: their contention is over."""
+        if is_whole_view(report, self._plan):
+            self._shots.clear()
+
+    def switches(self, by: str, target: str) -> None:
+        """A device is told: two nodes that shoot each other in one contention are a violation while an arbiter answers."""
+        now = self._cluster.world.now
+        manager = self._cluster.nodes[by].manager
+        view = manager.situation.view if manager is not None else None
+        is_whole = view is not None and len(view.members) == self._plan.size  # an objection counts once one is absent
+        side = manager.situation.online if manager is not None else ()
+        self._note_objections(now)  # what an arbiter has against a node may have ended since the last look
+        for arbiter, model in self._cluster.arbiters.models.items():
+            since = max(self._against.get((arbiter, name), now) for name in (by, *side))  # one that is clear is enough
+            if not is_whole and now - since > model.arbiter.lease_ms * MILLISECOND + 5 * SECOND:
+                raise Violation(
+                    "fenced-despite-objection", f"{by} fences {target}, and {arbiter} has long been against its side"
+                )
+        if not self.is_contended or (self._view_of(by) is not None and self._view_of(by) == self._view_of(target)):
+            return  # in one view a node is fenced for what it could not stop, and that may be true of both
+        for at, other, victim in self._shots:
+            if (other, victim) == (target, by) and now - at < RACE_NS:
+                raise Violation("fenced-each-other", f"{by} and {target} fence each other")
+        self._shots.append((now, by, target))
+
+    def fences(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
+        """A lost node is not fenced before the delay is over, and with a person to decide not before that has spoken."""
+        manager = self._cluster.nodes[by].manager
+        assert manager is not None
+        now = self._cluster.world.now
+        if target in self._cluster.arbiters.words:
+            return
+        lost = [at for (name, _), at in manager.arbitration_inputs.arbitration.lost_at.items() if name == target]
+        for arbiter in self._plan.defence.arbiters:
+            waits = arbiter.number("takeover_ms") * MILLISECOND if arbiter.kind == "delay" else 1 << 60
+            if arbiter.nature is Nature.POSTPONE and lost and now < min(lost) + waits:
+                raise Violation(
+                    "not-postponed", f"{by} fences {target}, {(now - min(lost)) // SECOND} s after its loss"
+                )
+
+
+def _acts(node: SimulatedNode, now: int) -> bool:
+    """Whether the node's manager can do anything at this moment."""
+    process = node.manager_process
+    return node.machine.is_on and process.alive and process.stopped_until <= now and node.manager is not None
+
+
+class Watchdog:
+    """The simulated /dev/watchdog of every node: fed while the manager shows signs of life, and for its stall after."""
+
+    def __init__(self, cluster: SimulatedCluster, timeout_ms: int, stall_ns: int) -> None:
+        self._cluster = cluster
+        self._patience = timeout_ms * MILLISECOND + stall_ns
+        self._fed: dict[str, int] = {}
+        self.strikes = 0
+
+    def look(self) -> None:
+        """Once a second."""
+        now = self._cluster.world.now
+        for name, node in sorted(self._cluster.nodes.items()):
+            if not node.machine.is_on or node.departed or _acts(node, now) or node.machine.boot_id not in self._fed:
+                self._fed[node.machine.boot_id] = now
+                continue
+            if now - self._fed[node.machine.boot_id] >= self._patience:
+                self.strikes += 1
+                self._cluster.world.note(name, "the watchdog strikes")
+                self._cluster.excuse(name)
+                node.power_off()
+                self._cluster.world.after(8 * SECOND, node.boot)

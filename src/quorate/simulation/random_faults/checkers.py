@@ -1,0 +1,174 @@
+"""The rules that must hold all through a run with random faults. docs/simulation.md lists their codes."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from quorate.core import effects as fx
+from quorate.core.arbitration.lost_node_waits import ENDS_MAX
+from quorate.core.quorum.conditions import Presence
+from quorate.core.replication.refuted import liars
+from quorate.model.ids import SECOND
+from quorate.simulation.cluster import SimulatedCluster
+from quorate.simulation.engines.corosync import SimulatedCorosync
+from quorate.simulation.observers import Observer
+from quorate.simulation.world import Violation
+
+from .plan import Plan
+
+PLAIN_CUTS = frozenset({"partition"})  # both notice at the same time, and nothing else is slow or broken
+VETO_KNOWN_NS = 3 * SECOND  # by then votequorum's callbacks have come and a view that knows of them has begun
+
+
+def is_whole_view(report: fx.Report, plan: Plan) -> bool:
+    """Whether a node reports a new view that has all nodes."""
+    return report.code == "view-changed" and len(report.fields["nodes"].split()) == plan.size
+
+
+class OneOwner(Observer):
+    """Checks that each `exclusive` instance is active on one machine. A machine about which a fence device has lied does not count."""
+
+    def __init__(self, cluster: SimulatedCluster, exclusive: frozenset[str]) -> None:
+        self._cluster = cluster
+        self.exclusive = exclusive
+
+    def came_to_life(self, node: str, resource: str) -> None:
+        honest = [name for name in self._cluster.owners(resource) if not self._cluster.nodes[name].machine.lied_about]
+        if resource in self.exclusive and len(honest) > 1:
+            raise Violation("two-owners", f"{resource} is active on {' and '.join(honest)}")
+
+
+class SoundLog(Observer):
+    """Checks that no node refuses an entry of the log, and that an action runs only when its entry is committed."""
+
+    def __init__(self, cluster: SimulatedCluster, plan: Plan) -> None:
+        self._cluster, self._plan = cluster, plan
+
+    def reported(self, node: str, report: fx.Report) -> None:
+        if report.code == "entry-refused":
+            fields = " ".join(f"{key}={value}" for key, value in report.fields.items())
+            raise Violation("entry-refused", f"an error of ours on {node}: {fields}")
+
+    def orders(self, node: str, effect: fx.RunAgent | fx.RunFenceAgent) -> None:
+        if isinstance(effect, fx.RunAgent) and effect.interval_ms == 0:
+            self._check_committed(node, effect)
+
+    def _check_committed(self, node: str, effect: fx.RunAgent) -> None:
+        """What runs is known to a majority, or to everybody in the view. Members that died or resynchronise are not asked."""
+        manager = self._cluster.nodes[node].manager
+        assert manager is not None and manager.replication is not None
+        wanted = (node, effect.resource, effect.operation)
+        request = next(
+            (r for r in manager.state.pending.values() if (r.executor, r.resource, r.operation) == wanted), None
+        )
+        if request is None or manager.situation.view is None:
+            return
+        ignorant = [
+            name
+            for name, other in self._cluster.nodes.items()
+            if other.manager is not None
+            and other.manager.situation.view is not None
+            and other.manager.situation.view.id == manager.situation.view.id
+            and other.manager.situation.synced
+            and request.key not in other.manager.state.pending
+        ]
+        if 2 * len(ignorant) >= self._plan.size:
+            raise Violation(
+                "not-committed", f"{node} runs {effect.resource} {effect.operation}, unknown to {' '.join(ignorant)}"
+            )
+
+
+class WaitForAll(Observer):
+    """Checks `wait_for_all` on two nodes: a node that has not seen its peer since its start neither starts a service nor fences.
+
+    A person's word that the peer is off counts as having seen it.
+    """
+
+    def __init__(self, cluster: SimulatedCluster, plan: Plan) -> None:
+        self._cluster, self._plan = cluster, plan
+
+    def reported(self, node: str, report: fx.Report) -> None:
+        if is_whole_view(report, self._plan):
+            self._cluster.nodes[node].machine.knows_all = True
+
+    def orders(self, node: str, effect: fx.RunAgent | fx.RunFenceAgent) -> None:
+        if isinstance(effect, fx.RunAgent) and effect.interval_ms == 0 and effect.operation == "start":
+            self._check_waited(node, f"starts {effect.resource}")
+
+    def fences(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
+        self._check_waited(by, f"fences {target}")
+
+    def _check_waited(self, node: str, what: str) -> None:
+        if self._plan.two_node and not self._cluster.nodes[node].machine.knows_all:
+            raise Violation("not-waited", f"{node} {what}, and has not seen its peer since it was started")
+
+
+class FencingRules(Observer):
+    """Checks that each fencing has a cause, a right and a trustworthy device, and that two nodes do not shoot each other."""
+
+    def __init__(self, cluster: SimulatedCluster, plan: Plan) -> None:
+        self._cluster, self._plan = cluster, plan
+        self._last_trouble: dict[str, int] = {}
+        self._shots: dict[str, tuple[int, str]] = {}  # whose power was cut last: when, by whom
+
+    def troubled(self, nodes: Collection[str]) -> None:
+        self._last_trouble.update(dict.fromkeys(nodes, self._cluster.world.now))
+
+    def fences(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
+        self._check_cause(by, target)
+        self._check_boot(by, target, effect.key)
+        self._check_trust(by, target, effect.device)
+
+    def _check_boot(self, by: str, target: str, key: str) -> None:
+        """What was owed of one boot is not done to the next, once that is known to who does it."""
+        manager = self._cluster.nodes[by].manager
+        assert manager is not None
+        fence = manager.state.fences.get(key.split(":")[1])
+        known = manager.state.boot_ids.get(target, "")
+        if fence is not None and fence.request.action != "on" and known not in ("", fence.request.boot_id):
+            raise Violation("shot-for-a-former-boot", f"{by} fences {target} for what {fence.request.boot_id} owed")
+
+    def _check_trust(self, by: str, target: str, device: str) -> None:
+        """A device that has declared a node off in vain does not decide over a node that cannot contradict."""
+        manager = self._cluster.nodes[by].manager
+        assert manager is not None
+        lied = liars(manager.state).get(device)
+        if lied is not None and manager.state.presence(target) is not Presence.ONLINE:
+            raise Violation("liar-trusted", f"{by} fences {target} with {device}, which has said of {lied} what was not true")
+
+    def takes_power(self, by: str, target: str, ordered: int) -> None:
+        """Of two that lose each other and nothing else, one is left. With the policy ignore more than two may fall apart into
+        sides of which each holds the rest for heavier."""
+        when, shooter = self._shots.get(by, (-1, ""))
+        self._shots[target] = (self._cluster.world.now, by)
+        is_ordered = self._plan.size == 2 or self._plan.policy != "ignore"
+        if shooter == target and when >= ordered and is_ordered and set(self._plan.kinds) <= PLAIN_CUTS:
+            raise Violation("shot-each-other", f"{by} and {target} switch each other off")
+        self.troubled((target,))
+
+    def _check_cause(self, by: str, target: str) -> None:
+        """Nothing is fenced that has had no trouble, and nothing without a recorded cause."""
+        manager = self._cluster.nodes[by].manager
+        assert manager is not None
+        view, engine = manager.situation.view, self._cluster.engine
+        if not self._plan.stonith:
+            raise Violation("fenced-all-the-same", f"{by} fences {target}, and fencing is switched off")
+        if view is None or (self._plan.needs_majority and 2 * len(view.nodes) <= self._plan.size):
+            raise Violation("fenced-without-quorum", f"{by} fences {target} from a view without a majority")
+        if self._plan.policy != "ignore" and isinstance(engine, SimulatedCorosync) and engine.has_vetoed_for(VETO_KNOWN_NS):
+            raise Violation("fenced-despite-veto", f"{by} fences {target} although votequorum says no")
+        open_requests = [f.request for f in manager.state.fences.values() if f.request.target == target and f.is_open]
+        if not any(request.cause for request in open_requests):
+            raise Violation("no-cause", f"{by} fences {target} and no request says why")
+        victim = self._cluster.nodes[target]
+        if set(self._plan.kinds) == {"kill-engine"} and len(victim.engine_process.failed_at) <= ENDS_MAX and victim.manager is not None:
+            raise Violation("engine-not-awaited", f"{by} fences {target}, of which the engine alone has ended: it comes back by itself")
+        if (
+            victim.manager is not None
+            and victim.engine_process.alive
+            and self._cluster.world.now - self._last_trouble.get(target, -(10**18)) > 90 * SECOND
+            and not self._cluster.agent_faults.fail
+        ):
+            raise Violation(
+                "needless-fencing", f"{by} fences {target}, which has had no trouble: {open_requests[0].cause}"
+            )

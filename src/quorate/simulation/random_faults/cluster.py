@@ -1,0 +1,395 @@
+"""The cluster of one seed with random faults: made from a `Plan`, with its checkers, an unreliable power switch and a client."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import msgspec
+
+from quorate.core import effects as fx
+from quorate.core.manager import Manager, ManagerConfiguration
+from quorate.model.cib import Cib, Operation, apply
+from quorate.model.cib.patchset import diff
+from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.messages import protocol
+from quorate.model.settings import Node, Quorum, UdpLink
+from quorate.model.settings.agreed import Agreed
+from quorate.simulation.agent_runner import AgentNode, AgentRunner
+from quorate.simulation.cluster import LINKS, SimulatedCluster
+from quorate.simulation.engines import MakeEngine
+from quorate.simulation.engines.corosync_node import CorosyncEngines
+from quorate.simulation.engines.heartbeat import HeartbeatEngines
+from quorate.simulation.node import STALL_NS
+from quorate.simulation.observers import Observer
+from quorate.simulation.world import Violation, World
+
+from .agents import RandomRunner, SimpleAgents
+from .arbiter_checkers import ArbiterRules, Watchdog
+from .checkers import FencingRules, OneOwner, SoundLog, WaitForAll
+from .configuration import simulated_configuration
+from .plan import Outcome, Plan
+from .recipes import WATCHDOG_MS
+
+FORM_NS = 40 * SECOND
+OPEN_FENCING = "at rest, and still owed: the fencing of"
+STEP_NS = SECOND
+ENGINES: dict[str, MakeEngine] = {"heartbeat": HeartbeatEngines, "corosync": CorosyncEngines}
+
+
+class _Tally(Observer):
+    """Writes the trace of a run, and counts its starts and fencings."""
+
+    def __init__(self, world: World, outcome: Outcome) -> None:
+        self._note, self._outcome = world.note, outcome
+
+    def reported(self, node: str, report: fx.Report) -> None:
+        if report.severity != "debug":
+            fields = " ".join(f"{key}={value}" for key, value in report.fields.items())
+            self._note(node, f"{report.severity} {report.code} {fields}")
+
+    def orders(self, node: str, effect: fx.RunAgent | fx.RunFenceAgent) -> None:
+        if isinstance(effect, fx.RunAgent):
+            self._note(node, f"runs {effect.resource} {effect.operation}")
+        else:
+            self._note(node, f"runs fence {effect.action} {effect.parameters.get('port')}")
+
+    def came_to_life(self, node: str, resource: str) -> None:
+        self._outcome.starts += 1
+
+    def takes_power(self, by: str, target: str, ordered: int) -> None:
+        self._outcome.fencings += 1
+
+
+class PlannedCluster(SimulatedCluster):
+    """The cluster of a plan. Its disks are empty, and `form` loads its configuration. `luck` draws its faults."""
+
+    def __init__(self, seed: int, plan: Plan, *, make_manager: Callable[[ManagerConfiguration], Manager] = Manager) -> None:
+        ids = {f"n{i + 1}": i + 1 for i in range(plan.size)}
+        super().__init__(World(seed), [_manager_settings(plan, name, ids) for name in ids], None, LINKS, ENGINES[plan.engine])
+        self.plan = plan
+        self.luck = self.world.stream("faults")
+        self.agents = SimpleAgents(self.between)
+        for node in self.nodes.values():
+            node.make_manager = make_manager
+        self.configuration = simulated_configuration(
+            list(ids), self.world.stream("configuration"), plan.policy, plan.stonith, accepted=not plan.is_exclusive,
+            watchdog_wait_s=plan.defence.watchdog_wait_s,
+        )  # fmt: skip
+        self.outcome = Outcome(seed=seed, plan=plan, virtual_s=0.0, steps=0)
+        self.trace = _Tally(self.world, self.outcome)
+        self.one_owner = OneOwner(self, self.configuration.exclusive if plan.is_exclusive else frozenset())
+        self._arbiter_rules = ArbiterRules(self, plan, self.one_owner)
+        self.observers += [self.one_owner, SoundLog(self, plan), WaitForAll(self, plan), FencingRules(self, plan), self._arbiter_rules]
+        self._watchdog = Watchdog(self, WATCHDOG_MS, STALL_NS) if plan.defence.watchdog else None
+        self._orders = 0  # that fence devices have yet to carry out, whether or not somebody still waits for them
+        self.acknowledged: set[str] = set()
+        self.forced: set[str] = set()  # acknowledged, and written without quorum
+        self.by_few: set[str] = set()  # acknowledged by those who were left when the others were certainly down
+        self.in_trouble = False
+        self.lies = 0
+
+    # ---- agents and the power switch ------------------------------------------------------------------------------
+
+    def between(self, low: int, high: int) -> int:
+        return self._luck.randint(low, high)  # with the draw of the base class, every seed would give another run
+
+    def runner_for(self, node: AgentNode) -> AgentRunner:
+        return RandomRunner(node, self)
+
+    def listed(self, device: str) -> str:
+        return ""
+
+    def fence(self, by: str, effect: fx.RunFenceAgent, done: Callable[[int], None]) -> None:
+        """Runs a fence agent. A device that hangs acts all the same in half of the cases, after its timeout."""
+        action, device = effect.action, self.power_switch
+        target = effect.parameters.get("port") or effect.parameters.get("nodename") or ""
+        hangs = self.chance(device.hang)
+        timeout = effect.timeout_ms * MILLISECOND
+        delay = timeout + SECOND if hangs else self.between(*(ns // MILLISECOND for ns in device.ns)) * MILLISECOND
+        if action in ("monitor", "status", "list", "metadata"):
+            is_off = action == "status" and target in self.nodes and not self.nodes[target].machine.is_on
+            self.world.after(20 * MILLISECOND, lambda: done(2 if is_off else 0))
+            return
+        self.notify(lambda observer: observer.fences(by, effect, target))
+        fails, lies, ordered = self.chance(device.fail), self.chance(device.lie), self.world.now
+
+        def act() -> None:
+            self._orders -= 1
+            if target not in self.nodes or fails:
+                done(1)
+                return
+            self.world.note("device", f"{action} {target} for {by}{' (a lie)' if lies else ''}")
+            self.lies += lies
+            self._switch(by, self.nodes[target], action, ordered, lies=lies)
+            done(0)
+
+        if hangs:
+            self.world.after(timeout, lambda: done(124))
+            if self.chance(0.5):
+                self._orders += 1
+                self.world.after(delay, lambda: self._switch_late(action, target))
+            return
+        self._orders += 1
+        self.world.after(delay, act)
+
+    def _switch_late(self, action: str, target: str) -> None:
+        self._orders -= 1
+        node = self.nodes.get(target)
+        if node is not None and action in ("off", "reboot"):
+            node.power_off()
+            self.excuse(target)
+            self.world.after(8 * SECOND, node.boot)
+
+    # ---- the client ---------------------------------------------------------------------------------------------
+
+    def ask_change(self, node: str, forced: bool = False) -> None:
+        """Sets one more cluster option through this node; every fourth time by a patch set, as the shell does."""
+        serial, request = self.new_request("request")
+        option = f"client-{serial}"
+        pair = f'<nvpair id="{option}" name="{option}" value="1"/>'
+        xml = f'<crm_config><cluster_property_set id="cib-bootstrap-options">{pair}</cluster_property_set></crm_config>'.encode()
+        change = protocol.CibChange(
+            serial=serial, request=request, client="simulated", kind="modify", section="crm_config", xml=xml, allow_create=True,
+            forced=forced,
+        )  # fmt: skip
+        manager = self.nodes[node].manager
+        if serial % 4 == 0 and manager is not None:
+            change = msgspec.structs.replace(change, kind="patch", section=None, xml=_patch_set(manager.state.cib, xml))
+        self._write(node, change, option)
+
+    def _write(self, node: str, change: protocol.CibChange, name: str) -> None:
+        """Asks for a change, and remembers it under `name` when it is acknowledged."""
+
+        def answered(answer: protocol.Answer) -> None:
+            if _is_done(answer):
+                (self.forced if change.forced else self.acknowledged).add(name)
+                self.outcome.acknowledged += 1
+                if self._is_minority(node):
+                    self.by_few.add(name)
+
+        self.ask(node, change, answered)
+
+    def _is_minority(self, node: str) -> bool:
+        """Whether the members that hold the state beside this node have no majority of the votes."""
+        manager = self.nodes[node].manager
+        if manager is None or manager.replication is None:
+            return False
+        electorate = manager.electorate
+        return electorate.count(manager.replication.synced_names) < electorate.majority
+
+    def set_attribute(self, node: str, name: str, value: str | None, target: str) -> None:
+        """Sets a transient attribute of the node `target` through `node`."""
+        serial, request = self.new_request("attribute")
+        self.ask(node, protocol.AttributeSet(serial=serial, request=request, name=name, value=value, node=target))
+
+    def confirm_off(self, node: str, target: str) -> None:
+        """Gives the operator's word on `node` that `target` is off."""
+
+        def answered(answer: protocol.Answer) -> None:
+            if self.plan.size == 2 and _is_done(answer):
+                self.nodes[node].machine.knows_all = True
+
+        serial, request = self.new_request("confirm")
+        self.ask(node, protocol.FenceConfirmed(serial=serial, request=request, target=target), answered)
+
+    def say_takeover(self, node: str, target: str, word: str) -> None:
+        """Gives a person's word about the takeover of a lost node, through `node`."""
+        self.arbiters.words.add(target)
+        serial, request = self.new_request("word")
+        self.ask(node, protocol.TakeoverAsked(serial=serial, request=request, node=target, word=word))
+
+    def clean_up(self, node: str) -> None:
+        """Cleans up all failures through `node`."""
+        serial, request = self.new_request("cleanup")
+        self.ask(node, protocol.ClearHistory(serial=serial, request=request))
+
+    def set_standby(self, node: str, name: str, value: str) -> None:
+        """Puts the node `name` into standby or takes it back, through `node`."""
+        self._set_of_node(node, name, "standby", value)
+
+    def set_maintenance(self, node: str, name: str, value: str) -> None:
+        """Begins or ends the maintenance of the node `name`, through `node`."""
+        self._set_of_node(node, name, "maintenance", value)
+
+    def _set_of_node(self, node: str, name: str, attribute: str, value: str) -> None:
+        serial, request = self.new_request(attribute)
+        uuid = self.nodes[name].id
+        xml = (
+            f'<nodes><node id="{uuid}" uname="{name}"><instance_attributes id="nodes-{uuid}">'
+            f'<nvpair id="nodes-{uuid}-{attribute}" name="{attribute}" value="{value}"/></instance_attributes></node></nodes>'
+        ).encode()
+        change = protocol.CibChange(
+            serial=serial, request=request, client="simulated", kind="modify", section="nodes", xml=xml, allow_create=True
+        )
+        self.ask(node, change)
+
+    def configure(self) -> None:
+        """Loads the configuration through the first node that may write, again and again until it is acknowledged."""
+        if "configured" in self.acknowledged:
+            return
+        able = [name for name, node in sorted(self.nodes.items()) if node.manager is not None and node.manager.situation.rights.write]
+        if able:
+            serial, _ = self.new_request("configure")
+            change = protocol.CibChange(
+                serial=serial, request="configure", client="simulated", kind="replace", section="configuration", xml=self.configuration.xml
+            )
+            self._write(able[0], change, "configured")
+        self.world.after(2 * SECOND, self.configure)
+
+    # ---- time -----------------------------------------------------------------------------------------------------
+
+    def _watch(self) -> None:
+        """Once a second, where the defence has arbiters or a watchdog."""
+        self._arbiter_rules.check_rights()
+        if self._watchdog is not None:
+            self._watchdog.look()
+        self.world.after(SECOND, self._watch)
+
+    def form(self) -> None:
+        """All nodes start, and the cluster gets its configuration."""
+        if self.plan.recipe:
+            self.world.after(SECOND, self._watch)
+        for i, node in enumerate(self.nodes.values()):
+            self.world.after(self.luck.randint(0, 1500) * MILLISECOND + i, node.boot)
+        self.world.after(3 * SECOND, self.configure)
+        self.wait_until(lambda: not self.unsettled(), self.world.now + FORM_NS, "the cluster does not form")
+
+    def wait_until(self, is_done: Callable[[], bool], deadline: int, what: str) -> None:
+        while True:
+            self.world.run_until(self.world.now + STEP_NS)
+            if is_done():
+                return
+            if self.world.now > deadline:
+                why = self.unsettled()
+                raise Violation("open-fencing" if why.startswith(OPEN_FENCING) else "no-convergence", f"{what}: {why}")
+
+    # ---- what must hold ------------------------------------------------------------------------------------------
+
+    def unsettled(self) -> str:
+        """Why the cluster is not at rest yet; "" when it is."""
+        managers = {}
+        for name, node in self.nodes.items():
+            manager = node.manager
+            if manager is None or not manager.situation.synced:
+                return f"{name} has not joined"
+            managers[name] = manager
+        dcs = {manager.situation.dc for manager in managers.values()}
+        if len(dcs) != 1 or None in dcs:
+            return f"no one DC: {sorted(str(dc) for dc in dcs)}"
+        everyone = tuple(sorted(self.nodes))
+        for name, manager in managers.items():
+            if tuple(sorted(manager.situation.online)) != everyone:
+                return f"{name} sees {manager.situation.online} online"
+            assert manager.replication is not None
+            if not manager.replication.is_stable():
+                return f"{name}'s log is not stable"
+        if len({manager.replication.index for manager in managers.values() if manager.replication is not None}) > 1:
+            return "an entry is on its way"
+        if self._orders:
+            return "a fence device has yet to act"
+        if "configured" not in self.acknowledged:
+            return "the configuration is not acknowledged"
+        dc = managers[next(iter(dcs)) or ""]
+        for fence in dc.state.fences.values():
+            if fence.is_open:
+                return f"{OPEN_FENCING} {fence.request.target} ({fence.request.cause})"
+        if not dc.controller.is_idle:
+            return f"the DC {dc.situation.dc} is in {dc.controller.state_name}"
+        for resource, wanted in self.configuration.wanted.items():
+            owners = self.owners(resource)
+            if len(owners) != wanted:
+                return f"{resource} is active on {owners or 'no node'}, not on {wanted}"
+        return ""
+
+    def check_at_rest(self) -> None:
+        digests = {name: node.manager.state.digest() for name, node in self.nodes.items() if node.manager is not None}
+        if len(set(digests.values())) != 1:
+            raise Violation("replicas-differ", f"at rest the replicas differ: {digests}")
+        some = next(iter(self.nodes.values())).manager
+        assert some is not None
+        self._check_kept(some)
+        if "attributes" in self.plan.kinds:
+            self._check_attributes()
+
+    def _check_kept(self, some: Manager) -> None:
+        # two sides that were told of each other's death both went on: no log can keep both their histories
+        judged = self.plan.keeps_writes and not self.lies
+        forks = [fork for node in self.nodes.values() for fork in node.machine.disk.forks.values()]
+        for option in sorted(self.acknowledged - {"configured"}) if judged else ():
+            if some.state.cib.find_id(option) is not None:
+                continue
+            may_lose = self.forced or option in self.by_few
+            if not may_lose or not any(f'"{option}"'.encode() in fork for fork in forks):
+                raise Violation("lost-write", f"the acknowledged change {option} is gone")
+        for option in sorted(self.forced):
+            if some.state.cib.find_id(option) is None and not any(f'"{option}"'.encode() in fork for fork in forks):
+                raise Violation("fork-dropped", f"the forced change {option} is neither in force nor kept anywhere")
+
+    def _check_attributes(self) -> None:
+        """At rest, what a client sets on one node is read on all."""
+        names = sorted(self.nodes)
+        for i, name in enumerate(names):
+            self.set_attribute(names[i - 1], f"probe-{name}", str(i + 1), name)
+        self.world.run_until(self.world.now + 5 * SECOND)
+        for reader, node in sorted(self.nodes.items()):
+            assert node.manager is not None
+            for i, name in enumerate(names):
+                found = node.manager.state.cib.root.xpath(
+                    f"status/node_state[@uname='{name}']/transient_attributes//nvpair[@name='probe-{name}']/@value"
+                )
+                if found != [str(i + 1)]:
+                    raise Violation("attribute-not-told", f"{reader} reads {found!r} for the attribute of {name}")
+
+
+def _file(plan: Plan, ids: dict[str, int]) -> Agreed:
+    """The settings that the quorate.toml of every node has."""
+    defence = plan.defence
+    quorum = Quorum(
+        two_node=plan.two_node,
+        wait_for_all=plan.two_node or defence.wait_for_all,
+        last_man_standing=defence.last_man_standing_ms >= 0,
+        last_man_standing_window_ms=max(0, defence.last_man_standing_ms),
+        auto_tie_breaker=defence.tie_breaker,
+    )
+    return Agreed(
+        cluster="simulated",
+        nodes=tuple(Node(name=name, id=number) for name, number in ids.items()),
+        links=tuple(
+            UdpLink(name=link, number=i, port=5405 + i, addresses={name: f"10.{i}.0.{number}" for name, number in ids.items()})
+            for i, link in enumerate(LINKS)
+        ),
+        engine=plan.engine,
+        token_ms=plan.token_ms,
+        token_min_ms=plan.token_min_ms,
+        quorum=quorum,
+        arbiters=defence.arbiters,
+        watchdog_ms=WATCHDOG_MS if defence.watchdog else 0,
+    )
+
+
+def _manager_settings(plan: Plan, name: str, ids: dict[str, int]) -> ManagerConfiguration:
+    return ManagerConfiguration(
+        cluster="simulated",
+        node=name,
+        file=_file(plan, ids),
+        nodes=tuple((each, number, 1) for each, number in ids.items()),
+        two_node=plan.two_node,
+        wait_for_all=plan.two_node or plan.defence.wait_for_all,
+        arbiters=plan.defence.arbiters,
+        watchdog_ms=WATCHDOG_MS if plan.defence.watchdog else 0,
+        tie_breakers=tuple(ids) if plan.defence.tie_breaker else (),
+        last_man_standing_ms=plan.defence.last_man_standing_ms,
+        settings_digest="simulated",
+    )
+
+
+def _is_done(answer: protocol.Answer) -> bool:
+    return isinstance(answer, protocol.Reply) and answer.rc == 0
+
+
+def _patch_set(present: Cib, xml: bytes) -> bytes:
+    """From the configuration that a node shows to the same with `xml` merged in."""
+    wanted = present.copy()
+    apply(wanted, Operation(kind="modify", section="crm_config", xml=xml, allow_create=True), with_patch=False)
+    wanted.version = present.version
+    return diff(present, wanted)

@@ -1,0 +1,104 @@
+"""Two nodes, exhaustively: every single fault and every ordered pair of faults, over every named defence.
+
+Decided here: which faults, and when the second strikes: while the first still works. How long each lasts and whom it hits is
+drawn from the run's own name, so that a run is the same whatever else is run. Everything else is a run like any other, with its
+checks and its peace at the end.
+"""
+
+from __future__ import annotations
+
+import itertools
+import multiprocessing
+import sys
+import zlib
+from collections import Counter
+from collections.abc import Iterator, Sequence
+
+from quorate.model.ids import SECOND
+
+from .cluster import PlannedCluster
+from .plan import Outcome, Plan
+from .play import play
+from .progress import Progress
+from .recipes import RECIPES
+
+PAIR_FAULTS = (
+    "power-cut",
+    "kill-manager",
+    "kill-engine",
+    "stop-process",
+    "partition",
+    "one-way-cut",
+    "agent-trouble",
+    "device-trouble",
+)
+ARBITER_PAIR_FAULTS = ("arbiter-down", "arbiter-restart", "arbiter-slow", "arbiter-cut")
+TROUBLE_S = 30
+Script = tuple[str, tuple[str, ...]]  # a recipe, and one fault or two
+
+
+def scripts(recipes: Sequence[str] = (), kinds: Sequence[str] = ()) -> Iterator[Script]:
+    """Every single fault of these kinds, then every ordered pair, for each defence of two nodes."""
+    for name, recipe in RECIPES.items():
+        if 2 not in recipe.sizes or (recipes and name not in recipes):
+            continue
+        speaks = bool(PlannedCluster(0, plan_of((name, ()))).arbiters.models)
+        faults = [kind for kind in (*PAIR_FAULTS, *(ARBITER_PAIR_FAULTS if speaks else ())) if not kinds or kind in kinds]
+        yield from ((name, (kind,)) for kind in faults)
+        yield from ((name, (first, second)) for first in faults for second in faults)
+
+
+def plan_of(script: Script) -> Plan:
+    name, faults = script
+    recipe = RECIPES[name]
+    return Plan(
+        recipe=name, size=2, trouble_ns=TROUBLE_S * SECOND, kinds=faults, two_node=recipe.two_node, policy="stop",
+        stonith=recipe.stonith, in_order=True,
+    )  # fmt: skip
+
+
+def run_script(script: Script) -> Outcome:
+    name, faults = script
+    return play(PlannedCluster(zlib.crc32(f"{name}/{'/'.join(faults)}".encode()), plan_of(script)))
+
+
+def in_turn(work: Sequence[Script]) -> list[Script]:
+    """One of each defence, then the next of each: a part of the runs tries them all."""
+    by_recipe: dict[str, list[Script]] = {}
+    for script in work:
+        by_recipe.setdefault(script[0], []).append(script)
+    rounds = itertools.zip_longest(*by_recipe.values())
+    return [script for each in rounds for script in each if script is not None]
+
+
+def run_pairs(
+    recipes: Sequence[str], kinds: Sequence[str], jobs: int, lines: int, first: int = 1, count: int | None = None
+) -> int:
+    """All of them, or `count` from the run number `first`. Tells each violation at once, with its trace, and in the end how each
+    defence did."""
+    everything = in_turn(list(scripts(recipes, kinds)))
+    work = everything[first - 1 :][:count]
+    if not work:
+        print(f"--first {first}: there are {len(everything)} runs, numbered from 1", file=sys.stderr)
+        return 2
+    chosen = f" --recipes {','.join(recipes)}" if recipes else ""
+    chosen += f" --faults {','.join(kinds)}" if kinds else ""
+    runs: Counter[str] = Counter()
+    bad: Counter[str] = Counter()
+    progress = Progress(len(work), "runs")
+    with multiprocessing.get_context("fork").Pool(jobs) as pool:
+        results = pool.imap(run_script, work, chunksize=1)
+        for number, ((name, faults), outcome) in enumerate(zip(work, results, strict=True), first):
+            runs[name] += 1
+            if outcome.violation:
+                bad[name] += 1
+                for line in outcome.trace[-lines:]:
+                    print("   ", line)
+                print(f"{name}, {' then '.join(faults)}: VIOLATION {outcome.violation}")
+                print(f"again: quorate simulate --pairs{chosen} --first {number} --seeds 1", flush=True)
+            progress.step(f"{bad.total()} violations; the next is --first {number + 1}")
+    for name in sorted(runs, key=list(RECIPES).index):
+        print(f"{name:18} {runs[name]:4} runs, {bad[name]} violations  ({RECIPES[name].text})")
+    part = f" (numbers {first} to {first + len(work) - 1} of {len(everything)})" if len(work) < len(everything) else ""
+    print(f"{len(work)} runs{part} over {len(runs)} defences: {bad.total()} violations", flush=True)
+    return 1 if bad else 0

@@ -1,0 +1,131 @@
+"""Who serves, and after how long: each named defence in a few situations of two nodes, as a table for people.
+
+Each cell is ten runs (`--seeds`), of which the longest time counts: a token of one second, agents and devices that take well below a
+second, but for the last situation. `quorate simulate --who-serves` prints it; docs/split-brain.md holds what it prints.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from quorate.model.ids import MILLISECOND, SECOND
+
+from .cluster import PlannedCluster
+from .configuration import one_service
+from .pairs import plan_of
+from .progress import Progress
+from .recipes import RECIPES
+
+SERVICE = "service1"
+SEEDS = 10
+BOTH_OFF = "both go down"
+SLOW_MS = 4_000  # of a power switch, as a management controller may need
+SETTLED_S = 10  # a grant that is always held has followed the service by then
+WATCHED_S = 120
+STEP_NS = 200 * MILLISECOND
+
+
+def _part(cluster: PlannedCluster, serving: str) -> None:
+    cluster.network.partition([1], [2])
+
+
+def _part_without_arbiters(cluster: PlannedCluster, serving: str) -> None:
+    _part(cluster, serving)
+    for model in cluster.arbiters.models.values():
+        model.is_down = True
+
+
+def _isolate(cluster: PlannedCluster, serving: str) -> None:
+    """No wire leads to who serves, and it reaches no arbiter."""
+    _part(cluster, serving)
+    for model in cluster.arbiters.models.values():
+        model.cut.add(serving)
+
+
+def _power(cluster: PlannedCluster, serving: str) -> None:
+    cluster.nodes[serving].unplugged = True
+    cluster.nodes[serving].power_off()
+
+
+def _power_and_device(cluster: PlannedCluster, serving: str) -> None:
+    cluster.power_switch.fail = 1.0
+    _power(cluster, serving)
+
+
+def _hang(cluster: PlannedCluster, serving: str) -> None:
+    """The other node's manager waits for a disk and cannot be killed; its engine goes on."""
+    other = next(name for name in sorted(cluster.nodes) if name != serving)
+    cluster.nodes[other].stop_process("manager", WATCHED_S * SECOND, is_killable=False)
+
+
+def _cut_all(cluster: PlannedCluster, serving: str) -> None:
+    """The power switch alone can be reached, by both."""
+    cluster.power_switch.ns = (50 * MILLISECOND, SLOW_MS * MILLISECOND)
+    _part(cluster, serving)
+    for model in cluster.arbiters.models.values():
+        model.cut.update(cluster.nodes)
+
+
+SITUATIONS: dict[str, Callable[[PlannedCluster, str], None]] = {
+    "the active node loses its power": _power,
+    "the active node loses its power, and the power switch does not work": _power_and_device,
+    "the heartbeats are cut": _part,
+    "the heartbeats are cut, and no arbiter answers": _part_without_arbiters,
+    "the active node loses all networks": _isolate,
+    "the manager of the other node hangs": _hang,
+    "all networks are cut, and the power switch is slow": _cut_all,
+}
+
+
+def outcome(recipe: str, situation: str, seed: int) -> tuple[str, int]:
+    """Who serves in the end, and for how many seconds nobody did. Of two nodes one at least must be left alone."""
+    cluster = PlannedCluster(seed, plan_of((recipe, ())))
+    cluster.configuration = one_service(sorted(cluster.nodes), stonith=RECIPES[recipe].stonith)
+    cluster.form()
+    cluster.in_trouble = True
+    cluster.world.run_until(cluster.world.now + SETTLED_S * SECOND)
+    (before,) = cluster.owners(SERVICE)
+    began = cluster.world.now
+    boots = {name: node.machine.boot for name, node in cluster.nodes.items()}
+    SITUATIONS[situation](cluster, before)
+    served, gap_from, gap = before, began, 0
+    while cluster.world.now < began + WATCHED_S * SECOND:
+        cluster.excuse()  # whoever is fenced is not fenced without need
+        cluster.world.run_until(cluster.world.now + STEP_NS)
+        owners = cluster.owners(SERVICE)
+        if owners:
+            if served != owners[0] or cluster.world.now - gap_from > 2 * STEP_NS:
+                gap += cluster.world.now - gap_from
+            served, gap_from = owners[0], cluster.world.now
+    if all(node.machine.boot != boots[name] or not node.machine.is_on for name, node in cluster.nodes.items()):
+        return BOTH_OFF, 0
+    if cluster.world.now - gap_from > 2 * STEP_NS:
+        return "nobody", 0
+    return "the same node" if served == before else "the other node", max(1, round(gap / SECOND)) if gap else 0
+
+
+def cell(recipe: str, situation: str, seeds: int = SEEDS) -> str:
+    """All seeds in words, with the longest time; where they differ, how many came to what."""
+    pauses: dict[str, list[int]] = {}
+    for seed in range(1, seeds + 1):
+        who, seconds = outcome(recipe, situation, seed)
+        pauses.setdefault(who, []).append(seconds)
+    told = []
+    for who, found in sorted(pauses.items(), key=lambda each: -len(each[1])):
+        after = "" if who in ("nobody", BOTH_OFF) else f", after {max(found)} s" if max(found) else ", without a pause"
+        told.append(who + after + (f" ({len(found)} of {seeds})" if len(pauses) > 1 else ""))
+    return "; ".join(told)
+
+
+def table(recipes: Sequence[str] = (), seeds: int = SEEDS) -> str:
+    """As Markdown."""
+    names = [name for name, recipe in RECIPES.items() if 2 in recipe.sizes and (not recipes or name in recipes)]
+    lines = [f"| Defence | {' | '.join(SITUATIONS)} |", "|---" * (len(SITUATIONS) + 1) + "|"]
+    progress = Progress(len(names) * len(SITUATIONS), "cells")
+    for name in names:
+        cells = []
+        for situation in SITUATIONS:
+            cells.append(cell(name, situation, seeds))
+            progress.step()
+        lines.append(f"| `{name}`: {RECIPES[name].text} | {' | '.join(cells)} |")
+    return "\n".join(lines) + "\n"
