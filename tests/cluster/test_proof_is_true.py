@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 
 from quorate.analysis.proof import recorded
-from quorate.analysis.proof.faults import faults
+from quorate.analysis.proof.cases import cases
 from quorate.analysis.proof.proof import formed, prove
 from quorate.analysis.proof.verdicts import Verdict, Word
 from quorate.lab import LaboratoryError
@@ -52,9 +52,9 @@ class Told:
         for node in NODES:
             for key, ms in recorded.read(str(Path(cluster.lab.directory, node, "lib/quorate")), node).items():
                 measured[key] = max(ms, measured.get(key, 0))
-        scene, _ = formed(settings, cib, measured)
-        self.all_rows = [fault.text for fault in faults(scene)]
-        (self.serving,) = scene.watch.where("address")
+        proved, _ = formed(settings, cib, measured)
+        self.all_rows = [fault.text for fault in cases(proved)]
+        (self.serving,) = proved.watch.where("address")
         self.other = next(node for node in NODES if node != self.serving)
         texts = [self.text(row) for row in rows]
         self._proof = prove(settings, cib, chosen=lambda fault: fault.text in texts, seeds=1, recorded=measured)

@@ -13,9 +13,10 @@ from quorate.model.entries import Position
 from quorate.model.ids import SECOND
 from quorate.simulation.cluster import LINKS
 from quorate.simulation.mutants import MUTANTS
-from quorate.simulation.random_faults.campaign import ALL_FAULTS, hunt, plan_for, run_seed
+from quorate.simulation.random_faults.campaign import hunt, plan_for, run_seed
 from quorate.simulation.random_faults.cluster import PlannedCluster
 from quorate.simulation.random_faults.plan import Plan
+from quorate.simulation.random_faults.scenarios import ALL_FAULTS
 
 from . import hash_seeds
 

@@ -11,10 +11,9 @@ import pytest
 from quorate.core.corosync import interface
 from quorate.core.corosync.machine import CorosyncGroup
 from quorate.simulation.engines.corosync_node import CorosyncEngines, CorosyncSimulatedNode
-from quorate.simulation.random_faults.arbiter_faults import ARBITER_FAULTS
-from quorate.simulation.random_faults.campaign import ALL_FAULTS, engine_for, plan_for, run_seed
+from quorate.simulation.random_faults.campaign import engine_for, plan_for, run_seed
 from quorate.simulation.random_faults.cluster import PlannedCluster
-from quorate.simulation.random_faults.corosync_faults import COROSYNC_FAULTS
+from quorate.simulation.random_faults.scenarios import ALL_FAULTS, ARBITER_FAULTS, COROSYNC_FAULTS
 
 from . import hash_seeds
 

@@ -12,7 +12,6 @@ from quorate.core.arbitration.machine import Arbitration
 from quorate.core.quorum.last_man import text_in
 from quorate.model.ids import SECOND
 from quorate.simulation.mutants import MUTANTS
-from quorate.simulation.random_faults.arbiter_faults import ARBITER_FAULTS
 from quorate.simulation.random_faults.campaign import hunt, plan_for
 from quorate.simulation.random_faults.cluster import PlannedCluster
 from quorate.simulation.random_faults.configuration import one_service
@@ -20,6 +19,7 @@ from quorate.simulation.random_faults.pairs import Script, run_script, scripts
 from quorate.simulation.random_faults.plan import Plan
 from quorate.simulation.random_faults.play import play
 from quorate.simulation.random_faults.recipes import RECIPES, Recipe
+from quorate.simulation.random_faults.scenarios import ARBITER_FAULTS
 from quorate.simulation.random_faults.who_serves import cell
 
 KINDS = (*ARBITER_FAULTS, "partition", "one-way-cut", "stop-process", "power-cut", "kill-manager")

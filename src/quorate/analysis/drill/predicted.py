@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from lxml import etree
 
-from quorate.analysis.proof.faults import Fault
+from quorate.analysis.proof.cases import Case
 from quorate.analysis.proof.inputs import Inputs
 from quorate.analysis.proof.proof import formed
 from quorate.analysis.proof.proved_cluster import ProvedCluster
@@ -27,7 +27,7 @@ def predicted_ms(inputs: Inputs, service: Service, begin: Callable[[ProvedCluste
         cluster, is_formed = formed(inputs.settings, inputs.cib, inputs.recorded)
         if not is_formed:
             return -1
-        run = play(cluster, Fault(said=say("proving.nothing-fails"), kind="planned", begin=begin, hits=hits), seed)
+        run = play(cluster, Case(said=say("proving.nothing-fails"), kind="planned", begin=begin, hits=hits), seed)
         if run.problem:
             return -1
         if set(run.down) & set(service.parts):

@@ -13,9 +13,9 @@ from quorate.model.settings import Settings
 from quorate.simulation.world import World
 
 from .agents import DEMOTES_DEAD
+from .cases import RACES, Case, cases, pairs
 from .children import carried_out
 from .configured import Manner, on_fail
-from .faults import RACES, Fault, faults, pairs
 from .proved_cluster import ProvedCluster
 from .rejoin import Known, Where
 from .runs import Run, decoded, encoded, play, without_fault
@@ -26,7 +26,7 @@ NO_FAULT = "without any fault"
 
 
 class Proof(msgspec.Struct, kw_only=True):
-    """`verdicts` in the order of the faults; what does not run without any fault comes first, if there is something. `tops`: the group or
+    """`verdicts` in the order of the cases; what does not run without any fault comes first, if there is something. `tops`: the group or
     clone of each service. `monitors`: of each, the milliseconds between two looks. `clones`: services of which any instance will do;
     `promoted`: such of which one is promoted. `late`: actions that need longer than they may. `off`: services that somebody has switched
     off. `demotes`: what is to be done (`on-fail`) when the demote of a service fails, as it may when the service has ended. `heard`:
@@ -54,14 +54,14 @@ def formed(settings: Settings, cib: Cib, recorded: Measured | None = None) -> tu
 
 
 def prove(
-    settings: Settings, cib: Cib, *, jobs: int = 0, chosen: Callable[[Fault], bool] = lambda fault: True, seeds: int = RACES,
+    settings: Settings, cib: Cib, *, jobs: int = 0, chosen: Callable[[Case], bool] = lambda fault: True, seeds: int = RACES,
     in_pairs: bool = False, recorded: Measured | None = None,
 ) -> Proof:  # fmt: skip
-    """`chosen`: faults that are played. `seeds`: at most so many of each. `in_pairs`: two at a time instead."""
+    """`chosen`: cases that are played. `seeds`: at most so many of each. `in_pairs`: two at a time instead."""
     cluster, _ = formed(settings, cib, recorded)
     order = tuple(cluster.services)
     serves = bool(settings.store.nodes) or any(cluster.watch.serves(name) for name in order)
-    known = faults(cluster)
+    known = cases(cluster)
     found = [fault for fault in (pairs(known, cluster.nodes) if in_pairs else known) if chosen(fault)] if serves else []
     works = [(fault, seed) for fault in found for seed in range(1, min(seeds, fault.seeds) + 1)]
     runs: dict[str, list[Run]] = {fault.id: [] for fault in found}
@@ -74,7 +74,7 @@ def prove(
     verdicts = [verdict(fault, sorted(runs[fault.id], key=lambda run: run.seed), order) for fault in found]
     idle = without_fault(cluster)
     if idle.down:
-        nothing = Fault(id="c0", said=say("proving.no-fault"), key=NO_FAULT, kind="none", begin=lambda cluster: None)
+        nothing = Case(id="c0", said=say("proving.no-fault"), key=NO_FAULT, kind="none", begin=lambda cluster: None)
         verdicts.insert(0, verdict(nothing, [idle], order))
     return Proof(
         verdicts=verdicts,
@@ -94,11 +94,11 @@ def prove(
     )
 
 
-def _work(cluster: ProvedCluster, fault: Fault, seed: int, known: Known) -> Callable[[], bytes]:
+def _work(cluster: ProvedCluster, fault: Case, seed: int, known: Known) -> Callable[[], bytes]:
     return lambda: encoded(play(cluster, fault, seed, known=known))
 
 
-def verdict(fault: Fault, runs: Sequence[Run], order: Sequence[str]) -> Verdict:
+def verdict(fault: Case, runs: Sequence[Run], order: Sequence[str]) -> Verdict:
     return judged(runs, order, id=fault.id, said=fault.said, key=fault.key, kind=fault.kind, count=fault.count, service=fault.service)
 
 

@@ -24,6 +24,7 @@ from quorate.model.messages import protocol
 from quorate.model.settings import SerialLink, Settings
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.containers import add_containers
+from quorate.simulation.faults import RemoteCut, ServiceDies, StopProcess
 from quorate.simulation.node import SimulatedNode
 from quorate.simulation.observers import Observer
 from quorate.simulation.remotes import SimulatedRemote
@@ -207,33 +208,16 @@ class ProvedCluster(SimulatedCluster):
 
     # ---- what can fail ----------------------------------------------------------------------------------------------
 
-    def lose_power(self, name: str) -> None:
-        """The cord is out: nobody switches it on again."""
-        self.places[name].unplugged = True
-        self.places[name].power_off()
-
     def freeze(self, name: str) -> None:
         """The whole machine stands still with its guests, for longer than anybody watches."""
         for guest in list(self.guests.on(name)):
             self.freeze(guest)
         if name in self.remotes:
-            self.unplug(name)
+            RemoteCut(node=name).inject(self)
             self.watch.freeze(name)
         elif self.nodes[name].machine.is_on:
-            self.nodes[name].stop_process("both", 10**6 * SECOND, is_killable=False)
+            StopProcess(node=name, ns=10**6 * SECOND, is_killable=False).inject(self)
             self.watch.freeze(name)
-
-    def unplug(self, name: str) -> None:
-        """No member reaches a remote node any more."""
-        self.remotes[name].is_plugged = False
-        self.calls.fell_silent(self.remotes[name])
-
-    def part(self, pairs: Iterable[tuple[str, str]], links: Iterable[str] | None = None) -> None:
-        """Nothing arrives from the first at the second any more."""
-        for source, target in pairs:
-            for link in self.network.links if links is None else links:
-                self.network.cut(self.nodes[source].id, self.nodes[target].id, link)
-        self.wires_changed()
 
     def darken(self, networks: Collection[str], nodes: Iterable[str] | None = None) -> None:
         """These nodes (None: all) do not reach what is in these networks beside the nodes themselves."""
@@ -275,7 +259,7 @@ class ProvedCluster(SimulatedCluster):
         """A service ends by itself. A cluster node hears of it at once, if anybody tells."""
         for resource in [each for each in self.places[node].machine.services if plain(each) == service]:
             self.doings.dead.add((node, service))
-            self.dies(node, resource)
+            ServiceDies(node=node, resource=resource).inject(self)
             if self.services[service].is_heard and node in self.nodes:
                 self.world.after(NEWS_NS, partial(self.nodes[node].learns, ev.ServiceNews(about="service", name=resource)))
 

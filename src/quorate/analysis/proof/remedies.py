@@ -23,8 +23,8 @@ from quorate.tools.invocation import Invocation
 from quorate.tools.shell import main as shell
 
 from .candidates import LONG_MONITOR_MS, Candidate, against, command_of, is_harmless
+from .cases import MANY
 from .children import carried_out
-from .faults import MANY
 from .inputs import Inputs
 from .powerless import with_power
 from .proof import NO_FAULT, Proof, prove

@@ -15,8 +15,8 @@ from quorate.model.values import INFINITY
 from quorate.simulation.world import violation_of
 from quorate.tools.explain import causes
 
+from .cases import Case
 from .configured import Manner
-from .faults import Fault
 from .proved_cluster import STEP_NS, ProvedCluster
 from .rejoin import Known, Rest, awaits_return
 from .story import Line, Story
@@ -67,7 +67,7 @@ encoded = msgspec.msgpack.Encoder().encode
 decoded = msgspec.msgpack.Decoder(Run).decode
 
 
-def play(cluster: ProvedCluster, fault: Fault, seed: int, traced: bool = False, known: Known | None = None) -> Run:
+def play(cluster: ProvedCluster, fault: Case, seed: int, traced: bool = False, known: Known | None = None) -> Run:
     """The cluster is spent afterwards. `traced`: with the time line. `known`: what need not be played again."""
     run, story, rest = Run(seed=seed), Story(cluster), None
     if traced:
@@ -103,7 +103,7 @@ def without_fault(cluster: ProvedCluster) -> Run:
     return Run(seed=0, away_ms=away, down=down, off=off, because=because, is_quorate=is_quorate, digest=cluster.world.digest)
 
 
-def _pass(cluster: ProvedCluster, fault: Fault, before: list[str], known: Known) -> Rest | None:
+def _pass(cluster: ProvedCluster, fault: Case, before: list[str], known: Known) -> Rest | None:
     """The rest before fenced nodes came back, if that has interrupted nothing."""
     world, watch = cluster.world, cluster.watch
     rest = None
@@ -143,7 +143,7 @@ def _all_serve(cluster: ProvedCluster, before: list[str]) -> bool:
     return all(cluster.watch.serves(name) for name in before)
 
 
-def _judge(cluster: ProvedCluster, fault: Fault, before: list[str], run: Run) -> None:
+def _judge(cluster: ProvedCluster, fault: Case, before: list[str], run: Run) -> None:
     watch = cluster.watch
     run.away_ms = {name: watch.away_ns(name) // MILLISECOND for name in before if watch.away_ns(name)}
     run.where = {name: tuple(watch.where(name)) for name in cluster.services}

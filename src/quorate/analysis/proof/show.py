@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from .cases import cases, pairs
 from .children import carried_out
-from .faults import faults, pairs
 from .inputs import Inputs, NothingToProve
 from .proof import NO_FAULT, Proof, formed, prove
 from .runs import Run, decoded, encoded, play
@@ -29,7 +29,7 @@ def _again(inputs: Inputs, each: Verdict) -> Run:
 
     def work() -> bytes:
         cluster, _ = formed(inputs.settings, inputs.cib, inputs.recorded)
-        known = faults(cluster)
+        known = cases(cluster)
         fault = next(fault for fault in (pairs(known, cluster.nodes) if "-" in each.id else known) if fault.id == each.id)
         return encoded(play(cluster, fault, each.worst.seed, traced=True))
 

@@ -22,6 +22,7 @@ from quorate.model.settings.agreed import SET
 from quorate.model.values import is_true
 from quorate.simulation.cluster import FenceDevice, SimulatedCluster
 from quorate.simulation.daily.idle import busy
+from quorate.simulation.faults import PowerCut, ServiceDies
 from quorate.simulation.ground_truth import RunningService
 from quorate.simulation.observers import Observer
 from quorate.simulation.services import OCF_ERROR, OCF_OK, OCF_PROMOTED, AgentResult, Agents, plain
@@ -226,7 +227,7 @@ def _do(cluster: SimulatedCluster, agents: _Agents, deed: Deed) -> None:
     node = cluster.nodes.get(deed.node)
     match deed.what:
         case What.LOST if node is not None:
-            node.power_off()
+            PowerCut(node=node.name).inject(cluster)
         case What.BACK if node is not None and node.machine.is_on:
             node.unplugged = False  # it is fenced later than it was then, and boots after that
         case What.BACK if node is not None:
@@ -237,7 +238,7 @@ def _do(cluster: SimulatedCluster, agents: _Agents, deed: Deed) -> None:
             node.ask_to_stop()
         case What.DIED if node is not None:
             for instance in [each for each in node.machine.services if plain(each) == deed.resource]:
-                cluster.dies(deed.node, instance)
+                ServiceDies(node=deed.node, resource=instance).inject(cluster)
         case What.SICK:
             agents.sick.add((deed.node, deed.resource))
         case What.CHANGED if deed.change is not None:

@@ -8,6 +8,7 @@ from quorate.core import effects as fx
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.simulation.containers import ContainerNode
+from quorate.simulation.faults import ActionsFail, KillRemoteDaemon, RemoteCut, ServiceDies
 from quorate.simulation.observers import Observer
 
 from . import idle, scenarios
@@ -39,7 +40,7 @@ def bundle_container_dies(day: Day) -> str:
     is_well = day.luck.random() < 0.7 and day.is_well()
     if (guest := _one(day)) is None:
         return ""
-    guest.kill_daemon()
+    KillRemoteDaemon(node=guest.name).inject(day.cluster)
     if is_well:
         _must_serve_again(day, f"{guest.container} has died")
     return f"{guest.container} dies"
@@ -51,7 +52,7 @@ def bundle_container_hangs(day: Day) -> str:
     if (guest := _one(day)) is None:
         return ""
     boot = guest.machine.boot
-    scenarios.unplug(guest)
+    RemoteCut(node=guest.name).inject(day.cluster)
     if is_well:
         day.wait(BACK_S * 500, BACK_S * 500)
         if guest.machine.is_on and guest.machine.boot == boot:
@@ -64,13 +65,13 @@ def bundle_stop_fails(day: Day) -> str:
     """The database dies, and cannot be stopped. That costs its container the life, and not the machine."""
     if not day.is_well() or (guest := _one(day)) is None:
         return ""
-    boot, trouble = guest.machine.boot, (guest.name, INSIDE, "stop")
-    day.cluster.agents.failing.add(trouble)
-    day.cluster.dies(guest.name, INSIDE)
+    boot, trouble = guest.machine.boot, ActionsFail(node=guest.name, resource=INSIDE, operations=("stop",))
+    trouble.inject(day.cluster)
+    ServiceDies(node=guest.name, resource=INSIDE).inject(day.cluster)
     end = day.world.now + BACK_S * SECOND
     while guest.machine.is_on and guest.machine.boot == boot and day.world.now < end:
         day.wait(100, 100)
-    day.cluster.agents.failing.discard(trouble)
+    trouble.mend(day.cluster)
     _must_serve_again(day, f"the stop of {INSIDE} has failed in {guest.name}")
     return f"{INSIDE} cannot be stopped in {guest.name}"
 

@@ -6,12 +6,12 @@ from collections.abc import Callable
 
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.cluster import FenceDevice
+from quorate.simulation.faults import ActionsFail, DeviceTrouble, PowerCut, ServiceDies
 
 from .configuration import pairs
 from .run import Day
 from .scenarios import BACK_S, Act, configuration_of, cut_off, heal, returns
 
-DEVICE = "power"  # as `configuration.power` names it
 LETTER = "sbd"
 FENCED_S = 30  # within so long a node is fenced on which something cannot be stopped, its other stops included
 ATTEMPT_S = 65  # the longest that one attempt of a device that hangs takes
@@ -41,11 +41,12 @@ def stop_that_fails(day: Day) -> str:
         return ""
     owner = day.cluster.owners(resource)[0]
     machine, boot = day.cluster.places[owner].machine, day.cluster.places[owner].machine.boot
-    day.cluster.agents.failing.add((owner, resource, "stop"))
+    trouble = ActionsFail(node=owner, resource=resource, operations=("stop",))
+    trouble.inject(day.cluster)
     day.crm(f"node standby {owner}")
     if not _until(day, lambda: not machine.is_on or machine.boot > boot, FENCED_S):
         day.must(f"{resource} could not be stopped on {owner}", f"the node is not fenced after {FENCED_S} s", "not-fenced")
-    day.cluster.agents.failing.discard((owner, resource, "stop"))
+    trouble.mend(day.cluster)
     returns(day, resource, BACK_S, f"could not be stopped on {owner}, which was fenced")
     _until(day, lambda: machine.is_on and day.rests(0), 40)
     day.wait(5_000, 5_000)
@@ -63,18 +64,18 @@ def device_fails(day: Day) -> str:
     if not resource:
         return ""
     owner = day.cluster.owners(resource)[0]
-    device = day.cluster.power_switch
     hangs, is_cut, broken = day.luck.random() < 0.3, day.luck.random() < 0.5, day.luck.randint(3, 30)
-    device.fail, device.hang = (0.0, 1.0) if hangs else (1.0, 0.0)
+    trouble = DeviceTrouble(hang=1.0) if hangs else DeviceTrouble(fail=1.0)
+    trouble.inject(day.cluster)
     if is_cut:
         cut_off(day, owner)
     else:
         day.health.excuse(owner)
-        day.cluster.places[owner].power_off()
+        PowerCut(node=owner).inject(day.cluster)
     day.wait(broken * 1_000, broken * 1_000)
     if not is_cut and not day.cluster.places[owner].machine.is_on and (others := day.cluster.owners(resource)):
         day.must(f"{owner} is lost and could not be fenced", f"{resource} is active on {others[0]}", "not-awaited")
-    device.fail = device.hang = 0.0
+    trouble.mend(day.cluster)
     # each pause between two attempts is as long as all before it
     returns(day, resource, broken + BACK_S + hangs * ATTEMPT_S, f"was on {owner}, whose power switch works again")
     heal(day)
@@ -90,13 +91,13 @@ def feigned_fencing(day: Day) -> str:
         return ""
     day.rests()
     owners = day.cluster.owners(resource)
-    day.cluster.devices[LETTER], device = FenceDevice(feigns=True), day.cluster.power_switch
+    day.cluster.devices[LETTER], trouble = FenceDevice(feigns=True), DeviceTrouble(fail=1.0)
     broken = day.luck.randint(5, 20)
     if len(owners) == 1:
-        device.fail = 1.0
+        trouble.inject(day.cluster)
         cut_off(day, owners[0])
         day.wait(broken * 1_000, broken * 1_000)
-        device.fail = 0.0
+        trouble.mend(day.cluster)
         returns(day, resource, broken + BACK_S, f"was on {owners[0]}, whose power switch works again")
         heal(day)
     without_letter(day)
@@ -120,15 +121,15 @@ def dies_meanwhile(day: Day) -> str:
         return ""
     (owner,) = day.cluster.owners(resource)
     lost = day.luck.choice([name for name in day.names if name != owner])
-    machine, device = day.cluster.nodes[lost].machine, day.cluster.power_switch
-    device.hang = 1.0
+    machine, trouble = day.cluster.nodes[lost].machine, DeviceTrouble(hang=1.0)
+    trouble.inject(day.cluster)
     day.health.excuse(lost)
-    day.cluster.nodes[lost].power_off()
+    PowerCut(node=lost).inject(day.cluster)
     day.wait(4_000, 15_000)
     if day.cluster.owners(resource) == [owner]:
-        day.cluster.dies(owner, resource)
+        ServiceDies(node=owner, resource=resource).inject(day.cluster)
         returns(day, resource, BACK_S, f"died on {owner} while the power switch of {lost} hangs")
-    device.hang = 0.0
+    trouble.mend(day.cluster)
     _until(day, lambda: machine.is_on and day.rests(0), 2 * ATTEMPT_S)
     return f"{resource} died on {owner} while {lost} is lost and its power switch hangs"
 

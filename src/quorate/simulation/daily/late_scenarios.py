@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from quorate.model.ids import SECOND
+from quorate.simulation.faults import ActionsFail, Blackout
 
 from .run import Day
-from .scenarios import Act, returns
+from .scenarios import Act, lose_power, returns
 
 NEEDED = ("monitor", "stop", "start")
 JOINS_S = 40
@@ -23,12 +24,9 @@ def late_daemon(day: Day) -> str:
     (owner,) = day.cluster.owners(resource)
     late = day.luck.choice([name for name in day.names if name != owner])
     hangs, seconds = day.luck.random() < 0.5, day.luck.randint(5, 40)
-    troubled = day.cluster.agents.hanging if hangs else day.cluster.agents.failing
-    troubled.update((late, resource, operation) for operation in NEEDED)
-    node = day.cluster.nodes[late]
-    day.health.excuse(late)
-    node.power_off()
-    day.world.after(day.luck.randint(3, 10) * SECOND, node.boot)
+    trouble = ActionsFail(node=late, resource=resource, operations=NEEDED, hangs=hangs)
+    trouble.inject(day.cluster)
+    lose_power(day, late, 3, 10)
     end = day.world.now + (JOINS_S + seconds) * SECOND
     until = 0
     while day.world.now < (until or end):
@@ -38,7 +36,7 @@ def late_daemon(day: Day) -> str:
         if not until and day.has_joined(late):
             until = day.world.now + seconds * SECOND
         day.wait(LOOK_MS, LOOK_MS)
-    troubled.difference_update((late, resource, operation) for operation in NEEDED)
+    trouble.mend(day.cluster)
     day.crm(f"resource cleanup {resource}")
     return f"the agent for {resource} {'hangs' if hangs else 'fails'} on {late} for {seconds} s after it has booted"
 
@@ -50,14 +48,12 @@ def never_ready(day: Day) -> str:
     if not resource or day.cluster.remotes or not day.is_well():
         return ""
     late, hangs = day.luck.choice(day.names), day.luck.random() < 0.5
-    troubled = day.cluster.agents.hanging if hangs else day.cluster.agents.failing
-    troubled.update((late, resource, operation) for operation in NEEDED)
+    trouble = ActionsFail(node=late, resource=resource, operations=NEEDED, hangs=hangs)
+    trouble.inject(day.cluster)
     day.health.excuse()
-    for node in day.cluster.nodes.values():
-        node.power_off()
-        day.world.after(day.luck.randint(3, 10) * SECOND, node.boot)
+    Blackout(off_ns=tuple(day.luck.randint(3, 10) * SECOND for _ in day.names)).inject(day.cluster)
     returns(day, resource, JOINS_S + PATIENCE_S, f"was lost with all nodes, and its agent {'hangs' if hangs else 'fails'} on {late}")
-    troubled.difference_update((late, resource, operation) for operation in NEEDED)
+    trouble.mend(day.cluster)
     day.crm(f"resource cleanup {resource}")
     return f"all nodes lose their power, and the agent for {resource} {'hangs' if hangs else 'fails'} on {late} for good"
 

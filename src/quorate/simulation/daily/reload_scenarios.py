@@ -7,6 +7,7 @@ from quorate.model.cib.handovers import ATTRIBUTE, is_replaced
 from quorate.model.cib.holdings import may_run
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
+from quorate.simulation.faults import ServiceDies
 
 from .run import Day
 from .scenarios import act, harmless
@@ -50,7 +51,7 @@ def reload_meanwhile(day: Day) -> str:
     what = day.luck.choice(("stop", "restart", "dies"))
     for replace in (node.replace_engine, node.replace_manager):
         if what == "dies" and resource in node.machine.services:
-            day.cluster.dies(name, resource)
+            ServiceDies(node=name, resource=resource).inject(day.cluster)
         elif what != "dies":
             day.crm(f"resource {what} {resource.partition(':')[0]}")
         day.wait(0, 4_000)

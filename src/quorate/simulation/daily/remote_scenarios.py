@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from quorate.model.cib.holdings import host_of
 from quorate.model.ids import SECOND
+from quorate.simulation.faults import KillRemoteDaemon, RemoteCut, ServiceDies
 from quorate.simulation.remotes import SimulatedRemote
 
 from . import scenarios
@@ -33,7 +34,7 @@ def remote_restart(day: Day) -> str:
     far = _one(day)
     if far is None:
         return ""
-    far.kill_daemon()
+    KillRemoteDaemon(node=far.name).inject(day.cluster)
     return f"the daemon of {far.name} is killed, and started again"
 
 
@@ -57,9 +58,8 @@ def remote_cut(day: Day) -> str:
     if far is None:
         return ""
     day.health.excuse(far.name)
-    scenarios.unplug(far)
     seconds = day.luck.choice((2, 6, 14, 30))
-    day.world.after(seconds * SECOND, lambda: setattr(far, "is_plugged", True))
+    RemoteCut(node=far.name, ns=seconds * SECOND).inject(day.cluster)
     if seconds > 20:
         day.wait(22_000, 29_000)  # else the end of the day mends it before anybody is sure
     return f"{far.name} is out of reach for {seconds} s"
@@ -71,9 +71,7 @@ def remote_power(day: Day) -> str:
     far = _one(day)
     if far is None:
         return ""
-    day.health.excuse(far.name)
-    far.power_off()
-    day.world.after(day.luck.randint(3, 30) * SECOND, far.boot)
+    scenarios.lose_power(day, far.name, 3, 30)
     return f"{far.name} loses power"
 
 
@@ -88,14 +86,14 @@ def remote_restart_and_death(day: Day) -> str:
     running = [each for each in sorted(far.machine.services) if configuration is not None and returns_soon(configuration, each)]
     if not running:
         return ""
-    far.kill_daemon()
+    KillRemoteDaemon(node=far.name).inject(day.cluster)
     day.wait(3_000, 5_000)
     day.rests()
     running = [each for each in running if each in far.machine.services]
     if not running:
         return "the daemon is restarted"
     resource = day.luck.choice(running)
-    day.cluster.dies(far.name, resource)
+    ServiceDies(node=far.name, resource=resource).inject(day.cluster)
     returns(day, resource, NOTICED_S, f"died on {far.name} after its daemon was restarted")
     return f"{resource} dies on {far.name}, whose daemon was restarted"
 
@@ -123,10 +121,11 @@ def remote_gone(day: Day) -> str:
     if far is None or not day.is_well():
         return ""
     day.health.excuse(far.name)
-    scenarios.unplug(far)
+    cut = RemoteCut(node=far.name)
+    cut.inject(day.cluster)
     day.wait(400_000, 700_000)
     day.health.excuse(far.name)
-    far.is_plugged = True
+    cut.mend(day.cluster)
     far.boot()
     _must_be_connected(day, far, f"{far.name} can be reached again")
     return f"{far.name} was out of reach for long"

@@ -7,7 +7,7 @@ from typing import Any
 
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
-from quorate.simulation.remotes import SimulatedRemote
+from quorate.simulation.faults import KillEngine, KillManager, Partition, PowerCut, RemoteCut, ServiceDies
 
 from . import idle
 from .expected import is_hopeless, left_alone, meta_of
@@ -416,7 +416,7 @@ def restart_manager(day: Day) -> str:
     name = day.pick()
     if name is None:
         return ""
-    day.cluster.nodes[name].kill_manager()
+    KillManager(node=name).inject(day.cluster)
     return f"the manager of {name} is killed, and started again"
 
 
@@ -425,15 +425,13 @@ def restart_engine(day: Day) -> str:
     name = day.pick()
     if name is None:
         return ""
-    day.cluster.nodes[name].kill_engine()
+    KillEngine(node=name).inject(day.cluster)
     return f"the engine of {name} is killed, and started again"
 
 
 def lose_power(day: Day, name: str, low_s: int, high_s: int) -> None:
     day.health.excuse(name)
-    node = day.cluster.places[name]
-    node.power_off()
-    day.world.after(day.luck.randint(low_s, high_s) * SECOND, node.boot)
+    PowerCut(node=name, ns=day.luck.randint(low_s, high_s) * SECOND).inject(day.cluster)
 
 
 @act
@@ -446,19 +444,9 @@ def power(day: Day) -> str:
 
 
 def cut_off(day: Day, name: str) -> None:
-    """From all others. It, or they, may be fenced for that."""
+    """Cuts a node off from all others. Any node may be fenced for that."""
     day.health.excuse(*day.cluster.places)
-    if name in day.cluster.remotes:
-        unplug(day.cluster.remotes[name])
-        return
-    ids = {each: node.id for each, node in day.cluster.nodes.items()}
-    day.cluster.network.partition([ids[name]], [number for each, number in ids.items() if each != name])
-    day.cluster.wires_changed()
-
-
-def unplug(far: SimulatedRemote) -> None:
-    far.is_plugged = False
-    far.cluster.calls.fell_silent(far)
+    (RemoteCut(node=name) if name in day.cluster.remotes else Partition.around(day.cluster, [name])).inject(day.cluster)
 
 
 def heal(day: Day) -> None:
@@ -482,12 +470,11 @@ def cut(day: Day) -> str:
 
 @act
 def service_dies(day: Day) -> str:
-    running = [(name, each) for name, node in day.cluster.places.items() for each in sorted(node.machine.services)]
-    if not running:
+    fault = ServiceDies.draw(day.cluster, day.luck)
+    if fault is None:
         return ""
-    name, resource = day.luck.choice(running)
-    day.cluster.dies(name, resource)
-    return f"{resource} dies on {name}"
+    fault.inject(day.cluster)
+    return fault.text()
 
 
 def returns(day: Day, resource: str, seconds: int, what: str) -> None:
@@ -524,7 +511,7 @@ def recovery(day: Day) -> str:
         busy = " while something slow starts"
     if not day.cluster.owners(resource):
         return ""
-    day.cluster.dies(day.cluster.owners(resource)[0], resource)
+    ServiceDies(node=day.cluster.owners(resource)[0], resource=resource).inject(day.cluster)
     returns(day, resource, BACK_S, f"died{busy}")
     return f"{resource} died{busy}, and is back"
 
@@ -539,7 +526,7 @@ def fails_everywhere(day: Day) -> str:
         owners = day.cluster.owners("mail")
         if not owners:
             break
-        day.cluster.dies(owners[0], "mail")
+        ServiceDies(node=owners[0], resource="mail").inject(day.cluster)
         day.wait(7_000, 7_000)
     past = (day.world.now - began) // SECOND
     returns(day, "mail", max(1, EXPIRY_S + 9 - past), "failed on every node, and its first failure is over")
@@ -550,7 +537,7 @@ def fails_everywhere(day: Day) -> str:
 def blocked_until_cleanup(day: Day) -> str:
     if len(day.cluster.owners("bank")) != 1 or not day.is_well() or not day.cluster.owners("bank"):
         return ""
-    day.cluster.dies(day.cluster.owners("bank")[0], "bank")
+    ServiceDies(node=day.cluster.owners("bank")[0], resource="bank").inject(day.cluster)
     day.wait(8_000, 12_000)
     if not day.cluster.owners("bank"):
         day.crm("resource cleanup bank")
@@ -586,7 +573,7 @@ def turmoil_while_promoting(day: Day) -> str:
     if len(day.names) > 2 and day.luck.random() < 0.3:
         lose_power(day, node.name, 3, 10)
         return f"{name}, where {resource} was promoted, loses power, and then the DC {node.name}"
-    node.kill_manager()
+    KillManager(node=node.name).inject(day.cluster)
     return f"{name}, where {resource} was promoted, loses power, and the manager of the DC {node.name} is killed"
 
 

@@ -11,6 +11,7 @@ from quorate.model.ids import SECOND
 from quorate.model.settings import changes
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.raw import ChangeError
+from quorate.simulation.faults import Partition
 from quorate.simulation.world import Violation
 
 from .run import LOCK, NODES_MAX, Life
@@ -131,15 +132,13 @@ def _made(life: Life, following: Agreed) -> bool:
 
 def _back_unheard(life: Life, name: str, how: str) -> None:
     """It starts by the former settings, and reaches the former arbiter, but no other node. It must not get quorum."""
-    node, network = life.cluster.nodes[name], life.cluster.network
+    node, partition = life.cluster.nodes[name], Partition.around(life.cluster, [name])
     if node.manager is not None:
         return  # it has booted since it was fenced, and knows of the change
-    network.partition((node.id,), [other.id for other in life.cluster.nodes.values() if other is not node])
-    life.cluster.wires_changed()
+    partition.inject(life.cluster)
     node.boot() if how == "lost" else node.start_software()
     life.world.run_until(life.world.now + LOST_NS)
-    network.heal()
-    life.cluster.wires_changed()
+    partition.mend(life.cluster)
 
 
 def _brought_back(life: Life, name: str, how: str) -> None:

@@ -19,6 +19,7 @@ from quorate.simulation.daily import idle
 from quorate.simulation.daily.checkers import Calm, Health, Owners
 from quorate.simulation.daily.configuration import remote_site
 from quorate.simulation.daily.untold import Untold
+from quorate.simulation.faults import DeviceTrouble, KillEngine, KillManager, Partition, PowerCut, SlowLine, StopProcess
 from quorate.simulation.standstill import Standstill
 from quorate.simulation.world import Violation, World, violation_of
 
@@ -163,17 +164,16 @@ class Life:
         """One fault, at a moment that nobody has chosen."""
         if self._is_peace:
             return
-        nodes = self.cluster.nodes
-        name = self.luck.choice(sorted(nodes))
+        name = self.luck.choice(sorted(self.cluster.nodes))
         kind = self.luck.choice(("kill-manager", "kill-engine", "power", "cut", "cut", "stall", "crowd"))
         self.world.note("fault", f"{kind} {name}")
         match kind:
             case "kill-manager":
                 self.health.excuse(name)
-                nodes[name].kill_manager()
+                KillManager(node=name).inject(self.cluster)
             case "kill-engine":
                 self.health.excuse(name)
-                nodes[name].kill_engine()
+                KillEngine(node=name).inject(self.cluster)
             case "power":
                 self.lose_power(name)
             case "stall":
@@ -185,7 +185,7 @@ class Life:
 
     def lose_power(self, name: str) -> None:
         self.health.excuse(name)
-        self.cluster.nodes[name].power_off()
+        PowerCut(node=name).inject(self.cluster)
 
     def lose_sight(self, name: str, *, alone: bool = False) -> None:
         """The cluster falls into two sides."""
@@ -195,22 +195,20 @@ class Life:
 
     def _part(self, side: Collection[str]) -> None:
         self.health.excuse()
-        nodes = self.cluster.nodes
-        self.cluster.network.partition(*([node.id for name, node in nodes.items() if (name in side) is here] for here in (True, False)))
-        self.cluster.wires_changed()
+        Partition.around(self.cluster, [name for name in side if name in self.cluster.nodes]).inject(self.cluster)
 
     def stand_still(self, name: str, span_ms: tuple[int, int]) -> None:
         """All of the cluster's processes of a node; what it serves goes on."""
         self.health.excuse(name)
-        self.cluster.nodes[name].stop_process("both", self.luck.randint(*span_ms) * MILLISECOND)
+        StopProcess(node=name, ns=self.luck.randint(*span_ms) * MILLISECOND).inject(self.cluster)
 
     def crowd(self, name: str) -> None:
         """The line of a node is slow: what its manager has to say waits."""
-        self.cluster.views.crowd(self.cluster.nodes[name].id, self.luck.randint(500, 6_000) * MILLISECOND)
+        SlowLine(node=name, ns=self.luck.randint(500, 6_000) * MILLISECOND).inject(self.cluster)
 
     def break_power_switch(self) -> None:
         """No node can be fenced, until all is mended."""
-        self.cluster.power_switch.fail = 1.0
+        DeviceTrouble(fail=1.0).inject(self.cluster)
 
     # ---- phases -----------------------------------------------------------------------------------------------------
 

@@ -14,19 +14,16 @@ from quorate.model.ids import SECOND
 from quorate.simulation import mutants_arbitration as mutants_arbitration  # registers its own
 from quorate.simulation.mutants import MUTANTS, planted
 
-from .arbiter_faults import ARBITER_FAULTS
 from .cluster import PlannedCluster
-from .corosync_faults import COROSYNC_FAULTS
 from .plan import Outcome, Plan
 from .play import play
 from .recipes import RECIPES, Recipe
-from .scenarios import FAULTS
+from .scenarios import ALL_FAULTS, ARBITER_FAULTS, COROSYNC_FAULTS, GENERAL_FAULTS
 
 SIZES = (2, 3, 5)
 ADAPTS = 0.05  # of the seeds have a token that adapts: they have more heartbeats, and take longer
 ENGINES = ("both", "heartbeat", "corosync")
 Run = Callable[[int], Outcome]  # of a seed
-ALL_FAULTS = (*FAULTS, *COROSYNC_FAULTS, *ARBITER_FAULTS)
 
 
 def engine_for(seed: int, engine: str) -> str:
@@ -47,9 +44,9 @@ def plan_for(
     luck = random.Random(f"plan/{seed}")
     engine = engine_for(seed, engine)
     given, arbiters = kinds, [kind for kind in kinds if kind in ARBITER_FAULTS]
-    kinds = [kind for kind in kinds if kind not in ARBITER_FAULTS] or list(FAULTS)
+    kinds = [kind for kind in kinds if kind not in ARBITER_FAULTS] or list(GENERAL_FAULTS)
     if engine == "heartbeat":
-        kinds = [kind for kind in kinds if kind not in COROSYNC_FAULTS] or list(FAULTS)
+        kinds = [kind for kind in kinds if kind not in COROSYNC_FAULTS] or list(GENERAL_FAULTS)
     size = random.Random(f"size/{seed}").choice(tuple(sizes))  # by itself: a replay names the one size
     density = luck.choice((0.15, 0.3, 0.6)) if len(kinds) > 4 else 1.0  # few kinds by themselves show what many hide
     subset = [kind for kind in kinds if luck.random() < density] or [luck.choice(tuple(kinds))]
@@ -116,7 +113,7 @@ def outcomes(run: Run, seeds: Sequence[int], jobs: int = 1) -> Iterator[Outcome]
 
 def hunt(mutant: str, seeds: Sequence[int], sizes: Sequence[int], jobs: int) -> Outcome | None:
     """The first seed that catches a planted bug, or None. Faults are those that concern it."""
-    kinds = MUTANTS[mutant].kinds or tuple(FAULTS)
+    kinds = MUTANTS[mutant].kinds or GENERAL_FAULTS
     run = functools.partial(run_seed, sizes=sizes, kinds=kinds, mutant=mutant, engine="heartbeat")
     for outcome in outcomes(run, seeds, jobs):
         if outcome.violation:

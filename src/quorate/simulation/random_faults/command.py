@@ -16,12 +16,12 @@ from quorate.simulation.mutants_group import MUTANTS as GROUP_MUTANTS
 from quorate.simulation.mutants_group import hunt as hunt_group
 
 from . import who_serves
-from .campaign import ALL_FAULTS, ENGINES, Run, hunt, outcomes, run_seed
+from .campaign import ENGINES, Run, hunt, outcomes, run_seed
 from .pairs import run_pairs
 from .plan import Outcome
 from .progress import Progress
 from .recipes import RECIPES
-from .scenarios import FAULTS
+from .scenarios import ALL_FAULTS, GENERAL_FAULTS
 
 GROUP_BUGS = {mutant.name: mutant for mutant in GROUP_MUTANTS}
 
@@ -130,7 +130,7 @@ def _with_recipes(parser: argparse.ArgumentParser, chosen: Chosen) -> Chosen:
 def _as_hunted(chosen: Chosen) -> Chosen:
     """So that the seed that has caught a planted bug shows it again."""
     planted = MUTANTS[chosen.mutant]
-    kinds = planted.kinds or tuple(FAULTS)
+    kinds = planted.kinds or GENERAL_FAULTS
     return msgspec.structs.replace(chosen, kinds=kinds, sizes=planted.sizes or chosen.sizes, engine="heartbeat")
 
 

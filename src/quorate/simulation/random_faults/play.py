@@ -10,13 +10,10 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.ground_truth import DISK_DELAY_NS
 from quorate.simulation.world import violation_of
 
-from .arbiter_faults import ARBITER_FAULTS
 from .cluster import PlannedCluster
-from .corosync_faults import COROSYNC_FAULTS
 from .plan import Outcome
-from .scenarios import FAULTS
+from .scenarios import TROUBLES
 
-KINDS = {**FAULTS, **COROSYNC_FAULTS, **ARBITER_FAULTS}
 PEACE_NS = 240 * SECOND
 
 
@@ -58,7 +55,7 @@ def _trouble(cluster: PlannedCluster) -> None:
 
 
 def _strike(cluster: PlannedCluster, kind: str) -> None:
-    told = KINDS[kind](cluster, cluster.luck)
+    told = TROUBLES[kind].strike(cluster, cluster.luck)
     if told:
         cluster.outcome.faults[kind] += 1
         cluster.world.note("fault", f"{kind}: {told}")

@@ -6,9 +6,11 @@ second, but for the last situation. `quorate simulate --who-serves` prints it; d
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Callable, Sequence
 
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.simulation.faults import ArbiterCut, ArbiterDown, DeviceTrouble, Partition, PowerCut, StopProcess
 
 from .cluster import PlannedCluster
 from .configuration import one_service
@@ -26,44 +28,43 @@ STEP_NS = 200 * MILLISECOND
 
 
 def _part(cluster: PlannedCluster, serving: str) -> None:
-    cluster.network.partition([1], [2])
+    Partition.of_all(cluster).inject(cluster)
 
 
 def _part_without_arbiters(cluster: PlannedCluster, serving: str) -> None:
     _part(cluster, serving)
-    for model in cluster.arbiters.models.values():
-        model.is_down = True
+    for arbiter in cluster.arbiters.models:
+        ArbiterDown(arbiter=arbiter).inject(cluster)
 
 
 def _isolate(cluster: PlannedCluster, serving: str) -> None:
     """No wire leads to who serves, and it reaches no arbiter."""
     _part(cluster, serving)
-    for model in cluster.arbiters.models.values():
-        model.cut.add(serving)
+    for arbiter in cluster.arbiters.models:
+        ArbiterCut(arbiter=arbiter, node=serving).inject(cluster)
 
 
 def _power(cluster: PlannedCluster, serving: str) -> None:
-    cluster.nodes[serving].unplugged = True
-    cluster.nodes[serving].power_off()
+    PowerCut(node=serving, is_cord_out=True).inject(cluster)
 
 
 def _power_and_device(cluster: PlannedCluster, serving: str) -> None:
-    cluster.power_switch.fail = 1.0
+    DeviceTrouble(fail=1.0).inject(cluster)
     _power(cluster, serving)
 
 
 def _hang(cluster: PlannedCluster, serving: str) -> None:
     """The other node's manager waits for a disk and cannot be killed; its engine goes on."""
     other = next(name for name in sorted(cluster.nodes) if name != serving)
-    cluster.nodes[other].stop_process("manager", WATCHED_S * SECOND, is_killable=False)
+    StopProcess(node=other, which="manager", ns=WATCHED_S * SECOND, is_killable=False).inject(cluster)
 
 
 def _cut_all(cluster: PlannedCluster, serving: str) -> None:
     """The power switch alone can be reached, by both."""
     cluster.power_switch.ns = (50 * MILLISECOND, SLOW_MS * MILLISECOND)
     _part(cluster, serving)
-    for model in cluster.arbiters.models.values():
-        model.cut.update(cluster.nodes)
+    for arbiter, node in itertools.product(cluster.arbiters.models, cluster.nodes):
+        ArbiterCut(arbiter=arbiter, node=node).inject(cluster)
 
 
 SITUATIONS: dict[str, Callable[[PlannedCluster, str], None]] = {

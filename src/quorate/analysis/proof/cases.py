@@ -1,5 +1,7 @@
-"""The faults of a proof: every single one of nodes, networks, fence devices, arbiters and services, and those two that often come
-together: a node is lost, and what should fence it, or decide, fails.
+"""The cases of a proof: each single fault of nodes, networks, fence devices, arbiters and services, and the usual double faults.
+
+In a double fault a node is lost, and what should fence it, or decide, fails too. The faults come from `simulation/faults`. Those of the
+user's own networks, devices and hosts are methods of `ProvedCluster`.
 """
 
 from __future__ import annotations
@@ -18,6 +20,19 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
+from quorate.simulation.faults import (
+    ClockAhead,
+    CutLink,
+    DiskFull,
+    Fault,
+    KillEngine,
+    KillManager,
+    KillRemoteDaemon,
+    OneWayCut,
+    PowerCut,
+    RemoteCut,
+    SlowDisk,
+)
 from quorate.simulation.observers import Observer
 from quorate.simulation.services import plain
 
@@ -34,9 +49,12 @@ PAUSE_NS = 30 * SECOND  # at most, between the two faults of a pair
 PAIRS_MAX = 5  # more one-way cuts and pairs of nodes than for so many nodes say nothing new
 
 
-class Fault(msgspec.Struct, frozen=True, kw_only=True):
-    """`begin` makes it happen, at once or soon after (`Watch.began`). `hits`: nodes that it takes itself; `hides`: one that nobody
-    reaches. `service`: that it is about. `count`: of independent faults. `seeds`: with how many it is played; more where two sides race."""
+class Case(msgspec.Struct, frozen=True, kw_only=True):
+    """One row of a proof. `begin` makes its fault happen, at once or soon after (`Watch.began`).
+
+    `hits`: the nodes that the fault itself takes. `hides`: a node that nobody reaches. `service`: the service that fails. `count`: how
+    many independent faults there are. `seeds`: how often it is played; more often where two sides race.
+    """
 
     said: Sentence
     begin: Begin
@@ -54,7 +72,7 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True):
         return in_words(self.said)
 
 
-def faults(cluster: ProvedCluster) -> tuple[Fault, ...]:
+def cases(cluster: ProvedCluster) -> tuple[Case, ...]:
     """For the cluster as it stands: who serves what decides what can be lost."""
     found = [
         *_of_nodes(cluster), *_of_remotes(cluster), *_of_networks(cluster), *_of_devices(cluster),
@@ -65,12 +83,12 @@ def faults(cluster: ProvedCluster) -> tuple[Fault, ...]:
     )
 
 
-def pairs(found: Iterable[Fault], nodes: Collection[str]) -> tuple[Fault, ...]:
+def pairs(found: Iterable[Case], nodes: Collection[str]) -> tuple[Case, ...]:
     """Ordered pairs of single faults, without those of services: the second comes while the cluster may still work on the first. Some node
     is left."""
     single = [fault for fault in found if fault.count == 1 and not fault.service and fault.kind != "planned"]
     return tuple(
-        Fault(
+        Case(
             id=f"{first.id}-{second.id}", said=say("proving.then", first=first.said, second=second.said),
             key=f"{first.key}, then {second.key}", kind="pair",
             begin=_after(first, second), hits=tuple(dict.fromkeys((*first.hits, *second.hits))), count=2, seeds=1,
@@ -80,13 +98,17 @@ def pairs(found: Iterable[Fault], nodes: Collection[str]) -> tuple[Fault, ...]:
     )  # fmt: skip
 
 
-def _after(first: Fault, second: Fault) -> Begin:
+def _after(first: Case, second: Case) -> Begin:
     def begin(cluster: ProvedCluster) -> None:
         first.begin(cluster)
         cluster.world.run_until(cluster.world.now + cluster.between(SECOND, PAUSE_NS))
         second.begin(cluster)
 
     return begin
+
+
+def _injected(fault: Fault) -> Begin:
+    return _at_once(fault.inject)
 
 
 def _at_once(act: Begin) -> Begin:
@@ -100,48 +122,31 @@ def _at_once(act: Begin) -> Begin:
 # ---- nodes --------------------------------------------------------------------------------------------------------------
 
 
-def _of_nodes(cluster: ProvedCluster) -> Iterator[Fault]:
+def _of_nodes(cluster: ProvedCluster) -> Iterator[Case]:
     for name in cluster.nodes:
-        yield Fault(kind="node", said=say("proving.loses-power", node=name), hits=(name,), begin=_power(name))
+        yield Case(kind="node", said=say("proving.loses-power", node=name), hits=(name,), begin=_injected(_power_cut(name)))
     for name in cluster.nodes:
-        yield Fault(kind="node", said=say("proving.hangs", node=name), hits=(name,), begin=_freeze(name))
+        yield Case(kind="node", said=say("proving.hangs", node=name), hits=(name,), begin=_freeze(name))
     for name in cluster.nodes:
-        yield Fault(kind="process", said=say("proving.manager-killed", node=name), begin=_at_once(_kill(name, "manager")))
+        yield Case(kind="process", said=say("proving.manager-killed", node=name), begin=_injected(KillManager(node=name)))
     for name in cluster.nodes:
-        yield Fault(kind="process", said=say("proving.engine-killed", node=name), begin=_at_once(_kill(name, "engine")))
+        yield Case(kind="process", said=say("proving.engine-killed", node=name), begin=_injected(KillEngine(node=name)))
     for name in cluster.nodes:
-        yield Fault(kind="disk", said=say("proving.disk-full", node=name), begin=_at_once(_disk(name, is_full=True)), seeds=1)
-        yield Fault(kind="disk", said=say("proving.disk-slow", node=name), begin=_at_once(_disk(name, is_full=False)), seeds=1)
-        yield Fault(kind="clock", said=say("proving.clock", node=name), begin=_at_once(_clock(name)), seeds=1)
+        yield Case(kind="disk", said=say("proving.disk-full", node=name), begin=_injected(DiskFull(node=name)), seeds=1)
+        slow = SlowDisk(nodes=(name,), write_ns=SLOW_NS)
+        yield Case(kind="disk", said=say("proving.disk-slow", node=name), begin=_injected(slow), seeds=1)
+        yield Case(kind="clock", said=say("proving.clock", node=name), begin=_injected(ClockAhead(node=name, ahead_s=HOUR_S)), seeds=1)
     for name in cluster.nodes if len(cluster.nodes) > 1 else ():
-        yield Fault(kind="planned", said=say("proving.standby", node=name), begin=_at_once(_standby(name)))
+        yield Case(kind="planned", said=say("proving.standby", node=name), begin=_at_once(_standby(name)))
+
+
+def _power_cut(name: str) -> PowerCut:
+    """A loss of power after which nobody switches the machine on again."""
+    return PowerCut(node=name, is_cord_out=True)
 
 
 def _freeze(name: str) -> Begin:
     return _at_once(lambda cluster: cluster.freeze(name))
-
-
-def _power(name: str) -> Begin:
-    return _at_once(lambda cluster: cluster.lose_power(name))
-
-
-def _kill(name: str, process: str) -> Begin:
-    return lambda cluster: cluster.nodes[name].kill_manager() if process == "manager" else cluster.nodes[name].kill_engine()
-
-
-def _disk(name: str, *, is_full: bool) -> Begin:
-    def act(cluster: ProvedCluster) -> None:
-        disk = cluster.nodes[name].machine.disk
-        disk.is_full, disk.delay_ns = is_full, disk.delay_ns if is_full else SLOW_NS
-
-    return act
-
-
-def _clock(name: str) -> Begin:
-    def act(cluster: ProvedCluster) -> None:
-        cluster.nodes[name].ahead_s = HOUR_S
-
-    return act
 
 
 def _standby(name: str) -> Begin:
@@ -159,24 +164,20 @@ def _standby(name: str) -> Begin:
     return act
 
 
-def _of_remotes(cluster: ProvedCluster) -> Iterator[Fault]:
+def _of_remotes(cluster: ProvedCluster) -> Iterator[Case]:
     """A guest loses its power with its service, so that this is no fault of its own."""
     for name in cluster.remotes:
         if name not in cluster.guest_names:
-            yield Fault(kind="node", said=say("proving.loses-power", node=name), hits=(name,), begin=_power(name))
-        yield Fault(kind="node", said=say("proving.hangs", node=name), hits=(name,), begin=_freeze(name))
-        yield Fault(kind="process", said=say("proving.remote-killed", node=name), begin=_at_once(_kill_daemon(name)), seeds=1)
+            yield Case(kind="node", said=say("proving.loses-power", node=name), hits=(name,), begin=_injected(_power_cut(name)))
+        yield Case(kind="node", said=say("proving.hangs", node=name), hits=(name,), begin=_freeze(name))
+        yield Case(kind="process", said=say("proving.remote-killed", node=name), begin=_injected(KillRemoteDaemon(node=name)), seeds=1)
         if name not in cluster.guest_names:
-            yield Fault(kind="network", said=say("proving.cut", node=name), hides=name, begin=_at_once(_unplug(name)))
-
-
-def _kill_daemon(name: str) -> Begin:
-    return lambda cluster: cluster.remotes[name].kill_daemon()
+            yield Case(kind="network", said=say("proving.cut", node=name), hides=name, begin=_at_once(_unplug(name)))
 
 
 def _unplug(name: str) -> Begin:
     def act(cluster: ProvedCluster) -> None:
-        cluster.unplug(name)
+        RemoteCut(node=name).inject(cluster)
         cluster.watch.hide(name)
 
     return act
@@ -185,7 +186,7 @@ def _unplug(name: str) -> Begin:
 # ---- networks -----------------------------------------------------------------------------------------------------------
 
 
-def _of_networks(cluster: ProvedCluster) -> Iterator[Fault]:
+def _of_networks(cluster: ProvedCluster) -> Iterator[Case]:
     if len(cluster.nodes) < 2:
         return
     joined = [place for place in cluster.switches if place.links]
@@ -195,32 +196,32 @@ def _of_networks(cluster: ProvedCluster) -> Iterator[Fault]:
         key = f"network of {place.links[0] if place.links else place.name}"
         seeds = RACES if joined == [place] else 2
         said = say("proving.place-fail" if len(place.links) > 1 else "proving.place-fails", place=_named(place))
-        yield Fault(kind="network", said=said, key=key, begin=_switch_off([place]), seeds=seeds)
+        yield Case(kind="network", said=said, key=key, begin=_switch_off([place]), seeds=seeds)
     for host in dict.fromkeys(host for place in cluster.switches for host in place.hosts):
-        yield Fault(kind="outside", said=say("proving.silent", host=host), begin=_silence(host))
+        yield Case(kind="outside", said=say("proving.silent", host=host), begin=_silence(host))
     for pair in itertools.combinations(joined, 2) if len(joined) > 2 else ():
         said = say("proving.both-fail", one=_named(pair[0]), other=_named(pair[1]))
-        yield Fault(kind="network", said=said, begin=_switch_off(pair), count=2)
+        yield Case(kind="network", said=said, begin=_switch_off(pair), count=2)
     if len(joined) > 1:
-        yield Fault(kind="network", said=say("proving.links-fail"), begin=_switch_off(joined), seeds=RACES, count=len(joined))
+        yield Case(kind="network", said=say("proving.links-fail"), begin=_switch_off(joined), seeds=RACES, count=len(joined))
     if len(joined) < len(cluster.switches):
-        yield Fault(kind="network", said=say("proving.networks-fail"), begin=_switch_off(cluster.switches), count=len(cluster.switches))
+        yield Case(kind="network", said=say("proving.networks-fail"), begin=_switch_off(cluster.switches), count=len(cluster.switches))
     names = list(cluster.nodes)
     for name in names:
-        yield Fault(kind="network", said=say("proving.cut", node=name), hides=name, begin=_isolate(name))
+        yield Case(kind="network", said=say("proving.cut", node=name), hides=name, begin=_isolate(name))
     if len(names) > 3:
         half = len(names) // 2
         sides = names[:half], names[half:]
         said = say("proving.halves", first=names[0], second=sides[0][-1], third=sides[1][0], last=names[-1])
         pairs = [pair for one, other in itertools.product(*sides) for pair in ((one, other), (other, one))]
-        yield Fault(kind="network", said=said, begin=_cut(pairs), seeds=ONE_WAY)
+        yield Case(kind="network", said=said, begin=_cut(pairs), seeds=ONE_WAY)
     if len(names) > PAIRS_MAX:
         return
     for one, other in itertools.permutations(names, 2):
-        yield Fault(kind="network", said=say("proving.deaf", node=one, other=other), begin=_cut([(one, other)]), seeds=ONE_WAY)
+        yield Case(kind="network", said=say("proving.deaf", node=one, other=other), begin=_cut([(one, other)]), seeds=ONE_WAY)
     for one, other in itertools.combinations(names, 2) if len(names) > 2 else ():
         said = say("proving.deaf-both", node=one, other=other)
-        yield Fault(kind="network", said=said, begin=_cut([(one, other), (other, one)]), seeds=ONE_WAY)
+        yield Case(kind="network", said=said, begin=_cut([(one, other), (other, one)]), seeds=ONE_WAY)
 
 
 def _silence(host: str) -> Begin:
@@ -245,7 +246,7 @@ def _switch_off(places: Iterable[Place]) -> Begin:
 
     def act(cluster: ProvedCluster) -> None:
         links = [link for place in chosen for link in place.links]
-        cluster.part(itertools.permutations(cluster.nodes, 2), links)
+        CutLink.of(cluster, links).inject(cluster)
         cluster.darken([place.name for place in chosen])
 
     return _at_once(act)
@@ -254,7 +255,7 @@ def _switch_off(places: Iterable[Place]) -> Begin:
 def _isolate(name: str) -> Begin:
     def act(cluster: ProvedCluster) -> None:
         others = [other for other in cluster.nodes if other != name]
-        cluster.part([pair for other in others for pair in ((name, other), (other, name))])
+        OneWayCut(ways=tuple(way for other in others for way in ((name, other), (other, name)))).inject(cluster)
         cluster.darken([place.name for place in cluster.switches], [name])
         for hidden in (name, *cluster.guests.on(name)):
             cluster.watch.hide(hidden)
@@ -263,20 +264,20 @@ def _isolate(name: str) -> Begin:
 
 
 def _cut(pairs: list[tuple[str, str]]) -> Begin:
-    return _at_once(lambda cluster: cluster.part(pairs))
+    return _injected(OneWayCut(ways=tuple(pairs)))
 
 
 # ---- fence devices and arbiters -------------------------------------------------------------------------------------------
 
 
-def _of_devices(cluster: ProvedCluster) -> Iterator[Fault]:
+def _of_devices(cluster: ProvedCluster) -> Iterator[Case]:
     for device in cluster.power:
-        yield Fault(kind="device", said=say("proving.fails", device=device), begin=_break(device))
+        yield Case(kind="device", said=say("proving.fails", device=device), begin=_break(device))
     for name in [each for each in cluster.places if each not in cluster.guest_names]:
         for device in [each.id for each in cluster.power.values() if _is_for(each, name)]:
             has_own = cluster.power[device].agent not in CONTROLLERS
             said = say("proving.power-and" if has_own else "proving.lose-power", node=name, device=device)
-            yield Fault(kind="device", said=said, hits=(name,), begin=_after_device(device, name), count=2)
+            yield Case(kind="device", said=said, hits=(name,), begin=_after_device(device, name), count=2)
 
 
 def _break(device: str) -> Begin:
@@ -294,31 +295,31 @@ def _is_for(device: Device, name: str) -> bool:
 def _after_device(device: str, name: str) -> Begin:
     def act(cluster: ProvedCluster) -> None:
         cluster.broken.add(device)
-        cluster.lose_power(name)
+        _power_cut(name).inject(cluster)
 
     return _at_once(act)
 
 
-def _of_arbiters(cluster: ProvedCluster) -> Iterator[Fault]:
+def _of_arbiters(cluster: ProvedCluster) -> Iterator[Case]:
     names = [name for name, model in cluster.arbiters.models.items() if model.arbiter.nature is not Nature.POSTPONE]
     for arbiter in names:
-        yield Fault(kind="arbiter", said=say("proving.fails", device=arbiter), begin=_break_arbiter(arbiter))
+        yield Case(kind="arbiter", said=say("proving.fails", device=arbiter), begin=_break_arbiter(arbiter))
     for name in cluster.nodes:
         for arbiter in names:
             said = say("proving.power-and", node=name, device=arbiter)
-            yield Fault(kind="arbiter", said=said, hits=(name,), begin=_after_arbiter(arbiter, name), count=2)
+            yield Case(kind="arbiter", said=said, hits=(name,), begin=_after_arbiter(arbiter, name), count=2)
 
 
     shared = [place for place in cluster.switches if len(place.arbiters) > 1]
     for name, place in itertools.product(cluster.nodes, shared):
         said = say("proving.power-and", node=name, device=_named(place))
-        yield Fault(kind="arbiter", said=said, hits=(name,), begin=_after_network(place, name), count=2)
+        yield Case(kind="arbiter", said=said, hits=(name,), begin=_after_network(place, name), count=2)
 
 
 def _after_network(place: Place, name: str) -> Begin:
     def begin(cluster: ProvedCluster) -> None:
         _switch_off([place])(cluster)
-        cluster.lose_power(name)
+        _power_cut(name).inject(cluster)
 
     return begin
 
@@ -326,7 +327,7 @@ def _after_network(place: Place, name: str) -> Begin:
 def _after_arbiter(arbiter: str, name: str) -> Begin:
     def act(cluster: ProvedCluster) -> None:
         cluster.break_arbiter(arbiter)
-        cluster.lose_power(name)
+        _power_cut(name).inject(cluster)
 
     return _at_once(act)
 
@@ -337,21 +338,21 @@ _TROUBLES = (("proving.dies-fails", "start", FAILS), ("proving.dies-late", "star
              ("proving.dies-late", "stop", HANGS))  # fmt: skip
 
 
-def _of_services(cluster: ProvedCluster) -> Iterator[Fault]:
+def _of_services(cluster: ProvedCluster) -> Iterator[Case]:
     """On the node where it serves; a service that does not run cannot fail."""
     for name, service in cluster.services.items():
         where = cluster.watch.where(name)
         if not where:
             continue
         seeds = 2 if len(cluster.services) <= MANY else 1
-        yield Fault(kind="service", said=say("proving.dies", service=name), service=name, begin=_ends(where[0], name), seeds=seeds)
+        yield Case(kind="service", said=say("proving.dies", service=name), service=name, begin=_ends(where[0], name), seeds=seeds)
         for code, operation, how in _TROUBLES:
             said = say(code, service=name, operation=operation)
-            yield Fault(kind="service", said=said, service=name, begin=_ends(where[0], name, operation, how), seeds=1)
+            yield Case(kind="service", said=said, service=name, begin=_ends(where[0], name, operation, how), seeds=1)
         others = [other for other in cluster.nodes if other != where[0]]
         if len(others) == 1 and service.top == name:
             said = say("proving.power-then", node=others[0], service=name)
-            yield Fault(kind="service", said=said, service=name, hits=(others[0],), begin=_ends(where[0], name, lost=others[0]), count=2)
+            yield Case(kind="service", said=said, service=name, hits=(others[0],), begin=_ends(where[0], name, lost=others[0]), count=2)
 
 
 def _ends(node: str, service: str, operation: str = "", how: str = "", lost: str = "") -> Begin:
@@ -359,7 +360,7 @@ def _ends(node: str, service: str, operation: str = "", how: str = "", lost: str
 
     def begin(cluster: ProvedCluster) -> None:
         if lost:
-            cluster.lose_power(lost)
+            _power_cut(lost).inject(cluster)
             cluster.rests(60 * SECOND)
         if operation:
             cluster.doings.troubles[node, service, operation] = how
