@@ -114,7 +114,7 @@ class Arbiters:
                 self.add(arbiter)
 
     def add(self, arbiter: Arbiter) -> None:
-        """There is one more."""
+        """Adds the model of an arbiter. One that only postpones a takeover has none."""
         if arbiter.nature is not Nature.POSTPONE:
             self.models[arbiter.name] = ArbiterModel(arbiter=arbiter, rate=self._luck.choice((-10_000, 0, 10_000)))
 

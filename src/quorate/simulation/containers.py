@@ -22,7 +22,10 @@ if TYPE_CHECKING:
 
 
 class ContainerNode(SimulatedRemote, Observer):
-    """`container`: the resource that provides it. `inside`: the only one whose agent may be called there."""
+    """The guest node inside a container.
+
+    `container`: the resource that provides it. `inside`: the only one whose agent may be called there.
+    """
 
     def __init__(self, name: str, container: str, inside: str, cluster: SimulatedCluster) -> None:
         super().__init__(Machine(name=name, id=0), cluster)
@@ -61,7 +64,7 @@ class ContainerNode(SimulatedRemote, Observer):
 
 
 def add_containers(cluster: SimulatedCluster, configuration: Element) -> list[ContainerNode]:
-    """Of all bundles that have a primitive inside. None of them runs yet."""
+    """Adds a guest node for each container of the bundles that have a primitive inside. None of them runs yet."""
     found = [
         ContainerNode(name, container, inside.get("id", ""), cluster)
         for bundle in bundles.filled(configuration)
@@ -75,5 +78,5 @@ def add_containers(cluster: SimulatedCluster, configuration: Element) -> list[Co
 
 
 def machines(cluster: SimulatedCluster) -> int:
-    """On how many places a service can run that is in no bundle."""
+    """Counts the nodes on which a service can run that is in no bundle."""
     return sum(not isinstance(each, ContainerNode) for each in cluster.places.values())

@@ -114,7 +114,7 @@ class Process(msgspec.Struct):
     failed_at: list[int] = msgspec.field(default_factory=list)
 
     def failed(self, now: int) -> int:
-        """It ended by itself, or was killed. Returns after how long it stands again."""
+        """Counts a crash or a kill of the process. Returns the time until it runs again."""
         if now - self.started_at > STEADY_NS:
             self.failures = 0
         pause = PAUSES_NS[min(self.failures, len(PAUSES_NS) - 1)]

@@ -127,8 +127,7 @@ class EngineNode:
         network.attach(self.id, self._on_datagram)
 
     def _follow(self, configuration: EngineConfiguration, former: dict[tuple[int, int], tuple[str, ...]]) -> None:
-        """As the host's driver opens and closes its sockets: by which networks each peer is reached on each link, `former` ones
-        included."""
+        """Notes by which networks each peer is reached on each link, `former` ones included, as the host's driver opens its sockets."""
         self._follows = configuration
         self._links = {link.name: link for link in configuration.links}
         self._names = {link.number: link.name for link in configuration.links}
@@ -174,7 +173,7 @@ class EngineNode:
         self.world.note(self.computer.name, "STOP")
 
     def request(self, request: group.EngineRequest) -> None:
-        """From the manager, over its socket."""
+        """Takes a request from the manager's socket."""
         life = self.computer.life
 
         def arrive() -> None:
@@ -420,7 +419,7 @@ class GroupCluster:
         return True
 
     def protocols(self) -> dict[int, int | None]:
-        """At which version each running node's view runs."""
+        """The version of the protocol at which each running node's view runs."""
         return {n: node.engine.protocol for n, node in self.nodes.items() if node.engine is not None}
 
     def newest_shared(self) -> int:

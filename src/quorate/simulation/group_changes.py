@@ -30,7 +30,7 @@ TALK_NS = 97 * MILLISECOND
 
 
 def agreed(nodes: tuple[int, ...], links: dict[int, str], token_ms: int, epoch: int = 1) -> Agreed:
-    """`links`: the network of each link's number."""
+    """Makes the settings of a cluster. `links` has the network for each link's number."""
     return Agreed(
         cluster=CLUSTER,
         nodes=tuple(Node(name=f"node{node}", id=node) for node in sorted(nodes)),

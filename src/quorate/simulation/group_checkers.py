@@ -97,7 +97,7 @@ class GroupChecker:
         self._woken.pop(node, None)
 
     def removed(self, node: int) -> None:
-        """From the settings: it runs, and nobody needs to have it in a view."""
+        """Takes note that a node is not in the settings any more. It runs, and nobody needs to have it in a view."""
         self._up_since.pop(node, None)
 
     def joined(self, node: int, run: int) -> None:
@@ -370,7 +370,7 @@ class GroupChecker:
         self._compare_late_joiners()
 
     def _compare_late_joiners(self) -> None:
-        """In a view that began without managers, who joined later must see what the first sees."""
+        """Checks views that began without managers: a manager that joined later must see what the first one sees."""
         late: dict[ViewKey, list[tuple[int, int, list[str]]]] = {}
         for node, run in sorted(self._runs.items()):
             if run.early and run.view is not None:

@@ -213,7 +213,9 @@ def _talk(cluster: GroupCluster, until: int) -> None:
 
 
 def convergence_bound_seconds(cluster: GroupCluster) -> float:
-    """After healing: the longest proving time of any link, then time to hear, to lose patience twice, and to repair."""
+    """The time that the nodes may need after healing: the longest proving time of any link, then time to hear, to lose patience twice, and
+    to repair.
+    """
     proving = 0
     for node in cluster.nodes.values():
         if node.engine is not None:

@@ -291,8 +291,11 @@ def engine_not_awaited() -> list[Any]:
 
 @mutant("what the members of the former view acknowledged counts in the next one", kinds="upheaval")
 def stale_view_accepted() -> list[Any]:
-    """Not a late message by itself: each sender's messages keep their order, so those of a former view come before its
-    hello, and nothing is heard from a member before its hello."""
+    """The bug needs more than a late message.
+
+    Each sender's messages keep their order, so those of a former view come before its hello, and nothing is heard from a member before its
+    hello.
+    """
     original = log.Replication._abandon_view
 
     def abandon(self: Any) -> None:

@@ -59,8 +59,10 @@ class Network:
         self._recorded.setdefault(node, deque(maxlen=RECORDED_MAX))
 
     def acquaint(self, node: int, known: Iterable[int], engine: str = "") -> None:
-        """By its settings this node listens to nobody else, and speaks to nobody else, nor to another `engine` ("": as before). No fault,
-        and not healed."""
+        """Limits a node to the peers that its settings have, and to those with the same `engine` ("" keeps the engine).
+
+        This is no fault, and `heal` does not undo it.
+        """
         self._engines[node] = engine or self._engines.get(node, "")
         self._known[node] = frozenset(known) | {node}
         for other, theirs in self._known.items():
@@ -84,13 +86,13 @@ class Network:
                 self.last_fault_at = self.world.now
 
     def lose_large(self, source: int, target: int, bytes_max: int, link: str | None = None) -> None:
-        """Only small datagrams arrive from `source` at `target`, as on a path with a smaller MTU that says nothing of it."""
+        """Drops large datagrams from `source` to `target`, as a path with a smaller MTU does without a word."""
         for name in self.links if link is None else (link,):
             self._holes[name, source, target] = bytes_max
         self.last_fault_at = self.world.now
 
     def partition(self, *sides: Iterable[int]) -> None:
-        """Only nodes of one side reach each other; who is on no side is alone."""
+        """Splits the network, so that only nodes of one side reach each other. A node on no side is alone."""
         side_of = {node: index for index, side in enumerate(sides) for node in side}
         for a in self._receivers:
             for b in self._receivers:
@@ -174,7 +176,7 @@ class Network:
         return conditions.delay_ns_min + int(self._draw() * spread)
 
     def _transmission(self, link: str, source: int, target: int, size: int) -> int:
-        """On a slow line each datagram waits for those before it."""
+        """The time that a datagram needs on a slow line, where it waits for those before it."""
         rate = self.conditions[link].bytes_per_second
         if not rate:
             return 0

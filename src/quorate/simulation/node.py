@@ -107,7 +107,7 @@ class SimulatedNode:
         return self.engine_process.alive
 
     def is_refused(self, peer: NodeId) -> None:
-        """This node's kernel hears that a peer's refuses its heartbeats."""
+        """Tells the manager that a peer's kernel refuses the heartbeats."""
         self.learns(ev.FromEngine(event=group.Diagnosis(code="refused", peer=peer, link=None, fields={})))
 
     def boot(self) -> None:
@@ -125,7 +125,10 @@ class SimulatedNode:
 
     @property
     def is_removed(self) -> bool:
-        """By its files it is no node of the cluster any more: none of its processes starts (`host/kept_settings`)."""
+        """Whether its own files say that it is no node of the cluster any more.
+
+        Then none of its processes starts (`host/kept_settings`).
+        """
         agreed = self.machine.disk.settings
         return agreed is not None and agreed.name_of(self.machine.id) is None
 
@@ -174,7 +177,7 @@ class SimulatedNode:
 
     @property
     def _agreed_engine(self) -> str:
-        """As this node's files have it."""
+        """The engine that this node's files name."""
         agreed = self.machine.disk.settings
         return agreed.engine if agreed is not None else self.manager_configuration.engine
 
@@ -480,13 +483,13 @@ class SimulatedNode:
                 pass
 
     def _at_start(self, disk: Disk) -> ManagerConfiguration:
-        """As the daemon reads it from the node's files."""
+        """The manager's configuration, as the daemon reads it from the node's files."""
         known = self.manager_configuration
         is_written = disk.settings is not None and known.file is not None and known.file.says_the_same(disk.settings)
         return msgspec.structs.replace(known, is_file_written=is_written, between=disk.between)
 
     def _keep_settings(self, agreed: Agreed) -> None:
-        """For the next start; the file follows, unless somebody has edited it."""
+        """Stores the agreed settings for the next start. The file follows, unless somebody has edited it."""
         file, former = self.manager_configuration, self.machine.disk.settings
         self.machine.disk.settings = agreed
         if file.file is not None and (former is None or file.file.says_the_same(former)):

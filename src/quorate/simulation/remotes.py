@@ -82,13 +82,13 @@ class SimulatedRemote(SimulatedNode):
             self._start_daemon_later(RESTART_NS)
 
     def reboot(self, off_ns: int) -> None:
-        """By its administrator: the cluster moves the services away first."""
+        """Reboots the machine as its administrator does: the cluster moves the services away first."""
         if self.daemon is not None:
             self._off_ns = off_ns
             self.carry_out(self.daemon.leave())
 
     def stop_daemon(self) -> None:
-        """As `systemctl stop`: the cluster moves the services away first, and the machine stays on."""
+        """Stops the daemon as `systemctl stop` does: the cluster moves the services away first, and the machine stays on."""
         if self.daemon is not None and not self.daemon.is_leaving:
             self._off_ns = None
             self.carry_out(self.daemon.leave())
@@ -158,7 +158,7 @@ class SimulatedRemote(SimulatedNode):
         self.set_attribute("score", "master-" + effect.resource.partition(":")[0], score, machine)
 
     def set_attribute(self, purpose: str, name: str, value: str | None, node: str = "") -> None:
-        """By way of the host. Without one it fails. `node`: whose, if not its own."""
+        """Sets an attribute through the connected cluster node; without one it fails. `node` names its owner, if that is another node."""
         host = self.cluster.nodes.get(self.daemon.host) if self.daemon is not None else None
         if host is not None:
             serial, request = self.around.new_request(purpose)
@@ -206,7 +206,7 @@ class Calls:
         self._cluster.world.after(DELAY_NS, act)
 
     def _dial(self, caller: SimulatedNode, effect: fx.CallRemote, former: int | None = None) -> None:
-        """`former`: the run of the manager for which a first packet was lost."""
+        """Opens a connection. `former` is the run of the manager for which a first packet was lost."""
         run = caller.manager_process.run
         if former not in (None, run):
             return
@@ -268,7 +268,7 @@ class Calls:
     # ---- the end of connections -------------------------------------------------------------------------------------
 
     def _end(self, call: Call, cause: str = "") -> None:
-        """`cause`: why the caller loses it; "": it has hung up itself."""
+        """Ends a connection. `cause` says why the caller loses it; it is "" if the caller has hung up itself."""
         if call.is_over:
             return
         call.is_over = True

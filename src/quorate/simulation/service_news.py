@@ -85,7 +85,7 @@ class Run:
         }
 
     def play(self) -> None:
-        """Raises Broken."""
+        """Plays the seed. Raises Broken if a rule is broken."""
         self._give(ev.Started(boot_id="b", incarnation=1, stored=NOTHING, wall=5_000))
         self._give(RIGHTS)
         for service in self._services.values():

@@ -29,9 +29,12 @@ def plain(resource: str) -> str:
 
 
 class AgentKind(msgspec.Struct, frozen=True, kw_only=True):
-    """`reload`: the action that changes parameters without a restart ("" none, "reload" of OCF 1.0, "reload-agent" of 1.1).
-    `needs`: without this parameter every action ends with "not configured". `ms`: how long its actions take at most. `writes`: the
-    attribute of its node that each monitor sets, "same" for ever to the same value, "new" until the next reboot to another one."""
+    """What a type of simulated agent can do.
+
+    `reload`: the action that changes parameters without a restart ("" none, "reload" of OCF 1.0, "reload-agent" of 1.1). `needs`: without
+    this parameter every action ends with "not configured". `ms`: how long its actions take at most. `writes`: the attribute of its node
+    that each monitor sets, "same" for ever to the same value, "new" until the next reboot to another one.
+    """
 
     reload: str = ""
     needs: str = ""
@@ -108,7 +111,7 @@ class Agents:
         return kind_of(agent)
 
     def metadata(self, agent: str) -> bytes:
-        """Of class[:provider]:type."""
+        """The metadata of an agent, which is named as class[:provider]:type."""
         kind = agent.rpartition(":")[2]
         return METADATA_FENCE if agent.startswith("stonith") else kind_of(kind).metadata(kind)
 

@@ -40,7 +40,10 @@ _WORDS = {
 
 
 class Truth(msgspec.Struct, frozen=True):
-    """`kind`: what the monitor waits for. `answers`: to clients. `is_stopped`: the disk of the service has, whatever the monitor does."""
+    """The real state of the service.
+
+    `kind`: what the monitor waits for. `answers`: to clients. `is_stopped`: the disk of the service has, whatever the monitor does.
+    """
 
     kind: str
     answers: bool
@@ -82,7 +85,7 @@ class Run:
         self._is_steady = self._random.random() < 0.2  # always slow, for hours
 
     def play(self) -> None:
-        """Raises Broken."""
+        """Plays the seed. Raises Broken if a rule is broken."""
         self._give(ev.Started(boot_id="b", incarnation=1, stored=NOTHING, wall=5_000))
         self._give(RIGHTS)
         request = ActionRequest(

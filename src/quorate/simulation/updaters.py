@@ -36,7 +36,7 @@ class Doings:
 
 
 class SimulatedUpdater:
-    """It runs whenever its machine is on, until `end`."""
+    """The updater of one machine. It runs whenever its machine is on, until `end`."""
 
     def __init__(self, cluster: SimulatedCluster, place: SimulatedNode, doings: Doings) -> None:
         self._cluster, self._place, self._doings = cluster, place, doings
@@ -51,11 +51,11 @@ class SimulatedUpdater:
         self._is_over = True
 
     def kill(self) -> None:
-        """With what it has started. systemd starts it again."""
+        """Kills the updater with all that it has started. systemd starts it again."""
         self.updater = None
 
     def _manager(self) -> tuple[SimulatedNode, Manager] | None:
-        """That answers on this machine."""
+        """The manager that answers on this machine, with its node."""
         place: SimulatedNode | None = self._place
         if isinstance(place, SimulatedRemote):
             place = self._cluster.nodes.get(place.daemon.host) if place.daemon is not None and place.is_plugged else None
@@ -117,7 +117,7 @@ class SimulatedUpdater:
             self._cluster.world.after(self._doings.takes_ns(name, task), done)
 
     def _leave(self, then: Callable[[], None], boot: int | None = None) -> None:
-        """As `systemctl stop`: it returns when the node has left."""
+        """Stops the cluster's software as `systemctl stop` does: it returns when the node has left."""
         place = self._place
         boot = place.machine.boot if boot is None else boot
         if not place.machine.is_on or boot != place.machine.boot:
@@ -132,7 +132,7 @@ class SimulatedUpdater:
         self._cluster.world.after(LOOK_NS, lambda: self._leave(then, boot))
 
     def _join(self, updater: Updater) -> None:
-        """As `systemctl start`: after a stop that is under way."""
+        """Starts the cluster's software as `systemctl start` does: after a stop that is under way."""
         place = self._place
         if not self._is_alive(updater):
             return
@@ -149,6 +149,6 @@ class SimulatedUpdater:
 
 
 def updates_of(cluster: SimulatedCluster) -> Updates | None:
-    """As a member has them that may act on them."""
+    """The updates, as a member has them that may act on them."""
     managers = (node.manager for node in cluster.nodes.values() if node.manager is not None)
     return next((manager.updating.updates for manager in managers if manager.updating.stands), None)

@@ -86,7 +86,10 @@ class ConfiguredAgents(Agents):
         return service.agent if service is not None else ""
 
     def _trouble_outside(self, node: str, resource: str, operation: str, life: RunningService | None) -> str:
-        """Without its server a file system can be neither looked at nor unmounted."""
+        """How an action fails because a machine outside does not answer.
+
+        Without its server, a file system can be neither monitored nor unmounted.
+        """
         service = self._services.get(resource)
         if service is None or not service.needs or not self.lacks(node, service):
             return ""

@@ -49,8 +49,11 @@ ANOTHER_NETWORK = "203.0.113"  # for documentation: no cluster is there
 
 
 class Candidate(msgspec.Struct, frozen=True, kw_only=True):
-    """`lines`: for people. Those for the shell are carried out, or `played` where people have to fill something in; `settings`:
-    quorate.toml after the others. `cleaned`: a resource whose failures are forgotten. `mended`: fence devices that work then."""
+    """A change that may help against a fault.
+
+    `lines`: for people. Those for the shell are carried out, or `played` where people have to fill something in; `settings`: quorate.toml
+    after the others. `cleaned`: a resource whose failures are forgotten. `mended`: fence devices that work then.
+    """
 
     lines: tuple[str, ...]
     played: tuple[str, ...] = ()
@@ -185,7 +188,7 @@ def _over_disk(devices: tuple[Device, ...], settings: Settings, enable: tuple[st
 
 
 def _ways(lost: str, cib: Cib, devices: tuple[Device, ...], settings: Settings) -> Iterator[Candidate]:
-    """For a node that nothing can fence."""
+    """The ways to fence a node that nothing can fence yet."""
     for device in devices:
         if lost in device.hosts or not device.hosts:
             for constraint in _bans(cib, device.id):
@@ -302,7 +305,7 @@ def _has_place(cib: Cib, resource: str, node: str) -> bool:
 
 
 def _room(cause: Because, cib: Cib) -> Iterator[str]:
-    """By as much as `explain` says that there is too little: "memory: 4096 needed, 2048 left"."""
+    """Commands that give a node as much capacity as `explain` says is missing: "memory: 4096 needed, 2048 left"."""
     nodes = cib.section("nodes")
     has = {
         pair.get("name"): pair.get("value") or ""

@@ -73,7 +73,7 @@ class Case(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def cases(cluster: ProvedCluster) -> tuple[Case, ...]:
-    """For the cluster as it stands: who serves what decides what can be lost."""
+    """All cases for the cluster as it stands. Who serves what decides what can be lost."""
     found = [
         *_of_nodes(cluster), *_of_remotes(cluster), *_of_networks(cluster), *_of_devices(cluster),
         *_of_arbiters(cluster), *_of_services(cluster),
@@ -229,7 +229,7 @@ def _silence(host: str) -> Begin:
 
 
 def _named(place: Place) -> Sentence:
-    """As people know it, with what else is lost."""
+    """The name of a network as people know it, with what else is lost with it."""
     others = tuple(_others(place))
     if not place.links:
         return say("proving.network-of", names=others)
@@ -339,7 +339,7 @@ _TROUBLES = (("proving.dies-fails", "start", FAILS), ("proving.dies-late", "star
 
 
 def _of_services(cluster: ProvedCluster) -> Iterator[Case]:
-    """On the node where it serves; a service that does not run cannot fail."""
+    """The cases of each service, on the node where it serves. A service that does not run cannot fail."""
     for name, service in cluster.services.items():
         where = cluster.watch.where(name)
         if not where:

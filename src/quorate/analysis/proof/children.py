@@ -58,7 +58,7 @@ def _begin(number: int, work: Work, selector: selectors.BaseSelector, running: d
 
 
 def _answer(work: Work, writing: int) -> None:
-    """In the copy; it never returns into the code of the original."""
+    """Does the work in the child process. It never returns into the code of the parent."""
     code = 1
     try:
         signal.signal(signal.SIGINT, signal.SIG_DFL)

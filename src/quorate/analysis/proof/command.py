@@ -76,7 +76,7 @@ def command(
 
 
 def _draw(file: str | None, made: Callable[[], bytes]) -> None:
-    """Raises NothingToProve where it cannot be written."""
+    """Writes the picture, if a file is given. Raises NothingToProve if it cannot be written."""
     if file is None:
         return
     try:

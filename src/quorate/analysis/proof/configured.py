@@ -29,7 +29,7 @@ _SERVER = lazy_pattern(r"//([^/]+)/|([^/:]+):/")  # //server/share, server:/dire
 
 
 class Manner(enum.Enum):
-    """When a service serves."""
+    """The condition under which a service counts as serving."""
 
     ONE = "one"  # one instance in the cluster
     PROMOTED = "promoted"  # one of the instances is promoted
@@ -59,12 +59,12 @@ class Service(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_heard(self) -> bool:
-        """Its node is told at once when it ends, and does not wait for the next monitor."""
+        """Whether its node is told at once when it ends, and need not wait for the next monitor."""
         return self.agent not in UNHEARD
 
 
 def services(cib: Cib) -> tuple[Service, ...]:
-    """In the order of the configuration."""
+    """All services, in the order of the configuration."""
     resources = cib.section("resources")
     return tuple(_services(cib, resources)) if resources is not None else ()
 
@@ -111,7 +111,7 @@ def template_of(cib: Cib, primitive: Element) -> Element:
 
 
 def meta(cib: Cib, element: Element, name: str) -> str | None:
-    """Of the resource or its template."""
+    """A meta attribute of a resource or of its template."""
     return _value(cib, element, "meta_attributes", name)
 
 
@@ -192,7 +192,10 @@ def machines(devices: Iterable[Device], names: Sequence[str]) -> dict[str, str]:
 
 
 def machine_of(device: Device, names: Sequence[str]) -> str:
-    """As people tell it: in the host list, by keeping the device from the node that it switches off, or in its name. "": nowhere."""
+    """The machine that a fence device switches, or "".
+
+    People tell it in the host list, by keeping the device from the node that it switches off, or in its name.
+    """
     listed = [name for name in names if name in device.hosts]
     banned = [name for name in names if name in device.banned]
     if len(listed) == 1 or len(banned) == 1:

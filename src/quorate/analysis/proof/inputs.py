@@ -34,13 +34,16 @@ MISTAKES_MAX = 5
 
 
 class NothingToProve(Exception):
-    """`args`: sentences, each with what to do."""
+    """The proof cannot be made. Each of its `args` is a sentence that says what to do."""
 
 
 class Inputs(msgspec.Struct, frozen=True, kw_only=True):
-    """`not_simulated`: what the configuration has and the proof leaves out. `recorded`: how long agents have needed. `powerless`: fence
-    devices that cannot work. `is_maintained`: the cluster is in maintenance, and is played as it is afterwards. `is_own`: this machine is
-    a node of the cluster. `crowded`: nodes that would need more memory than they have, by what the running cluster has measured."""
+    """The settings and the CIB to prove.
+
+    `not_simulated`: what the configuration has and the proof leaves out. `recorded`: how long agents have needed. `powerless`: fence
+    devices that cannot work. `is_maintained`: the cluster is in maintenance, and is played as it is afterwards. `is_own`: this machine is a
+    node of the cluster. `crowded`: nodes that would need more memory than they have, by what the running cluster has measured.
+    """
 
     settings: Settings
     cib: Cib
@@ -53,7 +56,7 @@ class Inputs(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def read(config: str | None, file: str | None) -> Inputs:
-    """Raises SettingsError, NothingToProve."""
+    """Reads the inputs of a proof. Raises SettingsError or NothingToProve."""
     settings = read_settings(config_path(config))
     cib = _own(settings) if file is None else read_file(file)
     source = file or "the configuration"
@@ -76,7 +79,10 @@ def _crowded(settings: Settings, cib: Cib) -> tuple[Crowded, ...]:
 
 
 def given(settings: Settings, cib: Cib, source: str, *, is_own: bool = False) -> Inputs:
-    """Of a node's own quorate.toml, with what the cluster has agreed on. `is_own`: this is such a node. Raises NothingToProve."""
+    """The inputs from a node's own quorate.toml, with what the cluster has agreed on.
+
+    `is_own`: this machine is such a node. Raises NothingToProve.
+    """
     try:
         agreed = agreed_in(cib)
     except AgreedError:
@@ -109,13 +115,13 @@ def read_other(inputs: Inputs, file: str) -> Inputs:
 
 
 def _playable(settings: Settings, cib: Cib, source: str) -> tuple[Cib, tuple[str, ...]]:
-    """As it is at this moment, and what it lacks then. Raises NothingToProve."""
+    """The CIB that can be played at this moment, and what was left out of it. Raises NothingToProve."""
     _check(settings, cib, source)
     return without(shifted_status.at(cib, from_process("quorate", []).now()))
 
 
 def read_file(file: str) -> Cib:
-    """Raises NothingToProve."""
+    """Reads a CIB from a file. Raises NothingToProve."""
     try:
         return Cib.parse(from_process("quorate", []).read_file(file))
     except OSError as error:
@@ -125,7 +131,7 @@ def read_file(file: str) -> Cib:
 
 
 def _own(settings: Settings) -> Cib:
-    """Of the running cluster, else what is stored on this node."""
+    """The CIB of the running cluster, or else the one that is stored on this node."""
     try:
         if is_running(settings):
             with Connection(settings.run_dir, client="quorate prove") as connection:

@@ -36,7 +36,7 @@ def after_maintenance(cib: Cib) -> Cib:
 
 
 def _drop(element: Element) -> None:
-    """With the group or clone that is empty then."""
+    """Removes a resource, and the group or clone that is empty then."""
     parent = element.getparent()
     if parent is None:
         return

@@ -57,7 +57,7 @@ def without_power(cib: Cib, is_installed: Callable[[str], bool], *, is_own: bool
 
 
 def with_power(cib: Cib, devices: Collection[str]) -> Cib:
-    """As if somebody had made them work."""
+    """The CIB as if somebody had made these fence devices work."""
     copy = cib.copy()
     for name in devices:
         holder = _holder(copy, name)
@@ -84,7 +84,7 @@ def _holder(cib: Cib, device: str) -> Element:
 
 
 def _has_failed(cib: Cib, device: Device) -> bool:
-    """Its start, wherever it was tried, and no node is left to try."""
+    """Whether the start of a device has failed wherever it was tried, and no node is left to try."""
     if is_starting(cib, device.id):
         return False
     members = [state for state in cib.status.iterchildren("node_state") if state.get("crmd") == "online"]

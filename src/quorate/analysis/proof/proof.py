@@ -57,7 +57,10 @@ def prove(
     settings: Settings, cib: Cib, *, jobs: int = 0, chosen: Callable[[Case], bool] = lambda fault: True, seeds: int = RACES,
     in_pairs: bool = False, recorded: Measured | None = None,
 ) -> Proof:  # fmt: skip
-    """`chosen`: cases that are played. `seeds`: at most so many of each. `in_pairs`: two at a time instead."""
+    """Plays the faults on a cluster, and judges each.
+
+    `chosen`: cases that are played. `seeds`: at most so many of each. `in_pairs`: two at a time instead.
+    """
     cluster, _ = formed(settings, cib, recorded)
     order = tuple(cluster.services)
     serves = bool(settings.store.nodes) or any(cluster.watch.serves(name) for name in order)

@@ -59,7 +59,7 @@ class ProvedCluster(SimulatedCluster):
 
     @classmethod
     def made(cls, world: World, settings: Settings, cib: Cib, recorded: Measured | None = None) -> ProvedCluster:
-        """`cib`: with the status that it came with. Neither is changed."""
+        """Makes the cluster from the settings and a CIB with its status. Neither is changed."""
         cluster = cls.of(world, settings, staged(cib, settings))
         cluster.prepare(settings, cib, recorded)
         return cluster
@@ -322,7 +322,10 @@ class ProvedCluster(SimulatedCluster):
         return is_reader or (bool(self.settings.watchdog.device) and not isinstance(machine, SimulatedRemote))
 
     def _letter_ns(self, machine: SimulatedNode) -> int:
-        """Until a node counts as off that was sent a letter: soon if it answers, else when its watchdog has certainly struck."""
+        """The time until a node that was sent a letter counts as off.
+
+        That is soon if it answers, else when its watchdog has certainly struck.
+        """
         disk = next(model.arbiter for model in self.arbiters.models.values() if model.arbiter.kind == "disk")
         times = disk_timing.times_of(self.settings, disk)
         if machine in self.awake() and machine.name not in self.arbiters.models[disk.name].cut:
@@ -330,7 +333,7 @@ class ProvedCluster(SimulatedCluster):
         return disk_timing.letter_wait_ms(disk_timing.death_ms(times), times.drift_ppm) * MILLISECOND
 
     def _is_content(self, node: SimulatedNode) -> bool:
-        """It can read its letters, or is with most of the votes: else its disk process does not let the watchdog be fed."""
+        """Whether a node can read its letters, or is with most of the votes. If not, its disk process does not let the watchdog be fed."""
         if not any(model.arbiter.kind == "disk" and node.name in model.cut for model in self.arbiters.models.values()):
             return True
         view = node.manager.situation.view if node.manager is not None else None

@@ -32,7 +32,7 @@ def read(state_dir: str, node: str) -> Measured:
 
 
 def _newest(films: Sequence[Film]) -> Sequence[Film]:
-    """In the order of time."""
+    """The newest recordings, in the order of time."""
     size, first = 0, len(films)
     while first and size + len(films[first - 1].data) <= BYTES_MAX:
         first -= 1

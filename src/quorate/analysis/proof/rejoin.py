@@ -28,7 +28,10 @@ _WHEN = "last-failure-"
 
 
 class Rest(msgspec.Struct, frozen=True, kw_only=True):
-    """`digest`: of the run until then. `times`, `away`: of each service, how often and how long it has been away."""
+    """An idle cluster that waits for fenced nodes to come back.
+
+    `digest`: of the run until then. `times`, `away`: of each service, how often and how long it has been away.
+    """
 
     name: str
     digest: int
@@ -56,7 +59,7 @@ def awaits_return(cluster: ProvedCluster) -> bool:
 
 
 def _name(cluster: ProvedCluster) -> str:
-    """ "" where something else has failed, and may fail yet."""
+    """A digest of the cluster's state. It is "" if something else has failed, and may fail yet."""
     is_odd = cluster.remotes or cluster.network.has_cuts() or cluster.dark or cluster.silent or cluster.broken or cluster.broken_arbiters
     nodes = cluster.nodes.values()
     judge = next((node.manager for node in cluster.awake() if node.manager is not None and node.manager.situation.synced), None)

@@ -56,7 +56,10 @@ _decoder = msgspec.msgpack.Decoder(dict[str, Cost])
 
 
 def remedies(inputs: Inputs, proof: Proof, jobs: int = 0) -> dict[str, Remedy]:
-    """By the id of the verdict. Faults that end alike are tried together: one of them with each candidate, all with the one that helps."""
+    """Finds a remedy for each bad verdict, by its id.
+
+    Faults that end alike are tried together: one of them with each candidate, all with the one that helps.
+    """
     found: dict[str, Remedy] = {}
     helpful: dict[tuple[str, ...], Candidate] = {}
     left = TRIALS_MAX if len(proof.services) <= MANY else TRIALS_MAX // 2
@@ -104,7 +107,10 @@ def is_unseen(each: Verdict, proof: Proof) -> bool:
 
 
 def is_avoidable(each: Verdict, proof: Proof) -> bool:
-    """By another configuration: not the loss of a node together with what should have fenced it, nor an outage as such."""
+    """Whether another configuration could avoid a verdict.
+
+    None avoids an outage as such, or the loss of a node together with what should have fenced it.
+    """
     if each.word is Word.AT_RISK:
         return True
     if each.is_grave:
@@ -125,7 +131,7 @@ _FAILURES = frozenset({
 
 
 def _is_of_a_failure(fault: Sentence) -> bool:
-    """Of something that the cluster needs, or of an action: no configuration makes that shorter."""
+    """Whether the fault is a failure of an action, or of something that the cluster needs. No configuration makes that shorter."""
     second = fault.fields.get("second")
     return _is_of_a_failure(second) if isinstance(second, Sentence) else fault.code in _FAILURES
 
@@ -137,7 +143,7 @@ def cost_of(each: Verdict) -> Cost:
 
 
 def _helps(each: Verdict, costs: dict[str, Cost], proof: Proof) -> bool:
-    """It is cured, and nothing else that was played is worse than before."""
+    """Whether the fault is cured, and nothing else that was played is worse than before."""
     after = costs.get(each.key)
     if after is None or after >= cost_of(each) or after.word >= Word.AT_RISK:
         return False
@@ -146,7 +152,10 @@ def _helps(each: Verdict, costs: dict[str, Cost], proof: Proof) -> bool:
 
 
 def _played(inputs: Inputs, candidate: Candidate, keys: Collection[str], jobs: int) -> dict[str, Cost]:
-    """By the key of the fault; nothing where the lines cannot be carried out, or not everything can be played with them."""
+    """The costs of the faults with a candidate, by their keys.
+
+    There are none if its lines cannot be carried out, or not everything can be played with them.
+    """
 
     def work() -> bytes:
         changed = carried_out_on(inputs, candidate)
@@ -191,7 +200,7 @@ def carried_out_on(inputs: Inputs, candidate: Candidate) -> Inputs | None:
 
 
 def _with_nodes(inputs: Inputs) -> bytes:
-    """With the status, which knows how long agents need."""
+    """The CIB with its nodes and its status, which knows how long agents need."""
     cib = Cib.parse(staged(inputs.cib, inputs.settings))
     nodes = cib.section("nodes")
     if nodes is None:

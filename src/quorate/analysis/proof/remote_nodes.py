@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 def remote_nodes(cib: Cib) -> tuple[str, ...]:
-    """Without guests."""
+    """The names of the remote nodes, without guests."""
     resources = cib.section("resources")
     return tuple(connected_in(resources)) if resources is not None else ()
 
@@ -42,7 +42,7 @@ class Guests(Observer):
     """Switches the machines of guests on and off with their services. Those of bundles do that themselves."""
 
     def __init__(self, cluster: ProvedCluster, names: Mapping[str, str], inside: Mapping[str, str]) -> None:
-        """`names`: of the guests, by the services that provide them. `inside`: as `containers` has it."""
+        """Takes the `names` of the guests, by the services that provide them, and `inside` as `containers` has it."""
         self._cluster = cluster
         self._names = names
         self._inside = inside

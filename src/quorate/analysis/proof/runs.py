@@ -164,7 +164,7 @@ def _judge(cluster: ProvedCluster, fault: Case, before: list[str], run: Run) -> 
 
 
 def why(cluster: ProvedCluster, names: tuple[str, ...]) -> dict[str, tuple[causes.Because, ...]]:
-    """Of services that do not run, as the scheduler has it; one for each group or clone."""
+    """The scheduler's reasons why services do not run, for one service of each group or clone."""
     judges = [node for node in cluster.awake() if node.manager is not None and node.manager.situation.synced]
     judges.sort(key=lambda node: (node.name in cluster.watch.unreachable, node.name not in cluster.quorate, node.name))
     if not judges or judges[0].manager is None:

@@ -51,7 +51,7 @@ def failures(cib: Cib, resource: str = "", node: str = "") -> list[Element]:
 
 
 def resource_of(name: str) -> str:
-    """Of a fail count: the primitive, without the number of its instance."""
+    """The primitive that a fail count is about, without the number of its instance."""
     return plain(name.removeprefix(FAILURES).partition("#")[0])
 
 

@@ -25,7 +25,7 @@ def story(inputs: Inputs, case: str) -> tuple[Proof, Run, list[str]]:
 
 
 def _again(inputs: Inputs, each: Verdict) -> Run:
-    """With all that was to be seen."""
+    """Plays the run of a verdict again, with its time line."""
 
     def work() -> bytes:
         cluster, _ = formed(inputs.settings, inputs.cib, inputs.recorded)

@@ -18,7 +18,10 @@ ELECTION_MS = 3_000  # from the free key to the new primary, with loop_wait = 2
 
 
 class Effect(msgspec.Struct, frozen=True, kw_only=True):
-    """`lost`: the node that the store has lost. `ms`: how long a primary there is away; None: until somebody does something."""
+    """What a fault does to a primary that has its key in the store.
+
+    `lost`: the node that the store has lost. `ms`: how long a primary there is away; None: until somebody does something.
+    """
 
     fault: Verdict
     lost: str
@@ -33,7 +36,7 @@ class Effect(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def effects(nodes: Sequence[str], verdicts: Sequence[Verdict]) -> Iterator[Effect]:
-    """Of single faults that cost the store one of its two nodes."""
+    """The effects of the single faults that cost the store one of its two nodes."""
     for each in verdicts:
         run = each.worst
         lost = [name for name in nodes if name in run.off_ms or name in run.unfenced]
@@ -45,7 +48,7 @@ def effects(nodes: Sequence[str], verdicts: Sequence[Verdict]) -> Iterator[Effec
 
 
 def worst(nodes: Sequence[str], verdicts: Sequence[Verdict]) -> list[Effect]:
-    """For each node, the fault after which its primary is away for longest."""
+    """The fault after which a node's primary is away for longest, for each node."""
     found: dict[str, Effect] = {}
     for each in effects(nodes, verdicts):
         known = found.get(each.lost)

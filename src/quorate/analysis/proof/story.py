@@ -17,7 +17,7 @@ _LATER = {"start": "runs", "stop": "is stopped", "promote": "is promoted", "demo
 
 
 class Line(msgspec.Struct, frozen=True, kw_only=True):
-    """`ms`: since the fault began. `who`: a node, or a fence device."""
+    """One line of a time line. `ms`: since the fault began. `who`: a node, or a fence device."""
 
     ms: int
     who: str
@@ -25,7 +25,7 @@ class Line(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Story(Observer):
-    """`lines`: from the beginning of the fault on. What a node says again and again is told once."""
+    """Collects the time line of a run in `lines`, from the beginning of the fault on. What a node says again and again is told once."""
 
     def __init__(self, cluster: ProvedCluster) -> None:
         self._cluster = cluster

@@ -102,7 +102,7 @@ def short(each: Verdict) -> str:
 
 
 def row(each: Verdict, proof: Proof, width: int = TEXT, alike: Sequence[Verdict] = ()) -> str:
-    """`alike`: faults with the same cause, the first of which this is; the line stands for all."""
+    """The line of a verdict. It also stands for the faults in `alike`, which have the same cause, and of which this is the first."""
     head = f"{_seconds(each.seconds):>4} s" if each.word is Word.OUTAGE else each.word.text
     often = f" ({each.times} of {each.runs} runs)" if each.times < each.runs else ""
     more = f" (and {len(alike) - 1} more fault{'s' if len(alike) > 2 else ''})" if len(alike) > 1 else ""

@@ -43,10 +43,10 @@ class Late(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Times:
-    """Of the resources of one configuration, by the status that came with it."""
+    """How long the agents of one configuration need, by the status that came with it."""
 
     def __init__(self, cib: Cib, recorded: Measured | None = None) -> None:
-        """`recorded`: what a recording says, which goes further back than the status."""
+        """Reads the times from the status. `recorded` is what a recording says, which goes further back."""
         self._measured = _measured(cib)
         for key, ms in (recorded or {}).items():
             self._measured[key] = max(ms, self._measured.get(key, 0))
@@ -85,7 +85,7 @@ def _measured(cib: Cib) -> dict[tuple[str, str], int]:
 
 
 def late(cib: Cib, services: Iterable[Service], times: Times) -> tuple[Late, ...]:
-    """In the order of the configuration."""
+    """The actions that need too long for their timeouts, in the order of the configuration."""
     found = [
         Late(
             resource=service.id, operation=operation, needs_ms=times.ms(service.id, operation, service.agent),

@@ -30,8 +30,11 @@ class Word(enum.IntEnum):
 
 
 class Verdict(msgspec.Struct, frozen=True, kw_only=True):
-    """Of one fault; `id` to `service` are its own. `runs`, and `times`: in how many of them it came to `word`. `seconds`: the longest
-    outage. `services`: whom it concerns. `worst`: the run that counts."""
+    """The judgement of one case, whose fields `id` to `service` it repeats.
+
+    `runs`, and `times`: in how many of them it came to `word`. `seconds`: the longest outage. `services`: whom it concerns. `worst`: the
+    run that counts.
+    """
 
     id: str
     said: Sentence
@@ -67,7 +70,7 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def word_of(run: Run, count: int = 1) -> Word:
-    """`count`: of faults at once. That a node cannot be fenced is no news where its device has failed, too."""
+    """Judges one run. `count` is the number of faults at once. That a node cannot be fenced is no news if its device has failed, too."""
     if run.owners:
         return Word.UNSAFE
     if run.was_dark or (run.down and not run.is_quorate):
@@ -80,7 +83,7 @@ def word_of(run: Run, count: int = 1) -> Word:
 
 
 def judged(runs: Sequence[Run], order: Sequence[str], count: int, **fault: object) -> Verdict:
-    """`order`: of the services, as configured. `fault`: its own fields."""
+    """Judges the runs of one case. `order` has the services as they are configured, and `fault` the fields of the case."""
     played = [run for run in runs if not run.problem] or list(runs)
     worst = max(played, key=lambda run: (word_of(run, count), max(run.away_ms.values(), default=0), -run.seed))
     word = word_of(worst, count)

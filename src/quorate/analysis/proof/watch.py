@@ -83,12 +83,12 @@ class Watch(Observer):
         return sorted(self._serving[service])
 
     def away_ns(self, service: str) -> int:
-        """In all, since the beginning."""
+        """The whole time for which a service has been away since the beginning."""
         since = self._away_since.get(service)
         return self._away_ns.get(service, 0) + (self._cluster.world.now - since if since is not None else 0)
 
     def spans(self) -> tuple[Span, ...]:
-        """Of services and of nodes without power, as they ended; then those that last."""
+        """The spans of services and of nodes without power, in the order in which they ended. Those that still last follow."""
         lasting = (Span(node=node, service=service, since=self._ms(at)) for (node, service), at in sorted(self._open.items()))
         return (*self._spans, *lasting)
 
@@ -104,7 +104,7 @@ class Watch(Observer):
             self._spans.append(Span(node=node, service=service, since=self._ms(since), until=self._ms(self._cluster.world.now)))
 
     def boots(self, node: str) -> None:
-        """It has power again."""
+        """Takes note that a node has power again."""
         self.changed_at = self._cluster.world.now
         self._mark(node, "", False)
 
@@ -121,7 +121,7 @@ class Watch(Observer):
         self._look_all()
 
     def fails(self, service: str, node: str) -> None:
-        """It runs there, and serves nobody."""
+        """Takes note that a service runs on a node, but serves nobody."""
         self._set(service, node, False)
 
     # ---- what happens -----------------------------------------------------------------------------------------------

@@ -45,7 +45,7 @@ class Variant(msgspec.Struct, frozen=True):
 
 
 def varied(text: str, configuration: ManagerConfiguration, cib: Cib) -> Variant:
-    """Raises CommandFailed with one sentence."""
+    """The cluster with one OPTION=VALUE changed. Raises CommandFailed with one sentence."""
     option, equals, value = text.partition("=")
     if not equals or not option or not value:
         raise _wrong(f"{text!r} is no OPTION=VALUE, such as stonith-timeout=90s or pgsql.stop.timeout=40s")

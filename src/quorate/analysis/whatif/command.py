@@ -75,7 +75,7 @@ def lines(path: Path, text: str, at: str, known: Durations | None = None) -> Ite
 
 
 def _needs(what: Script, key: tuple[str, str, str], known: Durations) -> int:
-    """At best: as long as it has taken at another time, if that was longer than this time."""
+    """The least time that an action may have needed: as long as it has taken at another time, if that was longer than this time."""
     _, resource, operation = key
     before = known.get(durations.key(resource, operation), Took()).longest_ms * MILLISECOND
     return max(max(result.took for result in what.results[key]) + MORE_NS, before)

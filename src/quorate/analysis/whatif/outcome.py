@@ -72,7 +72,7 @@ def told(found: Outcome) -> tuple[str, str]:
 
 
 def _time(length: tuple[int, int] | None) -> str:
-    """In whole seconds. A service may have ended some time before its monitor noticed it."""
+    """A duration in whole seconds. A service may have ended some time before its monitor noticed it."""
     if length is None:
         return "until the end"
     least, most = (f"{ns / SECOND:.0f}" for ns in length)

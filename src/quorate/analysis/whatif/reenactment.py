@@ -181,7 +181,7 @@ def _boots(cluster: SimulatedCluster) -> bool:
 
 
 def _bare(cib: Cib) -> bytes:
-    """Without status, and without what the real nodes have agreed on."""
+    """The CIB without its status, and without what the real nodes have agreed on."""
     copy = cib.copy()
     for element in (*copy.status, *copy.configuration.iterfind(f"crm_config/cluster_property_set[@id='{SET}']")):
         parent = element.getparent()
@@ -248,7 +248,7 @@ def _do(cluster: SimulatedCluster, agents: _Agents, deed: Deed) -> None:
 
 
 def _change(cluster: SimulatedCluster, change: entries.Change | entries.AttributeUpdate) -> None:
-    """By a program on any node that can take it."""
+    """Makes a recorded change again, through any node that can take it."""
     name = next((node.name for node in cluster.nodes.values() if node.manager is not None and node.manager.situation.synced), None)
     if name is None:
         return

@@ -35,7 +35,7 @@ class What(enum.Enum):
 
 
 class Deed(msgspec.Struct, frozen=True, kw_only=True):
-    """`after`: ns since the incident began."""
+    """Something that befell the cluster, `after` so many ns from the beginning of the incident."""
 
     after: int
     what: What
@@ -45,7 +45,7 @@ class Deed(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Result(msgspec.Struct, frozen=True):
-    """Of an agent's action. `is_cut_off`: how long it would have taken is not known."""
+    """The result of an agent's action. If it `is_cut_off`, nobody knows how long it would have taken."""
 
     rc: int
     took: int
@@ -79,7 +79,7 @@ class Script(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def script(incident: Incident, before: Manager) -> Script:
-    """`before`: a member's manager as it was when the incident began."""
+    """The script of an incident. `before` is a member's manager as it was when the incident began."""
     cib = before.state.cib.copy()
     return Script(
         configuration=before.configuration,

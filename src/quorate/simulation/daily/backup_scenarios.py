@@ -17,7 +17,7 @@ QUIET_NS = 100 * SECOND  # two slow starts, one after the other
 
 
 def backup(day: Day) -> str:
-    """As it is done: its admin_epoch is raised by hand, for an older document is refused."""
+    """Takes a backup of the CIB. Its admin_epoch is raised, because an older document would be refused."""
     was_well = day.is_well()
     saved = _saved(day)
     if saved is None:

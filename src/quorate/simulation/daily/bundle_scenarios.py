@@ -27,7 +27,7 @@ def _one(day: Day) -> ContainerNode | None:
 
 
 def _must_serve_again(day: Day, what: str) -> None:
-    """By itself, and without harm to any machine: the checker `Health` sees to that."""
+    """Checks that the bundle serves again by itself. The checker `Health` sees that no machine is harmed."""
     end = day.world.now + BACK_S * SECOND
     day.wait(1_000, 1_000)
     while why := idle.missing(day.cluster):
@@ -47,7 +47,7 @@ def bundle_container_dies(day: Day) -> str:
 
 
 def bundle_container_hangs(day: Day) -> str:
-    """Its daemon answers no more, while the database in it runs on. Only the stop of the container ends that."""
+    """The daemon of a container stops answering, while the database in it runs on. Only the stop of the container ends that."""
     is_well = day.luck.random() < 0.7 and day.is_well()
     if (guest := _one(day)) is None:
         return ""
@@ -110,7 +110,7 @@ class _Emptied(Observer):
 
 
 def bundle_shrinks(day: Day) -> str:
-    """It loses a replica, or is deleted while it runs. Then it gets back what it had."""
+    """The bundle loses a replica, or is deleted while it runs. Then it gets back what it had."""
     configuration = scenarios.configuration_of(day) if day.is_well() else None
     if configuration is None:
         return ""

@@ -52,7 +52,7 @@ def hunt(bug: Bug, seeds: Sequence[int], shell: Shell, jobs: int) -> Outcome | N
 
 
 def outcomes(run: Callable[[int], Outcome], seeds: Sequence[int], jobs: int) -> Iterator[Outcome]:
-    """In the order of the seeds."""
+    """Runs the seeds in `jobs` processes, and yields their outcomes in order."""
     if jobs <= 1:
         yield from map(run, seeds)
         return

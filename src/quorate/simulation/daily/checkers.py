@@ -148,7 +148,7 @@ class Health(Observer):
         self._excused.clear()
 
     def lost_power(self, node: str) -> None:
-        """Perhaps by an order of before, when all is well again. That is no news to the others, who do not know why it is gone."""
+        """Excuses a node that has lost its power. An old order may do that when all is well again, and the others do not know why."""
         if not isinstance(self._cluster.places.get(node), ContainerNode):  # a node that was renamed has no place under this name
             self.excuse(node)
 
@@ -183,8 +183,11 @@ class Health(Observer):
 
 
 class Calm(Observer):
-    """After an act that touches no service (a restart of the cluster's own processes, an upgrade, a resource that never ran)
-    no service is stopped. `expected` names the act while this is judged."""
+    """Checks that no service is stopped after a harmless act: a restart of the cluster's own processes, an upgrade, or a resource that
+    never ran.
+
+    `expected` names the act while this is checked.
+    """
 
     def __init__(self) -> None:
         self.expected = ""
@@ -215,7 +218,7 @@ class Restless(Observer):
 
 
 class Races(Observer):
-    """Of two nodes that lose sight of each other one is left."""
+    """Checks that one of two nodes is left when they lose each other."""
 
     def __init__(self, cluster: SimulatedCluster) -> None:
         self._cluster = cluster
@@ -239,7 +242,7 @@ class Races(Observer):
 
 
 class Frozen(Observer):
-    """With the policy freeze, however it is written, a node without quorum stops nothing that should run as it does."""
+    """Checks the policy freeze, however it is spelled: a node without quorum stops nothing that should run as it does."""
 
     def __init__(self, cluster: SimulatedCluster) -> None:
         self._cluster = cluster

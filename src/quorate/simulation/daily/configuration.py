@@ -85,7 +85,7 @@ def layers(names: Sequence[str], luck: random.Random) -> Piece:
 
 
 def slow(names: Sequence[str], luck: random.Random) -> Piece:
-    """Its start takes most of a minute."""
+    """A service whose start takes most of a minute."""
     return Piece(id="big", xml=primitive("big", "Slow", operations=operation("big", "start", 0, 120)))
 
 
@@ -156,7 +156,7 @@ def power(names: Sequence[str]) -> str:
 
 
 def in_capitals(cib: bytes) -> bytes:
-    """With the names of nodes in the fence device's list as some hypervisors have them."""
+    """Writes the names of the nodes in the fence device's list in capitals, as some hypervisors have them."""
     return re.sub(rb'(name="pcmk_host_list" value=")([^"]*)', lambda found: found[1] + found[2].upper(), cib)
 
 

@@ -20,8 +20,11 @@ STOPPED, UNPROMOTED = "stopped", ("unpromoted", "slave")
 
 
 class Expected(msgspec.Struct, frozen=True, kw_only=True):
-    """Of one primitive: on how many nodes it is active (`least`: where it must go with others), on how many promoted.
-    `parameters`: with which it runs."""
+    """What the configuration asks of one primitive: on how many nodes it is active, on how many it is promoted, and with which parameters
+    it runs.
+
+    `least` is lower than `active` if it must go with others.
+    """
 
     active: int
     least: int
@@ -39,7 +42,7 @@ def meta_of(element: Any) -> dict[str, str]:
 
 
 def is_hopeless(agent: str) -> bool:
-    """It never runs for long, wherever it is started."""
+    """Whether an agent's service never runs for long, wherever it is started."""
     kind = kind_of(agent)
     return bool(kind.always_fails) or kind.is_flaky
 
@@ -60,13 +63,13 @@ def left_alone(configuration: Any) -> bool:
 
 
 def is_granted(configuration: Any, ticket: str) -> bool:
-    """By the status beside the configuration."""
+    """Whether a ticket is granted, by the status section beside the configuration."""
     states = configuration.getparent().iterfind("status/tickets/ticket_state")
     return any(each.get("id") == ticket and each.get("granted") == "true" and each.get("standby") != "true" for each in states)
 
 
 def expected(configuration: Any, nodes: int) -> dict[str, Expected]:
-    """By the id of each primitive."""
+    """What is expected of each primitive, by its id."""
     bound_to = {rule.get("rsc"): rule.get("ticket") for rule in configuration.iterfind("constraints/rsc_ticket")}
     bans: dict[str, set[str]] = {}
     for rule in configuration.iterfind("constraints/rsc_location"):

@@ -84,7 +84,7 @@ def missing(cluster: SimulatedCluster) -> str:
 
 
 def check(cluster: SimulatedCluster) -> None:
-    """At rest, with everything running: it runs as configured, follows whom it was told to, and the cluster knows all of it."""
+    """Checks an idle cluster: each service runs as configured and follows whom it was told to, and the cluster knows all of it."""
     dc = dc_of(cluster)
     assert dc is not None
     digests = {node.manager.state.digest() for node in cluster.nodes.values() if node.manager is not None}
@@ -103,7 +103,7 @@ def check(cluster: SimulatedCluster) -> None:
 
 
 def check_known(cluster: SimulatedCluster) -> None:
-    """At rest the cluster knows of everything that runs on its members, and of nothing that does not."""
+    """Checks that an idle cluster knows of everything that runs on its members, and of nothing that does not."""
     dc = dc_of(cluster)
     if dc is not None:
         _check_pending(cluster, dc)

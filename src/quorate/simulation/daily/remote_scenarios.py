@@ -41,7 +41,7 @@ def remote_restart(day: Day) -> str:
 @remote
 @harmless
 def remote_moves(day: Day) -> str:
-    """Its connection goes to another cluster node, alive."""
+    """The connection of a remote node moves to another cluster node, while its services run."""
     far, target = _one(day), day.pick(joined=True)
     if far is None or target is None or day.crm(f"resource move {far.name} {target}"):
         return ""
@@ -53,7 +53,7 @@ def remote_moves(day: Day) -> str:
 @remote
 @act
 def remote_cut(day: Day) -> str:
-    """It is out of reach, for a moment or for so long that it is fenced."""
+    """A remote node is out of reach, for a moment or for so long that it is fenced."""
     far = _one(day)
     if far is None:
         return ""
@@ -101,7 +101,7 @@ def remote_restart_and_death(day: Day) -> str:
 @remote
 @act
 def remote_reboot(day: Day) -> str:
-    """It may be away for longer than any cluster node tries to connect. It is connected again as soon as it is back."""
+    """A remote node reboots, perhaps for longer than any cluster node tries to connect. It must be connected as soon as it is back."""
     far = _one(day)
     if far is None or not day.is_well():
         return ""
@@ -116,7 +116,7 @@ def remote_reboot(day: Day) -> str:
 @remote
 @act
 def remote_gone(day: Day) -> str:
-    """It is out of reach for so long that every cluster node has tried in vain to connect."""
+    """A remote node is out of reach for so long that every cluster node has tried in vain to connect."""
     far = _one(day)
     if far is None or not day.is_well():
         return ""
@@ -172,7 +172,7 @@ def _must_be_connected(day: Day, far: SimulatedRemote, what: str) -> None:
 
 
 def put_right(day: Day) -> None:
-    """As `acts.put_right`, of remote nodes too."""
+    """Plugs in and boots the remote nodes, and then does `scenarios.put_right`."""
     for far in day.cluster.remotes.values():
         far.is_plugged = True
         far.boot()

@@ -170,7 +170,7 @@ class Day:
         self.world.run_until(self.world.now + self.luck.randint(low_ms, high_ms) * MILLISECOND)
 
     def rests(self, longest: int = PAUSE_NS) -> bool:
-        """Until nothing goes on, or for `longest`. Whether it is so."""
+        """Waits until the cluster is idle, at most for `longest`. Returns whether it is."""
         end = self.world.now + longest
         while idle.busy(self.cluster):
             if self.world.now >= end:
@@ -189,7 +189,7 @@ class Day:
         return everybody and self.health.is_settled and not self.cluster.network.has_cuts() and not idle.missing(self.cluster)
 
     def is_well(self) -> bool:
-        """At rest and whole, and the cluster may do what it should."""
+        """Waits for the cluster to be idle, and says whether it is whole and may manage its services."""
         if not self.health.is_settled:
             self.world.run_until(self.world.now + SETTLED_NS)
         dc = idle.dc_of(self.cluster) if self.rests() and self.is_whole() else None

@@ -32,7 +32,7 @@ def harmless(run: Act) -> Act:
 
 
 def configuration_of(day: Day) -> Any:
-    """As some node has it; None while nobody has joined."""
+    """The configuration section as some node has it, or None while nobody has joined."""
     node = day.pick(joined=True)
     manager = day.cluster.nodes[node].manager if node is not None else None
     return None if manager is None else manager.state.cib.configuration
@@ -63,7 +63,7 @@ LEAVES_S = 90  # a start that takes most of a minute is awaited by who leaves
 
 
 def _ask_to_stop(day: Day, name: str) -> None:
-    """When nobody hears that it leaves, it is a node that was never seen to those who come later: they may fence it."""
+    """Asks a node to leave. If no member hears that, those who come later have never seen it, and may fence it."""
     if not any(day.has_joined(other) for other in day.cluster.nodes if other != name):
         day.health.excuse(name)
     day.cluster.nodes[name].ask_to_stop()
@@ -82,7 +82,7 @@ def _upgrade(day: Day, name: str) -> None:
 
 
 def _ends_maintenance(day: Day, names: Sequence[str], command: str) -> None:
-    """Of whom is not back by then the cluster must make sure."""
+    """Ends a maintenance. The cluster may then fence the nodes that are not back."""
     if away := [name for name in names if not day.has_joined(name)]:
         day.health.excuse(*away)
     day.crm(command)
@@ -478,7 +478,7 @@ def service_dies(day: Day) -> str:
 
 
 def returns(day: Day, resource: str, seconds: int, what: str) -> None:
-    """It runs again within so long, and nothing else is done meanwhile."""
+    """Checks that a resource runs again within some seconds. Nothing else is done meanwhile."""
     end = day.world.now + seconds * SECOND
     while not any(life.is_whole for node in day.cluster.places.values() if (life := node.machine.services.get(resource))):
         if day.world.now >= end:
@@ -487,7 +487,7 @@ def returns(day: Day, resource: str, seconds: int, what: str) -> None:
 
 
 def _is_served(day: Day, resource: str) -> bool:
-    """By one node, and not only until somebody has stopped what was renamed or removed."""
+    """Whether one node runs a resource that is still configured under this name."""
     return len(day.cluster.owners(resource)) == 1 and resource in _resources(day) + _resources(day, "member")
 
 

@@ -46,7 +46,7 @@ def _opens_branch(day: Day) -> bool:
 
 
 def _order(day: Day, is_grant: bool) -> bool:
-    """As booth has it (`ticket_write`): the owner, the expiry and the term go with the grant."""
+    """Grants or revokes the ticket as booth does (`ticket_write`): the owner, the expiry and the term go with the grant."""
     word, expires = ("-g", 1_700_000_600 + day.world.now // SECOND) if is_grant else ("-r", 0)
     for owner in day.cluster.owners("branch"):
         day.health.excuse(owner)  # by loss-policy=fence it is fenced for the loss

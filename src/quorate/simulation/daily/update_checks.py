@@ -25,9 +25,12 @@ DIES_NS = 2 * SECOND  # after its start, a service on a node with the bad packag
 
 
 class Patching(Doings, Observer):
-    """`fails`: tasks that fail on every node. `breaks`: the service that dies on a node with the new packages. `slow_ns`: how long an
+    """The tasks of the simulated updaters, and the checker of an update.
+
+    `fails`: tasks that fail on every node. `breaks`: the service that dies on a node with the new packages. `slow_ns`: how long an
     installation takes, if not as usual. `patched`: nodes that have begun to install, in order. `out`: of those, who is not back yet, with
-    the boot of its order."""
+    the boot of its order.
+    """
 
     def __init__(self, day: Day, *, reboots: bool) -> None:
         self._day, self._cluster = day, day.cluster
@@ -136,7 +139,7 @@ class Patching(Doings, Observer):
 
 
 def _has_order(disk: Disk, key: str) -> bool:
-    """It, or a later one of its run."""
+    """Whether a disk has this order, or a later one of its run."""
     updates = updates_in(replayed(disk.cib, disk.journal).cib) if disk.cib else None
     id, _, order = key.partition("/")
     runs = (updates.run, *updates.earlier) if updates is not None else ()

@@ -73,7 +73,7 @@ class Update:
         return sum(not getattr(answer, "rc", 1) for answer in answers)
 
     def begin(self, trials: tuple[str, ...] = ()) -> bool:
-        """`trials`: on the first node."""
+        """Begins an update, with `trials` on the first node."""
         names = self.day.luck.sample(list(self.updaters), len(self.updaters))
         turns = tuple(Turn(node=name, trials=trials if name == names[0] else ()) for name in names)
         accepted = self.wish("plan", turns, twice=True)
@@ -102,7 +102,7 @@ class Update:
         patching.is_doubted = False
 
     def see_through(self) -> Run:
-        """After each stop all is mended, and the run is resumed or abandoned."""
+        """Sees an update to its end. After each stop all is mended, and the run is resumed or abandoned."""
         run = self.end()
         for _ in range(3):
             if run.step not in AT_REST:
@@ -249,7 +249,7 @@ def update_among_troubles(day: Day) -> str:
 
 
 def _replace_configuration(day: Day) -> None:
-    """By what it is, as a backup has it."""
+    """Replaces the configuration by itself, as the restore of a backup does."""
     node = day.pick(joined=True)
     answers: list[protocol.Answer] = []
     if node is not None:

@@ -53,7 +53,7 @@ class Host(Protocol):
 
 
 class _Entry(msgspec.Struct, frozen=True):
-    """`kind`: "data", "join", "leave", or "sync" (the end of Corosync's own synchronisation)."""
+    """One entry in the order of a ring. `kind`: "data", "join", "leave", or "sync" (the end of Corosync's own synchronisation)."""
 
     kind: str
     sender: int = 0
@@ -475,9 +475,12 @@ class CorosyncNode:
 
 
 class CorosyncChecker(GroupChecker):
-    """As for every engine, but for one thing: where nodes part, the last messages of a view may be in another order on
-    the other side. Corosync sends in the new ring, before it tells of it, what was queued in the old one. Who goes on
-    together, and who is together at the end, has delivered exactly the same."""
+    """The checker of the group layer, with one exception for Corosync: where nodes part, the last messages of a view may be in another
+    order on the other side.
+
+    Corosync sends in the new ring, before it tells of it, what was queued in the old one. Nodes that go on together, or are together at the
+    end, have delivered exactly the same.
+    """
 
     def __init__(self, world: World, network: Network, token_ns: int) -> None:
         super().__init__(world, network, token_ns)
@@ -503,7 +506,7 @@ class CorosyncChecker(GroupChecker):
                 self._compare(mine.former, (node, run.number), (int(other), theirs.run))
 
     def _compare(self, key: ViewKey, one: tuple[int, int], other: tuple[int, int]) -> None:
-        """Of two that were in a view to its end: what they saw since it last changed."""
+        """Compares what two nodes have seen since the last change of a view in which both stayed to its end."""
         ends = [_since_last_change(self._seen.get((key, *each), [])) for each in (one, other)]
         if ends[0] != ends[1]:
             self._fail(one[0], f"{one[0]} and {other[0]} were in view {key} to its end and saw different messages")

@@ -233,7 +233,7 @@ class CorosyncSimulatedNode(SimulatedNode):
                 self.around.world.note(self.name, code + " " + " ".join(f"{key}={value}" for key, value in fields))
 
     def _tell_manager(self, event: group.EngineEvent) -> None:
-        """As the manager's end of the socket does: an engine that says that it has lost everything is joined again."""
+        """Gives an event to the manager. If the engine has lost everything, the manager joins again, as its real socket does."""
         self.hears(event)
         if isinstance(event, group.EngineGone) and self._join is not None:
             self._to_engine(engine_ev.ManagerRequest(request=self._join))

@@ -36,7 +36,7 @@ class Host(Protocol):
 
 
 class _Entry(msgspec.Struct, frozen=True):
-    """`kind`: "data", "join" or "leave". `run`: of the sender's manager."""
+    """One entry in the order of a ring. `kind`: "data", "join" or "leave". `run`: of the sender's manager."""
 
     kind: str
     sender: int
@@ -91,7 +91,7 @@ class Views:
     # ---- engines ------------------------------------------------------------------------------------------------
 
     def started(self, node: int, agreed: Agreed | None = None) -> None:
-        """`agreed`: the settings that it finds on its disk."""
+        """Takes note that an engine has started. `agreed` are the settings that it finds on its disk."""
         seat = self._seats[node]
         seat.begin()
         seat.agreed = agreed
@@ -271,7 +271,7 @@ class Views:
         self.world.after(delay, self._look)
 
     def _are_apart(self, a: int, b: int) -> bool:
-        """For longer than the token, in either direction."""
+        """Whether two nodes have been cut apart for longer than the token, in either direction."""
         if not self.network.has_cuts():
             return False
         for source, target in ((a, b), (b, a)):
@@ -329,7 +329,7 @@ class Views:
         return any(self._seats[node].ring is None and node in known for node in nodes)
 
     def _is_cut_off(self, node: int, nodes: tuple[int, ...]) -> bool:
-        """For less than the token: nobody can agree on anything with it, and it is not given up."""
+        """Whether a node has been cut off for less than the token. Nobody can agree on anything with it, and it is not given up."""
         return self.network.has_cuts() and any(
             self.network.unreachable_since(node, other) is not None for other in nodes if other != node
         )

@@ -131,7 +131,7 @@ def _made(life: Life, following: Agreed) -> bool:
 
 
 def _back_unheard(life: Life, name: str, how: str) -> None:
-    """It starts by the former settings, and reaches the former arbiter, but no other node. It must not get quorum."""
+    """Starts a node with the former settings. It reaches the former arbiter but no other node, and must not get quorum."""
     node, partition = life.cluster.nodes[name], Partition.around(life.cluster, [name])
     if node.manager is not None:
         return  # it has booted since it was fenced, and knows of the change

@@ -27,7 +27,7 @@ LOOK_NS = 5 * SECOND  # between two looks of a manager at its file
 
 
 def cib_of(site: Piece | None = None) -> bytes:
-    """`site`: a remote node and its service."""
+    """The CIB of a life. `site` is a remote node with its service."""
     more, rules, hosts = ("", "", []) if site is None else (site.xml, site.constraints, [REMOTE])
     return f"""<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0"><configuration>
 <crm_config><cluster_property_set id="cib-bootstrap-options"/></crm_config><nodes/><resources>
@@ -46,7 +46,7 @@ def address(name: str) -> str:
 
 
 def first_settings(names: Sequence[str], arbiters: tuple[Arbiter, ...] = ()) -> Settings:
-    """Of the first of these nodes, as `quorate init` writes them."""
+    """The settings of the first of these nodes, as `quorate init` writes them."""
     is_pair = len(names) == 2 and not arbiters
     return Settings(
         cluster="life", node=names[0], key_file="", engine="heartbeat", token_ms=1_000, state_dir="/", run_dir="/",
@@ -136,7 +136,7 @@ class AdministeredCluster(SimulatedCluster):
         return answers
 
     def set_option(self, node: str, name: str, value: str, longest_ns: int = 25 * SECOND) -> bool:
-        """Of the cluster, asked for on this node. Whether it was done."""
+        """Sets a cluster option through a node. Returns whether it was done."""
         serial, request = self.new_request("option")
         pair = f'<nvpair id="option-{name}" name="{name}" value="{value}"/>'
         xml = f'<crm_config><cluster_property_set id="cib-bootstrap-options">{pair}</cluster_property_set></crm_config>'

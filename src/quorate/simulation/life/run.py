@@ -131,8 +131,10 @@ class Life:
             self._tear(self.world.now + FAULT_MS * MILLISECOND, self.luck.random() < 0.5)
 
     def _part_for(self, following: Agreed) -> list[str]:
-        """If two sides could each take itself for the majority while this change is made, they often lose each other just then. Given is
-        who hears of it; nobody: it did not come to that."""
+        """Splits the cluster, in half of the cases, if two sides could each take itself for the majority during this change.
+
+        Returns the nodes that will hear of the change, or none if there is no split.
+        """
         present = self.cluster.agreed(first := min(self.members, key=id_of))
         sides = worst_sides(present, following, first) if present is not None else ()
         if not sides or self.luck.random() < 0.5:
@@ -143,8 +145,10 @@ class Life:
         return [name for name in self.members if name in side]
 
     def _tear(self, until: int, at_the_second: bool, seen: object = None) -> None:
-        """When some have a step of the settings and the others have not, they lose each other: the worst moment for it. `seen`: the
-        configurations at the last look."""
+        """Splits the cluster at the worst moment: when some nodes have a step of the settings and the others have not.
+
+        `seen` are the configurations at the last look.
+        """
         if self._is_peace:
             return  # it did not come to that
         now = [(id(manager), manager.state.cib.configuration_changes) for node in self.cluster.nodes.values() if (manager := node.manager)]
@@ -213,7 +217,7 @@ class Life:
     # ---- phases -----------------------------------------------------------------------------------------------------
 
     def _heal(self) -> None:
-        """After a while all is well again, and somebody switches on what is off."""
+        """Mends everything after a while, and switches on what is off."""
         self.world.run_until(self.world.now + self.luck.randint(0, 25) * SECOND)
         self._is_peace = True
         self.cluster.power_switch.fail = 0.0
@@ -298,7 +302,7 @@ class Life:
         return json.dumps({"waiting": waiting, "primitives": []})
 
     def _check(self) -> None:
-        """At rest: nothing that a client was told is undone, and replicas are equal."""
+        """Checks the idle cluster: nothing that a client was told is undone, and the replicas are equal."""
         agreed = self.cluster.agreed(next(iter(self.cluster.nodes)))
         assert agreed is not None
         if self.told and max(self.told) > agreed.epoch:
@@ -309,7 +313,7 @@ class Life:
 
 
 def _shares_quorum(manager: Manager) -> bool:
-    """By the settings that it knows, whatever it makes of them."""
+    """Whether both sides of a split may have quorum, by the settings that a manager knows."""
     agreed = agreed_in(manager.state.cib)
     return (manager.electorate if agreed is None else electorate_of(agreed)).shares_quorum
 

@@ -27,7 +27,7 @@ def act(run: Act) -> Act:
 
 
 def added(agreed: Agreed, name: str) -> Agreed:
-    """With the number of its name as its id."""
+    """The settings with one more node. Its id is the number in its name."""
     made = node_added(agreed, name, [address(name)])
     nodes = [msgspec.structs.replace(node, id=id_of(name)) if node.name == name else node for node in made.nodes]
     return msgspec.structs.replace(made, nodes=tuple(sorted(nodes, key=lambda node: node.id)))
@@ -66,7 +66,10 @@ def _in_doubt(life: Life, name: str) -> str:
 
 
 def _without(agreed: Agreed, name: str) -> Agreed | None:
-    """None: no command removes this node. Nobody else has a vote, say, or Corosync wants equal votes of the two that are left."""
+    """The settings without a node, or None if no command would remove it.
+
+    For example, no other node has a vote, or Corosync wants equal votes of the two that are left.
+    """
     try:
         return node_removed(agreed, name)
     except ChangeError:
@@ -153,7 +156,7 @@ def votes(life: Life) -> str:
 
 
 def _other_engine(agreed: Agreed) -> Agreed | None:
-    """None: Corosync does not take these settings."""
+    """The settings with the other engine, or None if Corosync does not take them."""
     try:
         return engine_changed(agreed, "corosync" if agreed.engine == "heartbeat" else "heartbeat")
     except ChangeError:

@@ -48,8 +48,11 @@ class ArbiterRules(Observer):
         return manager.situation.view.id if manager is not None and manager.situation.view is not None else None
 
     def check_rights(self) -> None:
-        """Of two nodes with an arbiter that votes, never do both have the right to fence the other; and who has had no right
-        to keep for as long as its stops may take has stopped, or is off."""
+        """Checks the rights of all nodes.
+
+        Of two nodes with an arbiter that votes, only one may have the right to fence the other. A node without the right to keep its
+        services must have stopped them in time, or be off.
+        """
         cluster = self._cluster
         now = cluster.world.now
         self._note_objections(now)
@@ -65,7 +68,7 @@ class ArbiterRules(Observer):
 
     @property
     def is_contended(self) -> bool:
-        """Of two nodes, one at most may have the right to fence the other."""
+        """Whether only one of two nodes may have the right to fence the other."""
         defence = self._plan.defence
         return self._plan.size == 2 and (bool(self._cluster.arbiters.voting) or defence.tie_breaker)
 

@@ -103,7 +103,7 @@ def run_seed(
 
 
 def outcomes(run: Run, seeds: Sequence[int], jobs: int = 1) -> Iterator[Outcome]:
-    """In the order of the seeds."""
+    """Runs the seeds in `jobs` processes, and yields their outcomes in order."""
     if jobs <= 1:
         yield from map(run, seeds)
         return

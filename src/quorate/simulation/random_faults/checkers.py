@@ -137,8 +137,10 @@ class FencingRules(Observer):
             raise Violation("liar-trusted", f"{by} fences {target} with {device}, which has said of {lied} what was not true")
 
     def takes_power(self, by: str, target: str, ordered: int) -> None:
-        """Of two that lose each other and nothing else, one is left. With the policy ignore more than two may fall apart into
-        sides of which each holds the rest for heavier."""
+        """Checks that one of two nodes is left when they lose each other and nothing else.
+
+        With the policy ignore, more than two may fall apart into sides of which each holds the rest for heavier.
+        """
         when, shooter = self._shots.get(by, (-1, ""))
         self._shots[target] = (self._cluster.world.now, by)
         is_ordered = self._plan.size == 2 or self._plan.policy != "ignore"

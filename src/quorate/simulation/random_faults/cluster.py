@@ -326,7 +326,7 @@ class PlannedCluster(SimulatedCluster):
                 raise Violation("fork-dropped", f"the forced change {option} is neither in force nor kept anywhere")
 
     def _check_attributes(self) -> None:
-        """At rest, what a client sets on one node is read on all."""
+        """Checks that an attribute that a client sets on one node is read on all."""
         names = sorted(self.nodes)
         for i, name in enumerate(names):
             self.set_attribute(names[i - 1], f"probe-{name}", str(i + 1), name)
@@ -388,7 +388,7 @@ def _is_done(answer: protocol.Answer) -> bool:
 
 
 def _patch_set(present: Cib, xml: bytes) -> bytes:
-    """From the configuration that a node shows to the same with `xml` merged in."""
+    """The patch set that merges `xml` into the configuration that a node shows."""
     wanted = present.copy()
     apply(wanted, Operation(kind="modify", section="crm_config", xml=xml, allow_create=True), with_patch=False)
     wanted.version = present.version

@@ -117,7 +117,7 @@ def _chosen(parser: argparse.ArgumentParser, options: argparse.Namespace) -> Cho
 
 
 def _with_recipes(parser: argparse.ArgumentParser, chosen: Chosen) -> Chosen:
-    """Of the sizes and engines those that all the named defences can have."""
+    """Narrows the sizes and engines to those that all the named defences can have."""
     if not chosen.recipes:
         return chosen
     sizes = tuple(size for size in chosen.sizes if all(size in RECIPES[name].sizes for name in chosen.recipes))
@@ -128,7 +128,7 @@ def _with_recipes(parser: argparse.ArgumentParser, chosen: Chosen) -> Chosen:
 
 
 def _as_hunted(chosen: Chosen) -> Chosen:
-    """So that the seed that has caught a planted bug shows it again."""
+    """The options under which a planted bug is hunted, so that the seed that has caught it shows it again."""
     planted = MUTANTS[chosen.mutant]
     kinds = planted.kinds or GENERAL_FAULTS
     return msgspec.structs.replace(chosen, kinds=kinds, sizes=planted.sizes or chosen.sizes, engine="heartbeat")
@@ -158,7 +158,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def tell(outcome: Outcome, lines: int, chosen: str) -> None:
-    """`chosen`: options of the campaign that a replay must have, too."""
+    """Prints a violation with its trace. `chosen` are the options of the campaign that a replay must have, too."""
     plan = outcome.plan
     token = f"{plan.token_min_ms} to {plan.token_ms}" if plan.token_min_ms else f"{plan.token_ms}"
     print(

@@ -8,8 +8,11 @@ import msgspec
 
 
 class SimulatedConfiguration(msgspec.Struct, frozen=True, kw_only=True):
-    """`xml`: the configuration section. `exclusive`: instances that may be active on one node only. `wanted`: how many
-    nodes each instance is active on when everything is well."""
+    """A configuration, and what is expected of it.
+
+    `xml`: the configuration section. `exclusive`: instances that may be active on one node only. `wanted`: how many nodes each instance is
+    active on when everything is well.
+    """
 
     xml: bytes
     exclusive: frozenset[str]

@@ -30,21 +30,26 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_exclusive(self) -> bool:
-        """Without fencing the peer is taken for off by the operator's word: two owners cannot be excluded, unless a right
-        that one side at a time has ends by itself."""
+        """Whether two owners of a service are excluded.
+
+        Without fencing this needs a right that one side at a time has, and that ends by itself.
+        """
         lapses = bool(self.recipe) and self.defence.is_exclusive and self.policy in ("stop", "suicide")
         return self.stonith or lapses
 
     @property
     def needs_majority(self) -> bool:
-        """Of two nodes one may fence; with the policy ignore each side may."""
+        """Whether only a majority may fence. Of two nodes one may, and with the policy ignore each side may."""
         defence = self.defence
         fewer = defence.votes or defence.tie_breaker or defence.last_man_standing_ms >= 0
         return not self.two_node and self.policy != "ignore" and not fewer
 
     @property
     def keeps_writes(self) -> bool:
-        """With the policy ignore, or two nodes without fencing, both sides of a cut write, and one history loses."""
+        """Whether no acknowledged change may be lost.
+
+        With the policy ignore, or two nodes without fencing, both sides of a cut write, and one history loses.
+        """
         return self.policy != "ignore" and (self.stonith or not (self.two_node or self.recipe))
 
 

@@ -14,8 +14,11 @@ WATCHDOG_MS = 15_000
 
 
 class Recipe(msgspec.Struct, frozen=True, kw_only=True):
-    """`stonith`: fencing is on, by a power switch, or with `watchdog_wait_s` (stonith-watchdog-timeout) by the watchdogs alone.
-    `watchdog`: every node has one. `text`: for the page."""
+    """A named defence against split brain.
+
+    `stonith`: fencing is on, by a power switch, or with `watchdog_wait_s` (stonith-watchdog-timeout) by the watchdogs alone. `watchdog`:
+    every node has one. `text`: for the page.
+    """
 
     name: str
     text: str

@@ -119,7 +119,7 @@ def cell(recipe: str, situation: str, seeds: int = SEEDS) -> str:
 
 
 def table(recipes: Sequence[str] = (), seeds: int = SEEDS) -> str:
-    """As Markdown."""
+    """The whole table, as Markdown."""
     names = [name for name, recipe in RECIPES.items() if 2 in recipe.sizes and (not recipes or name in recipes)]
     lines = [f"| Defence | {' | '.join(SITUATIONS)} |", "|---" * (len(SITUATIONS) + 1) + "|"]
     progress = Progress(len(names) * len(SITUATIONS), "cells")

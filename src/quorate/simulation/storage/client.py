@@ -22,7 +22,7 @@ AGAIN_NS = SECOND  # between two attempts to log in
 
 
 class Kernel(Protocol):
-    """Of a controller: what takes requests."""
+    """The part of a controller that takes requests."""
 
     facts: Facts
     connections: list[Connection]
@@ -31,7 +31,7 @@ class Kernel(Protocol):
 
 
 class Controller(Protocol):
-    """As a client sees it."""
+    """A controller as a client sees it."""
 
     name: str
     computer: Computer
@@ -44,8 +44,11 @@ class Controller(Protocol):
 
 
 class Connection:
-    """`heard_at`: when the controller last heard of the client; None while all is well. `is_up`: to the client. A machine that stood still
-    does not count that time: a client that has given it up seems to have spoken a moment ago."""
+    """The client's connection to one controller.
+
+    `heard_at`: when the controller last heard of the client; None while all is well. `is_up`: to the client. A machine that stood still
+    does not count that time: a client that has given it up seems to have spoken a moment ago.
+    """
 
     def __init__(self, client: Client, controller: Controller) -> None:
         self.client = client
@@ -67,7 +70,7 @@ class Write:
 
 
 class Client:
-    """`controllers`: name -> controller. `cut`: those whose cable to the client is out."""
+    """A client with a path to each controller. `controllers`: name -> controller. `cut`: those whose cable to the client is out."""
 
     def __init__(self, world: World, shelf: Shelf, luck: random.Random) -> None:
         self.world, self.shelf, self.luck = world, shelf, luck
@@ -94,7 +97,7 @@ class Client:
         self._send(write)
 
     def _send(self, write: Write) -> None:
-        """By the best path that there is; without one it waits."""
+        """Sends a write by the best path. Without a path it waits."""
         paths = [each for each in self.connections.values() if each.is_up]
         if not paths:
             write.by = None

@@ -39,9 +39,11 @@ class Request(msgspec.Struct, frozen=True):
 
 
 class Kernel:
-    """`lending`: its name, used once; `session`: the lending at which this controller is logged in; `put_at`: when it got its table.
+    """The state of a controller's kernel.
 
-    A step that was under way while the controller stood still ends as it was begun: then the disks refuse what it writes."""
+    `lending`: its name, used once; `session`: the lending at which this controller is logged in; `put_at`: when it got its table. A step
+    that was under way while the controller stood still ends as it was begun: then the disks refuse what it writes.
+    """
 
     def __init__(self, name: str, world: World, shelf: Shelf, computer: Computer) -> None:
         self.name, self.world, self.shelf, self.computer = name, world, shelf, computer
@@ -181,7 +183,7 @@ class Kernel:
                 self.world.after(WIRE_NS, lambda each=each: each.client.end(each))  # type: ignore[misc]
 
     def seen(self) -> Facts:
-        """As a keeper reads them."""
+        """The facts as a keeper reads them."""
         return msgspec.structs.replace(
             self.facts,
             lends=bool(self.lending),
@@ -192,7 +194,7 @@ class Kernel:
 
 
 class Controller:
-    """With its keeper, which may die alone: `front` is None then."""
+    """A storage controller with its keeper. The keeper may die alone, and then `front` is None."""
 
     def __init__(self, name: str, world: World, shelf: Shelf, client: Client, luck: random.Random) -> None:
         self.name, self.world, self.shelf, self.client, self.luck = name, world, shelf, client, luck

@@ -98,7 +98,7 @@ class Pair:
         return f"at {chosen} + {delay // MILLISECOND} ms"
 
     def after_step(self, chosen: str, happen: Callable[[], object]) -> None:
-        """When that step begins; once."""
+        """Lets something happen once, when the chosen step begins."""
 
         def reached(step: str) -> None:
             if step == chosen and not self.is_peace:

@@ -19,7 +19,7 @@ def act(run: Callable[[Pair], str]) -> Callable[[Pair], str]:
 
 
 def _fault(pair: Pair) -> str:
-    """On one of the two, at one of the steps to come."""
+    """Plans a fault on one of the two controllers, at one of the steps to come."""
     if pair.luck.random() < 0.3:
         return "and nothing else"
     controller = pair.luck.choice(tuple(pair.controllers.values()))

@@ -28,8 +28,11 @@ Steps = Generator[Wait, None, None]
 
 
 class Scheduler:
-    """`home`: where the set should run. `fences`: lost nodes lose their power; else only their right to the disks is taken.
-    `on_step`: told before each step of a transition."""
+    """A small scheduler that sends actions and notifications in Pacemaker's order.
+
+    `home`: where the set should run. `fences`: lost nodes lose their power; else only their right to the disks is taken. `on_step`: told
+    before each step of a transition.
+    """
 
     def __init__(self, world: World, controllers: Mapping[str, Controller], shelf: Shelf, luck: random.Random, *, fences: bool) -> None:
         self.world, self.controllers, self.shelf, self.luck, self.fences = world, controllers, shelf, luck, fences

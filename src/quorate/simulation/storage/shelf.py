@@ -12,8 +12,11 @@ BLOCKS = 6
 
 
 class Shelf:
-    """`owner`: whose writes the disks accept (a reservation). `active`: the controllers that have the volume: one that stood still
-    while its right was taken has it too. `copies`: good copies of the journal."""
+    """The shelf of disks that both controllers see.
+
+    `owner`: whose writes the disks accept (a reservation). `active`: the controllers that have the volume: one that stood still while its
+    right was taken has it too. `copies`: good copies of the journal.
+    """
 
     def __init__(self) -> None:
         self.owner = ""
@@ -52,7 +55,7 @@ class Shelf:
     # ---- data -------------------------------------------------------------------------------------------------------
 
     def write(self, name: str, block: int, number: int) -> bool:
-        """False: reservation conflict."""
+        """Writes a block. Returns False for a reservation conflict."""
         if self.owner != name or name not in self.active:
             return False
         if number < self.blocks[block]:

@@ -57,7 +57,7 @@ class Checks:
         self.barred.add(given_up)
 
     def gives_up(self, node: Node) -> None:
-        """Its values are put into a file for people."""
+        """Takes note that a node gives up its values, which go into a file for people."""
         if node.store is not None and node.store.disk not in self._given_up:
             raise Violation("fork", f"{node.name} gives up values, and no person has said so")
 

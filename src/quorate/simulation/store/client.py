@@ -21,7 +21,7 @@ STEADY_NS = 10 * SECOND  # after a trouble of its own, a node may refuse a renew
 
 
 class Question(msgspec.Struct, frozen=True):
-    """`floor`: the highest revision that anybody had heard of when it was asked."""
+    """A request of a client that is still open. `floor`: the highest revision that anybody had heard of when it was asked."""
 
     request: rq.Request
     floor: int
@@ -70,14 +70,14 @@ class Client:
             self._ask(rq.Do(Transaction((), (Put(b"k0", b"%s-%d" % (self.node.boot.encode(), self._number)),))))
 
     def restore(self) -> None:
-        """In three parts."""
+        """Restores a backup, in three parts."""
         number = self._luck.randrange(1 << 40)
         for place in range(3 if self.node.is_running else 0):
             rows = ((b"k%d" % place, b"restored-%d" % number),)
             self._ask(rq.Restore(Refill(number, rows, place, is_last=place == 2)))
 
     def forget_lease(self) -> None:
-        """It begins anew with another one."""
+        """Forgets the lease, so that the client begins anew with another one."""
         self._lease = 0
 
     def _renew(self, life: int) -> None:

@@ -27,7 +27,10 @@ Write = tuple[Save | Replace, File, Answered]
 
 
 class Disk:
-    """`identity`: of a replaced disk it is another one. `fails`: so many of the next writes. `hangs_until`: nothing is answered before."""
+    """The disk of a store.
+
+    `identity`: of a replaced disk it is another one. `fails`: so many of the next writes. `hangs_until`: nothing is answered before.
+    """
 
     def __init__(self, identity: str, world: World, luck: random.Random) -> None:
         self.identity, self._world, self._luck = identity, world, luck

@@ -18,7 +18,7 @@ NOTICED_NS = 1500 * MILLISECOND
 
 
 class Managers:
-    """`is_fencing`: False while the fence device does not work."""
+    """The managers of both nodes, as far as the store needs them. `is_fencing`: False while the fence device does not work."""
 
     def __init__(self, pair: Pair, world: World, luck: random.Random, *, waits_for_all: bool) -> None:
         self._pair, self._world, self._luck = pair, world, luck
@@ -34,7 +34,7 @@ class Managers:
             node.later(NOTICED_NS + self._luck.randint(0, 500) * MILLISECOND, functools.partial(self._look, node))
 
     def left(self, node: Node) -> None:
-        """Its services have ended, and it says good-bye: nobody fences it."""
+        """Takes note that a node has ended its services and said good-bye. Nobody fences it."""
         other = node.peer
         if other.is_on and self._pair.group.is_linked:
             self._tell(other, Known(boot=node.boot, has_left=True, may_take_over=True))

@@ -276,7 +276,7 @@ def watch_before_commit() -> list[Any]:
             self._out.append(Early(tuple(events)))
 
     def handled(self: Store, event: Any, now: int) -> list[Any]:
-        """Without a word of gaps between them: only a change that never counts shall show."""
+        """Handles an event without a word of gaps between changes. Only a change that never counts shall show."""
         effects = [effect for effect in handle(self, event, now) if type(effect) is not Changed]
         return [each for effect in effects for each in ((StartedAnew(), effect) if isinstance(effect, Early) else (effect,))]
 

@@ -80,14 +80,17 @@ def freeze(pair: Pair, node: Node) -> str:
 
 
 def hang_killed(pair: Pair, node: Node) -> str:
-    """After 3 s the supervisor kills it."""
+    """A store hangs, and after 3 s the supervisor kills it."""
     node.pause(60 * SECOND)
     node.later(3 * SECOND, node.replace_process)
     return "its process hangs"
 
 
 def leave(pair: Pair, node: Node) -> str:
-    """It stays up, and its services have ended. One whose process stands still does not say so in time, and the other waits for it."""
+    """A node leaves the cluster: it stays up, and its services have ended.
+
+    If its process stands still, it does not say so in time, and the other waits for it.
+    """
     if node.is_paused:
         return "cannot leave"
     node.happens(Leave())
@@ -97,7 +100,7 @@ def leave(pair: Pair, node: Node) -> str:
 
 
 def leave_store(pair: Pair, node: Node) -> str:
-    """By a person's word. It takes part again later, in the same boot."""
+    """A person takes a node out of the store. It takes part again later, in the same boot."""
     if node.is_paused:
         return "cannot leave the store"
     node.happens(Leave(is_store=True))
@@ -107,7 +110,7 @@ def leave_store(pair: Pair, node: Node) -> str:
 
 
 def restore(pair: Pair, node: Node) -> str:
-    """Of a backup, while all goes on, and something else may happen at the same time."""
+    """A backup is restored while all goes on. Something else may happen at the same time."""
     pair.clients[node.name].restore()
     return "restores a backup"
 
@@ -145,8 +148,11 @@ def new_disk(pair: Pair, node: Node) -> str:
 
 
 def swapped_disk(pair: Pair, node: Node) -> str:
-    """It has gone on alone when its disk is lost, and only the other's older one is there. Later the lost disk is found. It is put back
-    unless the new one has its place by then. The last disk with values is not taken away: two empty disks begin another store."""
+    """A node that has gone on alone loses its disk, and only the other's older one is there.
+
+    Later the lost disk is found. It is put back unless the new one has its place by then. The last disk with values is not taken away: two
+    empty disks begin another store.
+    """
     if not _other(pair, node).disk.load().crew.disks:
         return "has the only disk with values"
     lost, own = node.disk, Disk(f"disk-{node.name}-{pair.world.now}", pair.world, pair.luck)
@@ -188,7 +194,7 @@ def short_reign(pair: Pair, node: Node) -> str:
 
 
 def leave_alone(pair: Pair, node: Node) -> str:
-    """Its services still stop when the other one comes back."""
+    """A node that is alone leaves. Its services still stop when the other one comes back."""
     _loses_its_peer(pair, node)
     node.happens(Leave())
     node.peer.switch_on()
@@ -200,7 +206,7 @@ def leave_alone(pair: Pair, node: Node) -> str:
 
 
 def hang_alone(pair: Pair, node: Node) -> str:
-    """For longer than the leases of its programs last."""
+    """A node that is alone hangs for longer than the leases of its programs last."""
     _loses_its_peer(pair, node)
     pair.clients[node.name].forget_lease()
     hung = hang(pair, node, 15)
@@ -293,7 +299,7 @@ def _accepts_loss(pair: Pair, node: Node) -> bool:
 
 
 def broken_meeting(pair: Pair, node: Node) -> str:
-    """Its power fails just when a disk has got another crew. The other one goes on if it may. Then this one is there alone."""
+    """A node loses its power just when a disk has got another crew. The other one goes on if it may. Then this one is there alone."""
     other = _other(pair, node)
     if pair.luck.random() < 0.7:
         _loses_its_peer(pair, node)
@@ -319,7 +325,7 @@ def broken_meeting(pair: Pair, node: Node) -> str:
 
 
 def _await_crews(pair: Pair, changes: int) -> None:
-    """Until a disk has got another crew so often, or for 2 s."""
+    """Waits until a disk has got another crew `changes` times, at most for 2 s."""
     crews = {node.name: node.disk.load().crew for node in pair.nodes}
     for _ in range(2000):
         pair.world.run_until(pair.world.now + MILLISECOND)
@@ -348,7 +354,7 @@ def hang_cut(pair: Pair, node: Node) -> str:
 
 
 def hang_leave(pair: Pair, node: Node) -> str:
-    """Its commands have run on under their claims meanwhile."""
+    """A node hangs and leaves. Its commands have run on under their claims meanwhile."""
     hung = hang(pair, node, 35)
     _wait(pair, 22)
     return f"{hung}; it {leave(pair, node)}"
@@ -370,7 +376,7 @@ def _wait(pair: Pair, seconds: int) -> None:
 
 
 def _time_ms(pair: Pair) -> int:
-    """Of day."""
+    """The time of day."""
     return 1_700_000_000_000 + pair.world.now // MILLISECOND
 
 
