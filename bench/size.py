@@ -22,7 +22,7 @@ from quorate.model import python
 from quorate.model.ids import SECOND
 from quorate.simulation.random_faults.cluster import PlannedCluster
 from quorate.simulation.random_faults.configuration import SimulatedConfiguration
-from quorate.simulation.random_faults.plan import Plan
+from quorate.simulation.random_faults.plan import SeedPlan
 
 NODES = ("n1", "n2", "n3")
 LOST = "n2"
@@ -40,7 +40,7 @@ class Cluster:
     """Three simulated nodes with one configuration. Every step gives its virtual and its processor seconds."""
 
     def __init__(self, primitives: int, size: int) -> None:
-        plan = Plan(size=len(NODES), trouble_ns=0, kinds=(), two_node=False, policy="stop")
+        plan = SeedPlan(size=len(NODES), trouble_ns=0, kinds=(), two_node=False, policy="stop")
         self._cluster = PlannedCluster(1, plan)
         self._names = size_cibs.primitives(primitives)
         xml = size_cibs.configuration(NODES, primitives, size, POWER, AGENT)

@@ -15,7 +15,7 @@ from quorate.simulation.cluster import LINKS
 from quorate.simulation.mutants import MUTANTS
 from quorate.simulation.random_faults.campaign import hunt, plan_for, run_seed
 from quorate.simulation.random_faults.cluster import PlannedCluster
-from quorate.simulation.random_faults.plan import Plan
+from quorate.simulation.random_faults.plan import SeedPlan
 from quorate.simulation.random_faults.scenarios import ALL_FAULTS
 
 from . import hash_seeds
@@ -54,7 +54,7 @@ def test_planted_bug_is_caught(name: str):
 
 def test_a_path_that_takes_no_large_packets_costs_no_node_the_state():
     """Beats pass, so the link is the best one; the other link is sound."""
-    cluster = PlannedCluster(3, Plan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"))
+    cluster = PlannedCluster(3, SeedPlan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"))
     cluster.form()
     send, n2 = cluster.network.send, cluster.nodes["n2"].machine.id
     lost = 0
@@ -90,7 +90,7 @@ def test_every_recipe_can_happen():
 
 def test_who_boots_alone_serves_once_a_person_has_called_the_other_off():
     """And it is no violation that it has not seen the other."""
-    plan = Plan(size=2, trouble_ns=0, kinds=(), two_node=True, policy="stop")
+    plan = SeedPlan(size=2, trouble_ns=0, kinds=(), two_node=True, policy="stop")
     cluster = PlannedCluster(1, plan)
     cluster.form()
     for node in cluster.nodes.values():
@@ -106,7 +106,7 @@ def test_who_boots_alone_serves_once_a_person_has_called_the_other_off():
 
 def test_a_person_who_takes_a_living_node_for_off_makes_no_second_owner():
     """The heartbeats are filtered and the fence device is broken; the machines answer each other."""
-    cluster = PlannedCluster(1, Plan(size=2, trouble_ns=0, kinds=(), two_node=True, policy="stop"))
+    cluster = PlannedCluster(1, SeedPlan(size=2, trouble_ns=0, kinds=(), two_node=True, policy="stop"))
     cluster.form()
     cluster.power_switch.fail = 1.0
     before = {*cluster.nodes["n1"].machine.services}

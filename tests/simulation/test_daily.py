@@ -14,15 +14,14 @@ from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.daily import configuration
-from quorate.simulation.daily.campaign import hunt
+from quorate.simulation.daily.campaign import hunt, play
 from quorate.simulation.daily.configuration import Piece, document, primitive
-from quorate.simulation.daily.playbook import play
 from quorate.simulation.daily.run import Day
 from quorate.simulation.world import World
 
 ONE_DAY = """
 from quorate.analysis.shell import crm
-from quorate.simulation.daily.playbook import play
+from quorate.simulation.daily.campaign import play
 from quorate.simulation.daily.run import Day
 print([(seed, outcome.digest, outcome.steps) for seed in (3, 8, 117) for outcome in [play(Day(seed, crm))]])
 """

@@ -19,7 +19,7 @@ from quorate.simulation.daily.defences import COPIED, INSISTING
 from quorate.simulation.daily.expected import returns_soon
 from quorate.simulation.daily.run import Day
 from quorate.simulation.daily.scenarios import cut_off
-from quorate.simulation.ground_truth import Running, RunningService
+from quorate.simulation.ground_truth import RunningAction, RunningService
 from quorate.simulation.world import Violation
 
 
@@ -69,19 +69,19 @@ def power_off(target: str) -> fx.RunFenceAgent:
 def test_a_second_owner(one: Day) -> None:
     _, other = where(one, "one")
     one.cluster.nodes[other].machine.services["one"] = RunningService(since=0, agent="Service", parameters={})
-    assert violation(lambda: one.cluster.came_to_life(other, "one")) == "two-owners"
+    assert violation(lambda: one.cluster.notify(lambda each: each.came_to_life(other, "one"))) == "two-owners"
 
 
 def test_a_second_promotion(replicated: Day) -> None:
     replica = next(name for name, node in replicated.cluster.nodes.items() if not node.machine.services["db"].is_promoted)
     replicated.cluster.nodes[replica].machine.services["db"].is_promoted = True
-    assert violation(lambda: replicated.cluster.promoted(replica, "db")) == "two-promoted"
+    assert violation(lambda: replicated.cluster.notify(lambda each: each.promoted(replica, "db"))) == "two-promoted"
 
 
 def test_a_start_before_the_promotion_has_ended(replicated: Day) -> None:
-    running = Running(key="run-9", resource="db", operation="promote", began_at=0, manager_run=1)
+    running = RunningAction(key="run-9", resource="db", operation="promote", began_at=0, manager_run=1)
     replicated.cluster.nodes["n2"].machine.agents["run-9"] = running
-    assert violation(lambda: replicated.cluster.begins("n1", start_of("app"))) == "begun-too-early"
+    assert violation(lambda: replicated.cluster.notify(lambda each: each.begins("n1", start_of("app")))) == "begun-too-early"
 
 
 def test_two_sides_that_serve_on_the_operators_word_do_not_await_each_other() -> None:
@@ -111,7 +111,7 @@ def test_a_node_without_power_may_be_fenced_again(one: Day) -> None:
 def test_a_service_is_stopped_by_a_harmless_act(one: Day) -> None:
     owner, _ = where(one, "one")
     one.calm.expected = "a restart"
-    assert violation(lambda: one.cluster.ended_life(owner, "one")) == "stopped-in-vain"
+    assert violation(lambda: one.cluster.notify(lambda each: each.ended_life(owner, "one"))) == "stopped-in-vain"
 
 
 def test_transitions_without_end(one: Day) -> None:
@@ -168,7 +168,8 @@ def test_a_frozen_node_stops_a_service() -> None:
     day.cluster.observers = [Frozen(day.cluster)]
     while manager.situation.rights.quorate or not manager.situation.synced:
         day.world.run_until(day.world.now + SECOND // 10)
-    assert violation(lambda: day.cluster.begins(owner, msgspec.structs.replace(start_of("one"), operation="stop"))) == "not-frozen"
+    stop = msgspec.structs.replace(start_of("one"), operation="stop")
+    assert violation(lambda: day.cluster.notify(lambda each: each.begins(owner, stop))) == "not-frozen"
 
 
 def test_nothing_is_expected_of_a_cluster_in_maintenance(one: Day) -> None:

@@ -12,13 +12,11 @@ from quorate.core.arbitration.machine import Arbitration
 from quorate.core.quorum.last_man import text_in
 from quorate.model.ids import SECOND
 from quorate.simulation.mutants import MUTANTS
-from quorate.simulation.random_faults.campaign import hunt, plan_for
+from quorate.simulation.random_faults.campaign import hunt, plan_for, play
 from quorate.simulation.random_faults.cluster import PlannedCluster
 from quorate.simulation.random_faults.configuration import one_service
 from quorate.simulation.random_faults.pairs import Script, run_script, scripts
-from quorate.simulation.random_faults.plan import Plan
-from quorate.simulation.random_faults.play import play
-from quorate.simulation.random_faults.recipes import RECIPES, Recipe
+from quorate.simulation.random_faults.plan import RECIPES, Recipe, SeedPlan
 from quorate.simulation.random_faults.scenarios import ARBITER_FAULTS
 from quorate.simulation.random_faults.who_serves import cell
 
@@ -99,7 +97,7 @@ def test_every_arbiters_fault_and_every_defence_can_happen() -> None:
 def test_the_last_two_of_five_serve_on() -> None:
     """One node after the other loses its power; each loss leaves a majority of those who then vote, and the five never are less
     than they were told."""
-    plan = Plan(size=5, trouble_ns=0, kinds=("partition",), two_node=False, policy="stop", recipe="last-man")
+    plan = SeedPlan(size=5, trouble_ns=0, kinds=("partition",), two_node=False, policy="stop", recipe="last-man")
     cluster = PlannedCluster(5, plan)
     cluster.form()
     manager = cluster.nodes["n1"].manager
@@ -121,7 +119,7 @@ def test_the_last_two_of_five_serve_on() -> None:
 
 def test_those_who_were_left_behind_have_no_quorum_though_they_are_most() -> None:
     """Three of five were dropped one after the other and fenced; they boot apart from the other two."""
-    plan = Plan(size=5, trouble_ns=0, kinds=("partition",), two_node=False, policy="stop", recipe="last-man")
+    plan = SeedPlan(size=5, trouble_ns=0, kinds=("partition",), two_node=False, policy="stop", recipe="last-man")
     cluster = PlannedCluster(5, plan)
     cluster.form()
     for name in ("n5", "n4", "n3"):
@@ -148,7 +146,7 @@ def test_a_grant_is_given_away_only_when_nobody_counts_it_any_more(monkeypatch: 
 def test_a_node_that_was_isolated_starts_nothing_while_the_other_still_stops(monkeypatch: pytest.MonkeyPatch) -> None:
     """It meets the third in the moment in which that loses who serves, and whose stops take 15 s."""
     monkeypatch.setitem(RECIPES, "majority", Recipe(name="majority", text="", stonith=False, watchdog=True, sizes=(3,)))
-    plan = Plan(size=3, trouble_ns=0, kinds=("partition",), two_node=False, policy="stop", stonith=False, recipe="majority")
+    plan = SeedPlan(size=3, trouble_ns=0, kinds=("partition",), two_node=False, policy="stop", stonith=False, recipe="majority")
     cluster = PlannedCluster(1, plan)
     cluster.configuration = one_service(sorted(cluster.nodes), stonith=False)
     cluster.one_owner.exclusive = cluster.configuration.exclusive
@@ -175,7 +173,7 @@ def test_a_node_that_was_isolated_starts_nothing_while_the_other_still_stops(mon
 
 def test_a_dead_cable_to_the_router_does_not_stop_the_two_that_are_left(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(RECIPES, "three", Recipe(name="three", text="", arbiters=RECIPES["reference"].arbiters, sizes=(3,)))
-    cluster = PlannedCluster(1, Plan(size=3, trouble_ns=0, kinds=("partition",), two_node=False, policy="stop", recipe="three"))
+    cluster = PlannedCluster(1, SeedPlan(size=3, trouble_ns=0, kinds=("partition",), two_node=False, policy="stop", recipe="three"))
     cluster.form()
     cluster.in_trouble = True
     manager = cluster.nodes["n1"].manager

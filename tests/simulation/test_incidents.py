@@ -14,7 +14,7 @@ from quorate.command import quorate
 from quorate.model.ids import SECOND
 from quorate.simulation.node import WALL_EPOCH
 from quorate.simulation.random_faults.cluster import PlannedCluster
-from quorate.simulation.random_faults.plan import Plan
+from quorate.simulation.random_faults.plan import SeedPlan
 
 from .taped import Tapes
 
@@ -25,7 +25,7 @@ LOST_S = 120
 def report(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A service dies and cannot be stopped, so its node is fenced. Later another node loses its power."""
     tapes = Tapes(every=200)
-    cluster = PlannedCluster(3, Plan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make)
+    cluster = PlannedCluster(3, SeedPlan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make)
     cluster.form()
     cluster.world.run_until(40 * SECOND)
     node = next(node for node in cluster.nodes.values() if "service1" in node.machine.services)
@@ -90,7 +90,7 @@ def test_a_node_that_has_booted_says_how_long_it_was_away(report: Path):
 
 def test_a_node_that_ran_on_is_not_called_fenced(tmp_path: Path):
     tapes = Tapes(every=200)
-    cluster = PlannedCluster(3, Plan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make)
+    cluster = PlannedCluster(3, SeedPlan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make)
     cluster.form()
     cluster.world.run_until(40 * SECOND)
     cluster.power_switch.lie = 1.0

@@ -10,11 +10,10 @@ from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.changes import arbiter_removed, node_added, options_set
 from quorate.simulation.daily import idle
 from quorate.simulation.life import away_scenarios
-from quorate.simulation.life.aim import worst_sides
 from quorate.simulation.life.campaign import hunt, life_of, run_seed
 from quorate.simulation.life.cluster import LOOK_NS, AdministeredCluster, address, first_settings
 from quorate.simulation.life.planted import BUGS
-from quorate.simulation.life.run import LOCK
+from quorate.simulation.life.run import LOCK, worst_sides
 from quorate.simulation.life.scenarios import ACTS
 from quorate.simulation.world import World
 

@@ -11,9 +11,8 @@ from quorate.analysis.shell import crm
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.simulation.daily import untold
-from quorate.simulation.daily.campaign import hunt
+from quorate.simulation.daily.campaign import hunt, play
 from quorate.simulation.daily.configuration import Piece, document, primitive
-from quorate.simulation.daily.playbook import play
 from quorate.simulation.daily.run import Day
 from quorate.simulation.engines.views import Views
 from quorate.simulation.world import Violation

@@ -14,7 +14,7 @@ from quorate.analysis.proof.json_output import as_json
 from quorate.analysis.proof.proof import NO_FAULT, Proof, prove
 from quorate.analysis.proof.recorded import longest
 from quorate.analysis.proof.remedies import remedies
-from quorate.analysis.proof.runs import Run
+from quorate.analysis.proof.runs import CaseRun
 from quorate.analysis.proof.text import lines
 from quorate.analysis.proof.verdicts import Word, judged
 from quorate.model.ids import SECOND
@@ -250,8 +250,8 @@ def test_only_a_running_service_makes_its_stop_hang() -> None:
 
 def test_a_fault_that_cannot_be_played_is_not_survived() -> None:
     hangs = {"id": "c1", "said": say("proving.hangs", node="db1"), "key": "db1 hangs", "kind": "node", "service": ""}
-    unknown = judged([Run(seed=1, problem="a mistake")], (), count=1, **hangs)
-    known = judged([Run(seed=1, down=("web",))], ("web",), count=1, **hangs)
+    unknown = judged([CaseRun(seed=1, problem="a mistake")], (), count=1, **hangs)
+    known = judged([CaseRun(seed=1, down=("web",))], ("web",), count=1, **hangs)
     proofs = [Proof(verdicts=[each], services=("web",)) for each in (known, unknown)]
     inputs = given(cib(devices(), WEB))
     assert "0 faults survived" in "\n".join(lines(inputs, proofs[1], {}))

@@ -5,11 +5,10 @@ from __future__ import annotations
 import pytest
 
 from quorate.analysis.shell import crm
-from quorate.simulation.daily.playbook import BOOK
+from quorate.simulation.daily.campaign import BOOK
 from quorate.simulation.daily.run import Day
-from quorate.simulation.random_faults.campaign import plan_for
+from quorate.simulation.random_faults.campaign import plan_for, play
 from quorate.simulation.random_faults.cluster import PlannedCluster
-from quorate.simulation.random_faults.play import play
 
 from .taped import Tapes
 

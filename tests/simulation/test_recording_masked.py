@@ -24,7 +24,7 @@ from quorate.model.messages import courier, protocol
 from quorate.model.settings.agreed import SET, Agreed
 from quorate.model.state.recording import opened
 from quorate.simulation.random_faults.cluster import PlannedCluster
-from quorate.simulation.random_faults.plan import Plan
+from quorate.simulation.random_faults.plan import SeedPlan
 from quorate.tools.report import material
 from quorate.tools.report.recordings import Marks, recordings
 
@@ -47,7 +47,7 @@ def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
 
 def _recorded(directory: Path) -> Path:
     tapes = Tapes(every=150)
-    cluster = PlannedCluster(3, Plan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make)
+    cluster = PlannedCluster(3, SeedPlan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make)
     cluster.form()
 
     def sets(number: int, password: str) -> None:

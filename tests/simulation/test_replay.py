@@ -19,6 +19,7 @@ from quorate.model.ids import SECOND
 from quorate.model.state.recording import Frames, opened
 from quorate.simulation.node import WALL_EPOCH
 from quorate.simulation.random_faults.cluster import PlannedCluster
+from quorate.simulation.random_faults.plan import SeedPlan
 from quorate.tools.cli.crm_report import write_archive
 from quorate.tools.failure import CommandFailed
 
@@ -32,7 +33,7 @@ AHEAD_S = 100  # n3's clock
 def report(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     """Of three nodes; n1 loses its power in second 30."""
     tapes = Tapes(every=10_000)
-    cluster = PlannedCluster(3, Plan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make)
+    cluster = PlannedCluster(3, SeedPlan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make)
     cluster.form()
     cluster.world.run_until(LOST_S * SECOND)
     cluster.nodes["n1"].unplugged = True

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.simulation.mutants_service_news import BUGS, planted
-from quorate.simulation.service_news import broken
+from .service_news import broken
+from .service_news_bugs import BUGS, planted
 
 
 def test_the_rules_hold() -> None:

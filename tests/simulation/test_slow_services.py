@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.simulation.mutants_slow_services import BUGS, planted
-from quorate.simulation.slow_services import broken
+from .slow_services import broken
+from .slow_services_bugs import BUGS, planted
 
 
 def test_only_what_is_slow_is_told() -> None:

@@ -7,8 +7,7 @@ import pytest
 from quorate.analysis.planted import BUGS
 from quorate.analysis.shell import crm
 from quorate.simulation.daily import update_scenarios
-from quorate.simulation.daily.campaign import run_seed
-from quorate.simulation.daily.playbook import BOOK
+from quorate.simulation.daily.campaign import BOOK, run_seed
 
 
 def test_a_day_of_updates_among_faults() -> None:

@@ -6,7 +6,7 @@ import pytest
 
 from quorate.simulation.random_faults import campaign
 from quorate.simulation.random_faults.command import main
-from quorate.simulation.random_faults.plan import Outcome, Plan
+from quorate.simulation.random_faults.plan import SeedOutcome, SeedPlan
 
 
 @pytest.mark.parametrize(
@@ -35,14 +35,14 @@ def test_a_campaign_that_would_show_nothing_is_refused(
 class Recorded:
     """In place of a cluster: remembers what would be run; every one ends with a violation."""
 
-    plans: list[Plan]
+    plans: list[SeedPlan]
 
-    def __init__(self, seed: int, plan: Plan) -> None:
+    def __init__(self, seed: int, plan: SeedPlan) -> None:
         self.seed, self.plan = seed, plan
         self.plans.append(plan)
 
-    def run(self) -> Outcome:
-        return Outcome(seed=self.seed, plan=self.plan, virtual_s=1, steps=1, violation="two-owners")
+    def run(self) -> SeedOutcome:
+        return SeedOutcome(seed=self.seed, plan=self.plan, virtual_s=1, steps=1, violation="two-owners")
 
 
 def test_a_campaign_over_named_defences_has_these_and_tells_how_to_replay(

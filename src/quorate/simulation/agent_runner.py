@@ -13,7 +13,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.model.ids import MILLISECOND
 
-from .ground_truth import Machine, Process, Running, RunningService
+from .ground_truth import RunningAction, RunningService, SimulatedMachine, SimulatedProcess
 from .observers import Observer
 from .services import (
     OCF_OK,
@@ -21,8 +21,8 @@ from .services import (
     PROMOTED_SCORE,
     REPLICA_SCORE,
     AgentFaults,
-    AgentResult,
-    Agents,
+    SimulatedAgents,
+    SimulatedResult,
     hear,
     whom_to_follow,
 )
@@ -34,8 +34,8 @@ MIGRATIONS = frozenset({"migrate_to", "migrate_from"})
 class AgentNode(Protocol):
     """What agents need of their node."""
 
-    machine: Machine
-    manager_process: Process
+    machine: SimulatedMachine
+    manager_process: SimulatedProcess
 
     @property
     def wall(self) -> int: ...
@@ -49,7 +49,7 @@ class AgentSurroundings(Protocol):
     """What agents need of the cluster."""
 
     world: World
-    agents: Agents
+    agents: SimulatedAgents
     agent_faults: AgentFaults
 
     def chance(self, probability: float) -> bool: ...
@@ -59,8 +59,8 @@ class AgentSurroundings(Protocol):
     def dies(self, node: str, resource: str) -> None: ...
 
 
-class AgentRunner:
-    """The agents of one node. Their results and times come from `Agents`."""
+class SimulatedRunner:
+    """The agents of one node. Their results and times come from `SimulatedAgents`."""
 
     def __init__(self, node: AgentNode, around: AgentSurroundings) -> None:
         self._node, self._around = node, around
@@ -88,16 +88,16 @@ class AgentRunner:
         for running in list(self._machine.agents.values()):
             self._cut_short(running)
 
-    def _begin(self, effect: fx.RunAgent) -> Running:
+    def _begin(self, effect: fx.RunAgent) -> RunningAction:
         now, run = self._around.world.now, self._node.manager_process.run
-        running = Running(key=effect.key, resource=effect.resource, operation=effect.operation, began_at=now, manager_run=run)
+        running = RunningAction(key=effect.key, resource=effect.resource, operation=effect.operation, began_at=now, manager_run=run)
         self._machine.agents[effect.key] = running
         return running
 
-    def _is_current(self, running: Running, boot: int) -> bool:
+    def _is_current(self, running: RunningAction, boot: int) -> bool:
         return self._machine.is_on and self._machine.boot == boot and self._machine.agents.get(running.key) is running
 
-    def _ends(self, effect: fx.RunAgent, running: Running, boot: int, outcome: AgentResult) -> None:
+    def _ends(self, effect: fx.RunAgent, running: RunningAction, boot: int, outcome: SimulatedResult) -> None:
         if not self._is_current(running, boot):
             return
         timed_out = outcome.ns > effect.timeout_ms * MILLISECOND
@@ -113,7 +113,7 @@ class AgentRunner:
         self._around.notify(lambda observer: observer.ended(self._name, effect, rc))
         self._tell_end(running, rc, timed_out)
 
-    def _tell_end(self, running: Running, rc: int, timed_out: bool) -> None:
+    def _tell_end(self, running: RunningAction, rc: int, timed_out: bool) -> None:
         """Tells the end of an action to the manager that has begun it, if that one still runs."""
         if self._node.manager_process.run == running.manager_run:
             took_ms = (self._around.world.now - running.began_at) // MILLISECOND
@@ -154,7 +154,7 @@ class AgentRunner:
         if kind.is_promotable:
             self._node.give_score(effect, PROMOTED_SCORE if life.is_promoted else REPLICA_SCORE)
 
-    def _cut_short(self, running: Running) -> None:
+    def _cut_short(self, running: RunningAction) -> None:
         """Kills an action in its midst. Chance decides whether it has done its work."""
         self._machine.agents.pop(running.key, None)
         life = self._machine.services.get(running.resource)

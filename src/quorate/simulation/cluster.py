@@ -20,17 +20,17 @@ from quorate.model.messages import protocol
 from quorate.model.node_names import as_known
 from quorate.model.settings import Settings
 
-from .agent_runner import AgentNode, AgentRunner
+from .agent_runner import AgentNode, SimulatedRunner
 from .arbiters import Arbiters
 from .engines import MakeEngine
 from .engines.views import Views
 from .engines.views_node import ViewsEngines
-from .ground_truth import Machine
+from .ground_truth import SimulatedMachine
 from .network import Network
 from .node import SimulatedNode
 from .observers import Observer, Trace
-from .remotes import Calls, SimulatedRemote
-from .services import AgentFaults, Agents
+from .remotes import RemoteCalls, SimulatedRemote
+from .services import AgentFaults, SimulatedAgents
 from .world import World
 
 LINKS = ("net0", "net1")
@@ -77,7 +77,7 @@ class SimulatedCluster:
         self.network = Network(world, links)
         self.engine = engine(world, self.network, settings[0])
         self.arbiters = Arbiters(world, settings[0].arbiters, self._granted)
-        self.agents = Agents(self.between)
+        self.agents = SimulatedAgents(self.between)
         self.agent_faults = AgentFaults()
         self.devices: dict[str, FenceDevice] = {}
         self.outlets: dict[str, str] = {}  # of machines that were renamed since: names on the power switch -> their names
@@ -85,10 +85,10 @@ class SimulatedCluster:
         self.observers: list[Observer] = []
         self._serial = 0
         self._asked: dict[int, Callable[[protocol.Answer], None]] = {}
-        self._machines: dict[str, Machine] = {}  # also those that were taken out of `nodes`
+        self._machines: dict[str, SimulatedMachine] = {}  # also those that were taken out of `nodes`
         self.nodes: dict[str, SimulatedNode] = {}
         self.remotes: dict[str, SimulatedRemote] = {}
-        self.calls = Calls(self)
+        self.calls = RemoteCalls(self)
         for each in settings:
             disk = self.add(each).machine.disk
             if cib is not None:
@@ -98,14 +98,14 @@ class SimulatedCluster:
     def add(self, settings: ManagerConfiguration) -> SimulatedNode:
         """Adds a machine that is off and has an empty disk. Its boot ids differ from those of a former machine of this name."""
         former = self._machines.get(settings.node)
-        machine = Machine(name=settings.node, id=settings.node_id, boot=former.boot if former is not None else 0)
+        machine = SimulatedMachine(name=settings.node, id=settings.node_id, boot=former.boot if former is not None else 0)
         self._machines[settings.node] = machine
         node = self.nodes[settings.node] = self.engine.node(machine, self, settings)
         return node
 
     def add_remote(self, name: str) -> SimulatedRemote:
         """Adds a remote node that is off."""
-        node = self.remotes[name] = SimulatedRemote(Machine(name=name, id=0), self)
+        node = self.remotes[name] = SimulatedRemote(SimulatedMachine(name=name, id=0), self)
         return node
 
     @property
@@ -133,8 +133,8 @@ class SimulatedCluster:
 
     # ---- surroundings of the nodes ------------------------------------------------------------------------------
 
-    def runner_for(self, node: AgentNode) -> AgentRunner:
-        return AgentRunner(node, self)
+    def runner_for(self, node: AgentNode) -> SimulatedRunner:
+        return SimulatedRunner(node, self)
 
     def chance(self, probability: float) -> bool:
         return probability > 0 and self._luck.random() < probability

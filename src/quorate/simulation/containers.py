@@ -11,7 +11,7 @@ from quorate.core import effects as fx
 from quorate.model.cib import bundles
 from quorate.model.cib.document import Element
 
-from .ground_truth import Machine
+from .ground_truth import SimulatedMachine
 from .observers import Observer
 from .remotes import SimulatedRemote
 from .services import plain
@@ -28,7 +28,7 @@ class ContainerNode(SimulatedRemote, Observer):
     """
 
     def __init__(self, name: str, container: str, inside: str, cluster: SimulatedCluster) -> None:
-        super().__init__(Machine(name=name, id=0), cluster)
+        super().__init__(SimulatedMachine(name=name, id=0), cluster)
         self.container = container
         self._inside = inside
         self._cluster = cluster

@@ -17,7 +17,7 @@ from quorate.model.settings.agreed import Agreed
 DISK_DELAY_NS = (200_000, 4_000_000)
 
 
-class Disk(msgspec.Struct):
+class SimulatedDisk(msgspec.Struct):
     """What survives a loss of power: durable writes only. A write under way is lost or kept whole (the real storage
     cuts a torn tail; that is its own test's business)."""
 
@@ -38,7 +38,7 @@ class Disk(msgspec.Struct):
     busy_until: int = 0
 
 
-class Running(msgspec.Struct):
+class RunningAction(msgspec.Struct):
     """One agent's action in progress on a machine."""
 
     key: str
@@ -59,16 +59,16 @@ class RunningService(msgspec.Struct):
     is_whole: bool = True  # False while its start, or its end, is under way
 
 
-class Machine(msgspec.Struct):
+class SimulatedMachine(msgspec.Struct):
     """One computer. `boot` counts its boots; `services` has what runs in this boot, by resource instance."""
 
     name: str
     id: int
     boot: int = 0
     is_on: bool = False
-    disk: Disk = msgspec.field(default_factory=Disk)
+    disk: SimulatedDisk = msgspec.field(default_factory=SimulatedDisk)
     services: dict[str, RunningService] = msgspec.field(default_factory=dict)
-    agents: dict[str, Running] = msgspec.field(default_factory=dict)
+    agents: dict[str, RunningAction] = msgspec.field(default_factory=dict)
     facts: bytes = b""
     powered_off_at: int = -1
     knows_all: bool = False  # since it was started: a view with every node, or a person's word that who is missing is off
@@ -100,7 +100,7 @@ MANAGER_FAILURES_NS = 60 * SECOND
 START_NS = 200 * MILLISECOND
 
 
-class Process(msgspec.Struct):
+class SimulatedProcess(msgspec.Struct):
     """A process of the node: `run` counts its starts (events for an older run are dropped), `stopped_until` is
     SIGSTOP."""
 

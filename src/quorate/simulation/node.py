@@ -1,6 +1,6 @@
 """A simulated node: the supervisor, the manager and the disk of one machine, driven as the daemons drive them.
 
-The node decides nothing about the cluster. A subclass in `engines` adds the engine, and `AgentRunner` runs the agents.
+The node decides nothing about the cluster. A subclass in `engines` adds the engine, and `SimulatedRunner` runs the agents.
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ from quorate.model.ids import MILLISECOND, SECOND, NodeId
 from quorate.model.messages import protocol
 from quorate.model.settings.agreed import Agreed
 
-from .agent_runner import AgentNode, AgentRunner, AgentSurroundings
-from .ground_truth import MANAGER_FAILURES_MAX, START_NS, Disk, Machine, Process
+from .agent_runner import AgentNode, AgentSurroundings, SimulatedRunner
+from .ground_truth import MANAGER_FAILURES_MAX, START_NS, SimulatedDisk, SimulatedMachine, SimulatedProcess
 from .network import Network
 
 WALL_EPOCH = 1_700_000_000
@@ -40,7 +40,7 @@ class Surroundings(AgentSurroundings, Protocol):
 
     network: Network
 
-    def runner_for(self, node: AgentNode) -> AgentRunner: ...
+    def runner_for(self, node: AgentNode) -> SimulatedRunner: ...
     def observe(self, node: str, effect: fx.Effect) -> None: ...
     def fence(self, by: str, effect: fx.RunFenceAgent, done: Callable[[int], None]) -> None: ...
     def listed(self, device: str) -> str: ...
@@ -63,15 +63,15 @@ class SimulatedNode:
     _wall_told = 0
     _stalled = 0  # the run of the manager that the engine holds for absent because of its stamp
 
-    def __init__(self, machine: Machine, around: Surroundings, manager: ManagerConfiguration) -> None:
+    def __init__(self, machine: SimulatedMachine, around: Surroundings, manager: ManagerConfiguration) -> None:
         self.machine = machine
         self.around = around
         self.manager_configuration = manager
         self.make_manager: Callable[[ManagerConfiguration], Manager] = Manager
         self.runner = around.runner_for(self)
         self.manager: Manager | None = None
-        self.engine_process = Process()
-        self.manager_process = Process()
+        self.engine_process = SimulatedProcess()
+        self.manager_process = SimulatedProcess()
         self.departed = False
         self.gave_up = False  # the supervisor: a manager that fails again and again
         self._incarnations = 0
@@ -83,7 +83,7 @@ class SimulatedNode:
         self._meeting = Meeting()
 
     @property
-    def processes(self) -> dict[str, Process]:
+    def processes(self) -> dict[str, SimulatedProcess]:
         return {"engine": self.engine_process, "manager": self.manager_process}
 
     # ---- power and processes ----------------------------------------------------------------------------------------
@@ -240,7 +240,7 @@ class SimulatedNode:
         self._stalled = run
         self._to_engine(engine_ev.ManagerGone(cause="no sign of life"))
 
-    def _end(self, process: Process) -> None:
+    def _end(self, process: SimulatedProcess) -> None:
         process.alive = False
         process.run += 1
         process.backlog.clear()
@@ -249,11 +249,11 @@ class SimulatedNode:
         if process is self.manager_process:
             self.around.hang_up(self)
 
-    def wake(self, process: Process) -> None:
+    def wake(self, process: SimulatedProcess) -> None:
         """SIGCONT before its time."""
         self._wake(process, process.run)
 
-    def _wake(self, process: Process, run: int) -> None:
+    def _wake(self, process: SimulatedProcess, run: int) -> None:
         if process.run != run or process.stopped_until > self.around.world.now:
             return
         process.stopped_until = 0
@@ -340,7 +340,7 @@ class SimulatedNode:
     def _engine_loses_power(self) -> None:
         raise NotImplementedError
 
-    def _guarded(self, process: Process, action: Callable[[], None]) -> None:
+    def _guarded(self, process: SimulatedProcess, action: Callable[[], None]) -> None:
         """Run now, or when the process wakes, or never if it is dead."""
         if not process.alive:
             return
@@ -482,7 +482,7 @@ class SimulatedNode:
             case fx.Report() | fx.Log():
                 pass
 
-    def _at_start(self, disk: Disk) -> ManagerConfiguration:
+    def _at_start(self, disk: SimulatedDisk) -> ManagerConfiguration:
         """The manager's configuration, as the daemon reads it from the node's files."""
         known = self.manager_configuration
         is_written = disk.settings is not None and known.file is not None and known.file.says_the_same(disk.settings)

@@ -1,7 +1,7 @@
 """Remote nodes in virtual time: a machine with `quorate remote`, and the connections over which managers serve it.
 
 Decided here: nothing about the cluster. `SimulatedRemote` drives `core/remotes/node` as the daemon does, with the simulated cluster's
-agents; `Calls` carries what both sides say, in order and with delay, as long as the machine is plugged in and both processes live.
+agents; `RemoteCalls` carries what both sides say, in order and with delay, as long as the machine is plugged in and both processes live.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from quorate.model.entries import Position
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol, remote
 
-from .ground_truth import START_NS, Machine, Process
+from .ground_truth import START_NS, SimulatedMachine, SimulatedProcess
 from .node import SimulatedNode, Surroundings
 
 DELAY_NS = 200_000
@@ -37,18 +37,18 @@ class Company(Surroundings, Protocol):
     @property
     def remotes(self) -> Mapping[str, SimulatedRemote]: ...
     @property
-    def calls(self) -> Calls: ...
+    def calls(self) -> RemoteCalls: ...
 
 
 class SimulatedRemote(SimulatedNode):
     """A remote node. It has no engine, and `daemon` stands where other nodes have their manager."""
 
-    def __init__(self, machine: Machine, cluster: Company) -> None:
+    def __init__(self, machine: SimulatedMachine, cluster: Company) -> None:
         self.machine = machine
         self.around = self.cluster = cluster
         self.runner = cluster.runner_for(self)
         self.manager = None
-        self.engine_process, self.manager_process = Process(), Process()
+        self.engine_process, self.manager_process = SimulatedProcess(), SimulatedProcess()
         self.departed = self.gave_up = False
         self.daemon: RemoteNode | None = None
         self.is_plugged = True
@@ -117,7 +117,7 @@ class SimulatedRemote(SimulatedNode):
         started = ev.Started(boot_id="", incarnation=0, stored=_NOTHING, wall=self.wall, facts=self.machine.facts)
         self.carry_out(self.daemon.handle(started, self.around.world.now))
 
-    def _end(self, process: Process) -> None:
+    def _end(self, process: SimulatedProcess) -> None:
         process.alive = False
         process.run += 1
         process.timers.clear()
@@ -165,7 +165,7 @@ class SimulatedRemote(SimulatedNode):
             host.ask(serial, protocol.AttributeSet(serial=serial, request=request, name=name, value=value, node=node or self.name))
 
 
-class Call(msgspec.Struct, eq=False):
+class RemoteCall(msgspec.Struct, eq=False):
     """One connection. `run`, `daemon_run`: of the processes at its ends; another run knows nothing of it."""
 
     caller: SimulatedNode
@@ -177,12 +177,12 @@ class Call(msgspec.Struct, eq=False):
     is_over: bool = False
 
 
-class Calls:
+class RemoteCalls:
     """`perform` takes the effects of managers."""
 
     def __init__(self, cluster: Company) -> None:
         self._cluster = cluster
-        self._calls: list[Call] = []
+        self._calls: list[RemoteCall] = []
 
     def perform(self, caller: SimulatedNode, effect: fx.CallRemote | fx.ToRemote | fx.HangUp) -> None:
         present = next((call for call in self._calls if call.caller is caller and call.far.name == effect.node), None)
@@ -198,7 +198,7 @@ class Calls:
             case _:
                 pass
 
-    def _later(self, call: Call, action: object) -> None:
+    def _later(self, call: RemoteCall, action: object) -> None:
         def act() -> None:
             if not call.is_over and call.far.is_plugged and callable(action):
                 action()
@@ -224,18 +224,18 @@ class Calls:
         elif far.daemon is None:
             self._cluster.world.after(DELAY_NS, lambda: fails("Connection refused"))
         else:
-            call = Call(caller, far, effect.call, run, far.manager_process.run)
+            call = RemoteCall(caller, far, effect.call, run, far.manager_process.run)
             self._calls.append(call)
             greeting = far.daemon.greeting
             self._later(call, lambda: self._hears(call, greeting))
 
     # ---- what is said -----------------------------------------------------------------------------------------------
 
-    def _hears(self, call: Call, message: remote.FromRemote) -> None:
+    def _hears(self, call: RemoteCall, message: remote.FromRemote) -> None:
         if call.caller.manager_process.run == call.run:
             call.caller.learns(ev.RemoteHeard(node=call.far.name, call=call.number, message=message))
 
-    def _arrives(self, call: Call, message: remote.ToRemote) -> None:
+    def _arrives(self, call: RemoteCall, message: remote.ToRemote) -> None:
         far, now = call.far, self._cluster.world.now
         if far.daemon is None or far.manager_process.run != call.daemon_run:
             return
@@ -257,7 +257,7 @@ class Calls:
             self._later(former, lambda: self._hears(former, refusal))
         far.carry_out(outs)
 
-    def _session_of(self, far: SimulatedRemote) -> Call | None:
+    def _session_of(self, far: SimulatedRemote) -> RemoteCall | None:
         return next((call for call in self._calls if call.far is far and call.is_session), None)
 
     def says(self, far: SimulatedRemote, message: remote.FromRemote) -> None:
@@ -267,7 +267,7 @@ class Calls:
 
     # ---- the end of connections -------------------------------------------------------------------------------------
 
-    def _end(self, call: Call, cause: str = "") -> None:
+    def _end(self, call: RemoteCall, cause: str = "") -> None:
         """Ends a connection. `cause` says why the caller loses it; it is "" if the caller has hung up itself."""
         if call.is_over:
             return
@@ -289,7 +289,7 @@ class Calls:
         for call in [call for call in self._calls if end in (call.caller, call.far)]:
             self._cluster.world.after(SILENCE_NS, lambda call=call: self._silent(call, end))  # type: ignore[misc]
 
-    def _silent(self, call: Call, end: SimulatedNode) -> None:
+    def _silent(self, call: RemoteCall, end: SimulatedNode) -> None:
         is_back = isinstance(end, SimulatedRemote) and end.is_plugged and end.manager_process.run == call.daemon_run
         if not is_back:
             self._end(call, "it is silent")

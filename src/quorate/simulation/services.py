@@ -2,7 +2,7 @@
 
 A kind of agent is named by its type (`ocf:simulated:TYPE`). It knows its OCF actions, how long they take, which parameter it cannot do
 without, and whether it can reload. What is true of a service stands in its `RunningService`: its role, the parameters with which it runs,
-whom it was told to follow. Durations and failures can be given from outside (`Agents.times`, `Agents.failing`).
+whom it was told to follow. Durations and failures can be given from outside (`SimulatedAgents.times`, `SimulatedAgents.failing`).
 """
 
 from __future__ import annotations
@@ -83,7 +83,7 @@ def kind_of(agent: str) -> AgentKind:
     return KINDS.get(agent, KINDS["Service"])
 
 
-class AgentResult(msgspec.Struct, frozen=True):
+class SimulatedResult(msgspec.Struct, frozen=True):
     rc: int
     ns: int
     hangs: bool = False
@@ -97,7 +97,7 @@ class AgentFaults(msgspec.Struct):
     long_starts: bool = False  # a start takes seconds, as of a database
 
 
-class Agents:
+class SimulatedAgents:
     """The resource agents of a cluster. `outcome` says how an action will end, and `AgentRunner` carries it out."""
 
     def __init__(self, between: Callable[[int, int], int]) -> None:
@@ -119,7 +119,7 @@ class Agents:
         action = (node, effect.resource, effect.operation)
         return action in self.failing or action in self.hanging
 
-    def outcome(self, node: str, effect: fx.RunAgent, life: RunningService | None) -> AgentResult:
+    def outcome(self, node: str, effect: fx.RunAgent, life: RunningService | None) -> SimulatedResult:
         operation = effect.operation
         kind = self.kind(effect.resource, effect.agent)
         ns = self.times(node, effect)
@@ -128,30 +128,30 @@ class Agents:
             changes = operation not in ("monitor", "notify")
             ns = self._between(most // 2, most) * MILLISECOND if most else self._between(5, 300 if changes else 60) * MILLISECOND
         if kind.needs and not effect.parameters.get(kind.needs):
-            return AgentResult(OCF_UNCONFIGURED, 20 * MILLISECOND)
+            return SimulatedResult(OCF_UNCONFIGURED, 20 * MILLISECOND)
         if (node, effect.resource, effect.operation) in self.hanging:
-            return AgentResult(OCF_ERROR, (effect.timeout_ms + 1_000) * MILLISECOND)
+            return SimulatedResult(OCF_ERROR, (effect.timeout_ms + 1_000) * MILLISECOND)
         if self.is_made_to_fail(node, effect):
-            return AgentResult(OCF_ERROR, ns)
+            return SimulatedResult(OCF_ERROR, ns)
         if operation in kind.always_fails:
-            return AgentResult(OCF_ERROR, ns)
+            return SimulatedResult(OCF_ERROR, ns)
         match operation:
             case "start":
-                return AgentResult(OCF_OK, ns if life is None else 20 * MILLISECOND)
+                return SimulatedResult(OCF_OK, ns if life is None else 20 * MILLISECOND)
             case "stop":
-                return AgentResult(OCF_OK, ns if life is not None else 20 * MILLISECOND)
+                return SimulatedResult(OCF_OK, ns if life is not None else 20 * MILLISECOND)
             case "monitor":
                 active = OCF_PROMOTED if life is not None and life.is_promoted else OCF_OK
-                return AgentResult(OCF_NOT_RUNNING if life is None else active, ns)
+                return SimulatedResult(OCF_NOT_RUNNING if life is None else active, ns)
             case "promote" | "demote" if kind.is_promotable:
-                return AgentResult(OCF_OK if life is not None else OCF_NOT_RUNNING, ns)
+                return SimulatedResult(OCF_OK if life is not None else OCF_NOT_RUNNING, ns)
             case "notify":
-                return AgentResult(OCF_OK, ns)
+                return SimulatedResult(OCF_OK, ns)
             case "reload" | "reload-agent" if kind.reload:  # the runner knows by which of the two names the agent has it
-                return AgentResult(OCF_OK if life is not None else OCF_NOT_RUNNING, ns)
+                return SimulatedResult(OCF_OK if life is not None else OCF_NOT_RUNNING, ns)
             case "migrate_to" | "migrate_from" if kind.migrates:
-                return AgentResult(OCF_OK if life is not None else OCF_ERROR, ns)
-        return AgentResult(OCF_UNSUPPORTED, 20 * MILLISECOND)
+                return SimulatedResult(OCF_OK if life is not None else OCF_ERROR, ns)
+        return SimulatedResult(OCF_UNSUPPORTED, 20 * MILLISECOND)
 
 
 def hear(life: RunningService, node: str, meta: dict[str, str]) -> None:

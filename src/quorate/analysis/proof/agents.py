@@ -18,12 +18,12 @@ from quorate.simulation.services import (
     OCF_OK,
     OCF_PROMOTED,
     AgentKind,
-    AgentResult,
-    Agents,
+    SimulatedAgents,
+    SimulatedResult,
     plain,
 )
 
-from .configured import Manner, Service
+from .configured import Manner, ProvedService
 from .times import Times
 
 FAILS, HANGS = "fails", "times out"
@@ -37,12 +37,12 @@ _CONTROLLER = b"""<resource-agent name="controller"><parameters><parameter name=
 <action name="metadata"/></actions></resource-agent>"""
 
 
-class ConfiguredAgents(Agents):
-    def __init__(self, between: Callable[[int, int], int], services: Mapping[str, Service], times: Times) -> None:
+class ConfiguredAgents(SimulatedAgents):
+    def __init__(self, between: Callable[[int, int], int], services: Mapping[str, ProvedService], times: Times) -> None:
         super().__init__(between)
         self._services = services
         self._times = times
-        self.lacks: Callable[[str, Service], bool] = lambda node, service: False  # whether what it needs does not answer there
+        self.lacks: Callable[[str, ProvedService], bool] = lambda node, service: False  # whether what it needs does not answer there
         self.troubles: dict[tuple[str, str, str], str] = {}  # node, primitive, operation -> FAILS, HANGS
         self.dead: set[tuple[str, str]] = set()  # node, primitive: it ended by itself, and its stop has to clear away; membership only
 
@@ -56,30 +56,30 @@ class ConfiguredAgents(Agents):
             return _ALL
         return _CONTROLLER if rest.rpartition(":")[2] in CONTROLLERS else METADATA_FENCE
 
-    def outcome(self, node: str, effect: fx.RunAgent, life: RunningService | None) -> AgentResult:
+    def outcome(self, node: str, effect: fx.RunAgent, life: RunningService | None) -> SimulatedResult:
         resource, operation = plain(effect.resource), effect.operation
         trouble = self.troubles.get((node, resource, operation)) or self._trouble_outside(node, resource, operation, life)
         if trouble == HANGS:
-            return AgentResult(OCF_ERROR, effect.timeout_ms * MILLISECOND + SECOND)
+            return SimulatedResult(OCF_ERROR, effect.timeout_ms * MILLISECOND + SECOND)
         ns = self._times.ns(resource, operation, effect.agent)
         if trouble == FAILS:
-            return AgentResult(OCF_ERROR, ns)
+            return SimulatedResult(OCF_ERROR, ns)
         match operation:
             case "monitor":
                 active = OCF_PROMOTED if life is not None and life.is_promoted else OCF_OK
-                return AgentResult(OCF_NOT_RUNNING if life is None else active, ns)
+                return SimulatedResult(OCF_NOT_RUNNING if life is None else active, ns)
             case "start":
-                return AgentResult(OCF_OK, ns if life is None else IDLE_NS)
+                return SimulatedResult(OCF_OK, ns if life is None else IDLE_NS)
             case "stop":
                 if life is not None:
-                    return AgentResult(OCF_OK, ns)
+                    return SimulatedResult(OCF_OK, ns)
                 clears = (node, resource) in self.dead
                 self.dead.discard((node, resource))
-                return AgentResult(OCF_OK, min(ns, CLEARS_NS) if clears else IDLE_NS)
+                return SimulatedResult(OCF_OK, min(ns, CLEARS_NS) if clears else IDLE_NS)
             case "notify":
-                return AgentResult(OCF_OK, ns)
+                return SimulatedResult(OCF_OK, ns)
         is_content = life is not None or (operation == "demote" and self._agent_of(resource) in DEMOTES_DEAD)
-        return AgentResult(OCF_OK if is_content else OCF_NOT_RUNNING, ns)
+        return SimulatedResult(OCF_OK if is_content else OCF_NOT_RUNNING, ns)
 
     def _agent_of(self, resource: str) -> str:
         service = self._services.get(resource)

@@ -37,7 +37,7 @@ from quorate.simulation.observers import Observer
 from quorate.simulation.services import plain
 
 from .agents import FAILS, HANGS
-from .places import ELSEWHERE, Place
+from .places import ELSEWHERE, NetworkPlace
 from .proved_cluster import ProvedCluster
 
 Begin = Callable[[ProvedCluster], None]
@@ -228,7 +228,7 @@ def _silence(host: str) -> Begin:
     return _at_once(lambda cluster: cluster.silence(host))
 
 
-def _named(place: Place) -> Sentence:
+def _named(place: NetworkPlace) -> Sentence:
     """The name of a network as people know it, with what else is lost with it."""
     others = tuple(_others(place))
     if not place.links:
@@ -237,11 +237,11 @@ def _named(place: Place) -> Sentence:
     return say("proving.links-with", links=links, others=others) if others else say("proving.links", links=links)
 
 
-def _others(place: Place) -> list[str]:
+def _others(place: NetworkPlace) -> list[str]:
     return [*place.arbiters, *place.devices, *place.hosts]
 
 
-def _switch_off(places: Iterable[Place]) -> Begin:
+def _switch_off(places: Iterable[NetworkPlace]) -> Begin:
     chosen = list(places)
 
     def act(cluster: ProvedCluster) -> None:
@@ -316,7 +316,7 @@ def _of_arbiters(cluster: ProvedCluster) -> Iterator[Case]:
         yield Case(kind="arbiter", said=said, hits=(name,), begin=_after_network(place, name), count=2)
 
 
-def _after_network(place: Place, name: str) -> Begin:
+def _after_network(place: NetworkPlace, name: str) -> Begin:
     def begin(cluster: ProvedCluster) -> None:
         _switch_off([place])(cluster)
         _power_cut(name).inject(cluster)

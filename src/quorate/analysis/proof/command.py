@@ -2,20 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 
 import click
 
 from quorate.model.harmless import one_line
 from quorate.model.settings import SettingsError
 
-from . import against, pictures, show
+from . import against, pictures
+from .cases import cases, pairs
+from .children import carried_out
 from .inputs import Inputs, NothingToProve, read, read_other
 from .json_output import as_json
-from .proof import Proof, prove
+from .proof import NO_FAULT, Proof, formed, prove
 from .remedies import remedies
-from .text import lines
-from .verdicts import Word
+from .runs import CaseRun, decoded, encoded, play
+from .text import lines, row
+from .verdicts import Verdict, Word
 
 SOUND, WARNED, UNSAFE, UNSEEN = 0, 1, 2, 3  # exit codes, as the doctor has them
 
@@ -58,7 +61,7 @@ def command(
     try:
         inputs = read(config, file)
         if case is not None:
-            proof, run, told = show.story(inputs, case)
+            proof, run, told = story(inputs, case)
             _draw(picture, lambda: pictures.time_line(proof, run))
         elif old is not None:
             return _compared(inputs, read_other(inputs, old))
@@ -101,3 +104,35 @@ def _nothing(sentences: Iterable[str]) -> int:
     for sentence in sentences:
         click.echo(f"error: {one_line(sentence)}", err=True)
     return UNSEEN
+
+
+def story(inputs: Inputs, case: str) -> tuple[Proof, CaseRun, list[str]]:
+    """The proof of this fault alone, the run that counts, and lines. Raises NothingToProve for a case that there is not."""
+    proof = prove(inputs.settings, inputs.cib, chosen=lambda fault: fault.id == case, in_pairs="-" in case, recorded=inputs.recorded)
+    found = [each for each in proof.verdicts if each.id == case]
+    if not found:
+        raise NothingToProve(f"there is no fault {case!r} here; `quorate prove --json` lists them")
+    each = found[0]
+    run = each.worst if each.text == NO_FAULT else _again(inputs, each)
+    return proof, run, [*_told(inputs, each, run, proof)]
+
+
+def _again(inputs: Inputs, each: Verdict) -> CaseRun:
+    """Plays the run of a verdict again, with its time line."""
+
+    def work() -> bytes:
+        cluster, _ = formed(inputs.settings, inputs.cib, inputs.recorded)
+        known = cases(cluster)
+        fault = next(fault for fault in (pairs(known, cluster.nodes) if "-" in each.id else known) if fault.id == each.id)
+        return encoded(play(cluster, fault, each.worst.seed, traced=True))
+
+    return next(decoded(data) for _, data in carried_out([work], 1))
+
+
+def _told(inputs: Inputs, each: Verdict, run: CaseRun, proof: Proof) -> Iterator[str]:
+    yield row(each, proof)
+    digests = f"configuration {inputs.cib.config_digest()[:12]}, settings {inputs.settings.digest()[:12]}"
+    yield f"{each.id}, seed {run.seed}, {digests}, run {run.digest:08x}"
+    width = max((len(line.who) for line in run.story), default=0)
+    for line in run.story:
+        yield f"{line.ms / 1000:+8.1f} s  {line.who:<{width}}  {line.text}"

@@ -44,7 +44,7 @@ class Ping(msgspec.Struct, frozen=True, kw_only=True):
     weight: int
 
 
-class Service(msgspec.Struct, frozen=True, kw_only=True):
+class ProvedService(msgspec.Struct, frozen=True, kw_only=True):
     """A primitive that is no fence device. `top`: what it is in, or itself. `monitor_ms`: between two looks where it serves; 0: nobody
     looks. `needs`: machines outside the cluster without which it cannot work."""
 
@@ -63,13 +63,13 @@ class Service(msgspec.Struct, frozen=True, kw_only=True):
         return self.agent not in UNHEARD
 
 
-def services(cib: Cib) -> tuple[Service, ...]:
+def services(cib: Cib) -> tuple[ProvedService, ...]:
     """All services, in the order of the configuration."""
     resources = cib.section("resources")
     return tuple(_services(cib, resources)) if resources is not None else ()
 
 
-def _services(cib: Cib, resources: Element) -> Iterator[Service]:
+def _services(cib: Cib, resources: Element) -> Iterator[ProvedService]:
     for primitive in resources.iter("primitive"):
         source = template_of(cib, primitive)
         if (primitive.get("class") or source.get("class")) == "stonith":
@@ -87,7 +87,7 @@ def _services(cib: Cib, resources: Element) -> Iterator[Service]:
             promoted_max = bundles.promoted_max(holders[-1])
             manner = Manner.PROMOTED if promoted_max else Manner.MANY if len(bundles.nodes_of(holders[-1])) > 1 else Manner.ONE
         agent = primitive.get("type") or source.get("type") or ""
-        yield Service(
+        yield ProvedService(
             id=primitive.get("id", ""),
             top=holders[-1].get("id", ""),
             agent=agent,

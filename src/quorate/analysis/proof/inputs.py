@@ -1,6 +1,7 @@
-"""What is proved: this cluster's quorate.toml and configuration, or the two files that are given.
+"""The inputs of a proof: this cluster's quorate.toml and configuration, or the two files that are given.
 
-Nothing is changed, and no agent is called.
+Nothing is changed, and no agent is called. Two things cannot be simulated, so they are taken out and told: a maintenance of the whole
+cluster, and bundles without a service that the cluster runs inside.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ import msgspec
 
 from quorate.core.doctor.fit import Crowded, crowded
 from quorate.model.cib import Cib, CibError, options_at, validate
+from quorate.model.cib.document import Element
 from quorate.model.messages import protocol
 from quorate.model.reports import Severity
 from quorate.model.settings import Settings
@@ -26,7 +28,6 @@ from quorate.tools.setup.files import config_path, is_running, read_settings
 from . import recorded as recordings
 from . import shifted_status
 from .configured import services
-from .left_out import after_maintenance, without
 from .powerless import Powerless, without_power
 from .times import Measured
 
@@ -161,3 +162,42 @@ def _check(settings: Settings, cib: Cib, source: str) -> None:
     if named and not set(named) & set(ours):
         theirs = ", ".join(str(name) for name in named)
         raise NothingToProve(f"{source} is of another cluster: it has the nodes {theirs}, and quorate.toml has {', '.join(ours)}")
+
+
+_REFERENCES = ("rsc", "with-rsc", "first", "then", "node")
+
+
+def without(cib: Cib) -> tuple[Cib, tuple[str, ...]]:
+    """A configuration that can be played, and a few words for each thing that it lacks."""
+    copy = cib.copy()
+    told: dict[str, str] = {}  # id -> words
+    for element in [each for each in copy.configuration.iter("bundle") if each.find("primitive") is None or each.find("rkt") is not None]:
+        name = element.get("id") or ""
+        told |= {name: f"bundle {name}"} | {each.get("id") or "": f"bundle {name}" for each in element.iter("primitive")}
+        _drop(element)
+    constraints = copy.section("constraints")
+    for element in list(constraints.iter()) if constraints is not None and told else ():
+        names = {element.get(name) for name in _REFERENCES} | ({element.get("id")} if element.tag == "resource_ref" else set())
+        if names & set(told):
+            _drop(element)
+    copy.touch()
+    return copy, tuple(dict.fromkeys(told.values()))
+
+
+def after_maintenance(cib: Cib) -> Cib:
+    """What runs goes on running then. In the simulated cluster nothing runs yet, so nothing would be started."""
+    copy = cib.copy()
+    for pair in [each for each in copy.configuration.iterfind("crm_config//nvpair") if each.get("name") == "maintenance-mode"]:
+        pair.set("value", "false")
+    copy.touch()
+    return copy
+
+
+def _drop(element: Element) -> None:
+    """Removes a resource, and the group or clone that is empty then."""
+    parent = element.getparent()
+    if parent is None:
+        return
+    parent.remove(element)
+    if parent.tag in ("group", "clone", "master") and parent.find("primitive") is None and parent.find("group") is None:
+        _drop(parent)

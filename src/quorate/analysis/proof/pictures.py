@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from lxml import etree
 
 from .proof import Proof
-from .runs import Run
+from .runs import CaseRun
 from .text import short
 from .verdicts import Verdict, Word
 
@@ -50,7 +50,7 @@ def _cell(each: Verdict, name: str) -> tuple[Word, str]:
     return Word.SURVIVES, "runs"
 
 
-def time_line(proof: Proof, run: Run) -> bytes:
+def time_line(proof: Proof, run: CaseRun) -> bytes:
     """A lane for each node and service; where a node has no power, its lanes are red."""
     ends = [end for span in run.spans for end in (span.since, span.until or 0)] + [line.ms for line in run.story]
     whole = max(ends, default=0) + 5_000

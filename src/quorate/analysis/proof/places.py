@@ -21,7 +21,7 @@ ELSEWHERE = "elsewhere"  # in a network of which nothing is known
 _ADDRESS_PARAMETERS = ("ip", "ipaddr", "ipaddress", "hostname", "host", "url")
 
 
-class Place(msgspec.Struct, kw_only=True):
+class NetworkPlace(msgspec.Struct, kw_only=True):
     """One network, by the names of what is in it."""
 
     name: str
@@ -31,20 +31,20 @@ class Place(msgspec.Struct, kw_only=True):
     hosts: list[str] = msgspec.field(default_factory=list)
 
 
-def places(settings: Settings, devices: Sequence[Device], hosts: Iterable[str] = ()) -> tuple[Place, ...]:
+def places(settings: Settings, devices: Sequence[Device], hosts: Iterable[str] = ()) -> tuple[NetworkPlace, ...]:
     """Networks of links first, in the order of the file."""
-    found: dict[str, Place] = {}
+    found: dict[str, NetworkPlace] = {}
 
-    def at(address: str) -> Place:
+    def at(address: str) -> NetworkPlace:
         name = network_of(address)
-        return found.setdefault(name, Place(name=name))
+        return found.setdefault(name, NetworkPlace(name=name))
 
     for link in settings.links:
         if isinstance(link, SerialLink):
-            found[link.name] = Place(name=link.name, links=[link.name])
+            found[link.name] = NetworkPlace(name=link.name, links=[link.name])
             continue
         addresses = list(link.addresses.values())
-        place = at(addresses[0]) if not _is_on_this_machine(addresses[0]) else found.setdefault(link.name, Place(name=link.name))
+        place = at(addresses[0]) if not _is_on_this_machine(addresses[0]) else found.setdefault(link.name, NetworkPlace(name=link.name))
         place.links.append(link.name)
     for arbiter in settings.arbiters:
         for address in hosts_of(arbiter):
@@ -54,7 +54,7 @@ def places(settings: Settings, devices: Sequence[Device], hosts: Iterable[str] =
         address = next((device.parameters[name] for name in _ADDRESS_PARAMETERS if device.parameters.get(name)), "")
         host = _host(address)
         if not _is_on_this_machine(host):
-            (at(host) if host else found.setdefault(ELSEWHERE, Place(name=ELSEWHERE))).devices.append(device.id)
+            (at(host) if host else found.setdefault(ELSEWHERE, NetworkPlace(name=ELSEWHERE))).devices.append(device.id)
     for host in hosts:
         if host not in at(host).hosts:
             at(host).hosts.append(host)

@@ -18,7 +18,7 @@ from .children import carried_out
 from .configured import Manner, on_fail
 from .proved_cluster import ProvedCluster
 from .rejoin import Known, Where
-from .runs import Run, decoded, encoded, play, without_fault
+from .runs import CaseRun, decoded, encoded, play, without_fault
 from .times import Late, Measured, late
 from .verdicts import Verdict, judged
 
@@ -67,7 +67,7 @@ def prove(
     known = cases(cluster)
     found = [fault for fault in (pairs(known, cluster.nodes) if in_pairs else known) if chosen(fault)] if serves else []
     works = [(fault, seed) for fault in found for seed in range(1, min(seeds, fault.seeds) + 1)]
-    runs: dict[str, list[Run]] = {fault.id: [] for fault in found}
+    runs: dict[str, list[CaseRun]] = {fault.id: [] for fault in found}
     rests: dict[str, Where] = {}  # a copy of this process has what there is when it begins
     for number, data in carried_out([_work(cluster, *each, rests) for each in works], jobs or processors()):
         run = decoded(data)
@@ -101,7 +101,7 @@ def _work(cluster: ProvedCluster, fault: Case, seed: int, known: Known) -> Calla
     return lambda: encoded(play(cluster, fault, seed, known=known))
 
 
-def verdict(fault: Case, runs: Sequence[Run], order: Sequence[str]) -> Verdict:
+def verdict(fault: Case, runs: Sequence[CaseRun], order: Sequence[str]) -> Verdict:
     return judged(runs, order, id=fault.id, said=fault.said, key=fault.key, kind=fault.kind, count=fault.count, service=fault.service)
 
 

@@ -1,4 +1,4 @@
-"""The simulated cluster of a proof: the cluster of one quorate.toml and one CIB, with all around it that can fail.
+"""The simulated cluster of a proof: one quorate.toml and one CIB, with all around it that can fail.
 
 Beside the nodes there are the networks, in which links, arbiters, fence devices and other machines can be reached or not; power
 switches, of which each knows its machines; watchdogs; and what the status section remembers.
@@ -32,12 +32,12 @@ from quorate.simulation.services import plain
 from quorate.simulation.world import World
 
 from .agents import ConfiguredAgents
-from .configured import Service, failure_timeout_ms, machines, monitor_ms, services
+from .configured import ProvedService, failure_timeout_ms, machines, monitor_ms, services
 from .places import hosts_of, network_of, places
 from .remote_nodes import Guests, containers, guests, remote_nodes
 from .shifted_status import FAILURES
 from .times import Measured, Times
-from .watch import Watch
+from .watch import ServiceWatch
 
 TIMED_OUT = 124  # as the simulated cluster has the end of a fence agent by its timeout
 AGENTS = 2  # the connection of agents that ask their manager
@@ -66,7 +66,7 @@ class ProvedCluster(SimulatedCluster):
 
     def prepare(self, settings: Settings, cib: Cib, recorded: Measured | None) -> None:
         self.settings = settings
-        self.services: dict[str, Service] = {each.id: each for each in services(cib)}
+        self.services: dict[str, ProvedService] = {each.id: each for each in services(cib)}
         self.power: dict[str, Device] = {device.id: device for device in read_devices(cib)}
         self.times = Times(cib, recorded)
         self.agents = self.doings = ConfiguredAgents(self.between, self.services, self.times)
@@ -84,7 +84,7 @@ class ProvedCluster(SimulatedCluster):
         looking = (each.monitor_ms for each in self.services.values() if each.ping is not None)
         self.notices_ns = max((*looking, _device_monitor_ms(cib)), default=0) * MILLISECOND  # what agents look for outside
         self.forgets_ns = min(FORGETS_NS_MAX, failure_timeout_ms(cib) * MILLISECOND)  # failures, by themselves
-        self.watch = Watch(self, self.services)
+        self.watch = ServiceWatch(self, self.services)
         provided = guests(cib)
         for name in (*remote_nodes(cib), *provided.values()):
             self.add_remote(name)

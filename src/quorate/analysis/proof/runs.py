@@ -19,7 +19,7 @@ from .cases import Case
 from .configured import Manner
 from .proved_cluster import STEP_NS, ProvedCluster
 from .rejoin import Known, Rest, awaits_return
-from .story import Line, Story
+from .story import Story, StoryLine
 from .watch import Span
 
 LEAST_NS = 15 * SECOND  # after the last change: by then a fault is noticed, or a node that boots alone has begun to act
@@ -29,7 +29,7 @@ EXPLAINED_MAX = 6
 INTENDED = ("target-role", "option")  # causes by which somebody has switched a service off
 
 
-class Run(msgspec.Struct, kw_only=True):
+class CaseRun(msgspec.Struct, kw_only=True):
     """What came of a fault, by service or node.
 
     `away_ms`: how long services that served before did not, all `times` together. `down`: they do not serve at the end; `because`: why.
@@ -59,17 +59,17 @@ class Run(msgspec.Struct, kw_only=True):
     problem: str = ""
     rest: str = ""
     digest: int = 0
-    story: tuple[Line, ...] = ()
+    story: tuple[StoryLine, ...] = ()
     spans: tuple[Span, ...] = ()
 
 
 encoded = msgspec.msgpack.Encoder().encode
-decoded = msgspec.msgpack.Decoder(Run).decode
+decoded = msgspec.msgpack.Decoder(CaseRun).decode
 
 
-def play(cluster: ProvedCluster, fault: Case, seed: int, traced: bool = False, known: Known | None = None) -> Run:
+def play(cluster: ProvedCluster, fault: Case, seed: int, traced: bool = False, known: Known | None = None) -> CaseRun:
     """The cluster is spent afterwards. `traced`: with the time line. `known`: what need not be played again."""
-    run, story, rest = Run(seed=seed), Story(cluster), None
+    run, story, rest = CaseRun(seed=seed), Story(cluster), None
     if traced:
         cluster.observers.append(story)
     before = [name for name in cluster.services if cluster.watch.serves(name)]
@@ -90,7 +90,7 @@ def play(cluster: ProvedCluster, fault: Case, seed: int, traced: bool = False, k
     return run
 
 
-def without_fault(cluster: ProvedCluster) -> Run:
+def without_fault(cluster: ProvedCluster) -> CaseRun:
     """What does not run although nothing has failed, and is not meant to be stopped."""
     down = tuple(name for name in cluster.services if not cluster.watch.serves(name))
     because = why(cluster, down) if down else {}
@@ -100,7 +100,7 @@ def without_fault(cluster: ProvedCluster) -> Run:
     because = {name: causes for name, causes in because.items() if name in down}
     is_quorate = bool(cluster.quorate)
     away = dict.fromkeys(down, 0)
-    return Run(seed=0, away_ms=away, down=down, off=off, because=because, is_quorate=is_quorate, digest=cluster.world.digest)
+    return CaseRun(seed=0, away_ms=away, down=down, off=off, because=because, is_quorate=is_quorate, digest=cluster.world.digest)
 
 
 def _pass(cluster: ProvedCluster, fault: Case, before: list[str], known: Known) -> Rest | None:
@@ -143,7 +143,7 @@ def _all_serve(cluster: ProvedCluster, before: list[str]) -> bool:
     return all(cluster.watch.serves(name) for name in before)
 
 
-def _judge(cluster: ProvedCluster, fault: Case, before: list[str], run: Run) -> None:
+def _judge(cluster: ProvedCluster, fault: Case, before: list[str], run: CaseRun) -> None:
     watch = cluster.watch
     run.away_ms = {name: watch.away_ns(name) // MILLISECOND for name in before if watch.away_ns(name)}
     run.where = {name: tuple(watch.where(name)) for name in cluster.services}

@@ -16,7 +16,7 @@ _QUIET = ("debug", "info")
 _LATER = {"start": "runs", "stop": "is stopped", "promote": "is promoted", "demote": "is demoted"}
 
 
-class Line(msgspec.Struct, frozen=True, kw_only=True):
+class StoryLine(msgspec.Struct, frozen=True, kw_only=True):
     """One line of a time line. `ms`: since the fault began. `who`: a node, or a fence device."""
 
     ms: int
@@ -29,7 +29,7 @@ class Story(Observer):
 
     def __init__(self, cluster: ProvedCluster) -> None:
         self._cluster = cluster
-        self.lines: list[Line] = []
+        self.lines: list[StoryLine] = []
         self._said: set[tuple[str, str]] = set()
 
     def _tell(self, who: str, text: str, *, again: bool = True) -> None:
@@ -37,7 +37,7 @@ class Story(Observer):
         if began is None or len(self.lines) >= LINES_MAX or (not again and (who, text) in self._said):
             return
         self._said.add((who, text))
-        self.lines.append(Line(ms=(self._cluster.world.now - began) // MILLISECOND, who=who, text=text))
+        self.lines.append(StoryLine(ms=(self._cluster.world.now - began) // MILLISECOND, who=who, text=text))
 
     def reported(self, node: str, report: fx.Report) -> None:
         if report.severity not in _QUIET:

@@ -12,7 +12,7 @@ import msgspec
 from quorate.model.cib import Cib
 from quorate.model.ids import MILLISECOND
 
-from .configured import Manner, Service, timeout_ms
+from .configured import Manner, ProvedService, timeout_ms
 
 TIMED_OUT = "2"  # op-status
 LONGER_MS = 1_000  # than the time after which it was ended: at least so much
@@ -84,7 +84,7 @@ def _measured(cib: Cib) -> dict[tuple[str, str], int]:
     return found
 
 
-def late(cib: Cib, services: Iterable[Service], times: Times) -> tuple[Late, ...]:
+def late(cib: Cib, services: Iterable[ProvedService], times: Times) -> tuple[Late, ...]:
     """The actions that need too long for their timeouts, in the order of the configuration."""
     found = [
         Late(

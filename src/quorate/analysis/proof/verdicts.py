@@ -11,7 +11,7 @@ from quorate.model.sentences import Sentence
 from quorate.model.words import in_words
 from quorate.tools.explain.causes import Because
 
-from .runs import Run
+from .runs import CaseRun
 
 
 class Word(enum.IntEnum):
@@ -47,7 +47,7 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
     times: int
     seconds: float
     services: tuple[str, ...]
-    worst: Run
+    worst: CaseRun
     problem: str = ""
 
     @property
@@ -69,7 +69,7 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
         return tuple(dict.fromkeys(cause for causes in self.worst.because.values() for cause in causes))
 
 
-def word_of(run: Run, count: int = 1) -> Word:
+def word_of(run: CaseRun, count: int = 1) -> Word:
     """Judges one run. `count` is the number of faults at once. That a node cannot be fenced is no news if its device has failed, too."""
     if run.owners:
         return Word.UNSAFE
@@ -82,7 +82,7 @@ def word_of(run: Run, count: int = 1) -> Word:
     return Word.OUTAGE if run.away_ms else Word.SURVIVES
 
 
-def judged(runs: Sequence[Run], order: Sequence[str], count: int, **fault: object) -> Verdict:
+def judged(runs: Sequence[CaseRun], order: Sequence[str], count: int, **fault: object) -> Verdict:
     """Judges the runs of one case. `order` has the services as they are configured, and `fault` the fields of the case."""
     played = [run for run in runs if not run.problem] or list(runs)
     worst = max(played, key=lambda run: (word_of(run, count), max(run.away_ms.values(), default=0), -run.seed))

@@ -15,7 +15,7 @@ from quorate.model.ids import MILLISECOND
 from quorate.simulation.observers import Observer
 from quorate.simulation.services import plain
 
-from .configured import Manner, Service
+from .configured import Manner, ProvedService
 
 if TYPE_CHECKING:
     from .proved_cluster import ProvedCluster
@@ -32,10 +32,10 @@ class Span(msgspec.Struct, frozen=True, kw_only=True):
     until: int | None = None
 
 
-class Watch(Observer):
+class ServiceWatch(Observer):
     """`begin` starts the measuring. `owners`: nodes that had a service at the same time, where only one may."""
 
-    def __init__(self, cluster: ProvedCluster, services: Mapping[str, Service]) -> None:
+    def __init__(self, cluster: ProvedCluster, services: Mapping[str, ProvedService]) -> None:
         self._cluster = cluster
         self._services = services
         self._serving: dict[str, set[str]] = {name: set() for name in services}  # on which nodes

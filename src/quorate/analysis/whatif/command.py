@@ -1,9 +1,12 @@
-"""`quorate what-if`: the command."""
+"""`quorate what-if`: plays an incident with another setting, and compares the outcomes.
+
+An outcome says who was fenced, which actions failed, and where the services run then.
+"""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
 import click
@@ -17,21 +20,90 @@ from quorate.analysis.replay.terminal import day, say
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.state import durations
 from quorate.model.state.durations import Durations, Took
+from quorate.simulation.services import plain
 from quorate.tools import durations_file
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.history.incidents.serving import interruptions
+from quorate.tools.history.incidents.entries import Fact, Kind
+from quorate.tools.history.incidents.serving import Interruption, interruptions
 
 from . import changes
-from .outcome import Outcome, differences, outcome, told
 from .reenactment import NEVER, CannotPlay, Needs, play
 from .script import Script, What, script
+
+
+class IncidentOutcome(msgspec.Struct, frozen=True):
+    """`fenced` in order. `failed`: (operation, primitive, node). `served`: primitive -> where it runs after it was away, "" for nowhere.
+    `away`: for how long, in ns, at least and at most; None: it has not come back."""
+
+    fenced: tuple[str, ...]
+    failed: frozenset[tuple[str, str, str]]
+    served: dict[str, str]
+    away: dict[str, tuple[int, int] | None]
+
+
+def outcome(facts: Sequence[Fact], interruptions: Iterable[Interruption]) -> IncidentOutcome:
+    served: dict[str, str] = {}
+    away: dict[str, tuple[int, int] | None] = {}
+    for each in interruptions:
+        served[each.resource] = each.node
+        before = away.get(each.resource, (0, 0))
+        if each.until is None or before is None:
+            away[each.resource] = None
+        else:
+            away[each.resource] = before[0] + each.until - each.noticed, before[1] + each.until - each.since
+    return IncidentOutcome(
+        fenced=tuple(dict.fromkeys(fact.node for fact in facts if fact.kind is Kind.FENCED)),
+        failed=frozenset(
+            (fact.operation, plain(fact.resource), fact.node)
+            for fact in facts
+            if fact.kind is Kind.FAILED and fact.operation != "monitor" and not fact.is_device
+        ),
+        served=served,
+        away=away,
+    )
+
+
+def differences(then: IncidentOutcome, now: IncidentOutcome) -> Iterator[str]:
+    """Between what happened and what the simulator shows, in words."""
+    if then.fenced != now.fenced:
+        yield f"{_names(then.fenced)} fenced, and in the simulator {_names(now.fenced)}"
+    for operation, resource, node in sorted(then.failed ^ now.failed):
+        where = "only in the simulator" if (operation, resource, node) in now.failed else "not in the simulator"
+        yield f"{operation} of {resource} on {node} fails {where}"
+    for resource in sorted(then.served.keys() | now.served.keys()):
+        one, other = then.served.get(resource), now.served.get(resource)
+        if one != other:
+            yield f"{resource} {_place(one)}, and in the simulator it {_place(other)}"
+
+
+def _names(nodes: Sequence[str]) -> str:
+    return f"{', '.join(nodes)} {'was' if len(nodes) == 1 else 'were'}" if nodes else "nobody was"
+
+
+def _place(node: str | None) -> str:
+    return "was not touched" if node is None else f"came to run on {node}" if node else "stayed down"
+
+
+def told(found: IncidentOutcome) -> tuple[str, str]:
+    """What was not served, and who was fenced."""
+    parts = [f"{name} {_time(length)}" for name, length in found.away.items()]
+    return ", ".join(parts) or "nothing", ", then ".join(found.fenced) or "none"
+
+
+def _time(length: tuple[int, int] | None) -> str:
+    """A duration in whole seconds. A service may have ended some time before its monitor noticed it."""
+    if length is None:
+        return "until the end"
+    least, most = (f"{ns / SECOND:.0f}" for ns in length)
+    return f"{most} s" if least == most else f"{least} to {most} s"
+
 
 MORE_NS = SECOND  # that an action is taken to have needed at least, beyond the timeout that ended it
 
 
 class Row(msgspec.Struct, frozen=True):
     value: str
-    found: Outcome
+    found: IncidentOutcome
 
 
 def lines(path: Path, text: str, at: str, known: Durations | None = None) -> Iterator[str]:
@@ -81,7 +153,7 @@ def _needs(what: Script, key: tuple[str, str, str], known: Durations) -> int:
     return max(max(result.took for result in what.results[key]) + MORE_NS, before)
 
 
-def _played(what: Script, needs: Needs) -> Outcome:
+def _played(what: Script, needs: Needs) -> IncidentOutcome:
     try:
         facts = play(what, needs)
     except CannotPlay as error:

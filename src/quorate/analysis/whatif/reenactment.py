@@ -1,4 +1,4 @@
-"""Plays a script in the simulated cluster: the same nodes, services and troubles, with one configuration or another.
+"""Plays the script of an incident in the simulator: the same nodes, services and troubles, with one configuration or another.
 
 Agents and fence devices take as long as they did. Where an action was cut off by its timeout nobody knows how long it would have taken:
 who plays says what is to be assumed.
@@ -25,12 +25,12 @@ from quorate.simulation.daily.idle import busy
 from quorate.simulation.faults import PowerCut, ServiceDies
 from quorate.simulation.ground_truth import RunningService
 from quorate.simulation.observers import Observer
-from quorate.simulation.services import OCF_ERROR, OCF_OK, OCF_PROMOTED, AgentResult, Agents, plain
+from quorate.simulation.services import OCF_ERROR, OCF_OK, OCF_PROMOTED, SimulatedAgents, SimulatedResult, plain
 from quorate.simulation.world import World
 from quorate.tools.history.incidents.configured import configured
 from quorate.tools.history.incidents.entries import CHANGES, Fact, Kind
 
-from .script import Deed, Result, Script, What
+from .script import Deed, RecordedResult, Script, What
 
 FORM_NS = 180 * SECOND
 AFTER_NS = 900 * SECOND  # so long the cluster may work on it
@@ -47,7 +47,7 @@ class CannotPlay(Exception):
     """The end of a sentence."""
 
 
-class _Agents(Agents):
+class _Agents(SimulatedAgents):
     def __init__(self, between: Callable[[int, int], int], script: Script, needs: Needs) -> None:
         super().__init__(between)
         self._left = {key: list(results) for key, results in script.results.items()}
@@ -56,21 +56,21 @@ class _Agents(Agents):
         self._needs = needs
         self.sick: set[tuple[str, str]] = set()  # node, primitive; membership only
 
-    def outcome(self, node: str, effect: fx.RunAgent, life: RunningService | None) -> AgentResult:
+    def outcome(self, node: str, effect: fx.RunAgent, life: RunningService | None) -> SimulatedResult:
         resource, operation = plain(effect.resource), effect.operation
         usual = super().outcome(node, effect, life)
         if operation == "monitor":
-            return AgentResult(OCF_ERROR, usual.ns) if life is not None and (node, resource) in self.sick else usual
+            return SimulatedResult(OCF_ERROR, usual.ns) if life is not None and (node, resource) in self.sick else usual
         if operation in ("start", "stop"):
             self.sick.discard((node, resource))
         result = self._next((node, resource, operation)) or self._usual.get((resource, operation))
         if result is None or usual.rc:
             return usual
         if result.is_cut_off:
-            return AgentResult(OCF_OK, self._needs.get((node, resource, operation), NEVER))
-        return AgentResult(result.rc, result.took)
+            return SimulatedResult(OCF_OK, self._needs.get((node, resource, operation), NEVER))
+        return SimulatedResult(result.rc, result.took)
 
-    def _next(self, key: Key) -> Result | None:
+    def _next(self, key: Key) -> RecordedResult | None:
         """Each in its turn; the last one stays."""
         left = self._left.get(key)
         if not left:

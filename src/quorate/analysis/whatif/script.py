@@ -44,7 +44,7 @@ class Deed(msgspec.Struct, frozen=True, kw_only=True):
     change: entries.Change | entries.AttributeUpdate | None = None
 
 
-class Result(msgspec.Struct, frozen=True):
+class RecordedResult(msgspec.Struct, frozen=True):
     """The result of an agent's action. If it `is_cut_off`, nobody knows how long it would have taken."""
 
     rc: int
@@ -68,7 +68,7 @@ class Script(msgspec.Struct, frozen=True, kw_only=True):
     online: tuple[str, ...]
     running: tuple[Runs, ...]
     deeds: tuple[Deed, ...]
-    results: dict[tuple[str, str, str], tuple[Result, ...]]
+    results: dict[tuple[str, str, str], tuple[RecordedResult, ...]]
     fencing: dict[str, tuple[tuple[bool, int], ...]]
     lasts: int
 
@@ -127,12 +127,12 @@ def _deeds(incident: Incident) -> Iterator[Deed]:
                 continue
 
 
-def _results(incident: Incident) -> dict[tuple[str, str, str], tuple[Result, ...]]:
-    found: dict[tuple[str, str, str], tuple[Result, ...]] = {}
+def _results(incident: Incident) -> dict[tuple[str, str, str], tuple[RecordedResult, ...]]:
+    found: dict[tuple[str, str, str], tuple[RecordedResult, ...]] = {}
     for fact in incident.facts:
         if fact.kind in (Kind.DONE, Kind.FAILED) and fact.operation != "monitor":
             key = (fact.node, plain(fact.resource), fact.operation)
-            found[key] = (*found.get(key, ()), Result(fact.rc, fact.took, fact.is_cut_off))
+            found[key] = (*found.get(key, ()), RecordedResult(fact.rc, fact.took, fact.is_cut_off))
     return found
 
 

@@ -1,4 +1,4 @@
-"""Many days: `quorate simulate --daily`. Shares the seeds over processes, counts what they covered, tells of violations."""
+"""`quorate simulate --daily`: all acts of a day, and the command that runs many days and tells of their violations."""
 
 from __future__ import annotations
 
@@ -17,8 +17,39 @@ import msgspec
 
 from quorate.model.ids import SECOND
 
-from .playbook import ACTS, play
-from .run import Day, Outcome, Shell
+from . import (
+    backup_scenarios,
+    bundle_scenarios,
+    defences,
+    drill_scenarios,
+    late_scenarios,
+    reload_scenarios,
+    remote_scenarios,
+    scenarios,
+    strangers,
+    update_scenarios,
+)
+from .run import Day, DayOutcome, Playbook, Shell
+
+NAMED = update_scenarios.ACTS | bundle_scenarios.ACTS
+ACTS = scenarios.ACTS | defences.ACTS | backup_scenarios.ACTS | strangers.STRANGERS | late_scenarios.ACTS | drill_scenarios.ACTS | NAMED
+
+
+def _put_right(day: Day) -> None:
+    reload_scenarios.put_right(day)
+    remote_scenarios.put_right(day)
+    defences.with_defence(day)
+    defences.without_letter(day)
+    strangers.lift_ban(day)
+
+
+HARMLESS = scenarios.HARMLESS | backup_scenarios.HARMLESS | strangers.HARMLESS
+BOOK = Playbook(acts=ACTS, harmless=HARMLESS, remote=remote_scenarios.REMOTE, named=NAMED, put_right=_put_right)
+
+
+def play(day: Day) -> DayOutcome:
+    return day.run(BOOK)
+
 
 SHARE = 4  # seeds that a process takes at once
 
@@ -34,7 +65,7 @@ class Bug(msgspec.Struct, frozen=True, kw_only=True):
 
 def run_seed(
     seed: int, shell: Shell, kinds: tuple[str, ...] = (), pieces: tuple[str, ...] = (), bug: Bug | None = None
-) -> Outcome:
+) -> DayOutcome:
     """One day, perhaps with a planted bug."""
     with contextlib.ExitStack() as planted:
         for patch in bug.plant() if bug is not None else ():
@@ -42,7 +73,7 @@ def run_seed(
         return play(Day(seed, shell, kinds, pieces))
 
 
-def hunt(bug: Bug, seeds: Sequence[int], shell: Shell, jobs: int) -> Outcome | None:
+def hunt(bug: Bug, seeds: Sequence[int], shell: Shell, jobs: int) -> DayOutcome | None:
     """The first seed that has a violation with the bug and none without it."""
     run = functools.partial(run_seed, shell=shell, kinds=bug.acts, pieces=bug.pieces, bug=bug)
     for outcome in outcomes(run, seeds, jobs):
@@ -51,7 +82,7 @@ def hunt(bug: Bug, seeds: Sequence[int], shell: Shell, jobs: int) -> Outcome | N
     return None
 
 
-def outcomes(run: Callable[[int], Outcome], seeds: Sequence[int], jobs: int) -> Iterator[Outcome]:
+def outcomes(run: Callable[[int], DayOutcome], seeds: Sequence[int], jobs: int) -> Iterator[DayOutcome]:
     """Runs the seeds in `jobs` processes, and yields their outcomes in order."""
     if jobs <= 1:
         yield from map(run, seeds)
@@ -60,7 +91,7 @@ def outcomes(run: Callable[[int], Outcome], seeds: Sequence[int], jobs: int) -> 
         yield from pool.imap(run, seeds, chunksize=SHARE)
 
 
-def tell(outcome: Outcome, lines: int, chosen: str) -> None:
+def tell(outcome: DayOutcome, lines: int, chosen: str) -> None:
     for line in outcome.trace[-lines:] if lines else ():
         print("   ", line)
     print(f"seed {outcome.seed}, {outcome.nodes} nodes: VIOLATION {outcome.violation}")
@@ -108,7 +139,7 @@ def main(arguments: Sequence[str], shell: Shell, bugs: Mapping[str, Bug]) -> int
     return _campaign(run, seeds, options.jobs, options.trace, chosen)
 
 
-def _replay(outcome: Outcome, lines: int, chosen: str) -> int:
+def _replay(outcome: DayOutcome, lines: int, chosen: str) -> int:
     if outcome.violation:
         tell(outcome, lines, chosen)
         return 1
@@ -128,11 +159,11 @@ def caught(bugs: Mapping[str, Bug], seeds: Sequence[int], hunt: Callable[[Bug], 
     return 1 if escaped else 0
 
 
-def _campaign(run: Callable[[int], Outcome], seeds: Sequence[int], jobs: int, lines: int, chosen: str) -> int:
+def _campaign(run: Callable[[int], DayOutcome], seeds: Sequence[int], jobs: int, lines: int, chosen: str) -> int:
     began = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
     acts: Counter[str] = Counter()
     virtual, digest = 0.0, 0
-    bad: list[Outcome] = []
+    bad: list[DayOutcome] = []
     kinds: Counter[str] = Counter()
     for done, outcome in enumerate(outcomes(run, seeds, jobs), 1):
         acts.update(outcome.acts)

@@ -1,4 +1,4 @@
-"""Troubles with what keeps nodes apart: a stop that really fails, a power switch that does not work for a while, no defence at all."""
+"""Scenarios about what keeps nodes apart: a stop that really fails, a power switch that does not work for a while, no defence at all."""
 
 from __future__ import annotations
 

@@ -41,7 +41,7 @@ class Shell(Protocol):
     def __call__(self, cluster: SimulatedCluster, node: str, text: str, program: str = "crm") -> tuple[int, str]: ...
 
 
-class Outcome(msgspec.Struct):
+class DayOutcome(msgspec.Struct):
     """What came of one seed. `acts`: what was done, by name."""
 
     seed: int
@@ -117,7 +117,7 @@ class Day:
         self.cluster.agents.times = _busy_machine(random.Random(f"{seed}/monitors"))
         self._shell = shell
         self._kinds = kinds
-        self.outcome = Outcome(seed=seed, nodes=size)
+        self.outcome = DayOutcome(seed=seed, nodes=size)
 
     # ---- for acts -----------------------------------------------------------------------------------------------
 
@@ -201,7 +201,7 @@ class Day:
 
     # ---- phases -------------------------------------------------------------------------------------------------
 
-    def run(self, book: Playbook) -> Outcome:
+    def run(self, book: Playbook) -> DayOutcome:
         try:
             self._form()
             self._work(book)

@@ -14,7 +14,7 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.model.update import Survey
 from quorate.model.words import in_words
-from quorate.simulation.ground_truth import Disk
+from quorate.simulation.ground_truth import SimulatedDisk
 from quorate.simulation.observers import Observer
 from quorate.simulation.updaters import Doings
 from quorate.simulation.world import Violation
@@ -138,7 +138,7 @@ class Patching(Doings, Observer):
             self._cluster.dies(node, resource)
 
 
-def _has_order(disk: Disk, key: str) -> bool:
+def _has_order(disk: SimulatedDisk, key: str) -> bool:
     """Whether a disk has this order, or a later one of its run."""
     updates = updates_in(replayed(disk.cib, disk.journal).cib) if disk.cib else None
     id, _, order = key.partition("/")

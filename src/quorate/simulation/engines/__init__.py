@@ -13,7 +13,7 @@ from collections.abc import Callable
 from typing import Protocol
 
 from quorate.core.manager import ManagerConfiguration
-from quorate.simulation.ground_truth import Machine
+from quorate.simulation.ground_truth import SimulatedMachine
 from quorate.simulation.network import Network
 from quorate.simulation.node import SimulatedNode, Surroundings
 from quorate.simulation.world import World
@@ -22,7 +22,7 @@ from quorate.simulation.world import World
 class Engine(Protocol):
     """The engines of all nodes of one cluster."""
 
-    def node(self, machine: Machine, around: Surroundings, settings: ManagerConfiguration) -> SimulatedNode:
+    def node(self, machine: SimulatedMachine, around: Surroundings, settings: ManagerConfiguration) -> SimulatedNode:
         """Makes a node with this engine, and attaches it to the network."""
 
     def wires_changed(self) -> None:

@@ -17,7 +17,7 @@ from quorate.core.manager import ManagerConfiguration
 from quorate.core.messaging import interface as engine_ev
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, NodeId
-from quorate.simulation.ground_truth import Machine, Process
+from quorate.simulation.ground_truth import SimulatedMachine, SimulatedProcess
 from quorate.simulation.network import Network
 from quorate.simulation.node import SimulatedNode, Surroundings
 from quorate.simulation.world import World
@@ -36,7 +36,7 @@ class CorosyncEngines(SimulatedCorosync):
     def __init__(self, world: World, network: Network, settings: ManagerConfiguration) -> None:
         super().__init__(world, network, (settings.file or settings).token_ms * MILLISECOND, settings.two_node)
 
-    def node(self, machine: Machine, around: Surroundings, settings: ManagerConfiguration) -> SimulatedNode:
+    def node(self, machine: SimulatedMachine, around: Surroundings, settings: ManagerConfiguration) -> SimulatedNode:
         self.network.attach(machine.id, no_packets)
         return CorosyncSimulatedNode(machine, around, settings, self)
 
@@ -47,10 +47,10 @@ class CorosyncEngines(SimulatedCorosync):
 class CorosyncSimulatedNode(SimulatedNode):
     """A node with a third process, "corosync", which can be stopped and killed like the others."""
 
-    def __init__(self, machine: Machine, around: Surroundings, manager: ManagerConfiguration, corosync: SimulatedCorosync) -> None:
+    def __init__(self, machine: SimulatedMachine, around: Surroundings, manager: ManagerConfiguration, corosync: SimulatedCorosync) -> None:
         super().__init__(machine, around, manager)
         self.group: CorosyncGroup | None = None
-        self.corosync_process = Process()
+        self.corosync_process = SimulatedProcess()
         self._corosync = corosync
         self._token_ms = corosync.token_ns // MILLISECOND
         self._client = 0
@@ -61,7 +61,7 @@ class CorosyncSimulatedNode(SimulatedNode):
         corosync.add(self)
 
     @property
-    def processes(self) -> dict[str, Process]:
+    def processes(self) -> dict[str, SimulatedProcess]:
         return {"corosync": self.corosync_process, **super().processes}
 
     # ---- as Corosync sees this node ---------------------------------------------------------------------------------
@@ -130,14 +130,14 @@ class CorosyncSimulatedNode(SimulatedNode):
                 self._stopped_at = now
                 super().stop_process("engine", corosync.stopped_until - now)
 
-    def _wake(self, process: Process, run: int) -> None:
+    def _wake(self, process: SimulatedProcess, run: int) -> None:
         if process is self.engine_process and process.run == run and process.stopped_until <= self.around.world.now:
             slept = self.around.world.now - self._stopped_at if process.stopped_until else 0
             if slept > self._token_ms * MILLISECOND // 2:
                 process.backlog.insert(0, lambda: self._tell_group(interface.Paused(gap_ms=slept // MILLISECOND)))
         super()._wake(process, run)
 
-    def _end(self, process: Process) -> None:
+    def _end(self, process: SimulatedProcess) -> None:
         super()._end(process)
         if process is self.engine_process:
             self.group = None

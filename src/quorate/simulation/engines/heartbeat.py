@@ -12,7 +12,7 @@ from quorate.core.messaging.engine import HeartbeatEngine
 from quorate.core.messaging.replay import ReplayWindow
 from quorate.model.engine import group, wire
 from quorate.model.ids import NodeId
-from quorate.simulation.ground_truth import Machine, Process
+from quorate.simulation.ground_truth import SimulatedMachine, SimulatedProcess
 from quorate.simulation.network import Network
 from quorate.simulation.node import SimulatedNode, Surroundings
 from quorate.simulation.world import World
@@ -60,7 +60,7 @@ class HeartbeatEngines:
         self._network = network
         self._sequence = 0
 
-    def node(self, machine: Machine, around: Surroundings, settings: ManagerConfiguration) -> SimulatedNode:
+    def node(self, machine: SimulatedMachine, around: Surroundings, settings: ManagerConfiguration) -> SimulatedNode:
         assert settings.file is not None
         peers = tuple((NodeId(number), name) for name, number, _ in settings.nodes if name != machine.name)
         configuration = CalmConfiguration(
@@ -117,7 +117,12 @@ class HeartbeatNode(SimulatedNode):
     """A node that drives a `HeartbeatEngine`, as `host/engine` does."""
 
     def __init__(
-        self, machine: Machine, around: Surroundings, manager: ManagerConfiguration, engines: HeartbeatEngines, engine: EngineConfiguration
+        self,
+        machine: SimulatedMachine,
+        around: Surroundings,
+        manager: ManagerConfiguration,
+        engines: HeartbeatEngines,
+        engine: EngineConfiguration,
     ) -> None:
         super().__init__(machine, around, manager)
         self._engines, self._engine_configuration = engines, engine
@@ -135,7 +140,7 @@ class HeartbeatNode(SimulatedNode):
     def _engine_loses_power(self) -> None:
         self.engine = None
 
-    def _end(self, process: Process) -> None:
+    def _end(self, process: SimulatedProcess) -> None:
         super()._end(process)
         if process is self.engine_process:
             self.engine = None

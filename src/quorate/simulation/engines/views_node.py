@@ -9,7 +9,7 @@ from quorate.core.manager import ManagerConfiguration
 from quorate.core.messaging import interface as engine_ev
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
-from quorate.simulation.ground_truth import Machine, Process
+from quorate.simulation.ground_truth import SimulatedMachine, SimulatedProcess
 from quorate.simulation.network import Network
 from quorate.simulation.node import SimulatedNode, Surroundings
 from quorate.simulation.world import World
@@ -24,7 +24,7 @@ class ViewsEngines(Views):
     def __init__(self, world: World, network: Network, settings: ManagerConfiguration) -> None:
         super().__init__(world, network, settings.token_ms * MILLISECOND)
 
-    def node(self, machine: Machine, around: Surroundings, settings: ManagerConfiguration) -> SimulatedNode:
+    def node(self, machine: SimulatedMachine, around: Surroundings, settings: ManagerConfiguration) -> SimulatedNode:
         self.network.attach(machine.id, no_packets)
         return ViewsNode(machine, around, settings, self)
 
@@ -32,7 +32,7 @@ class ViewsEngines(Views):
 class ViewsNode(SimulatedNode):
     """A node that tells the model when its engine starts, stands still and ends. It also takes two shortcuts for speed."""
 
-    def __init__(self, machine: Machine, around: Surroundings, manager: ManagerConfiguration, views: Views) -> None:
+    def __init__(self, machine: SimulatedMachine, around: Surroundings, manager: ManagerConfiguration, views: Views) -> None:
         super().__init__(machine, around, manager)
         self._views = views
         views.add(self)
@@ -45,12 +45,12 @@ class ViewsNode(SimulatedNode):
         if which in ("engine", "both") and self.engine_process.alive:
             self._views.slept(self.id)
 
-    def _wake(self, process: Process, run: int) -> None:
+    def _wake(self, process: SimulatedProcess, run: int) -> None:
         if process is self.engine_process and process.run == run and process.stopped_until <= self.around.world.now:
             self._views.woke(self.id)
         super()._wake(process, run)
 
-    def _end(self, process: Process) -> None:
+    def _end(self, process: SimulatedProcess) -> None:
         super()._end(process)
         if process is self.engine_process:
             self._views.ended(self.id)

@@ -12,7 +12,7 @@ from quorate.simulation.daily.campaign import Bug, asked_for, caught, outcomes
 
 from . import away_scenarios, scenarios
 from .planted import BUGS
-from .run import Life, Outcome
+from .run import Life, LifeOutcome
 
 ACTS = scenarios.ACTS | away_scenarios.ACTS
 
@@ -25,14 +25,14 @@ def life_of(seed: int, kinds: tuple[str, ...] = ()) -> Life:
     return Life(seed, kinds, has_arbiter=has_arbiter, has_remote=has_remote)
 
 
-def run_seed(seed: int, kinds: tuple[str, ...] = (), bug: Bug | None = None) -> Outcome:
+def run_seed(seed: int, kinds: tuple[str, ...] = (), bug: Bug | None = None) -> LifeOutcome:
     with contextlib.ExitStack() as planted:
         for patch in bug.plant() if bug is not None else ():
             planted.enter_context(patch)
         return life_of(seed, kinds).run(ACTS)
 
 
-def hunt(bug: Bug, seeds: Sequence[int], jobs: int) -> Outcome | None:
+def hunt(bug: Bug, seeds: Sequence[int], jobs: int) -> LifeOutcome | None:
     """The first seed that has a violation with the bug and none without it."""
     for outcome in outcomes(functools.partial(run_seed, kinds=bug.acts, bug=bug), seeds, jobs):  # type: ignore[arg-type]
         if outcome.violation and not run_seed(outcome.seed, bug.acts).violation:
@@ -40,7 +40,7 @@ def hunt(bug: Bug, seeds: Sequence[int], jobs: int) -> Outcome | None:
     return None
 
 
-def tell(outcome: Outcome, lines: int, chosen: str) -> None:
+def tell(outcome: LifeOutcome, lines: int, chosen: str) -> None:
     for line in outcome.trace[-lines:] if lines else ():
         print("   ", line)
     print(f"seed {outcome.seed}, {outcome.nodes} nodes at first: VIOLATION {outcome.violation}")
@@ -61,7 +61,7 @@ def main(arguments: Sequence[str]) -> int:
     return _told(outcomes(run, seeds, options.jobs), options.trace, chosen)  # type: ignore[arg-type]
 
 
-def _told(found: Sequence[Outcome], lines: int, chosen: str) -> int:
+def _told(found: Sequence[LifeOutcome], lines: int, chosen: str) -> int:
     acts: Counter[str] = Counter()
     bad: list[int] = []
     count, virtual, digest = 0, 0.0, 0

@@ -1,6 +1,6 @@
-"""A cluster with an administrator, in the simulated cluster: nodes that are added and taken away, files, requests about settings.
+"""A simulated cluster with an administrator, who adds and removes machines, edits files and asks for other settings.
 
-Decided here: nothing about the cluster. A machine that is new has the file of the others and an empty disk.
+A new machine has the quorate.toml of the others and an empty disk.
 """
 
 from __future__ import annotations
@@ -58,7 +58,7 @@ def first_settings(names: Sequence[str], arbiters: tuple[Arbiter, ...] = ()) -> 
 
 
 class AdministeredCluster(SimulatedCluster):
-    """`cluster.nodes` are all machines that there are; whom the cluster knows says `agreed`."""
+    """The cluster of one life. `nodes` has all machines that there are, and `agreed` says which of them belong to the cluster."""
 
     def __init__(self, world: World, names: Sequence[str], arbiters: tuple[Arbiter, ...] = (), site: Piece | None = None) -> None:
         self._settings = first_settings(names, arbiters)

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import itertools
 import json
 import random
 from collections import Counter
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from itertools import combinations
 
 import msgspec
@@ -23,7 +24,6 @@ from quorate.simulation.faults import DeviceTrouble, KillEngine, KillManager, Pa
 from quorate.simulation.standstill import Standstill
 from quorate.simulation.world import Violation, World, violation_of
 
-from .aim import worst_sides
 from .cluster import AdministeredCluster, id_of
 
 FORM_NS = 60 * SECOND
@@ -36,7 +36,7 @@ NODES_MAX = 5
 LOCK = Arbiter(name="office", kind="lock", options={"url": "https://lock.example.net:5480", "token_file": "/token"})
 
 
-class Outcome(msgspec.Struct):
+class LifeOutcome(msgspec.Struct):
     seed: int
     nodes: int = 0
     virtual_s: float = 0.0
@@ -63,10 +63,10 @@ class Life:
         self.doubts: set[str] = set()  # nodes whose coming or going no command has confirmed; membership only
         self.kept_away = ""  # a node that nobody switches on yet
         self._kinds = kinds
-        self.outcome = Outcome(seed=seed, nodes=len(self.cluster.nodes))
+        self.outcome = LifeOutcome(seed=seed, nodes=len(self.cluster.nodes))
         self._is_peace = False  # no fault begins any more
 
-    def run(self, acts: Mapping[str, Callable[[Life], str]]) -> Outcome:
+    def run(self, acts: Mapping[str, Callable[[Life], str]]) -> LifeOutcome:
         try:
             self._watch()
             Standstill(self.cluster).watch()
@@ -322,3 +322,21 @@ def _are_apart(one: Manager, other: Manager) -> bool:
     """Both know that they have lost each other, and everybody whom the other has."""
     here, there = one.situation.view, other.situation.view
     return here is not None and there is not None and set(here.nodes).isdisjoint(there.nodes)
+
+
+def worst_sides(present: Agreed, following: Agreed, first: str) -> Sequence[tuple[str, ...]]:
+    """Each set of nodes that has most of the next votes, while the others have most of the former ones. `first` gives the messages their
+    order, so whoever is with it hears of the change, and the others do not. A node that has not been here yet has no vote."""
+    former = {node.name: node.votes for node in present.nodes if node.name not in present.awaited}
+    next_votes = {node.name: node.votes for node in following.nodes if node.name in former}
+    others = sorted(set(former) - {first})
+    return [
+        side
+        for count in range(len(others))
+        for more in itertools.combinations(others, count)
+        if _is_most(next_votes, side := (first, *more)) and _is_most(former, set(former).difference(side))
+    ]
+
+
+def _is_most(votes: Mapping[str, int], names: Collection[str]) -> bool:
+    return 2 * sum(votes.get(name, 0) for name in names) > sum(votes.values())

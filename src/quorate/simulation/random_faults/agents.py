@@ -4,23 +4,23 @@ from __future__ import annotations
 
 from quorate.core import effects as fx
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.simulation.agent_runner import AgentRunner
-from quorate.simulation.ground_truth import Running, RunningService
-from quorate.simulation.services import METADATA_FENCE, Agents
+from quorate.simulation.agent_runner import SimulatedRunner
+from quorate.simulation.ground_truth import RunningAction, RunningService
+from quorate.simulation.services import METADATA_FENCE, SimulatedAgents
 
 METADATA_OCF = b"""<resource-agent name="Simulated"><version>1.0</version><parameters><parameter name="p" unique="0">
 <content type="string"/></parameter></parameters><actions><action name="start" timeout="20s"/><action name="stop" timeout="20s"/>
 <action name="monitor" timeout="20s" interval="10s"/></actions></resource-agent>"""
 
 
-class SimpleAgents(Agents):
+class SimpleAgents(SimulatedAgents):
     """Agents that all have the same metadata."""
 
     def metadata(self, agent: str) -> bytes:
         return METADATA_FENCE if agent.startswith("stonith") else METADATA_OCF
 
 
-class RandomRunner(AgentRunner):
+class RandomRunner(SimulatedRunner):
     """Runs actions with the chances of `AgentFaults`. A start is true from some moment within it, a stop at its end."""
 
     def run(self, effect: fx.RunAgent) -> None:
@@ -66,6 +66,6 @@ class RandomRunner(AgentRunner):
             self._machine.services[effect.resource] = service
             self._around.notify(lambda observer: observer.came_to_life(self._name, effect.resource))
 
-    def _cut_short(self, running: Running) -> None:
+    def _cut_short(self, running: RunningAction) -> None:
         """Kills an action. Its service stays as it is."""
         self._machine.agents.pop(running.key, None)

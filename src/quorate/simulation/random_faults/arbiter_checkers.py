@@ -11,16 +11,16 @@ from quorate.simulation.observers import Observer
 from quorate.simulation.world import Violation
 
 from .checkers import OneOwner, is_whole_view
-from .plan import Plan
+from .plan import SeedPlan
 
 KEEP_SLACK_NS = 12 * SECOND  # for a stop that fails, the agents' own time, and the disk
 RACE_NS = 8 * SECOND
 
 
-class ArbiterRules(Observer):
+class ArbiterChecker(Observer):
     """Checks grants, objections and postponed takeovers. `check_rights` must be called once a second."""
 
-    def __init__(self, cluster: SimulatedCluster, plan: Plan, owners: OneOwner) -> None:
+    def __init__(self, cluster: SimulatedCluster, plan: SeedPlan, owners: OneOwner) -> None:
         self._cluster, self._plan, self._owners = cluster, plan, owners
         self._keepless: dict[str, int] = {}  # node -> since when it has had no right to keep
         self._shots: list[tuple[int, str, str]] = []  # when a device was told, by whom, at whom

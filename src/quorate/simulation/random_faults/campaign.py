@@ -1,6 +1,7 @@
-"""Many seeds: how a seed becomes a cluster with its faults, and how the work is shared over processes.
+"""The runs with random faults: how a seed becomes a plan, how the plan is played, and how many seeds are shared over processes.
 
-Each seed draws from a random subset of the fault kinds (swarm).
+Each seed draws from a random subset of the faults (swarm). A run has three phases. The cluster forms and is configured. Faults happen at
+random. Then everything heals, and the cluster must converge within a bound.
 """
 
 from __future__ import annotations
@@ -10,20 +11,20 @@ import multiprocessing
 import random
 from collections.abc import Callable, Iterator, Sequence
 
-from quorate.model.ids import SECOND
+from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation import mutants_arbitration as mutants_arbitration  # registers its own
+from quorate.simulation.ground_truth import DISK_DELAY_NS
 from quorate.simulation.mutants import MUTANTS, planted
+from quorate.simulation.world import violation_of
 
 from .cluster import PlannedCluster
-from .plan import Outcome, Plan
-from .play import play
-from .recipes import RECIPES, Recipe
-from .scenarios import ALL_FAULTS, ARBITER_FAULTS, COROSYNC_FAULTS, GENERAL_FAULTS
+from .plan import RECIPES, Recipe, SeedOutcome, SeedPlan
+from .scenarios import ALL_FAULTS, ARBITER_FAULTS, COROSYNC_FAULTS, GENERAL_FAULTS, TROUBLES
 
 SIZES = (2, 3, 5)
 ADAPTS = 0.05  # of the seeds have a token that adapts: they have more heartbeats, and take longer
 ENGINES = ("both", "heartbeat", "corosync")
-Run = Callable[[int], Outcome]  # of a seed
+Run = Callable[[int], SeedOutcome]  # of a seed
 
 
 def engine_for(seed: int, engine: str) -> str:
@@ -38,7 +39,7 @@ def plan_for(
     trouble_s: int = 70,
     engine: str = "both",
     recipes: Sequence[str] | None = None,
-) -> Plan:
+) -> SeedPlan:
     """The plan of a seed: a function of the seed and the options alone. `recipes`: one of these in turn, or none of them
     ever; None: drawn."""
     luck = random.Random(f"plan/{seed}")
@@ -64,7 +65,7 @@ def plan_for(
         subset += [kind for kind in arbiters if density == 1.0 or draw.random() < 0.5] or arbiters[:1]
     if recipe is not None:
         stonith, policy = recipe.stonith, policy if policy == "freeze" and recipe.stonith else "stop"
-    return Plan(
+    return SeedPlan(
         recipe=recipe.name if recipe is not None else "",
         token_ms=token_ms,
         token_min_ms=token_ms // 4 if engine == "heartbeat" and random.Random(f"adapts/{seed}").random() < ADAPTS else 0,
@@ -94,7 +95,7 @@ def run_seed(
     mutant: str = "",
     engine: str = "both",
     recipes: Sequence[str] | None = None,
-) -> Outcome:
+) -> SeedOutcome:
     plan = plan_for(seed, sizes, kinds, engine=engine, recipes=MUTANTS[mutant].recipes if mutant else recipes)
     if not mutant:
         return play(PlannedCluster(seed, plan))
@@ -102,7 +103,7 @@ def run_seed(
         return play(PlannedCluster(seed, plan))
 
 
-def outcomes(run: Run, seeds: Sequence[int], jobs: int = 1) -> Iterator[Outcome]:
+def outcomes(run: Run, seeds: Sequence[int], jobs: int = 1) -> Iterator[SeedOutcome]:
     """Runs the seeds in `jobs` processes, and yields their outcomes in order."""
     if jobs <= 1:
         yield from map(run, seeds)
@@ -111,7 +112,7 @@ def outcomes(run: Run, seeds: Sequence[int], jobs: int = 1) -> Iterator[Outcome]
         yield from pool.imap(run, seeds, chunksize=1)
 
 
-def hunt(mutant: str, seeds: Sequence[int], sizes: Sequence[int], jobs: int) -> Outcome | None:
+def hunt(mutant: str, seeds: Sequence[int], sizes: Sequence[int], jobs: int) -> SeedOutcome | None:
     """The first seed that catches a planted bug, or None. Faults are those that concern it."""
     kinds = MUTANTS[mutant].kinds or GENERAL_FAULTS
     run = functools.partial(run_seed, sizes=sizes, kinds=kinds, mutant=mutant, engine="heartbeat")
@@ -119,3 +120,100 @@ def hunt(mutant: str, seeds: Sequence[int], sizes: Sequence[int], jobs: int) -> 
         if outcome.violation:
             return outcome
     return None
+
+
+PEACE_NS = 240 * SECOND
+
+
+def play(cluster: PlannedCluster) -> SeedOutcome:
+    """The whole seed; a violation is an outcome, not an exception."""
+    try:
+        cluster.form()
+        _trouble(cluster)
+        _peace(cluster)
+    except Exception as error:
+        cluster.outcome.violation = violation_of(error)
+    cluster.outcome.virtual_s = cluster.world.now / SECOND
+    cluster.outcome.steps = cluster.world.steps
+    cluster.outcome.digest = cluster.world.digest
+    if cluster.outcome.violation:
+        cluster.outcome.trace = tuple(cluster.world.trace)[-400:]
+    return cluster.outcome
+
+
+def _trouble(cluster: PlannedCluster) -> None:
+    cluster.in_trouble = True
+    end = cluster.world.now + cluster.plan.trouble_ns
+    for kind in cluster.plan.kinds if cluster.plan.in_order else ():
+        _strike(cluster, kind)
+        cluster.world.run_until(cluster.world.now + cluster.luck.randint(300, 8_000) * MILLISECOND)
+    if cluster.plan.in_order:
+        cluster.world.run_until(end)
+    while cluster.world.now < end:
+        pause = int(cluster.luck.expovariate(1 / 1.5) * SECOND)
+        cluster.world.run_until(min(end, cluster.world.now + pause))
+        if cluster.world.now >= end:
+            break
+        if cluster.luck.random() < 0.4:
+            cluster.ask_change(cluster.luck.choice(sorted(cluster.nodes)))
+            continue
+        kind = cluster.luck.choice(cluster.plan.kinds)
+        _strike(cluster, kind)
+    cluster.in_trouble = False
+
+
+def _strike(cluster: PlannedCluster, kind: str) -> None:
+    told = TROUBLES[kind].strike(cluster, cluster.luck)
+    if told:
+        cluster.outcome.faults[kind] += 1
+        cluster.world.note("fault", f"{kind}: {told}")
+
+
+def _peace(cluster: PlannedCluster) -> None:
+    """Everything heals: the wires, the devices, the agents; an operator switches on what is off and cleans up
+    failures."""
+    cluster.world.note("peace", "everything heals")
+    cluster.network.heal()
+    cluster.agent_faults.fail = cluster.agent_faults.slow = 0.0
+    cluster.agent_faults.long_starts = False
+    cluster.power_switch.fail = cluster.power_switch.hang = cluster.power_switch.lie = 0.0
+    cluster.arbiters.heal()
+    for node in cluster.nodes.values():
+        node.unplugged = False
+        node.machine.disk.is_full = False
+        node.machine.disk.delay_ns = DISK_DELAY_NS
+        for process in node.processes.values():
+            if process.stopped_until > cluster.world.now:
+                process.stopped_until = cluster.world.now
+                node.wake(process)
+    cluster.world.after(15 * SECOND, lambda: _switch_on(cluster))
+    cluster.world.after(30 * SECOND, lambda: _clean_up(cluster))
+    cluster.world.after(45 * SECOND, lambda: _switch_on(cluster))
+    cluster.wait_until(
+        lambda: not cluster.unsettled(),
+        cluster.world.now + PEACE_NS,
+        "the cluster does not converge",
+    )
+    cluster.check_at_rest()
+
+
+def _switch_on(cluster: PlannedCluster) -> None:
+    for node in cluster.nodes.values():
+        if not node.machine.is_on or node.departed or node.gave_up:
+            if node.machine.is_on:
+                node.power_off()
+            node.boot()
+
+
+def _clean_up(cluster: PlannedCluster) -> None:
+    node = next(
+        (n for _, n in sorted(cluster.nodes.items()) if n.manager is not None and n.manager.situation.synced), None
+    )
+    if node is not None:
+        for name in sorted(cluster.nodes):
+            cluster.set_standby(node.name, name, "off")
+            if "upgrade" in cluster.plan.kinds:
+                cluster.set_maintenance(node.name, name, "false")
+        cluster.clean_up(node.name)
+    if cluster.unsettled():
+        cluster.world.after(40 * SECOND, lambda: _clean_up(cluster))

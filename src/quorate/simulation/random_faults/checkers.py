@@ -14,13 +14,13 @@ from quorate.simulation.engines.corosync import SimulatedCorosync
 from quorate.simulation.observers import Observer
 from quorate.simulation.world import Violation
 
-from .plan import Plan
+from .plan import SeedPlan
 
 PLAIN_CUTS = frozenset({"partition"})  # both notice at the same time, and nothing else is slow or broken
 VETO_KNOWN_NS = 3 * SECOND  # by then votequorum's callbacks have come and a view that knows of them has begun
 
 
-def is_whole_view(report: fx.Report, plan: Plan) -> bool:
+def is_whole_view(report: fx.Report, plan: SeedPlan) -> bool:
     """Whether a node reports a new view that has all nodes."""
     return report.code == "view-changed" and len(report.fields["nodes"].split()) == plan.size
 
@@ -41,7 +41,7 @@ class OneOwner(Observer):
 class SoundLog(Observer):
     """Checks that no node refuses an entry of the log, and that an action runs only when its entry is committed."""
 
-    def __init__(self, cluster: SimulatedCluster, plan: Plan) -> None:
+    def __init__(self, cluster: SimulatedCluster, plan: SeedPlan) -> None:
         self._cluster, self._plan = cluster, plan
 
     def reported(self, node: str, report: fx.Report) -> None:
@@ -84,7 +84,7 @@ class WaitForAll(Observer):
     A person's word that the peer is off counts as having seen it.
     """
 
-    def __init__(self, cluster: SimulatedCluster, plan: Plan) -> None:
+    def __init__(self, cluster: SimulatedCluster, plan: SeedPlan) -> None:
         self._cluster, self._plan = cluster, plan
 
     def reported(self, node: str, report: fx.Report) -> None:
@@ -103,10 +103,10 @@ class WaitForAll(Observer):
             raise Violation("not-waited", f"{node} {what}, and has not seen its peer since it was started")
 
 
-class FencingRules(Observer):
+class FencingChecker(Observer):
     """Checks that each fencing has a cause, a right and a trustworthy device, and that two nodes do not shoot each other."""
 
-    def __init__(self, cluster: SimulatedCluster, plan: Plan) -> None:
+    def __init__(self, cluster: SimulatedCluster, plan: SeedPlan) -> None:
         self._cluster, self._plan = cluster, plan
         self._last_trouble: dict[str, int] = {}
         self._shots: dict[str, tuple[int, str]] = {}  # whose power was cut last: when, by whom

@@ -1,4 +1,4 @@
-"""The cluster of one seed with random faults: made from a `Plan`, with its checkers, an unreliable power switch and a client."""
+"""The cluster of one seed with random faults: made from a `SeedPlan`, with its checkers, an unreliable power switch and a client."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.model.settings import Node, Quorum, UdpLink
 from quorate.model.settings.agreed import Agreed
-from quorate.simulation.agent_runner import AgentNode, AgentRunner
+from quorate.simulation.agent_runner import AgentNode, SimulatedRunner
 from quorate.simulation.cluster import LINKS, SimulatedCluster
 from quorate.simulation.engines import MakeEngine
 from quorate.simulation.engines.corosync_node import CorosyncEngines
@@ -24,11 +24,10 @@ from quorate.simulation.observers import Observer
 from quorate.simulation.world import Violation, World
 
 from .agents import RandomRunner, SimpleAgents
-from .arbiter_checkers import ArbiterRules, Watchdog
-from .checkers import FencingRules, OneOwner, SoundLog, WaitForAll
+from .arbiter_checkers import ArbiterChecker, Watchdog
+from .checkers import FencingChecker, OneOwner, SoundLog, WaitForAll
 from .configuration import simulated_configuration
-from .plan import Outcome, Plan
-from .recipes import WATCHDOG_MS
+from .plan import WATCHDOG_MS, SeedOutcome, SeedPlan
 
 FORM_NS = 40 * SECOND
 OPEN_FENCING = "at rest, and still owed: the fencing of"
@@ -39,7 +38,7 @@ ENGINES: dict[str, MakeEngine] = {"heartbeat": HeartbeatEngines, "corosync": Cor
 class _Tally(Observer):
     """Writes the trace of a run, and counts its starts and fencings."""
 
-    def __init__(self, world: World, outcome: Outcome) -> None:
+    def __init__(self, world: World, outcome: SeedOutcome) -> None:
         self._note, self._outcome = world.note, outcome
 
     def reported(self, node: str, report: fx.Report) -> None:
@@ -63,7 +62,7 @@ class _Tally(Observer):
 class PlannedCluster(SimulatedCluster):
     """The cluster of a plan. Its disks are empty, and `form` loads its configuration. `luck` draws its faults."""
 
-    def __init__(self, seed: int, plan: Plan, *, make_manager: Callable[[ManagerConfiguration], Manager] = Manager) -> None:
+    def __init__(self, seed: int, plan: SeedPlan, *, make_manager: Callable[[ManagerConfiguration], Manager] = Manager) -> None:
         ids = {f"n{i + 1}": i + 1 for i in range(plan.size)}
         super().__init__(World(seed), [_manager_settings(plan, name, ids) for name in ids], None, LINKS, ENGINES[plan.engine])
         self.plan = plan
@@ -75,11 +74,11 @@ class PlannedCluster(SimulatedCluster):
             list(ids), self.world.stream("configuration"), plan.policy, plan.stonith, accepted=not plan.is_exclusive,
             watchdog_wait_s=plan.defence.watchdog_wait_s,
         )  # fmt: skip
-        self.outcome = Outcome(seed=seed, plan=plan, virtual_s=0.0, steps=0)
+        self.outcome = SeedOutcome(seed=seed, plan=plan, virtual_s=0.0, steps=0)
         self.trace = _Tally(self.world, self.outcome)
         self.one_owner = OneOwner(self, self.configuration.exclusive if plan.is_exclusive else frozenset())
-        self._arbiter_rules = ArbiterRules(self, plan, self.one_owner)
-        self.observers += [self.one_owner, SoundLog(self, plan), WaitForAll(self, plan), FencingRules(self, plan), self._arbiter_rules]
+        self._arbiter_rules = ArbiterChecker(self, plan, self.one_owner)
+        self.observers += [self.one_owner, SoundLog(self, plan), WaitForAll(self, plan), FencingChecker(self, plan), self._arbiter_rules]
         self._watchdog = Watchdog(self, WATCHDOG_MS, STALL_NS) if plan.defence.watchdog else None
         self._orders = 0  # that fence devices have yet to carry out, whether or not somebody still waits for them
         self.acknowledged: set[str] = set()
@@ -93,7 +92,7 @@ class PlannedCluster(SimulatedCluster):
     def between(self, low: int, high: int) -> int:
         return self._luck.randint(low, high)  # with the draw of the base class, every seed would give another run
 
-    def runner_for(self, node: AgentNode) -> AgentRunner:
+    def runner_for(self, node: AgentNode) -> SimulatedRunner:
         return RandomRunner(node, self)
 
     def listed(self, device: str) -> str:
@@ -341,7 +340,7 @@ class PlannedCluster(SimulatedCluster):
                     raise Violation("attribute-not-told", f"{reader} reads {found!r} for the attribute of {name}")
 
 
-def _file(plan: Plan, ids: dict[str, int]) -> Agreed:
+def _file(plan: SeedPlan, ids: dict[str, int]) -> Agreed:
     """The settings that the quorate.toml of every node has."""
     defence = plan.defence
     quorum = Quorum(
@@ -367,7 +366,7 @@ def _file(plan: Plan, ids: dict[str, int]) -> Agreed:
     )
 
 
-def _manager_settings(plan: Plan, name: str, ids: dict[str, int]) -> ManagerConfiguration:
+def _manager_settings(plan: SeedPlan, name: str, ids: dict[str, int]) -> ManagerConfiguration:
     return ManagerConfiguration(
         cluster="simulated",
         node=name,

@@ -18,9 +18,8 @@ from quorate.simulation.mutants_group import hunt as hunt_group
 from . import who_serves
 from .campaign import ENGINES, Run, hunt, outcomes, run_seed
 from .pairs import run_pairs
-from .plan import Outcome
+from .plan import RECIPES, SeedOutcome
 from .progress import Progress
-from .recipes import RECIPES
 from .scenarios import ALL_FAULTS, GENERAL_FAULTS
 
 GROUP_BUGS = {mutant.name: mutant for mutant in GROUP_MUTANTS}
@@ -157,7 +156,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     return _campaign(run, chosen)
 
 
-def tell(outcome: Outcome, lines: int, chosen: str) -> None:
+def tell(outcome: SeedOutcome, lines: int, chosen: str) -> None:
     """Prints a violation with its trace. `chosen` are the options of the campaign that a replay must have, too."""
     plan = outcome.plan
     token = f"{plan.token_min_ms} to {plan.token_ms}" if plan.token_min_ms else f"{plan.token_ms}"
@@ -213,7 +212,7 @@ def _campaign(run: Run, chosen: Chosen) -> int:
     sizes: set[int] = set()
     virtual = steps = starts = fencings = acknowledged = 0
     digest = 0
-    bad: list[Outcome] = []
+    bad: list[SeedOutcome] = []
     progress = Progress(len(seeds), "seeds")
     for outcome in outcomes(run, seeds, chosen.jobs):
         faults.update({kind: outcome.faults[kind] for kind in outcome.plan.kinds})  # those that never came, too

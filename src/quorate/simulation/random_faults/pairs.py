@@ -16,11 +16,10 @@ from collections.abc import Iterator, Sequence
 
 from quorate.model.ids import SECOND
 
+from .campaign import play
 from .cluster import PlannedCluster
-from .plan import Outcome, Plan
-from .play import play
+from .plan import RECIPES, SeedOutcome, SeedPlan
 from .progress import Progress
-from .recipes import RECIPES
 
 PAIR_FAULTS = (
     "power-cut",
@@ -48,16 +47,16 @@ def scripts(recipes: Sequence[str] = (), kinds: Sequence[str] = ()) -> Iterator[
         yield from ((name, (first, second)) for first in faults for second in faults)
 
 
-def plan_of(script: Script) -> Plan:
+def plan_of(script: Script) -> SeedPlan:
     name, faults = script
     recipe = RECIPES[name]
-    return Plan(
+    return SeedPlan(
         recipe=name, size=2, trouble_ns=TROUBLE_S * SECOND, kinds=faults, two_node=recipe.two_node, policy="stop",
         stonith=recipe.stonith, in_order=True,
     )  # fmt: skip
 
 
-def run_script(script: Script) -> Outcome:
+def run_script(script: Script) -> SeedOutcome:
     name, faults = script
     return play(PlannedCluster(zlib.crc32(f"{name}/{'/'.join(faults)}".encode()), plan_of(script)))
 

@@ -1,4 +1,8 @@
-"""What one simulated run does, and what came of it."""
+"""The plan of one run with random faults, and its outcome.
+
+A plan can name a recipe: the quorate.toml and the fencing of one defence against split brain, or of several. Random seeds draw from the
+recipes, and `pairs` plays every single fault and every ordered pair of faults over each of them on two nodes.
+"""
 
 from __future__ import annotations
 
@@ -6,10 +10,124 @@ from collections import Counter
 
 import msgspec
 
-from .recipes import RECIPES, Recipe
+from quorate.model.arbiters import Arbiter, Nature
+
+WATCHDOG_MS = 15_000
 
 
-class Plan(msgspec.Struct, frozen=True, kw_only=True):
+class Recipe(msgspec.Struct, frozen=True, kw_only=True):
+    """A named defence against split brain.
+
+    `stonith`: fencing is on, by a power switch, or with `watchdog_wait_s` (stonith-watchdog-timeout) by the watchdogs alone. `watchdog`:
+    every node has one. `text`: for the page.
+    """
+
+    name: str
+    text: str
+    arbiters: tuple[Arbiter, ...] = ()
+    two_node: bool = False
+    wait_for_all: bool = False
+    stonith: bool = True
+    watchdog: bool = False
+    watchdog_wait_s: int = 0
+    tie_breaker: bool = False
+    last_man_standing_ms: int = -1
+    sizes: tuple[int, ...] = (2,)
+
+    @property
+    def votes(self) -> bool:
+        return any(arbiter.nature is Nature.VOTE for arbiter in self.arbiters)
+
+    @property
+    def is_exclusive(self) -> bool:
+        """Two owners are excluded: by power, or by a right that one side at a time has and that lapses."""
+        return self.stonith or (self.watchdog and (self.votes or self.tie_breaker))
+
+
+def _arbiter(kind: str, *, hold: bool = False, **options: str) -> Arbiter:
+    return Arbiter(name=kind, kind=kind, hold=hold, options=options)
+
+
+_GATE = _arbiter("reference", addresses="192.0.2.1")
+_DELAY = _arbiter("delay", alarm_ms="5000", takeover_ms="20000")
+
+RECIPES: dict[str, Recipe] = {
+    recipe.name: recipe
+    for recipe in (
+        Recipe(name="fencing", text="two_node, power switch", two_node=True, wait_for_all=True),
+        Recipe(name="lock", text="power switch, lock service (asked only when a node is lost)", arbiters=(_arbiter("lock"),)),
+        Recipe(
+            name="lock-held", text="power switch, lock service (hold = true)", arbiters=(_arbiter("lock", hold=True),)
+        ),
+        Recipe(
+            name="lock-lapse",
+            text="lock service, watchdog, no power switch",
+            arbiters=(_arbiter("lock"),),
+            stonith=False,
+            watchdog=True,
+        ),
+        Recipe(
+            name="lock-eager",
+            text="lock service asked three times a second, watchdog, no power switch",
+            arbiters=(Arbiter(name="lock", kind="lock", interval_ms=300, timeout_ms=3_000),),
+            stonith=False,
+            watchdog=True,
+        ),
+        Recipe(name="disk", text="power switch, quorum disk", arbiters=(_arbiter("disk"),)),
+        Recipe(
+            name="disk-lapse",
+            text="quorum disk (hold = true), watchdog, no power switch",
+            arbiters=(_arbiter("disk", hold=True),),
+            stonith=False,
+            watchdog=True,
+        ),
+        Recipe(name="witness", text="a witness decides, and has the power switch", arbiters=(_arbiter("witness"),)),
+        Recipe(
+            name="reference",
+            text="two_node, power switch, reference address",
+            arbiters=(_GATE,),
+            two_node=True,
+            wait_for_all=True,
+        ),
+        Recipe(name="lock-reference", text="power switch, lock service, reference address", arbiters=(_arbiter("lock"), _GATE)),
+        Recipe(
+            name="reference-reboot",
+            text="two_node, power switch, reference address (reboot = true)",
+            arbiters=(_arbiter("reference", addresses="192.0.2.1", reboot="true"),),
+            two_node=True,
+            wait_for_all=True,
+        ),
+        Recipe(
+            name="delay",
+            text="two_node, power switch, takeover after 20 s",
+            arbiters=(_DELAY,),
+            two_node=True,
+            wait_for_all=True,
+        ),
+        Recipe(
+            name="manual",
+            text="two_node, power switch, a person decides",
+            arbiters=(_arbiter("manual"),),
+            two_node=True,
+            wait_for_all=True,
+        ),
+        Recipe(name="lock-delay", text="power switch, lock service, takeover after 20 s", arbiters=(_arbiter("lock"), _DELAY)),
+        Recipe(
+            name="last-man",
+            text="power switch, last_man_standing",
+            last_man_standing_ms=3_000,
+            wait_for_all=True,
+            sizes=(3, 5),
+        ),
+        Recipe(
+            name="watchdog", text="watchdogs, no power switch", watchdog=True, watchdog_wait_s=30, sizes=(3, 4, 5)
+        ),
+        Recipe(name="tie-breaker", text="power switch, auto_tie_breaker (lowest)", tie_breaker=True, wait_for_all=True),
+    )
+}
+
+
+class SeedPlan(msgspec.Struct, frozen=True, kw_only=True):
     """What one seed does. `kinds`: the fault kinds that it draws from (swarm: a random subset of all)."""
 
     size: int
@@ -53,11 +171,11 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
         return self.policy != "ignore" and (self.stonith or not (self.two_node or self.recipe))
 
 
-class Outcome(msgspec.Struct):
+class SeedOutcome(msgspec.Struct):
     """What came of one run."""
 
     seed: int
-    plan: Plan
+    plan: SeedPlan
     virtual_s: float
     steps: int
     faults: Counter[str] = msgspec.field(default_factory=Counter)

@@ -15,8 +15,8 @@ from quorate.simulation.faults import ArbiterCut, ArbiterDown, DeviceTrouble, Pa
 from .cluster import PlannedCluster
 from .configuration import one_service
 from .pairs import plan_of
+from .plan import RECIPES
 from .progress import Progress
-from .recipes import RECIPES
 
 SERVICE = "service1"
 SEEDS = 10

@@ -10,20 +10,20 @@ from collections.abc import Iterable, Sequence
 from quorate.simulation.daily.campaign import Bug, asked_for, caught, outcomes
 
 from .planted import BUGS
-from .run import Outcome, Pair
+from .run import Pair, StorageOutcome
 from .scenarios import ACTS
 
 DESCRIPTION = "Two controllers that serve one volume, in virtual time: takeovers, and a fault at any step of them."
 
 
-def run_seed(seed: int, kinds: tuple[str, ...] = (), bug: Bug | None = None) -> Outcome:
+def run_seed(seed: int, kinds: tuple[str, ...] = (), bug: Bug | None = None) -> StorageOutcome:
     with contextlib.ExitStack() as planted:
         for patch in bug.plant() if bug is not None else ():
             planted.enter_context(patch)
         return Pair(seed, kinds).run(ACTS)
 
 
-def hunt(bug: Bug, seeds: Sequence[int]) -> Outcome | None:
+def hunt(bug: Bug, seeds: Sequence[int]) -> StorageOutcome | None:
     """The first seed that has a violation with the bug and none without it."""
     for seed in seeds:
         outcome = run_seed(seed, bug.acts, bug)
@@ -45,7 +45,7 @@ def main(arguments: Sequence[str]) -> int:
     return _told(outcomes(run, seeds, options.jobs), options.trace, chosen)  # type: ignore[arg-type]
 
 
-def _told(found: Iterable[Outcome], lines: int, chosen: str) -> int:
+def _told(found: Iterable[StorageOutcome], lines: int, chosen: str) -> int:
     acts: Counter[str] = Counter()
     kinds: Counter[str] = Counter()
     count = writes = digest = 0

@@ -25,7 +25,7 @@ VAIN_S = 10  # a move that was called off
 STEPS = ("pre-demote", "demote", "stop-set", "start-set", "promote", "post-promote")
 
 
-class Outcome(msgspec.Struct):
+class StorageOutcome(msgspec.Struct):
     seed: int
     nodes: int = 2
     virtual_s: float = 0.0
@@ -49,14 +49,14 @@ class Pair:
         one.peer, other.peer, other.wires = other, one, one.wires
         self.client.controllers = self.controllers
         self.scheduler = Scheduler(self.world, self.controllers, self.shelf, self.luck, fences=self.luck.random() < 0.8)
-        self.outcome = Outcome(seed=seed)
+        self.outcome = StorageOutcome(seed=seed)
         self.is_peace = False  # no fault begins any more
         self._kinds = kinds
         self._held_s = dict.fromkeys(self.controllers, 0)
         self._vain_s = dict.fromkeys(self.controllers, 0)  # it holds, and the other one serves and lends
         self._alone_s = 0  # the journal writes back with one copy
 
-    def run(self, acts: Mapping[str, Callable[[Pair], str]]) -> Outcome:
+    def run(self, acts: Mapping[str, Callable[[Pair], str]]) -> StorageOutcome:
         try:
             self.client.begin()
             self.scheduler.begin()

@@ -21,7 +21,7 @@ OPEN_NS = 10 * SECOND
 ALONE_NS = 25 * SECOND  # for the loss to be noticed, the fencing, and a boot
 
 
-class Outcome(msgspec.Struct):
+class StoreOutcome(msgspec.Struct):
     seed: int
     virtual_s: float = 0.0
     digest: int = 0
@@ -45,11 +45,11 @@ class Pair:
         self.manager = Managers(self, self.world, self.luck, waits_for_all=self.waits_for_all)
         self.checks = Checks(self)
         self.clients = {node.name: Client(node, self, self.luck) for node in self.nodes}
-        self.outcome = Outcome(seed=seed)
+        self.outcome = StoreOutcome(seed=seed)
         self._kinds = kinds
         self._round = 0
 
-    def run(self, acts: Mapping[str, Act], single: frozenset[str]) -> Outcome:
+    def run(self, acts: Mapping[str, Act], single: frozenset[str]) -> StoreOutcome:
         try:
             for node in self.nodes:
                 self.world.after(self.luck.randint(0, 3000) * MILLISECOND, node.switch_on)

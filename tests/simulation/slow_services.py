@@ -1,6 +1,6 @@
 """One node's executor with a service whose monitors run out of time, and looks at them that are lost, late, doubled and out of date.
 
-`python -m quorate.simulation.slow_services --seeds 10000` runs many seeds, and ends with 1 if a rule is broken. The rules:
+`python -m tests.simulation.slow_services --seeds 10000` runs many seeds, and ends with 1 if a rule is broken. The rules:
 
 | Code | What happened |
 |---|---|

@@ -1,7 +1,7 @@
 """One node's executor with services that end. Some are started again by a supervisor, and news of their ends are lost, doubled, late and
 false.
 
-`python -m quorate.simulation.service_news --seeds 10000` runs many seeds, and ends with 1 if a rule is broken. The rules:
+`python -m tests.simulation.service_news --seeds 10000` runs many seeds, and ends with 1 if a rule is broken. The rules:
 
 | Code | What happened |
 |---|---|
