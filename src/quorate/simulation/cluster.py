@@ -1,7 +1,7 @@
 """The simulated cluster: nodes, links, arbiters, fence devices and agents, made from any settings and any CIB.
 
 Every campaign with whole nodes uses it, and so do `quorate prove` and `quorate what-if`. The cluster knows no fault and no rule. Faults
-(`faults`) act on it, and checkers observe it (`observers`). See docs/decisions/0480-one-simulated-cluster.md.
+(`faults`) act on it, and checkers observe it (`observers`). See docs/decisions/0490-one-simulated-cluster.md.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Fence devices that fence nobody, though the configuration looks well: there is no such agent, or the device has failed on every node.
 
-They are marked, so that the cluster in the simulated cluster does not rely on them, as it relies on no agent that it cannot run.
+They are marked, so that the simulated cluster does not rely on them, as it relies on no agent that it cannot run.
 """
 
 from __future__ import annotations

@@ -384,7 +384,7 @@ def _device_monitor_ms(cib: Cib) -> int:
     return max((monitor_ms(cib, device) for device in found if device is not None), default=0)
 
 
-# ---- what is put in the simulated cluster -------------------------------------------------------------------------------------------
+# ---- the CIB of the simulated cluster ------------------------------------------------------------------------------------
 
 
 def staged(cib: Cib, settings: Settings) -> bytes:

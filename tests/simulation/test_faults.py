@@ -1,0 +1,60 @@
+"""The table of faults, and the one cluster on each of its engines."""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+
+from quorate.model.ids import SECOND
+from quorate.simulation import faults
+from quorate.simulation.cluster import SimulatedCluster
+from quorate.simulation.daily import idle
+from quorate.simulation.daily.checkers import Owners
+from quorate.simulation.engines import MakeEngine
+from quorate.simulation.engines.corosync_node import CorosyncEngines
+from quorate.simulation.engines.heartbeat import HeartbeatEngines
+from quorate.simulation.engines.views_node import ViewsEngines
+from quorate.simulation.faults import FAULTS, Campaign, Fault, Needs, NodeFault, PowerCut
+from quorate.simulation.life.cluster import cib_of, first_settings
+from quorate.simulation.random_faults.cluster import PlannedCluster
+from quorate.simulation.random_faults.plan import SeedPlan
+from quorate.simulation.world import World
+
+
+def test_every_fault_has_a_row() -> None:
+    defined = {each for each in vars(faults).values() if isinstance(each, type) and issubclass(each, Fault)}
+    assert defined - {Fault, NodeFault} == {row.fault for row in FAULTS.values()}, "add a row to FAULTS"
+
+
+@pytest.mark.parametrize("name", [name for name, row in FAULTS.items() if row.drawn_by is not Campaign.NONE])
+def test_a_fault_that_campaigns_draw_begins_and_ends_and_has_a_text(name: str) -> None:
+    row = FAULTS[name]
+    engine = "corosync" if row.needs is Needs.COROSYNC else "heartbeat"
+    recipe = "reference" if row.needs is Needs.ARBITER else ""
+    cluster = PlannedCluster(1, SeedPlan(size=2, trouble_ns=0, kinds=(), two_node=True, policy="stop", engine=engine, recipe=recipe))
+    if name == "service-dies":
+        cluster.form()
+    for node in cluster.nodes.values():
+        node.boot()
+    fault = row.fault.draw(cluster, random.Random(1))
+    assert fault is not None and fault.text()
+    fault.inject(cluster)
+    assert set(fault.hits(cluster)) <= set(cluster.nodes)
+    fault.mend(cluster)
+
+
+@pytest.mark.parametrize("engine", [ViewsEngines, HeartbeatEngines, CorosyncEngines], ids=lambda engine: engine.__name__)
+def test_a_service_is_taken_over_after_a_power_cut_on_every_engine(engine: MakeEngine) -> None:
+    world = World(1)
+    cluster = SimulatedCluster.of(world, first_settings(["n1", "n2", "n3"]), cib_of(), engine)
+    cluster.observers.append(Owners(cluster))
+    for node in cluster.nodes.values():
+        node.boot()
+    world.run_until(15 * SECOND)
+    assert idle.busy(cluster) == idle.missing(cluster) == ""
+    (owner,) = cluster.owners("vip")
+    PowerCut(node=owner, is_cord_out=True).inject(cluster)
+    world.run_until(world.now + 10 * SECOND)
+    (heir,) = cluster.owners("vip")
+    assert heir != owner
