@@ -25,7 +25,7 @@ PARTS = {
     "answers": ("model/alerts", "host/alerts/alert_links.py", "core/manager/clients/doubts.py"),
     "changes": ("model/settings",),
     "conf": ("model/settings/corosync.py", "model/settings/corosync_change.py"),
-    "configuration": ("model/cib",),
+    "configuration": ("model/cib", "model/secrets.py"),
     "decisions": ("core/arbitration",),
     "detector": ("core/detector", "model/files/detector.py"),
     "devices": ("model/fencing",),
@@ -53,13 +53,13 @@ PARTS = {
     "rules": ("model/rules",),
     "secrets": ("host/secrets.py", "model/secrets.py"),
     "settings": ("core/quorum", "model/settings"),
-    "update": ("core/update", "core/manager/updating.py", "core/replication/guard.py"),
+    "update": ("core/update", "core/doctor/departure.py", "core/manager/updating.py", "core/replication/guard.py"),
     "values": ("model/options", "model/time.py"),
     "vrrp": ("core/detector", "model/files/keepalived.py"),
     "warnings": ("core/scheduler",),
     "watchdog": ("model/watchdog_driver.py",),
     "why": ("tools/explain",),
-    "witness": ("core/witness",),
+    "witness": ("core/witness.py",),
 }
 FROM_TABLES = ("drill",)  # many codes stand in a table, and are said with the same fields
 SPEAKERS = ("say", "words")  # `words(code, ...)` is what pages call
