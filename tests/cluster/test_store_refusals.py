@@ -17,16 +17,16 @@ PATRONI = """
 import os
 from quorate.model.store import requests
 from quorate.model.store.entries import Put, Transaction
-from quorate.tools.store.client import Connection
-with Connection(os.environ) as store:
+from quorate.tools.store.client import StoreConnection
+with StoreConnection(os.environ) as store:
     keys = (Put(b"/service/main/initialize", b"7"), Put(b"/service/main/config", b'{"retry_timeout": 3}'))
     assert store.ask(requests.Do(Transaction((), keys))).succeeded
 """
 CROWD = """
 import os, subprocess
 from quorate.store.programs import PROGRAMS_MAX
-from quorate.tools.store.client import Connection
-crowd = [Connection(os.environ) for _ in range(PROGRAMS_MAX)]
+from quorate.tools.store.client import StoreConnection
+crowd = [StoreConnection(os.environ) for _ in range(PROGRAMS_MAX)]
 for each in crowd:
     each.looks()
 exit(subprocess.run(["quorate", "claim", "crowded"]).returncode)
