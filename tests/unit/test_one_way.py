@@ -32,7 +32,7 @@ JOBS = {
         "new.replace(run / NAME)",
         {
             "atomic_file.py": "the way",
-            "console/actions/staged_store.py": "keeps the new file open, to append to it without root's rights",
+            "console/actions/changes.py": "keeps the new file open, to append to it without root's rights",
             "host/services/keeper_program.py": "runs apart, with the standard library alone",
             "tools/server.py": "a socket",
             **dict.fromkeys(

@@ -13,7 +13,7 @@ from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.tools.report.masks import Masks
 
-from .actions.staged_store import StagedStore
+from .actions.changes import StagedStore
 from .cluster import ANSWERS_BY_LINK, Refused, Visitor
 from .live.acts import Acts, Submitter
 from .live.connection import Connection

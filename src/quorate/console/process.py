@@ -43,7 +43,7 @@ from quorate.model.state.console import AUTHORITY_FILE, CERTIFICATE, USER
 from .access import alert_links
 from .access.entry import Entry, asking
 from .access.entry import routes as entry_routes
-from .actions.staged_store import StagedStore
+from .actions.changes import StagedStore
 from .api.routes import routes as api
 from .cluster import Refused
 from .live.connection import Connection
@@ -135,7 +135,7 @@ class Console:
         return address_of(self._chosen, self.names[0])
 
 
-def neighbours(chosen: Settings) -> dict[str, str]:
+def _neighbours(chosen: Settings) -> dict[str, str]:
     """The consoles of the other nodes, where they listen as this one does."""
     table = chosen.console
     if table.listen is None or not ipaddress.ip_address(table.listen[0]).is_unspecified:
@@ -195,7 +195,7 @@ def run(chosen: Settings, logs: LogForOthers, sockets: Mapping[str, socket.socke
     console = Console(chosen, where, log)
     workers = Workers()
     store = StagedStore(where.state / STAGED, console.complain)
-    routes, metrics = parts(console.entry, chosen, where, neighbours(chosen), store, workers)
+    routes, metrics = parts(console.entry, chosen, where, _neighbours(chosen), store, workers)
     pages = console.application(routes)
     asyncio.run(_warm_up(pages))
     try:

@@ -50,21 +50,21 @@ class Rule(msgspec.Struct, frozen=True):
     chain: str = ""
 
 
-def every(matches: Iterable[Match]) -> Match:
+def _every(matches: Iterable[Match]) -> Match:
     found = set(matches)
     return False if False in found else None if None in found else True
 
 
-def some(matches: Iterable[Match]) -> Match:
+def _some(matches: Iterable[Match]) -> Match:
     found = set(matches)
     return True if True in found else None if None in found else False
 
 
-def unless(is_negated: bool, match: Match) -> Match:
+def _unless(is_negated: bool, match: Match) -> Match:
     return match if match is None else match != is_negated
 
 
-def is_within(address: str, network: str) -> Match:
+def _is_within(address: str, network: str) -> Match:
     try:
         wanted = ipaddress.ip_network(network, strict=False)
         return ipaddress.ip_address(address) in wanted if address else False if wanted.is_loopback else None
@@ -72,13 +72,13 @@ def is_within(address: str, network: str) -> Match:
         return None
 
 
-def comes_by(packet: Packet, name: str, wildcard: str) -> Match:
+def _comes_by(packet: Packet, name: str, wildcard: str) -> Match:
     if not packet.interface:
         return False if name == "lo" else None
     return packet.interface.startswith(name[:-1]) if name.endswith(wildcard) else packet.interface == name
 
 
-def drops(chains: Mapping[str, Sequence[Rule]], first: str, policy: str) -> bool:
+def _drops(chains: Mapping[str, Sequence[Rule]], first: str, policy: str) -> bool:
     """Whether the rules drop the packet for certain. `policy`: of the chain `first`."""
     ends = _ends(chains, first, 0, {})
     return "accept" not in ends and ("return" not in ends or policy.lower() == "drop")
@@ -115,7 +115,7 @@ _OTHER_PROTOCOLS = ("tcp", "udp", "icmp", "icmpv6", "igmp", "sctp", "dccp", "esp
 _WITHOUT_EFFECT = ("counter", "log", "mangle", "continue")
 
 
-def closing_nftables(ruleset: Sequence[Mapping[str, Json]], packet: Packet) -> tuple[str, str, str] | None:
+def _closing_nftables(ruleset: Sequence[Mapping[str, Json]], packet: Packet) -> tuple[str, str, str] | None:
     """Family, table and name of a chain that drops the packet."""
     for chain in (each["chain"] for each in ruleset if "chain" in each):
         if chain.get("hook") != "input" or chain["family"] not in _FAMILIES[packet.version]:
@@ -127,7 +127,7 @@ def closing_nftables(ruleset: Sequence[Mapping[str, Json]], packet: Packet) -> t
         chains: dict[str, list[Rule]] = {}
         for rule in (each for each in _all(ruleset, "rule") if (each["family"], each["table"]) == place):
             chains.setdefault(rule["chain"], []).extend(_rules(rule["expr"], packet, sets))
-        if drops(chains, chain["name"], chain.get("policy", "accept")):
+        if _drops(chains, chain["name"], chain.get("policy", "accept")):
             return *place, chain["name"]
     return None
 
@@ -145,11 +145,11 @@ def _rules(statements: Sequence[Mapping[str, Json]], packet: Packet, sets: Mappi
             matches.append(_nftables_match(value["left"], value["right"], value["op"], packet, sets))
         elif kind == "vmap" and isinstance(value["data"], dict):
             for key, verdict in value["data"]["set"]:
-                yield _rule(every([*matches, _nftables_match(value["key"], key, "==", packet, sets)]), verdict)
+                yield _rule(_every([*matches, _nftables_match(value["key"], key, "==", packet, sets)]), verdict)
         elif kind == "limit":
             matches.append(None)
         elif kind not in _WITHOUT_EFFECT:
-            yield _rule(every(matches), statement)
+            yield _rule(_every(matches), statement)
             matches.append(None)  # what is not known here may also be a condition
 
 
@@ -175,7 +175,7 @@ def _nftables_match(left: Json, right: Json, operator: str, packet: Packet, sets
     if isinstance(right, str) and right.startswith("@"):
         right = sets.get(right, [None])
     values = right.get("set", [right]) if isinstance(right, dict) else right if isinstance(right, list) else [right]
-    return unless(operator == "!=", some(_is(field, value, packet) for value in values))
+    return _unless(operator == "!=", _some(_is(field, value, packet) for value in values))
 
 
 def _is(field: str, value: Json, packet: Packet) -> Match:
@@ -193,9 +193,9 @@ def _is(field: str, value: Json, packet: Packet) -> Match:
         case "meta nfproto":
             return value == f"ipv{packet.version}"
         case "saddr" | "daddr":
-            return is_within(packet.source if field == "saddr" else packet.destination, str(value))
+            return _is_within(packet.source if field == "saddr" else packet.destination, str(value))
         case "meta iifname" | "meta iif":
-            return comes_by(packet, str(value), "*")
+            return _comes_by(packet, str(value), "*")
         case "ct state":
             return value == "new"
         case "ct status":
@@ -213,25 +213,25 @@ _VERDICTS: Mapping[str, Verdict] = {
 _PLAIN = ("tcp", "udp", "multiport", "conntrack", "state", "comment", "addrtype")  # extensions that their options say all about
 
 
-def is_closed_by_iptables(saved: str, packet: Packet) -> bool:
+def _is_closed_by_iptables(saved: str, packet: Packet) -> bool:
     """Whether the saved rules drop a packet for certain. Raises ValueError for what iptables has not written."""
     lines = saved.splitlines()
     policies = {words[0][1:]: words[1] for words in (line.split() for line in lines if line.startswith(":"))}
     chains: dict[str, list[Rule]] = {name: [] for name in policies}
     for _, chain, *words in (shlex.split(line) for line in lines if line.startswith("-A ")):
         at = next((at for at, word in enumerate(words) if word in ("-j", "-g")), len(words))
-        matches, target = every(_matches(words[:at], packet)), "".join(words[at + 1 : at + 2])
+        matches, target = _every(_matches(words[:at], packet)), "".join(words[at + 1 : at + 2])
         if target in policies:
             chains[chain].append(Rule(matches, "jump" if words[at] == "-j" else "goto", target))
         else:
             chains[chain].append(Rule(matches, _VERDICTS[target]) if target in _VERDICTS else Rule(matches and None, "accept"))
-    return drops(chains, "INPUT", policies.get("INPUT", "ACCEPT"))
+    return _drops(chains, "INPUT", policies.get("INPUT", "ACCEPT"))
 
 
 def _matches(words: Sequence[str], packet: Packet) -> Iterator[Match]:
     for at, word in enumerate(words):
         if word.startswith("-") and (at == 0 or words[at - 1] != "--comment"):
-            yield unless(at > 0 and words[at - 1] == "!", _iptables_match(word, "".join(words[at + 1 : at + 2]), packet))
+            yield _unless(at > 0 and words[at - 1] == "!", _iptables_match(word, "".join(words[at + 1 : at + 2]), packet))
 
 
 def _iptables_match(option: str, value: str, packet: Packet) -> Match:
@@ -239,11 +239,11 @@ def _iptables_match(option: str, value: str, packet: Packet) -> Match:
         case "-p":
             return value in (packet.protocol, "all")
         case "-s" | "-d":
-            return is_within(packet.source if option == "-s" else packet.destination, value)
+            return _is_within(packet.source if option == "-s" else packet.destination, value)
         case "-i":
-            return comes_by(packet, value, "+")
+            return _comes_by(packet, value, "+")
         case "--dport" | "--dports":
-            return some(int(each.split(":")[0]) <= packet.port <= int(each.split(":")[-1]) for each in value.split(","))
+            return _some(int(each.split(":")[0]) <= packet.port <= int(each.split(":")[-1]) for each in value.split(","))
         case "--ctstate" | "--state":
             return "NEW" in value.split(",")
         case "--dst-type":
@@ -267,7 +267,7 @@ _SECONDS = 5
 Ask = Callable[..., str]
 
 
-def output(program: str, *words: str) -> str:
+def _output(program: str, *words: str) -> str:
     """The output of a program; "" where it is not installed, or fails."""
     try:
         argv = [shutil.which(program, path=_PROGRAMS) or program, *words]
@@ -276,7 +276,7 @@ def output(program: str, *words: str) -> str:
         return ""
 
 
-def problems(settings: Settings, cards: Mapping[str, Card], ask: Ask = output) -> Iterator[Problem]:
+def problems(settings: Settings, cards: Mapping[str, Card], ask: Ask = _output) -> Iterator[Problem]:
     """The problems of ports that the firewall closes, one for each port. `ask` runs a program."""
     ask, told = cache(ask), set()
     for purpose, packet in _expected(settings, cards):
@@ -324,8 +324,8 @@ def _opening(packet: Packet, ask: Ask) -> tuple[Said, tuple[str, ...]] | None:
     """The remedy and its commands; None: it is not closed."""
     program = "iptables" if packet.version == 4 else "ip6tables"
     saved = ask(f"{program}-save", "-t", "filter")
-    by_iptables = is_closed_by_iptables(saved, packet)
-    chain = closing_nftables(json.loads(ask("nft", "--json", "list", "ruleset") or "{}").get("nftables", ()), packet)
+    by_iptables = _is_closed_by_iptables(saved, packet)
+    chain = _closing_nftables(json.loads(ask("nft", "--json", "list", "ruleset") or "{}").get("nftables", ()), packet)
     port, service = f"{packet.port}/{packet.protocol}", SERVICES.get((packet.port, packet.protocol))
     if by_iptables and ":ufw" in saved:
         return say("confinement.open-port"), (f"ufw allow {service if service and os.path.exists(_FILES['ufw']) else port}",)
@@ -350,6 +350,6 @@ def _zone(packet: Packet, ask: Ask) -> str:
             zone = kind
         elif kind == "interfaces:" and packet.interface in names:
             by_interface = zone
-        elif kind == "sources:" and packet.source and any(is_within(packet.source, name) for name in names):
+        elif kind == "sources:" and packet.source and any(_is_within(packet.source, name) for name in names):
             by_source = zone
     return f"--zone={shlex.quote(found)} " if (found := by_source or by_interface) else ""

@@ -9,8 +9,8 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.model.confinement import APPARMOR, ROLES, SELINUX, name_of
-from quorate.tools.confinement import command, policy, processes
-from quorate.tools.confinement.processes import Process
+from quorate.tools.confinement import command, policy, problems
+from quorate.tools.confinement.problems import Process
 
 TOP = Path(__file__).parents[3]
 SOURCES = TOP / "share/quorate/confinement"
@@ -42,7 +42,7 @@ def test_in_an_image_it_is_installed_and_no_kernel_gets_it(machine: Path) -> Non
 def test_a_domain_in_which_a_process_runs_is_never_removed(machine: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     engine = Process(role="engine", id=1, began=0, label="", is_confined=True, is_enforced=True)
     monkeypatch.setattr(policy, "_is_live", lambda module: module == SELINUX)
-    monkeypatch.setattr(processes, "running", lambda module: [engine])
+    monkeypatch.setattr(problems, "running_processes", lambda module: [engine])
     assert not policy.remove()
     assert (machine / "calls").read_text() == f"semodule --priority 200 --install {SOURCES}/quorate-permissive.cil\n"
 

@@ -11,10 +11,7 @@ from quorate.core.doctor import Machine, Severity, examine
 from quorate.model import confinement
 from quorate.model.confinement import APPARMOR, SELINUX, Need, Unconfined
 from quorate.model.words import LANGUAGES, in_words
-from quorate.tools.confinement import problems as denials
-from quorate.tools.confinement import processes
-from quorate.tools.confinement.problems import Denial, judged
-from quorate.tools.confinement.processes import Process
+from quorate.tools.confinement.problems import Denial, Process, judged, parse_denials, running_processes
 from tests.unit.doctor.clusters import facts
 
 AVC = (
@@ -37,7 +34,7 @@ def process(role: str, outside: Unconfined | None = None, *, is_confined: bool =
 
 
 def test_denials_are_read_from_the_audit_log_and_from_the_journal() -> None:
-    assert list(denials.parse_denials([AVC, OF_JOURNAL])) == [
+    assert list(parse_denials([AVC, OF_JOURNAL])) == [
         Denial("engine", 1700000000.25, "read file authkey (var_t)"), Denial("console", 1700000001.5, "open /srv/a b?"),
     ]  # fmt: skip
 
@@ -50,7 +47,7 @@ def test_denials_are_read_from_the_audit_log_and_from_the_journal() -> None:
     ],
 )  # fmt: skip
 def test_these_are_no_denials_of_a_running_process(line: str) -> None:
-    assert list(denials.parse_denials([line])) == []
+    assert list(parse_denials([line])) == []
 
 
 def test_a_denial_counts_for_a_day_or_until_the_process_is_replaced() -> None:
@@ -109,5 +106,5 @@ def test_only_the_processes_of_this_machine_that_face_a_network_count(tmp_path: 
     put(14, "quorate-arbiter", "unconfined\n", "quorate-arbiter\0check\0")
     put(15, "quorate-witness", "unconfined\n", "quorate-witness\0run\0")
     put(16, "quorated", "unconfined\n")
-    found = [(each.id, each.is_confined, each.is_enforced) for each in processes.running(APPARMOR, tmp_path)]
+    found = [(each.id, each.is_confined, each.is_enforced) for each in running_processes(APPARMOR, tmp_path)]
     assert found == [(10, True, False), (15, False, True)]

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.console.actions.staged_store import StagedStore
+from quorate.console.actions.changes import StagedStore
 
 from .standing import cluster, live
 from .test_reads import ROOT

@@ -11,8 +11,7 @@ from typing import Any
 
 import pytest
 
-from quorate.console.actions.changes import BYTES_MAX, KEPT_MAX, Changes
-from quorate.console.actions.staged_store import Staged, StagedStore
+from quorate.console.actions.changes import BYTES_MAX, KEPT_MAX, Changes, Staged, StagedStore
 from quorate.console.cluster import Refused, Visitor
 from quorate.console.live import workers as module
 from quorate.console.live.workers import Workers

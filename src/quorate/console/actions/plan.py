@@ -52,7 +52,7 @@ from .trial import Beside, change_of, cleared, command_of, difference_between, t
 _LEVELS: Mapping[Severity, Level] = {Severity.ADVICE: "notice", Severity.WARNING: "warning"}
 
 
-def new_findings(settings: Settings, reply: StatusReply, before: Cib, after: Cib, now: int) -> list[Text]:
+def _new_findings(settings: Settings, reply: StatusReply, before: Cib, after: Cib, now: int) -> list[Text]:
     known = [(each.code, each.what) for each in _found(settings, reply, before, now)]
     return [_text_of_finding(each) for each in _found(settings, reply, after, now) if (each.code, each.what) not in known]
 
@@ -219,7 +219,7 @@ def effects_of(
         if refused := carry_out(whole, change_of(patch, setting.now), is_new=True):
             raise CommandFailed(ExitCode.CONFIG, refused)
         if setting.settings is not None and setting.is_whole:
-            findings = [*findings, *new_findings(setting.settings, setting.whole, before, whole, setting.now)]
+            findings = [*findings, *_new_findings(setting.settings, setting.whole, before, whole, setting.now)]
     for request in beside:
         if isinstance(request, protocol.AttributeSet):
             status.set_attribute(whole, request.node or setting.whole.node, request.name, request.value)

@@ -21,10 +21,9 @@ from quorate.model.words import said_by
 from quorate.tools.client import request_id
 from quorate.tools.failure import CommandFailed
 
-from ..actions.changes import Changes, applied, as_value, epoch_of, fresh, staged
+from ..actions.changes import Changes, Staged, StagedStore, applied, as_value, epoch_of, fresh, staged
 from ..actions.changes import effects as effects_of
 from ..actions.plan import Plan, Setting, plan
-from ..actions.staged_store import Staged, StagedStore
 from ..actions.trial import command_of
 from ..cluster import ANSWERS_BY_LINK, Refused, Visitor
 from ..proving.proofs import Proofs

@@ -58,8 +58,8 @@ class _Metrics:
         durations: dict[str, float] = {}
         reply = await _timed(_or_none(asyncio.wait_for(self._cluster.reply(), ANSWER_SECONDS)), durations, "corosync", "pacemaker")
         drbd = await _timed(read_drbd(), durations, "drbd")
-        settings = self._settings = read_settings() or self._settings
-        missing = missing_devices(settings)
+        settings = self._settings = _read_settings() or self._settings
+        missing = _missing_devices(settings)
         if drbd is None:
             del durations["drbd"]
         now = LocalTime(clock.wall() // _DATE_SECONDS * _DATE_SECONDS, clock.zone())
@@ -94,7 +94,7 @@ SPLIT_BRAINS = Path("/run/drbd/splitbrain")  # where ha_cluster_exporter looks, 
 _SPLIT_BRAIN = re.compile(r"drbd-split-brain-detected-([\w-]+)-([\w-]+)")
 
 
-def read_settings() -> Settings | None:
+def _read_settings() -> Settings | None:
     """This node's settings. None where quorate.toml cannot be read, or has mistakes: `quorate check` tells them."""
     try:
         return places.load_settings(places.config_path(None))
@@ -102,7 +102,7 @@ def read_settings() -> Settings | None:
         return None
 
 
-def missing_devices(chosen: Settings) -> frozenset[str]:
+def _missing_devices(chosen: Settings) -> frozenset[str]:
     devices = (arbiter.options["device"] for arbiter in chosen.arbiters if arbiter.kind == "disk")
     return frozenset(device for device in devices if not os.path.exists(device))
 
@@ -113,10 +113,10 @@ async def read_drbd() -> Drbd | None:
     if program is None:
         return None
     output = await _output(program, "status", "--json")  # DRBD 8.4 has no such answer
-    return Drbd(resources=drbd8_resources() if output is None else resources_of(output), split_brains=split_brains())
+    return Drbd(resources=drbd8_resources() if output is None else resources_of(output), split_brains=_split_brains())
 
 
-def split_brains() -> tuple[tuple[str, str], ...]:
+def _split_brains() -> tuple[tuple[str, str], ...]:
     """A handler of DRBD makes a file for each."""
     try:
         names = sorted(os.listdir(SPLIT_BRAINS))

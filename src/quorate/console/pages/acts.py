@@ -54,7 +54,7 @@ def read_act(kind: str, fields: Mapping[str, str]) -> Act:
 _ANSWERS = {"now": "pages.about-now", "no": "pages.about-no", "off": "pages.about-confirm"}
 
 
-def name_of(words: Words, act: Act, status: Status) -> Child:
+def _name_of(words: Words, act: Act, status: Status) -> Child:
     """The name of an act, as it stands on the button."""
     match act:
         case Standby(node=node, on=on):
@@ -94,7 +94,7 @@ def _maintenance(words: Words, act: Maintenance) -> str:
     return words("pages.act-maintenance-all" if act.on else "pages.act-maintenance-all-off")
 
 
-def about(words: Words, act: Act, status: Status) -> str | None:
+def _about(words: Words, act: Act, status: Status) -> str | None:
     match act:
         case Answer(question=question, word=word) if word in _ANSWERS:
             nodes = [each.node for each in status.questions if each.id == question]
@@ -114,7 +114,7 @@ def about(words: Words, act: Act, status: Status) -> str | None:
     return None
 
 
-def to_type(act: Act, status: Status) -> str:
+def _to_type(act: Act, status: Status) -> str:
     """What a person has to type for it."""
     if isinstance(act, Fence | ConfirmOff):
         return act.node
@@ -170,7 +170,7 @@ def _command(text: Text) -> Child:
     return [" ", element("code", text.command)] if text.command else None
 
 
-def particulars(view: View, found: Effects) -> list[Element]:
+def _particulars(view: View, found: Effects) -> list[Element]:
     """What stands below them."""
     words, shown = view.words, []
     if len(found.stopped_s) > 1:
@@ -206,20 +206,20 @@ MINUTES = (0, 60, 480)  # how long a move may bind; 0: until somebody takes it b
 def ask(view: View, act: Act, found: Effects, refused: Refused | None = None) -> Element:
     """The page that shows the effects of an act and asks whether to do it. `refused`: why the last attempt did nothing."""
     words = view.words
-    name = name_of(words, act, view.status)
+    name = _name_of(words, act, view.status)
     return document(
         view,
         words("pages.ask-title"),
         back(words, page_of(act), words("pages.back")),
-        refusal_note(view, refused) if refused else None,
+        _refusal_note(view, refused) if refused else None,
         element("h1", name, words("pages.ask-behind")),
-        element("p", explained, class_="soft") if (explained := about(words, act, view.status)) else None,
+        element("p", explained, class_="soft") if (explained := _about(words, act, view.status)) else None,
         effects(view, found),
         _how_long(view, act) if isinstance(act, Move) else None,
         element(
             "form",
             hidden_fields(_fields(view, act, found)),
-            _typed(view, to_type(act, view.status)),
+            _typed(view, _to_type(act, view.status)),
             element(
                 "p",
                 element(
@@ -235,12 +235,12 @@ def ask(view: View, act: Act, found: Effects, refused: Refused | None = None) ->
             action=paths.act(act).partition("?")[0],
         ),
         element("p", words("pages.nothing-yet"), class_="soft"),
-        particulars(view, found),
+        _particulars(view, found),
         follows=False,
     )
 
 
-def refusal_note(view: View, refused: Refused) -> Element:
+def _refusal_note(view: View, refused: Refused) -> Element:
     words = view.words
     text: Child = (
         words("pages.overtaken")
@@ -311,13 +311,13 @@ def change(view: View, found: Change, refused: Refused | None = None, proof: Ele
         view,
         f"{words('pages.change')} {found.id}",
         back(words, "/"),
-        refusal_note(view, refused) if refused else stale,
+        _refusal_note(view, refused) if refused else stale,
         element("h1", words("pages.change-ask", name=found.id)),
         element("p", words("pages.change-by", user=found.by, at=words.moment(found.created_at)), class_="soft"),
         effects(view, found.effects),
         proof,
         _form(view, found) if view.may_act else None,
-        particulars(view, found.effects),
+        _particulars(view, found.effects),
         follows=False,
     )
 
@@ -360,4 +360,4 @@ def maintenance_explained(view: View, act: Maintenance) -> Element:
 
 
 def end_maintenance(view: View, act: Maintenance) -> Element:
-    return button(name_of(view.words, act, view.status), paths.act(act))
+    return button(_name_of(view.words, act, view.status), paths.act(act))

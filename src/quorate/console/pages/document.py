@@ -55,7 +55,7 @@ def document(view: View, title: str, *content: Child, follows: bool = True, leve
         _busy(view) if follows else None,
         element(
             "header",
-            element("a", picture_of_quorate(), element("span", status.cluster or "quorate"), href="/", class_="home"),
+            element("a", _picture_of_quorate(), element("span", status.cluster or "quorate"), href="/", class_="home"),
             element("p", words("pages.seen", node=status.node), " ", words.time(status.at), class_="soft")
             if status.node
             else None,
@@ -87,7 +87,7 @@ def _old(view: View) -> Element:
             " ",
             words.time(status.at),
         ),
-        other_consoles(view),
+        _other_consoles(view),
         id="old",
         class_="old",
         role="alert",
@@ -95,7 +95,7 @@ def _old(view: View) -> Element:
     )
 
 
-def other_consoles(view: View) -> Element | None:
+def _other_consoles(view: View) -> Element | None:
     nodes = [node for node in view.status.nodes if not node.is_here and _is_address(node.console)]
     links = [element("a", node.name, href=node.console, class_="button") for node in nodes]
     return element("p", view.words("pages.old-others"), " ", links, class_="choices") if links else None
@@ -122,7 +122,7 @@ def hidden_fields(fields: Mapping[str, str]) -> list[Element]:
     return [element("input", type="hidden", name=name, value=value) for name, value in fields.items()]
 
 
-def picture_of_quorate() -> Element:
+def _picture_of_quorate() -> Element:
     """Three nodes, of which two agree."""
     return element(
         "svg",
@@ -206,7 +206,7 @@ def refusal(view: View, refused: Refused) -> Element:
             element("h1", words(_TITLES.get(refused.status, "pages.status-400"))),
             element("p", words.text(refused.text), class_="lead"),
             element("p", words("pages.remedy"), " ", _remedy(words, refused)) if refused.remedy else None,
-            other_consoles(view) if refused.status == 503 else None,
+            _other_consoles(view) if refused.status == 503 else None,
             class_="verdict plain",
         ),
         follows=False,

@@ -45,7 +45,7 @@ def incident(view: View, found: TimeLine) -> Element:
             class_="verdict plain",
         ),
         questions(view, found.questions),
-        lanes(words, found, marks),
+        _lanes(words, found, marks),
         section(words("pages.events"), element("ol", _events(view, marks), class_="events"), name="events")
         if marks
         else None,
@@ -96,7 +96,7 @@ class Span(msgspec.Struct, frozen=True):
         return round(100 * min(max((at - self.start) / (self.end - self.start), 0), 1), 2)
 
 
-def span_of(found: TimeLine) -> Span:
+def _span_of(found: TimeLine) -> Span:
     ends = (at for bar in found.bars for at in (bar.began_at, bar.ended_at))
     moments = [found.incident.began_at, *(mark.at for mark in found.marks), *(at for at in ends if at is not None)]
     if found.incident.ended_at is not None:
@@ -105,7 +105,7 @@ def span_of(found: TimeLine) -> Span:
     return Span(min(moments) - margin, max(moments) + margin)
 
 
-def lanes(words: Words, found: TimeLine, marks: Sequence[Mark]) -> Element | None:
+def _lanes(words: Words, found: TimeLine, marks: Sequence[Mark]) -> Element | None:
     nodes = list(
         dict.fromkeys(
             [*found.incident.nodes, *(bar.node for bar in found.bars), *(mark.node for mark in marks if mark.node)]
@@ -113,7 +113,7 @@ def lanes(words: Words, found: TimeLine, marks: Sequence[Mark]) -> Element | Non
     )
     if not nodes:
         return None
-    span = span_of(found)
+    span = _span_of(found)
     return section(
         words("pages.time-line"),
         [_lane(words, span, node, found.bars, marks) for node in nodes],

@@ -12,9 +12,8 @@ from ..values import Act, ConfirmOff, Fence, Maintenance, Node, Resource, Standb
 from ..web.elements import Element, element
 from . import acts, paths
 from .document import View, back, button, document, row, section
-from .marks import picture
+from .marks import node_since, picture
 from .overview import mark_of, service
-from .standing import node_since
 
 MENTIONED_MIB = 512  # a service that needs less says nothing of a node
 

@@ -10,9 +10,20 @@ from ..values import Answer, Arbiter, Incident, Link, Maintenance, Node, Questio
 from ..web.elements import Child, Element, element
 from . import paths
 from .document import View, button, document, row, section
-from .marks import OF_ARBITER, OF_NODE, Mark, of_resource, picture, shape, urgency
-from .standing import node_since, notes, of_arbiter, of_node
-from .standing import of_resource as standing
+from .marks import (
+    OF_ARBITER,
+    OF_NODE,
+    Mark,
+    arbiter_in_words,
+    node_in_words,
+    node_since,
+    notes,
+    of_resource,
+    picture,
+    resource_in_words,
+    shape,
+    urgency,
+)
 
 ASKS = ("takeover now", "--confirm")  # in commands for which a question has a button
 
@@ -25,7 +36,7 @@ def overview(view: View) -> Element:
         element("h1", words.text(status.verdict)),
         element("p", element("code", status.verdict.command), class_="note") if _is_last(status.verdict, status.notes) else None,
         [_note(view, note) for note in status.notes if not _asks(view, note)],
-        going_on(view),
+        _going_on(view),
         class_=f"verdict {status.verdict.level}",
         role="status",
     )
@@ -36,8 +47,8 @@ def overview(view: View) -> Element:
         questions(view, status.questions),
         [_note(view, note) for note in status.notes if _asks(view, note)],
         element("div", services(view), element("div", nodes(view), arbiters(view), class_="column"), class_="columns"),
-        earlier(view),
-        fence_devices(view),
+        _earlier(view),
+        _fence_devices(view),
         _whole(view),
         level=status.verdict.level,
     )
@@ -124,7 +135,7 @@ def services(view: View) -> Element:
     return section(view.words("pages.services"), content, name="services")
 
 
-def fence_devices(view: View) -> Element | None:
+def _fence_devices(view: View) -> Element | None:
     found = sorted((each for each in view.status.resources if not is_service(each)), key=urgency)
     return (
         section(view.words("pages.fence-devices"), _service_list(view, found), name="fence-devices", class_="quiet")
@@ -156,7 +167,7 @@ def service(view: View, resource: Resource) -> Element:
     return row(
         of_resource(resource),
         resource.id,
-        standing(view.words, resource),
+        resource_in_words(view.words, resource),
         *notes(view.words, resource),
         inside,
         href=paths.resource(resource.id),
@@ -172,7 +183,7 @@ NODES_SHOWN_MAX = 8
 
 def nodes(view: View) -> Element:
     words, status = view.words, view.status
-    drawn = is_drawn(status)
+    drawn = _is_drawn(status)
     found = sorted(status.nodes, key=lambda node: OF_NODE[node.state] != "error")
     first = max(NODES_SHOWN_MAX, sum(node.state != "online" for node in found))
     rest = found[first:] if len(found) > first + 1 else []
@@ -221,7 +232,7 @@ def arbiters(view: View) -> Element | None:
     found = view.status.arbiters
     if not found:
         return None
-    rows = [row(OF_ARBITER[each.state], each.name, of_arbiter(view.words, each), _said_of(view, each)) for each in found]
+    rows = [row(OF_ARBITER[each.state], each.name, arbiter_in_words(view.words, each), _said_of(view, each)) for each in found]
     return section(view.words("pages.arbiters"), element("ul", rows, class_="rows"), name="arbiters")
 
 
@@ -235,7 +246,7 @@ _LINES = 16  # between two links to the same node
 _LETTERS = 12
 
 
-def is_drawn(status: Status) -> bool:
+def _is_drawn(status: Status) -> bool:
     return any(node.is_here for node in status.nodes) and 1 < len(status.nodes) <= PEERS_MAX + 1
 
 
@@ -268,7 +279,7 @@ def _middle(number: int) -> float:
 def _box(view: View, node: Node, x: float, middle: float) -> Element:
 
     top = middle - _HEIGHT / 2
-    state = of_node(view.words, node)
+    state = node_in_words(view.words, node)
     return element(
         "a",
         element("title", f"{node.name}: {state}"),
@@ -319,7 +330,7 @@ def cut(text: str, letters: int) -> str:
 EARLIER_MAX = 5
 
 
-def going_on(view: View) -> list[Element]:
+def _going_on(view: View) -> list[Element]:
     words = view.words
     return [
         element(
@@ -333,7 +344,7 @@ def going_on(view: View) -> list[Element]:
     ]
 
 
-def earlier(view: View) -> Element | None:
+def _earlier(view: View) -> Element | None:
     found = [each for each in view.status.incidents if each.ended_at is not None]
     if not found:
         return None

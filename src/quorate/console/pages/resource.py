@@ -28,11 +28,9 @@ from . import paths
 from .acts import end_maintenance, maintenance_above, maintenance_explained
 from .document import View, back, button, document, row, section
 from .language import Words
-from .marks import Mark, picture
+from .marks import Mark, failure_in_words, notes, picture, resource_in_words
 from .marks import of_resource as mark_of
 from .overview import service
-from .standing import notes, of_failure
-from .standing import of_resource as standing
 
 MOVES = ("crm resource move ", "crm_resource -M ")
 _VERDICTS: Mapping[str, tuple[Mark, str]] = {
@@ -43,7 +41,7 @@ _VERDICTS: Mapping[str, tuple[Mark, str]] = {
 }
 
 
-def find(status: Status, name: str) -> tuple[Resource, Resource | None]:
+def _find(status: Status, name: str) -> tuple[Resource, Resource | None]:
     """The resource of this name, and the one that it stands in. Raises Refused where there is none."""
 
     def search(found: tuple[Resource, ...], parent: Resource | None) -> Iterator[tuple[Resource, Resource | None]]:
@@ -59,7 +57,7 @@ def find(status: Status, name: str) -> tuple[Resource, Resource | None]:
 
 def resource(view: View, name: str, why: Why) -> Element:
     words = view.words
-    found, parent = find(view.status, name)
+    found, parent = _find(view.status, name)
     return document(
         view,
         f"{name} \u00b7 {view.status.cluster}",
@@ -68,7 +66,7 @@ def resource(view: View, name: str, why: Why) -> Element:
             "section",
             picture(mark_of(found)),
             element("h1", name),
-            element("p", standing(words, found), class_="lead"),
+            element("p", resource_in_words(words, found), class_="lead"),
             element("p", words.text(why.text)) if why.text.level != "ok" else None,
             [element("p", note, class_="soft") for note in notes(words, found, with_text=why.text.level == "ok")],
             [
@@ -108,7 +106,7 @@ def _failures(view: View, found: Resource) -> Element | None:
     rows = [
         row(
             "warning",
-            words("pages.failure", operation=each.operation, node=each.node, reason=of_failure(words, each)),
+            words("pages.failure", operation=each.operation, node=each.node, reason=failure_in_words(words, each)),
             element("q", words.text(Text(text=each.said, said=each.told))) if each.said else None,
             words.time(each.at) if each.at is not None else None,
         )

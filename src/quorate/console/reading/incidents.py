@@ -42,7 +42,7 @@ class Case(msgspec.Struct, frozen=True, kw_only=True):
     stays: Sequence[Stay]
 
 
-def incident_id(node: str, boot_id: str) -> str:
+def _incident_id(node: str, boot_id: str) -> str:
     """The id of the incident of a node that was lost or fenced in that boot."""
     return f"{node}-{boot_id[:BOOT_CHARACTERS]}" if boot_id else node
 
@@ -85,7 +85,7 @@ def _of_nodes(look: Look, one: account.Incident) -> Iterator[Incident]:
         fences = [each for each in look.reply.fences if (each.target, each.boot_id) == (name, boot_id) and each.action != "on"]
         losses = [each for each in look.reply.losses if (each.node, each.boot_id) == (name, boot_id)]
         text = _text_of_node(name, fences, losses[-1] if losses else None)
-        yield _incident(one, incident_id(name, boot_id), text, name, began | {each.resource for each in one.interruptions})
+        yield _incident(one, _incident_id(name, boot_id), text, name, began | {each.resource for each in one.interruptions})
 
 
 def _text_of_node(name: str, fences: Sequence[FenceRecord], loss: Loss | None) -> Text:
@@ -166,7 +166,7 @@ def incident_of(question: str) -> str:
     """The incident that the question with this id is about."""
     _, _, place = question.partition(":")
     node, _, boot_id = place.partition(":")
-    return incident_id(node, boot_id)
+    return _incident_id(node, boot_id)
 
 
 def _choice(node: str, word: str) -> Choice:

@@ -44,7 +44,7 @@ def status(look: Look, consoles: Mapping[str, str]) -> Status:
         votes=reply.votes,
         expected_votes=reply.expected_votes,
         dc=reply.dc or "",
-        is_idle=not is_at_work(look.ws) and not any(fence.state == "pending" for fence in reply.fences),
+        is_idle=not _is_at_work(look.ws) and not any(fence.state == "pending" for fence in reply.fences),
         is_maintenance=look.ws.maintenance_mode,
         notes=(*more, *warnings),
         questions=tuple(questions(reply)),
@@ -173,7 +173,7 @@ def operations(ws: WorkingSet) -> Iterator[Operation]:
                 )
 
 
-def is_at_work(ws: WorkingSet) -> bool:
+def _is_at_work(ws: WorkingSet) -> bool:
     """Whether an operation is under way anywhere, the first run of a monitor excepted."""
     return any(
         record.get("op-status") == PENDING and record.get("interval", "0") == "0"

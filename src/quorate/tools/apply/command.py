@@ -58,7 +58,7 @@ class Report(msgspec.Struct, kw_only=True):
     machine: Machine | None = None
 
 
-def plan_lines(report: Report) -> Iterator[str]:
+def _plan_lines(report: Report) -> Iterator[str]:
     """All that is known before anything changes."""
     parts = (
         ("Settings", report.settings),
@@ -73,7 +73,7 @@ def plan_lines(report: Report) -> Iterator[str]:
             yield from (f"  {line}" for line in lines)
 
 
-def outage_words(outage: Outage) -> str:
+def _outage_words(outage: Outage) -> str:
     """The worst first."""
     parts = []
     if outage.lost:
@@ -154,7 +154,7 @@ def _read(call: Invocation, file: str) -> Document:
 
 def _export(call: Invocation) -> int:
     with closing(open_backend(call)) as backend:
-        click.echo(document_of(Cluster(None).agreed if backend.live else None, backend.cib()).encode(), nl=False)
+        click.echo(_document_of(Cluster(None).agreed if backend.live else None, backend.cib()).encode(), nl=False)
     return Exit.OK
 
 
@@ -178,7 +178,7 @@ class _Run:
             plan = applying.plan()
             report.differs, report.settings, report.difference = plan.changes, plan.settings, plan.change.lines
             report.outage, report.kept, report.ended, report.warnings = plan.outage, plan.kept, plan.ended, plan.warnings
-            report.summary = outage_words(plan.outage) if plan.changes else "Nothing to change: the cluster matches the document."
+            report.summary = _outage_words(plan.outage) if plan.changes else "Nothing to change: the cluster matches the document."
             self._show()
             applying.check_outage(plan)
             if self._goes_on("Change the cluster?"):
@@ -229,7 +229,7 @@ class _Run:
         return not self._report.exit_code
 
     def _show(self) -> None:
-        self._say(*plan_lines(self._report))
+        self._say(*_plan_lines(self._report))
         for warning in () if self._is_json else self._report.warnings:
             click.echo(one_line(f"warning: {warning}"), err=True)
         self._say(self._report.summary)
@@ -251,7 +251,7 @@ def _next_steps(found: Machine) -> Iterator[str]:
 # `quorate apply --export`: the document that describes the running cluster, to begin with.
 
 
-def document_of(agreed: Agreed | None, cib: Cib) -> str:
+def _document_of(agreed: Agreed | None, cib: Cib) -> str:
     """The document that describes a cluster, without what the cluster writes itself, and without standby, maintenance and the like. Secrets
     are hidden: as they stand there, they keep their values in this cluster."""
     configuration = operator_state.without_it(cib).configuration

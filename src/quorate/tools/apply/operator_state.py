@@ -36,7 +36,7 @@ def is_move(found: Object) -> bool:
     return found.element.tag in CONSTRAINT_TAGS and found.id.startswith(_BY_COMMAND)
 
 
-def pairs(element: Element, tag: str, name: str) -> list[Element]:
+def _pairs(element: Element, tag: str, name: str) -> list[Element]:
     """The pairs of that name, in all of the element's own sets of one kind."""
     return [pair for pair in element.iterfind(f"{tag}/nvpair") if pair.get("name") == name]
 
@@ -44,10 +44,10 @@ def pairs(element: Element, tag: str, name: str) -> list[Element]:
 def passing(cib: Cib, node: str, name: str) -> list[Element]:
     """An attribute of a node that holds until it reboots."""
     states = (each for each in cib.status.iterchildren("node_state") if each.get("uname") == node)
-    return [pair for state in states for pair in pairs(state, f"transient_attributes/{PARAMETERS}", name)]
+    return [pair for state in states for pair in _pairs(state, f"transient_attributes/{PARAMETERS}", name)]
 
 
-def add_pair(taken: set[str], element: Element, tag: str, name: str, value: str) -> None:
+def _add_pair(taken: set[str], element: Element, tag: str, name: str, value: str) -> None:
     """Add a pair to the first set that holds at all times. `taken`: the ids of the configuration; it grows."""
     plain = (each for each in element.iterchildren(tag) if each.get("id-ref") is None and each.find("rule") is None)
     holder = next(plain, None)
@@ -62,14 +62,14 @@ def carry_over(taken: set[str], old: Element, new: Element) -> None:
     """Give a resource back what its line does not name, also what it had from a group or clone that it has left."""
     holders = {each.get("id") for each in new.iterancestors(*CONTAINERS)}
     left = [each for each in old.iterancestors(*CONTAINERS) if each.get("id") not in holders]
-    kept = [(META, pair) for name in OF_RESOURCES for pair in pairs(old, META, name)]
-    kept += [(META, pair) for each in left for name in OF_RESOURCES for pair in pairs(each, META, name) if _is_on(pair)]
+    kept = [(META, pair) for name in OF_RESOURCES for pair in _pairs(old, META, name)]
+    kept += [(META, pair) for each in left for name in OF_RESOURCES for pair in _pairs(each, META, name) if _is_on(pair)]
     kept += [(PARAMETERS, pair) for pair in old.iterfind(f"{PARAMETERS}/nvpair") if (pair.get("value") or "").startswith(MARK)]
     for tag, pair in kept:
         holder, name = pair.getparent(), pair.get("name") or ""
         has_rule = holder is not None and holder.find("rule") is not None  # no command writes that: it is a part of the definition
-        if not has_rule and not pairs(new, tag, name):
-            add_pair(taken, new, tag, name, pair.get("value") or "")
+        if not has_rule and not _pairs(new, tag, name):
+            _add_pair(taken, new, tag, name, pair.get("value") or "")
 
 
 def without_it(cib: Cib) -> Cib:
@@ -112,9 +112,9 @@ def after_maintenance(cib: Cib) -> Element | None:
 def _switches(found: Object) -> Iterator[Element]:
     element = found.element
     if found.keyword == "node":
-        yield from (pair for name in OF_NODES for pair in pairs(element, PARAMETERS, name))
+        yield from (pair for name in OF_NODES for pair in _pairs(element, PARAMETERS, name))
     elif element.tag in RESOURCE_TAGS:
-        yield from (pair for name in OF_RESOURCES for pair in pairs(element, META, name))
+        yield from (pair for name in OF_RESOURCES for pair in _pairs(element, META, name))
     elif found.keyword == "property":
         yield from (pair for pair in element.iterchildren("nvpair") if pair.get("name") in OF_CLUSTER)
 
@@ -148,10 +148,10 @@ def put_node(session: Session, line: LoadedLine, element: Element) -> list[tuple
         node.set("type", "remote")
     cleared = []
     for attribute, former in before.items():
-        for text in (pair.get("value") or "" for pair in pairs(element, PARAMETERS, attribute)[-1:]):
+        for text in (pair.get("value") or "" for pair in _pairs(element, PARAMETERS, attribute)[-1:]):
             if (is_on := boolean(text)) is None:
                 raise LanguageError(f"line {line.number}: {attribute}={text} is neither on nor off", remedy=f"write {attribute}=on or off")
-            _settle(pairs(node, PARAMETERS, attribute), former, text)
+            _settle(_pairs(node, PARAMETERS, attribute), former, text)
             if not is_on and any(is_true(pair.get("value")) for pair in passing(staged.cib, name, attribute)):
                 cleared.append((name, attribute))
     if not was_there and node.find(".//nvpair") is None:
@@ -176,7 +176,7 @@ def _node(cib: Cib, name: str) -> Element | None:
 
 def _lasting(cib: Cib, node: str, name: str) -> list[Element]:
     element = _node(cib, node)
-    return [] if element is None else pairs(element, PARAMETERS, name)
+    return [] if element is None else _pairs(element, PARAMETERS, name)
 
 
 # ---- target roles ----------------------------------------------------------------------------------------------------
@@ -200,16 +200,16 @@ def set_roles(configuration: Element, wanted: Resources) -> None:
 
 
 def _stops(element: Element, tag: str = META) -> list[Element]:
-    return [pair for pair in pairs(element, tag, "target-role") if (pair.get("value") or "").lower() == "stopped"]
+    return [pair for pair in _pairs(element, tag, "target-role") if (pair.get("value") or "").lower() == "stopped"]
 
 
 def _stop(configuration: Element, element: Element) -> None:
     for each in element.iter(*RESOURCE_TAGS):
-        for pair in pairs(each, META, "target-role"):
+        for pair in _pairs(each, META, "target-role"):
             if pair not in _stops(each):
                 pair.set("value", "Stopped")
     if not _is_stopped(element):
-        add_pair(taken_ids(configuration), element, META, "target-role", "Stopped")
+        _add_pair(taken_ids(configuration), element, META, "target-role", "Stopped")
 
 
 def _is_stopped(element: Element) -> bool:
@@ -220,5 +220,5 @@ def _start(configuration: Element, element: Element, but: set[str]) -> None:
     for each in element.iter(*RESOURCE_TAGS):
         for pair in _stops(each) if each.get("id") not in but else ():
             pair.set("value", "Started")
-    if _stops(configuration, f"rsc_defaults/{META}") and not pairs(element, META, "target-role"):
-        add_pair(taken_ids(configuration), element, META, "target-role", "Started")
+    if _stops(configuration, f"rsc_defaults/{META}") and not _pairs(element, META, "target-role"):
+        _add_pair(taken_ids(configuration), element, META, "target-role", "Started")

@@ -155,7 +155,7 @@ def _stage(session: _ApplySession, wanted: Resources) -> tuple[tuple[str, str], 
         if new.tag in RESOURCE_TAGS:
             operator_state.carry_over(taken, old, new)
     set_roles(staged.configuration, wanted)
-    keep_the_same(staged.cib, known)
+    _keep_the_same(staged.cib, known)
     return cleared
 
 
@@ -241,7 +241,7 @@ _SETS = ("meta_attributes", "instance_attributes", "utilization", "operations")
 Meaning = tuple[str, tuple[tuple[str, str], ...], tuple["Meaning", ...]]
 
 
-def keep_the_same(cib: Cib, objects: Iterable[tuple[Element, Element]]) -> None:
+def _keep_the_same(cib: Cib, objects: Iterable[tuple[Element, Element]]) -> None:
     """Put back the objects whose meaning has not changed. `objects`: each as it was, and as it is in `cib`. Those that say the same become
     what they were, if their ids are still free."""
     cib.touch()

@@ -53,7 +53,7 @@ def following(present: Agreed, wanted: Settings, here: Collection[str]) -> Agree
     return agreed
 
 
-def other_watchdog(present_ms: int, wanted_ms: int) -> Iterator[str]:
+def _other_watchdog(present_ms: int, wanted_ms: int) -> Iterator[str]:
     """The objection to a document with another watchdog than the cluster's. Its device is a machine's own, and all nodes must have one at
     the same time."""
     if wanted_ms != present_ms:
@@ -80,7 +80,7 @@ def _not_by_a_document(present: Agreed, agreed: Agreed) -> Iterator[str]:
     if agreed.engine != present.engine:
         engine = agreed.engine
         yield f'the cluster has the engine {present.engine}; write engine = "{present.engine}", or first `quorate engine {engine}`'
-    yield from other_watchdog(present.watchdog_ms, agreed.watchdog_ms)
+    yield from _other_watchdog(present.watchdog_ms, agreed.watchdog_ms)
 
 
 # ---- this machine ----------------------------------------------------------------------------------------------------
@@ -172,7 +172,7 @@ def _of_member(document: Document, present: Settings, old: str, node: str | None
     if node not in (None, present.node):
         raise CommandFailed(Exit.CONFIG, f"this machine is the node {present.node}, not {node}; correct the name")
     ours, wanted = Agreed.of(present), Agreed.of(document.settings)
-    if wanted.watchdog_ms and (problem := next(other_watchdog(ours.watchdog_ms, wanted.watchdog_ms), None)):
+    if wanted.watchdog_ms and (problem := next(_other_watchdog(ours.watchdog_ms, wanted.watchdog_ms), None)):
         raise CommandFailed(Exit.CONFIG, problem)
     return _with_values(old, _own(document))
 

@@ -86,7 +86,7 @@ def is_offline(call: Invocation) -> bool:
     return bool(call.environ.get("CIB_file") or call.environ.get("CIB_shadow"))
 
 
-def shadow_dirs(call: Invocation) -> tuple[str, ...]:
+def _shadow_dirs(call: Invocation) -> tuple[str, ...]:
     """Where shadow configurations may lie; new ones are made in the first place, which is Pacemaker's."""
     given = call.environ.get("CIB_shadow_dir")
     if given:
@@ -106,14 +106,14 @@ def shadow_path(call: Invocation, name: str) -> str:
     file = f"shadow.{name}"
     if not name or name.startswith(".") or not is_name(file):
         raise CommandFailed(Exit.USAGE, f"{name!r} cannot be the name of a shadow configuration")
-    places = [os.path.join(directory, file) for directory in shadow_dirs(call)]
+    places = [os.path.join(directory, file) for directory in _shadow_dirs(call)]
     return next((place for place in places if os.path.exists(place)), places[0])
 
 
 def shadow_names(call: Invocation) -> list[str]:
     """All shadow configurations that there are."""
     found: set[str] = set()
-    for directory in shadow_dirs(call):
+    for directory in _shadow_dirs(call):
         try:
             found.update(name.removeprefix("shadow.") for name in os.listdir(directory) if name.startswith("shadow."))
         except OSError:  # no directory, or another user's: no shadow configuration that could be used
@@ -121,7 +121,7 @@ def shadow_names(call: Invocation) -> list[str]:
     return sorted(found)
 
 
-def acting_user(call: Invocation) -> str:
+def _acting_user(call: Invocation) -> str:
     """Whose permissions count: the caller's, or those of CIB_user, which only an administrator may name."""
     named = call.environ.get("CIB_user", "")
     return named if named and call.user in ("", *_ADMINISTRATORS) else call.user
@@ -154,7 +154,7 @@ def open_backend(call: Invocation) -> Backend:
         return OfflineBackend(call, name if name == STDIN else call.path(name))
     from .live import LiveBackend
 
-    user = acting_user(call)
+    user = _acting_user(call)
     groups = () if user in ("", *_ADMINISTRATORS) else groups_of(user)
     directory = "" if call.wire is not None else run_dir(call.environ)
     return LiveBackend(directory, client=call.name, user=user, groups=groups, wire=call.wire, words=call.args)

@@ -38,7 +38,7 @@ _PLAIN = "\033[0m"
 _SPACE = "http://clusterlabs.org/ns/pacemaker/access/"
 
 
-def access_text(top: etree._Element, permissions: Permissions, form: str) -> str:
+def _access_text(top: etree._Element, permissions: Permissions, form: str) -> str:
     """The CIB as a text that shows a user's access to each part. `form`: color, text or namespace."""
     if form == "namespace":
         marked = _in_namespaces(top, permissions, "")
@@ -332,7 +332,7 @@ def _show_access(call: Invocation, parsed: Parsed, backend: Backend) -> int:
     except ValueError as error:
         raise CommandFailed(Exit.USAGE, str(error)) from None
     permissions = Permissions(document, permissions_of(document, user, groups_of(user)))
-    texts = [access_text(top, permissions, form) for top in tops if top is not None]
+    texts = [_access_text(top, permissions, form) for top in tops if top is not None]
     if not texts:
         raise CommandFailed(Exit.NOSUCH, errno_text(Exit.NOSUCH))
     call.print(f"<!-- ACLs as evaluated for user {re.sub('-(?=-)', '- ', user)} -->")

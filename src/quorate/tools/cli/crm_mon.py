@@ -239,7 +239,7 @@ def _fence_level(value: str) -> int:
     return int(value)
 
 
-def look(call: Invocation, shown: Shown) -> ClusterStatus:
+def _look(call: Invocation, shown: Shown) -> ClusterStatus:
     """One consistent look at the cluster or the offline CIB."""
     backend = open_backend(call)
     try:
@@ -255,7 +255,7 @@ def look(call: Invocation, shown: Shown) -> ClusterStatus:
         backend.close()
 
 
-def render(call: Invocation, parsed: Parsed, shape: str, status: ClusterStatus) -> str:
+def _render(call: Invocation, parsed: Parsed, shape: str, status: ClusterStatus) -> str:
     if shape == "xml":
         root = new_result(call)
         xml.fill(root, status)
@@ -282,10 +282,10 @@ def render(call: Invocation, parsed: Parsed, shape: str, status: ClusterStatus) 
 
 def _once(call: Invocation, parsed: Parsed, shape: str, shown: Shown) -> int:
     try:
-        status = look(call, shown)
+        status = _look(call, shown)
     except CommandFailed as failure:
         return _unreachable(call, shape, failure)
-    output = render(call, parsed, shape, status)
+    output = _render(call, parsed, shape, status)
     destination = parsed.get("output-to") or parsed.get("as-html")
     if destination and destination != "-":
         sink = Redirected(call.path(destination))
@@ -349,7 +349,7 @@ def _again(call: Invocation, parsed: Parsed, shape: str, shown: Shown) -> int:
 
     def page() -> str:
         try:
-            return render(call, parsed, shape, look(call, shown))
+            return _render(call, parsed, shape, _look(call, shown))
         except CommandFailed as failure:
             if failure.code != Exit.DISCONNECT:
                 raise

@@ -108,7 +108,7 @@ def _when(at: int) -> str:
     return time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(at))
 
 
-def write_directory(path: str, files: Files) -> None:
+def _write_directory(path: str, files: Files) -> None:
     """Write the files into a new directory. Raises OSError (FileExistsError when there is such a directory)."""
     os.mkdir(path, 0o700)
     for name, data in sorted(files.items()):
@@ -193,7 +193,7 @@ def main(call: Invocation) -> int:
     if path.endswith(".tar.bz2"):
         write_archive(path, files, int(now))
     else:
-        write_directory(path, files)
+        _write_directory(path, files)
     for node, problem in sorted(problems.items()):
         call.error(f"crm_report: {node} is missing: {problem}")
     if "quiet" not in parsed:

@@ -123,7 +123,7 @@ def _diff(call: Invocation, output: Output, name: str, path: str) -> int:
     if found.find("change") is None:
         _tell(output, "", name)
         return 0
-    _tell(output, "\n".join(patch_lines(found)), name, inner=("xml-patchset", serialize(found)))
+    _tell(output, "\n".join(_patch_lines(found)), name, inner=("xml-patchset", serialize(found)))
     return Exit.ERROR  # as diff: there is a difference
 
 
@@ -268,7 +268,7 @@ def _commit(call: Invocation, parsed: Parsed, output: Output, name: str, path: s
 # A patch set as lines for people, in the form that Pacemaker's commands print: `++` created, `--` removed, `+` set, `+~` moved.
 
 
-def patch_lines(patch: etree._Element) -> Iterator[str]:
+def _patch_lines(patch: etree._Element) -> Iterator[str]:
     yield from _version_lines(patch)
     for change in patch.iterchildren("change"):
         path, position = change.get("path", ""), change.get("position")

@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
 
 import msgspec
 from lxml import etree
 
 from quorate.core.scheduler import unpack
 from quorate.core.scheduler.working_set import Ticket
+from quorate.model.cib import parse_fragment
 from quorate.model.values import is_true
 
 from ..backends import Backend, open_backend
-from ..commands import tickets
 from ..failure import CommandFailed, Exit, NotFound, errno_text
 from ..invocation import Invocation
 from ..monitor.status import tickets as monitored_tickets
@@ -84,12 +84,12 @@ def _run(call: Invocation, parsed: Parsed, output: Output) -> int:
         if kind in ("info", "details", "raw"):
             return _show(call, output, backend, ticket, kind)
         if kind == "query-xml":
-            found = [each for each in tickets.states(backend) if ticket in (None, each.get("id"))]
+            found = [each for each in _ticket_states(backend) if ticket in (None, each.get("id"))]
             if not found:
                 raise CommandFailed(Exit.NOSUCH, f"Could not query ticket XML: {errno_text(Exit.NOSUCH)}")
             return _states(output, found, ticket)
         if kind == "constraints":
-            found = tickets.constraints(backend, ticket)
+            found = _ticket_constraints(backend, ticket)
             if not found:
                 raise CommandFailed(Exit.NOSUCH, f"Could not show ticket constraints: {errno_text(Exit.NOSUCH)}")
             return _write(output, "Constraints XML:", found[0] if len(found) == 1 else _held("xpath-query", found))
@@ -173,7 +173,7 @@ def _write(output: Output, title: str, element: etree._Element) -> int:
 
 def _answer(output: Output, parsed: Parsed, backend: Backend, ticket: str, kind: str, value: str) -> int:
     if kind == "get-attr":
-        state = tickets.state(backend, ticket)
+        state = _ticket_state(backend, ticket)
         found = state.get(value) if state is not None else None
         if found is None:
             found = parsed.get("default")
@@ -184,13 +184,13 @@ def _answer(output: Output, parsed: Parsed, backend: Backend, ticket: str, kind:
         else:
             output.line(found)
         return 0
-    if ticket not in tickets.names(backend):
+    if ticket not in _ticket_names(backend):
         raise CommandFailed(Exit.NOSUCH, f"No such ticket '{ticket}'")
-    state = tickets.state(backend, ticket)
+    state = _ticket_state(backend, ticket)
     if state is not None and "force" not in parsed and is_true(state.get("granted")):
         raise CommandFailed(Exit.INSUFFICIENT_PRIV, _revoking(ticket))
     if state is not None:
-        tickets.forget(backend, ticket)
+        _forget_ticket(backend, ticket)
     if not output.xml:
         output.line(f"Cleaned up {ticket}")
     return 0
@@ -244,7 +244,7 @@ def _change(output: Output, parsed: Parsed, backend: Backend, ticket: str, order
         raise CommandFailed(Exit.INSUFFICIENT_PRIV, "Ticket modification not allowed: granting and revoking need --force")
     if "force" not in parsed and "granted" in order.deleted:
         raise CommandFailed(Exit.INSUFFICIENT_PRIV, _revoking(ticket))
-    tickets.change(backend, ticket, order.values, order.deleted, output.call.wall())
+    _change_ticket(backend, ticket, order.values, order.deleted, output.call.wall())
     return 0
 
 
@@ -253,3 +253,62 @@ def _revoking(ticket: str) -> str:
         f"This revokes '{ticket}', and the loss-policy of its constraints takes effect (crm_ticket -t {ticket} --constraints shows "
         "them); --standby comes first where that is not wanted. If you know what you are doing, use --force"
     )
+
+
+# ---- tickets in the CIB ----------------------------------------------------------------------------------------------
+# The state of each ticket stands in the status section.
+
+
+def _ticket_states(backend: Backend) -> list[etree._Element]:
+    """The ticket_state elements."""
+    data = backend.query(xpath="/cib/status/tickets", pretty=False)
+    return list(parse_fragment(data).iterchildren("ticket_state")) if data is not None else []
+
+
+def _ticket_state(backend: Backend, ticket: str) -> etree._Element | None:
+    return next((e for e in _ticket_states(backend) if e.get("id") == ticket), None)
+
+
+def _ticket_names(backend: Backend) -> list[str]:
+    """Tickets that have a state, then those that only constraints name."""
+    found = [str(e.get("id")) for e in _ticket_states(backend)]
+    found += [str(e.get("ticket")) for e in _ticket_constraints(backend, None)]
+    return list(dict.fromkeys(found))
+
+
+def _ticket_constraints(backend: Backend, ticket: str | None) -> list[etree._Element]:
+    data = backend.query(section="constraints", pretty=False)
+    root = parse_fragment(data or b"<constraints/>")
+    return [e for e in root.iterchildren("rsc_ticket") if ticket is None or e.get("ticket") == ticket]
+
+
+def _change_ticket(backend: Backend, ticket: str, values: Mapping[str, str], deleted: Sequence[str], now: float) -> None:
+    """All at once: a ticket is never granted with the term of the former grant. Also notes when it was granted last."""
+    before = _ticket_state(backend, ticket)
+    if before is None and not values:
+        return
+    wanted = dict(values)
+    if is_true(values.get("granted")) and (before is None or not is_true(before.get("granted"))):
+        wanted["last-granted"] = str(int(now))
+    element = etree.Element("ticket_state", wanted | {"id": ticket})
+    if before is not None and deleted:
+        for key, value in before.attrib.items():
+            if key not in deleted and key not in wanted:
+                element.set(key, value)
+        backend.change("replace", xpath=f"/cib/status/tickets/ticket_state[@id={_quoted(ticket)}]", xml=etree.tostring(element))
+        return
+    status = etree.Element("status")
+    etree.SubElement(status, "tickets").append(element)
+    backend.change("modify", section="status", xml=etree.tostring(status), allow_create=True)
+
+
+def _forget_ticket(backend: Backend, ticket: str) -> None:
+    if _ticket_state(backend, ticket) is None:
+        raise CommandFailed(Exit.NOSUCH, f"Ticket '{ticket}' has no state")
+    backend.change("delete", xpath=f"/cib/status/tickets/ticket_state[@id={_quoted(ticket)}]")
+
+
+def _quoted(text: str) -> str:
+    if "'" in text:
+        raise CommandFailed(Exit.USAGE, f"{text!r} cannot be the name of a ticket")
+    return f"'{text}'"

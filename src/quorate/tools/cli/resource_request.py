@@ -234,7 +234,7 @@ class Context(msgspec.Struct, kw_only=True):
 
     def look_at(self) -> WorkingSet:
         """Enough of it for questions about the one resource."""
-        return look_at(self.backend, self.name, self.call.now())
+        return _look_at(self.backend, self.name, self.call.now())
 
     def look_where_it_is(self) -> WorkingSet:
         return resources.require_state(self.backend, self.look_at())
@@ -247,7 +247,7 @@ class Context(msgspec.Struct, kw_only=True):
 # all nodes, and of their histories those of the resources that are kept.
 
 
-def look_at(backend: Backend, name: str, now: int) -> WorkingSet:
+def _look_at(backend: Backend, name: str, now: int) -> WorkingSet:
     """A working set in which `name` is as in the whole one; the whole one when the configuration does not have the id."""
     root = backend.cib().root
     narrow(root, name)

@@ -16,7 +16,7 @@ from quorate.model.agents import programs
 from quorate.model.agents.programs import INIT_DIRECTORY, OCF_ROOT, Folders, NoSuchAgent, folders_of, is_name, program
 
 from ..failure import CommandFailed, Exit
-from ..installation.prefix import prefixes
+from ..installation import prefixes
 
 FENCE_DIRECTORIES = ("/usr/sbin", "/usr/local/sbin", "/sbin")
 SYSTEMD_RUNS = "/run/systemd/system"

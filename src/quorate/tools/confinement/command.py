@@ -13,7 +13,7 @@ from quorate.model.confinement import OFF_FILE
 from quorate.model.words import in_words
 
 from ..failure import Exit, fail
-from . import policy, problems, processes
+from . import policy, problems
 
 _OFF_TEXT = "While this file exists, SELinux and AppArmor do not confine quorate. `quorate confinement on` deletes it.\n"
 _AGAIN = "`quorate reload` on a node, `systemctl restart quorate-arbiter` or `systemctl restart quorate-witness` on a third machine"
@@ -29,11 +29,11 @@ def confinement(context: click.Context) -> int:
 
 
 def _show() -> int:
-    module = processes.module()
+    module = problems.active_module()
     if not module:
         click.echo("The kernel of this machine uses neither SELinux nor AppArmor, so nothing is confined.")
         return Exit.OK
-    is_off, running = os.path.exists(OFF_FILE), processes.running(module)
+    is_off, running = os.path.exists(OFF_FILE), problems.running_processes(module)
     click.echo(f"This machine uses {module}." + (" Confinement is switched off." if is_off else ""))
     for each in running:
         state = "not confined" if not each.is_confined else "confined" if each.is_enforced and not is_off else "only logged"

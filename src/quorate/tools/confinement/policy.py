@@ -14,8 +14,8 @@ from quorate import atomic_file
 from quorate.model import confinement
 from quorate.model.confinement import APPARMOR, SELINUX
 
-from ..installation.prefix import prefix
-from . import processes
+from ..installation import prefix
+from . import problems
 
 PROFILES = Path("/etc/apparmor.d")
 SELINUX_CONFIG = Path("/etc/selinux/config")
@@ -62,7 +62,7 @@ def release() -> None:
 def remove() -> bool:
     """Whether all is gone. SELinux denies everything to a process whose domain is removed, so a domain that is in use is only
     released. Raises Refused, OSError."""
-    if _is_live(SELINUX) and any(each.is_confined for each in processes.running(SELINUX)):
+    if _is_live(SELINUX) and any(each.is_confined for each in problems.running_processes(SELINUX)):
         release()
         return False
     if _has_apparmor():
@@ -76,7 +76,7 @@ def remove() -> bool:
 def _remove_profiles() -> None:
     """Unload and delete the AppArmor profiles. They are unloaded by their names: the administrator's files may have a mistake. Their
     processes go on unconfined."""
-    loaded = processes.text_of(str(LOADED)) if _is_live(APPARMOR) else ""
+    loaded = problems.text_of(str(LOADED)) if _is_live(APPARMOR) else ""
     if names := [name for role in confinement.ROLES if f"{(name := confinement.name_of(APPARMOR, role))} (" in loaded]:
         _run("apparmor_parser", "--remove", given="".join(f"profile {name} {{}}\n" for name in names))
     for place in ("quorate", "abstractions/quorate"):
@@ -100,7 +100,7 @@ def _has_selinux() -> bool:
 def _is_live(module: str) -> bool:
     """Whether the running kernel uses it, and is that of these files."""
     try:
-        return processes.module() == module and os.path.samefile("/", "/proc/1/root") and (module == SELINUX or LOADED.exists())
+        return problems.active_module() == module and os.path.samefile("/", "/proc/1/root") and (module == SELINUX or LOADED.exists())
     except OSError:
         return False
 

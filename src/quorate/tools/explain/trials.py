@@ -80,10 +80,10 @@ def _standing(ws: WorkingSet, rsc: Resource | None) -> _Standing:
     nodes = {node.name for node in ws.nodes if node_available(node) and any(part.allowed.get(node.index, -1) >= 0 for part in parts)}
     is_held = any(part.blocked or stopped.unmanaged(ws, part) is not None for part in parts)
     count = sum(part.assigned is not None and will_run(part) for part in parts)
-    return _Standing(places(rsc) if rsc is not None else (), count, is_held, frozenset(nodes))
+    return _Standing(_places(rsc) if rsc is not None else (), count, is_held, frozenset(nodes))
 
 
-def places(rsc: Resource) -> tuple[str, ...]:
+def _places(rsc: Resource) -> tuple[str, ...]:
     """Where its primitives are to be, each with its role when promoted."""
     found = []
     for part in primitives(rsc):

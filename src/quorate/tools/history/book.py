@@ -82,7 +82,7 @@ def unpacked(data: bytes) -> Cib:
     return Cib(etree.fromstring(zlib.decompress(data)))
 
 
-def packed(cib: Cib) -> bytes:
+def _packed(cib: Cib) -> bytes:
     return zlib.compress(cib.serialize(), 1)
 
 
@@ -178,8 +178,8 @@ def _entries(found: Iterator[history.Record | Unreadable]) -> Iterator[Entry]:
         if cib is None:
             entry.problem = why
         else:
-            entry.packed, entry.before, entry.epoch = packed(cib), before, _epoch(cib)
-            if before and not entry.command and not entry.fork and same(before, entry.packed):
+            entry.packed, entry.before, entry.epoch = _packed(cib), before, _epoch(cib)
+            if before and not entry.command and not entry.fork and _same(before, entry.packed):
                 continue  # stored once more, at a start as a rule
             entry.note = UNREAD if was_lost and entry.note == AWAY else entry.note
             before = entry.packed
@@ -234,7 +234,7 @@ def _authored(data: bytes, position: Position, at: int) -> Entry:
     )
 
 
-def same(one: bytes, other: bytes) -> bool:
+def _same(one: bytes, other: bytes) -> bool:
     """Whether two packed documents have the same configuration."""
     if one == other:
         return True
@@ -251,7 +251,7 @@ def _join(last: Entry, following: list[Entry]) -> None:
     """The first entry of a file follows from the last one of the file before it."""
     first = following[0]
     first.before = last.packed
-    if last.packed and first.packed and not first.command and not first.fork and same(last.packed, first.packed):
+    if last.packed and first.packed and not first.command and not first.fork and _same(last.packed, first.packed):
         del following[0]
 
 
@@ -288,7 +288,7 @@ class Kept(msgspec.Struct, frozen=True, kw_only=True):
         return self.note is not None and not self.note.seen_by
 
 
-def directory_of(state: Path) -> Path:
+def _directory_of(state: Path) -> Path:
     return state / "cib" / FORKS
 
 
@@ -296,12 +296,12 @@ def forks_here(state: Path) -> list[Kept]:
     """The oldest first."""
     found = []
     try:
-        for path in directory_of(state).glob("*.xml"):
+        for path in _directory_of(state).glob("*.xml"):
             note = _note(path)
             at = note.at if note is not None and note.at else int(path.stat().st_mtime)
             found.append(Kept(name=path.stem, at=at, note=note))
     except OSError as error:
-        raise CommandFailed(Exit.INSUFFICIENT_PRIV, f"{directory_of(state)}: {error.strerror}; run as root") from None
+        raise CommandFailed(Exit.INSUFFICIENT_PRIV, f"{_directory_of(state)}: {error.strerror}; run as root") from None
     return sorted(found, key=lambda fork: (fork.at, fork.name))
 
 
@@ -309,7 +309,7 @@ def take_fork(state: Path, wanted: TakeFork) -> Fork | None:
     """Read a fork, with what is needed to bring it back; None: there is no such fork here. Its note is settled: somebody has looked."""
     if not FORK_NAME.fullmatch(wanted.name):
         return None
-    path = directory_of(state) / f"{wanted.name}.xml"
+    path = _directory_of(state) / f"{wanted.name}.xml"
     try:
         document = path.read_bytes()
         Cib.parse(document)

@@ -14,9 +14,9 @@ import msgspec
 
 from ..failure import Exit, fail
 from ..setup.files import write_whole
+from . import prefix
 from .accounts import make, missing
 from .places import MARK, OWN_COMMANDS, UNITS, UNITS_OF_PACKAGES, Link, Unit, inside, links, units
-from .prefix import prefix
 
 # ---- links and units -------------------------------------------------------------------------------------------------
 # Puts links and units in place, and takes them away. What is not quorate's own is never touched.

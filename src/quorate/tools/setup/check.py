@@ -79,7 +79,7 @@ def examine(settings: Settings) -> Iterator[Problem]:
 def examine_machine(settings: Settings) -> Iterator[Problem]:
     """The same without what follows from the file alone."""
     of_node = (_examine_rights, _examine_accounts, _examine_key, _examine_links, _examine_places, _examine_self_fence, _examine_watchdog)
-    for part in (*of_node, examine_arbiters, examine_console):
+    for part in (*of_node, _examine_arbiters, examine_console):
         yield from part(settings)
     yield from networkd.examine()
     uname = os.uname().nodename
@@ -314,7 +314,7 @@ def examine_driver(settings: Settings, directory: Path) -> Iterator[Problem]:
             yield Problem(fatal=False, place=f"{settings.source}: watchdog", said=placed, code=code)
 
 
-def examine_arbiters(settings: Settings) -> Iterator[Problem]:
+def _examine_arbiters(settings: Settings) -> Iterator[Problem]:
     for name, problem in faulty_arbiters(settings).items():
         is_refused = isinstance(problem, str) and os.strerror(errno.EACCES) in problem  # it quotes the system
         place = f"{settings.source}: arbiter {name}"

@@ -25,7 +25,7 @@ from quorate.host import confinement, realtime
 from quorate.model.confinement import ROLES, TRIAL_NAME
 from quorate.model.words import in_words
 from quorate.third_party.lock_service import certificate
-from quorate.tools.confinement import problems, processes
+from quorate.tools.confinement import problems
 
 SHARED, ETC, NODE = Path("/mnt"), Path("/etc/quorate"), os.environ["node"]
 PATIENCE_SECONDS = 1800
@@ -147,8 +147,8 @@ def denied() -> list[problems.Denial]:
     return list(problems.parse_denials(subprocess.check_output(["dmesg", "--syslog"], text=True, errors="replace").splitlines()))
 
 
-def running() -> list[processes.Process]:
-    return processes.running(processes.module())
+def running() -> list[problems.Process]:
+    return problems.running_processes(problems.active_module())
 
 
 def set_up() -> None:
@@ -260,13 +260,14 @@ def other_place() -> None:
 
 
 def tell(found: list[problems.Denial]) -> str:
-    said = " | ".join(" | ".join((in_words(each.said), *each.lines)) for each in problems.judged(processes.module(), running(), found))
+    judged = problems.judged(problems.active_module(), running(), found)
+    said = " | ".join(" | ".join((in_words(each.said), *each.lines)) for each in judged)
     say(f"doctor: {said}")
     return said
 
 
 def main() -> None:
-    say(f"Linux {os.uname().release} with {processes.module()}")
+    say(f"Linux {os.uname().release} with {problems.active_module()}")
     steps = (set_up, forbidden, start, third_parties, servers, cluster, no_denial, console, all_confined, rotation, api, no_denial)
     for step in steps:
         step()

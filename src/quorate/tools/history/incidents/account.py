@@ -46,20 +46,20 @@ class Cause(enum.Enum):
     UNKNOWN = "unknown"  # it has left no trace, such as a rule with dates
 
 
-def comes_by_itself(fact: Fact) -> bool:
+def _comes_by_itself(fact: Fact) -> bool:
     """A node falls silent, or a monitor finds that its service has ended."""
     return fact.kind is Kind.UNHEARD or (fact.kind is Kind.LOST and not fact.is_alive) or (fact.kind is Kind.FAILED and bool(fact.interval))
 
 
-def is_wish(fact: Fact) -> bool:
+def _is_wish(fact: Fact) -> bool:
     """What makes a healthy cluster act."""
     return fact.kind in (Kind.BACK, Kind.LEAVES, Kind.COMMAND, Kind.ATTRIBUTE, Kind.UNHEARD)
 
 
-def first_cause(facts: Sequence[Fact]) -> tuple[int, Cause]:
+def _first_cause(facts: Sequence[Fact]) -> tuple[int, Cause]:
     """What comes by itself is a cause: a service that fails, a node that is lost. What else goes wrong, or moves, follows from the last
     wish before it: of a person, else of a node that came back, else an attribute."""
-    place = next((at for at, fact in enumerate(facts) if is_trouble(fact) or leaves(fact)), 0)
+    place = next((at for at, fact in enumerate(facts) if is_trouble(fact) or _leaves(fact)), 0)
     first = facts[place]
     if first.kind in _OF_A_LOSS and (noticed := _noticed(facts[: place + 1], first.node)) is not None:
         return noticed, Cause.NODE
@@ -107,7 +107,7 @@ def _by_itself(fact: Fact) -> Cause | None:
             return None
 
 
-def leaves(fact: Fact) -> bool:
+def _leaves(fact: Fact) -> bool:
     return fact.kind is Kind.BEGUN and fact.operation in _LEAVES and not fact.is_device
 
 
@@ -247,7 +247,7 @@ class _Story:
     @property
     def is_wish(self) -> bool:
         """Whether it has only facts that make a healthy cluster act: nothing has come of them yet."""
-        return all(is_wish(fact) for fact in self.facts)
+        return all(_is_wish(fact) for fact in self.facts)
 
 
 class _Teller:
@@ -282,11 +282,11 @@ class _Teller:
         related = next((story for story in reversed(self._stories) if story.is_about(fact)), None)
         fresh = next((story for story in reversed(self._stories) if story.is_fresh(fact.at)), None)
         if related is not None:
-            if fresh is not None and fresh is not related and fresh.is_wish and not is_wish(fact):
+            if fresh is not None and fresh is not related and fresh.is_wish and not _is_wish(fact):
                 related.facts += fresh.facts  # what was done about it
                 self._stories.remove(fresh)
             return related
-        if fresh is not None and comes_by_itself(fact) and fresh.is_settled(fact.at):
+        if fresh is not None and _comes_by_itself(fact) and fresh.is_settled(fact.at):
             fresh = None  # somebody had changed something, and that was done
         elif fresh is None and not _is_origin(fact):
             fresh = next((story for story in reversed(self._stories) if story.is_at_work(fact.at)), None)
@@ -322,7 +322,7 @@ def _told(story: _Story, now: int) -> Incident | None:
     gaps = [gap.told for gap in story.gaps if not gap.is_void]
     if not (any(map(is_trouble, facts)) or _has_moved(facts) or any(gap.until is None for gap in gaps)):
         return None
-    place, cause = first_cause(facts)
+    place, cause = _first_cause(facts)
     facts = facts[place:]
     begins = min((fact.well_at for fact in facts if fact.kind in _SILENCE and fact.well_at), default=facts[0].at)
     begins = min(begins, facts[0].at)

@@ -240,7 +240,7 @@ def _role(element: Element, how: Rendering) -> tuple[str, list[str]]:
         if permission.get("attribute") is not None:
             words.append(f"attr:{permission.get('attribute')}")
         if permission.get("xpath") is not None:
-            words.append(shortcut_of(permission.get("xpath") or ""))
+            words.append(_shortcut_of(permission.get("xpath") or ""))
         if permission.get("reference") is not None:
             words.append(f"ref:{permission.get('reference')}")
         if permission.get("object-type") is not None:
@@ -249,7 +249,7 @@ def _role(element: Element, how: Rendering) -> tuple[str, list[str]]:
     return _id(element, how), body
 
 
-def shortcut_of(xpath: str) -> str:
+def _shortcut_of(xpath: str) -> str:
     """The word for a well-known XPath, else `xpath:"..."`."""
     for name, forms in SHORTCUTS.items():
         for form in forms:

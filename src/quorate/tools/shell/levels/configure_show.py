@@ -35,7 +35,7 @@ class Selection(msgspec.Struct, frozen=True, kw_only=True):
     everything: bool
 
 
-def select(staged: Staged, words: list[str], *, hide: tuple[str, ...] = HIDDEN_DEFAULT) -> Selection:
+def _select(staged: Staged, words: list[str], *, hide: tuple[str, ...] = HIDDEN_DEFAULT) -> Selection:
     """The objects that a command's words select. The word `xml` may stand first or behind `obscure:`, which adds to what is hidden
     anyway."""
     xml = False
@@ -87,14 +87,14 @@ def _term(staged: Staged, everything: list[Object], term: str) -> list[Object]:
         ]
         return [each for each in everything if each.id in names]
     if colon and word == "related":
-        return related(everything, rest)
+        return _related(everything, rest)
     exact = [each for each in everything if each.id == term or (each.keyword == "node" and each.element.get("id") == term)]
     if exact:
         return exact
     return [each for each in everything if fnmatch.fnmatchcase(each.id, term)] if any(c in term for c in "*?[") else []
 
 
-def related(everything: list[Object], name: str) -> list[Object]:
+def _related(everything: list[Object], name: str) -> list[Object]:
     """The object, its containers, what refers to it; or all resources of an agent."""
     found = []
     for each in everything:
@@ -118,7 +118,7 @@ def _agent_names(found: Object) -> tuple[str, ...]:
     return (element.get("type") or "", agent_name(element), full)
 
 
-def require_all(staged: Staged, selection: Selection) -> None:
+def _require_all(staged: Staged, selection: Selection) -> None:
     """LanguageError for the first name without an object."""
     for name in selection.missing:
         raise LanguageError(f"there is no object {name}{suggestion(staged.configuration, name)}")
@@ -131,7 +131,7 @@ _ALWAYS_SHOWN = ("crm_config", "nodes", "resources", "constraints")
 EDITOR_DEFAULT = "vi"
 
 
-def hidden_patterns(session: Session) -> tuple[str, ...]:
+def _hidden_patterns(session: Session) -> tuple[str, ...]:
     """Names whose values are not shown: the option core.obscure_pattern, else passwords."""
     setting = session.options.settings.get("core.obscure_pattern")
     if setting is None:
@@ -147,8 +147,8 @@ def chosen_ids(session: Session, names: list[str]) -> list[str]:
             require(session.staged.configuration, name)
             found.append(name)
             continue
-        selection = select(session.staged, [name])
-        require_all(session.staged, selection)
+        selection = _select(session.staged, [name])
+        _require_all(session.staged, selection)
         found += [each.id for each in selection.objects]
     return found
 
@@ -157,19 +157,19 @@ def chosen_ids(session: Session, names: list[str]) -> list[str]:
 
 
 def _show(session: Session, words: list[str]) -> int:
-    selection = select(session.staged, words, hide=hidden_patterns(session))
+    selection = _select(session.staged, words, hide=_hidden_patterns(session))
     if selection.xml:
-        session.document(xml_text(session, selection))
-        require_all(session.staged, selection)
+        session.document(_xml_text(session, selection))
+        _require_all(session.staged, selection)
         return 0
-    require_all(session.staged, selection)
+    _require_all(session.staged, selection)
     text = session.staged.text(selection.objects, hide=selection.hide)
     if text:
         session.document(text)
     return 0
 
 
-def xml_text(session: Session, selection: Selection) -> str:
+def _xml_text(session: Session, selection: Selection) -> str:
     """The whole document, or one with the chosen objects only (whole containers)."""
     root = etree.Element("cib")
     for name, value in session.staged.cib.root.attrib.items():
@@ -212,10 +212,10 @@ def _save(session: Session, words: list[str]) -> int:
     if not words or words == ["xml"]:
         raise session.usage("save [xml] [ID ...] FILE")
     *chosen, name = words
-    selection = select(session.staged, chosen, hide=())
-    require_all(session.staged, selection)
+    selection = _select(session.staged, chosen, hide=())
+    _require_all(session.staged, selection)
     if selection.xml:
-        text = xml_text(session, selection)
+        text = _xml_text(session, selection)
     else:
         text = session.staged.text(selection.objects, hide=(), plain=True)
     if name == "-":
@@ -236,12 +236,12 @@ def _text_to_change(session: Session, selection: Selection, *, single_line: bool
     from ..language.render import render
 
     if selection.xml:
-        return xml_text(session, selection)
+        return _xml_text(session, selection)
     how = session.staged.rendering()
     return "".join(render(each, how, single_line=single_line) + "\n" for each in selection.objects)
 
 
-def take_back(session: Session, selection: Selection, text: str) -> None:
+def _take_back(session: Session, selection: Selection, text: str) -> None:
     """The objects as the changed text has them; those that are missing in it are deleted. All or nothing."""
     staged = session.staged
     with staged.step():
@@ -261,8 +261,8 @@ def take_back(session: Session, selection: Selection, text: str) -> None:
 def _filter(session: Session, words: list[str]) -> int:
     if not words:
         raise session.usage("filter PROGRAM [xml] [ID ...]")
-    selection = select(session.staged, words[1:], hide=())
-    require_all(session.staged, selection)
+    selection = _select(session.staged, words[1:], hide=())
+    _require_all(session.staged, selection)
     before = _text_to_change(session, selection, single_line=True)
     done = subprocess.run(
         words[0], shell=True, input=before, capture_output=True, text=True, cwd=session.call.cwd, check=False,
@@ -275,23 +275,23 @@ def _filter(session: Session, words: list[str]) -> int:
             session.error(f"filter: {words[0]} ended with {done.returncode}; nothing was changed")
         return 1
     if done.stdout != before:
-        take_back(session, selection, done.stdout)
+        _take_back(session, selection, done.stdout)
     return 0
 
 
 def _edit(session: Session, words: list[str]) -> int:
     if session.ask is None or not session.call.interactive:
         return session.error("edit needs a terminal; use filter in scripts")
-    selection = select(session.staged, words, hide=())
-    require_all(session.staged, selection)
+    selection = _select(session.staged, words, hide=())
+    _require_all(session.staged, selection)
     text = before = _text_to_change(session, selection, single_line=False) if selection.xml else (
         session.staged.text(selection.objects, hide=(), plain=True) + "\n")  # fmt: skip
     while True:
-        text = run_editor(session, text, ".xml" if selection.xml else ".crm")
+        text = _run_editor(session, text, ".xml" if selection.xml else ".crm")
         if text == before:
             return 0
         try:
-            take_back(session, selection, text)
+            _take_back(session, selection, text)
         except LanguageError as error:
             session.error(str(error))
             if not session.confirm("edit again", default=True):
@@ -300,7 +300,7 @@ def _edit(session: Session, words: list[str]) -> int:
         return 0
 
 
-def run_editor(session: Session, text: str, suffix: str) -> str:
+def _run_editor(session: Session, text: str, suffix: str) -> str:
     environ = session.call.environ
     editor = session.options.settings.get("core.editor") or environ.get("VISUAL") or environ.get("EDITOR") or EDITOR_DEFAULT
     with tempfile.NamedTemporaryFile("w", suffix=suffix, prefix="crm-", delete=False, encoding="utf-8") as file:
