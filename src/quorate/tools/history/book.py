@@ -78,7 +78,7 @@ class Entry(msgspec.Struct, kw_only=True):
 
 
 def unpacked(data: bytes) -> Cib:
-    """The CIB that `packed` has made into bytes. It needs no checks."""
+    """The CIB that `_packed` has made into bytes. It needs no checks."""
     return Cib(etree.fromstring(zlib.decompress(data)))
 
 
