@@ -30,7 +30,7 @@ def main(rate: int) -> None:
             while ready := select.select([store, sys.stdin], [], [], max(0.0, count / rate - (clock.now() - began) / SECOND))[0]:
                 if sys.stdin in ready:
                     return
-                if isinstance(requests.decode_answer(frames.receive(store, requests.FRAME_BYTES_MAX)).answer, requests.Done):
+                if isinstance(requests.decode_answer(frames.receive(store, requests.FRAME_BYTES_MAX)).answer, requests.TransactionDone):
                     print(clock.now(), flush=True)
 
 

@@ -20,7 +20,7 @@ from quorate.core.membership.configuration import configuration_of
 from quorate.host import clock
 from quorate.model.engine import group
 from quorate.model.ids import SECOND, NodeId
-from quorate.model.settings import Node, Quorum, UdpLink
+from quorate.model.settings import ConfiguredNode, Quorum, UdpLink
 from quorate.model.settings.agreed import Agreed
 from quorate.simulation.group import EngineNode, engine_configuration
 from quorate.simulation.group_changes import NETWORKS
@@ -255,7 +255,7 @@ class ProcessChanges(ProcessDriver):
     def settings(self, nodes: tuple[int, ...], links: tuple[int, ...], token_ms: int, moved: bool = False) -> Agreed:
         return Agreed(
             cluster=self._cluster.name,
-            nodes=tuple(Node(name=f"n{node}", id=node) for node in nodes),
+            nodes=tuple(ConfiguredNode(name=f"n{node}", id=node) for node in nodes),
             links=tuple(
                 UdpLink(
                     name=f"link{number}",

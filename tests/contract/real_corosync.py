@@ -21,7 +21,7 @@ from quorate.host.engine.adapters.corosync import is_installed
 from quorate.model.engine import group
 from quorate.model.files import authkey
 from quorate.model.ids import SECOND
-from quorate.model.settings import Node, Quorum, Settings, UdpLink
+from quorate.model.settings import ConfiguredNode, Quorum, Settings, UdpLink
 from quorate.model.settings import corosync as corosync_conf
 from quorate.model.settings.agreed import Agreed
 
@@ -332,7 +332,7 @@ class CorosyncChanges(CorosyncDriver):
     def settings(self, nodes: tuple[int, ...], links: tuple[int, ...], token_ms: int, moved: bool = False) -> Agreed:
         return Agreed(
             cluster=self.cluster.name,
-            nodes=tuple(Node(name=f"n{node}", id=node) for node in nodes),
+            nodes=tuple(ConfiguredNode(name=f"n{node}", id=node) for node in nodes),
             links=tuple(
                 UdpLink(
                     name=f"link{number}",

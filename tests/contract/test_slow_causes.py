@@ -17,7 +17,7 @@ import pytest
 
 from quorate.core.slowness import cause
 from quorate.host.agents.looks import Subject, command, read
-from quorate.model.agents.waits import Look
+from quorate.model.agents.waits import WaitSample
 from quorate.model.words import in_words
 from tests.waiting import until
 
@@ -38,7 +38,7 @@ def nobody_looks_on() -> Iterator[None]:
         _looking.pop().wait()
 
 
-def look_at(pid: int, service: tuple[int, ...] = ()) -> Look:
+def look_at(pid: int, service: tuple[int, ...] = ()) -> WaitSample:
     """It may hang afterwards, where a file system does."""
     program = subprocess.Popen(command(Subject(pid, processes=service), 1.0), stdout=subprocess.PIPE)
     assert program.stdout is not None

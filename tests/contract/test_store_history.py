@@ -172,14 +172,14 @@ class Client:
     async def _take(self, key: bytes) -> None:
         do = Transaction((Compare(key, "created", 0),), (Put(key, self.name.encode()),))
         answer, called = await self._ask(key, "acquire", rq.Do(do))
-        if isinstance(answer, rq.Done) and answer.succeeded:
+        if isinstance(answer, rq.TransactionDone) and answer.succeeded:
             self._tokens[key] = answer.revision
             self._note(key, "acquire", called, "granted", told=answer.revision)
 
     async def _give_back(self, key: bytes) -> None:
         token = self._tokens[key]
         answer, called = await self._ask(key, "release", rq.Do(Transaction((Compare(key, "created", token),), (Delete(key),))))
-        if isinstance(answer, rq.Done):
+        if isinstance(answer, rq.TransactionDone):
             self._tokens[key] = 0
             self._note(key, "release", called, "released" if answer.succeeded else "lost", token=token)
 

@@ -23,7 +23,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor import Executor
 from quorate.core.parts import Moment
-from quorate.model.agents.waits import Device, Look, Place, Process, Socket
+from quorate.model.agents.waits import BlockDevice, FilePlace, ProcessSample, Socket, WaitSample
 from quorate.model.entries import ActionRequest, ActionResult
 from quorate.model.ids import SECOND
 
@@ -33,7 +33,7 @@ MONITORS = 300
 INTERVAL_S, LIMIT_S = 60, 20
 HOUR_NS = 3600 * SECOND
 DEGRADED = 190
-_DISK = Place(point="/srv", type="ext4", source="/dev/sda1", device="8:1")
+_DISK = FilePlace(point="/srv", type="ext4", source="/dev/sda1", device="8:1")
 _WORDS = {
     "processor": "of a processor", "disk": "waited for the disk", "stopped-disk": "completed no request", "silent": "waited for an answer",
 }  # fmt: skip
@@ -53,20 +53,20 @@ class Truth(msgspec.Struct, frozen=True):
     def is_only_slow(self) -> bool:
         return self.kind in ("processor", "disk") and self.answers and not self.is_stopped
 
-    def look(self) -> Look:
+    def look(self) -> WaitSample:
         disk = {"file": "/srv/x", "place": _DISK}
         match self.kind:
             case "processor":
-                monitor = Process(pid=9, parent=1, name="sh", states="RRRR", ran_ms=20, waited_ms=900)
+                monitor = ProcessSample(pid=9, parent=1, name="sh", states="RRRR", ran_ms=20, waited_ms=900)
             case "silent":
-                monitor = Process(pid=9, parent=1, name="curl", states="SSSS", call="poll",
+                monitor = ProcessSample(pid=9, parent=1, name="curl", states="SSSS", call="poll",
                                   sockets=(Socket(kind="tcp", state="open", peer="10.0.0.1:80"),))  # fmt: skip
             case _:
-                monitor = Process(pid=9, parent=1, name="cat", states="DDDD", call="read", **disk)  # type: ignore[arg-type]
-        service = Process(pid=5, parent=1, name="db", states="DDDD", part="service", call="fsync", **disk)  # type: ignore[arg-type]
+                monitor = ProcessSample(pid=9, parent=1, name="cat", states="DDDD", call="read", **disk)  # type: ignore[arg-type]
+        service = ProcessSample(pid=5, parent=1, name="db", states="DDDD", part="service", call="fsync", **disk)  # type: ignore[arg-type]
         is_silent = self.is_stopped or self.kind == "stopped-disk"
-        return Look(first=9, window_ms=1000, processes=(monitor, service) if self.is_stopped else (monitor,),
-                    devices={"8:1": Device(name="/dev/sda1", completed=0 if is_silent else 40)},
+        return WaitSample(first=9, window_ms=1000, processes=(monitor, service) if self.is_stopped else (monitor,),
+                    devices={"8:1": BlockDevice(name="/dev/sda1", completed=0 if is_silent else 40)},
                     answered_ms=200 if self.answers else -1)  # fmt: skip
 
 

@@ -9,11 +9,11 @@ from typing import Any
 from quorate.core import events as ev
 from quorate.core import slowness
 from quorate.core.executor import Executor, slow
-from quorate.model.agents.waits import Look
+from quorate.model.agents.waits import WaitSample
 from quorate.model.ids import SECOND
 
 
-def _first_look_counts(look: Look, before: slow.Slow | None, after_ns: int) -> slow.Slow:
+def _first_look_counts(look: WaitSample, before: slow.Slow | None, after_ns: int) -> slow.Slow:
     return before or _judged(look, before, after_ns)
 
 

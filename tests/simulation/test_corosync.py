@@ -51,7 +51,7 @@ def _no_freeze(self: CorosyncGroup, change: str) -> None:
     self._frozen = was
 
 
-def _always_together(other: messages.Standing, mine: messages.Standing) -> bool:
+def _always_together(other: messages.EngineStanding, mine: messages.EngineStanding) -> bool:
     return mine.previous != NO_VIEW and other.previous != NO_VIEW
 
 

@@ -9,8 +9,8 @@ import pytest
 
 from quorate.analysis.drill import trial
 from quorate.analysis.drill.objections import objections
-from quorate.analysis.drill.services import Service, services
-from quorate.analysis.drill.trial import Plan, Trial
+from quorate.analysis.drill.services import DrilledService, services
+from quorate.analysis.drill.trial import DrillPlan, Trial
 from quorate.analysis.shell import SimulatedWire, crm
 from quorate.core.effects import RunFenceAgent
 from quorate.model.ids import SECOND
@@ -44,14 +44,14 @@ class Site:
         self.sleeps += 1
 
     @property
-    def service(self) -> Service:
+    def service(self) -> DrilledService:
         (found,) = services(self.backend.cib(), self.cluster.nodes[self.target].wall, (self.name,))
         return found
 
     def drilled(self, *, is_hard: bool = False, limit_s: int = 120) -> Drill:
         if is_hard:
             self.day.health.excuse(self.home)
-        plan = Plan(service=self.service, home=self.home, target=self.target, is_hard=is_hard, limit_s=limit_s)
+        plan = DrillPlan(service=self.service, home=self.home, target=self.target, is_hard=is_hard, limit_s=limit_s)
         begun = Drill(id="d", service=self.name, at=1, by="root", is_hard=is_hard, version="0.0.0")
         return Trial(plan, self.backend, None, lambda line: None).run(begun)
 

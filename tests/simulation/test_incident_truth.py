@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from quorate.analysis.incidents.command import of_incident
-from quorate.analysis.incidents.facts import Reader
+from quorate.analysis.incidents.facts import FactReader
 from quorate.analysis.replay.sources import find
 from quorate.model.ids import SECOND
 from quorate.tools.history.incidents.account import Cause, Incident, incidents
@@ -23,7 +23,7 @@ NEAR_NS = SECOND // 5
 
 
 def account_of(directory: Path, teller: str) -> list[Incident]:
-    reader = Reader()
+    reader = FactReader()
     return incidents(fact for film in find(directory).films[teller] for fact in reader.facts(film))
 
 

@@ -17,8 +17,8 @@ from lxml import etree
 from quorate.analysis.drill import command, trial
 from quorate.analysis.drill.check import pieces
 from quorate.analysis.drill.objections import against_power_cut, objections
-from quorate.analysis.drill.services import Service
-from quorate.analysis.drill.trial import Plan, Trial
+from quorate.analysis.drill.services import DrilledService
+from quorate.analysis.drill.trial import DrillPlan, Trial
 from quorate.core import readiness
 from quorate.core.readiness import lacks, questions
 from quorate.host.readiness import machine, paths
@@ -37,7 +37,7 @@ from quorate.tools.failure import CommandFailed
 from tests import build
 
 T = 1_800_000_000
-WEB = Service(id="web", parts=("server",), nodes=("n1", "n2"), active=("n1",))
+WEB = DrilledService(id="web", parts=("server",), nodes=("n1", "n2"), active=("n1",))
 DRILL = Drill(id="d", service="web", at=T, by="root", is_hard=False, version="0.1.2")
 
 
@@ -62,15 +62,40 @@ def no_nodes(constraints: str = "", options: str = "") -> Cib:
     [
         (WEB, status(node("n1"), node("n2"), quorate=False), no_nodes(), "no quorum"),
         (WEB, status(node("n1"), node("n2", is_there=False)), no_nodes(), "n2 is not in the cluster"),
-        (Service(id="web", parts=(), nodes=("n1",), active=("n1",)), status(node("n1")), no_nodes(), "no other node may run web"),
-        (Service(id="web", parts=(), nodes=("n1", "n2"), active=()), status(node("n1")), no_nodes(), "does not run on exactly one node"),
-        (Service(id="c", parts=(), nodes=("n1",), active=("n1",), is_clone=True), status(node("n1")), no_nodes(), "several nodes at once"),
-        (WEB, status(node("n1")), no_nodes('<rsc_location id="cli-prefer-web" rsc="web" node="n1" score="1"/>'), "crm resource clear web"),
-        (WEB, status(node("n1")), no_nodes(options='<nvpair id="m" name="maintenance-mode" value="true"/>'), "maintenance mode"),
+        (
+            DrilledService(id="web", parts=(), nodes=("n1",), active=("n1",)),
+            status(node("n1")),
+            no_nodes(),
+            "no other node may run web",
+        ),
+        (
+            DrilledService(id="web", parts=(), nodes=("n1", "n2"), active=()),
+            status(node("n1")),
+            no_nodes(),
+            "does not run on exactly one node",
+        ),
+        (
+            DrilledService(id="c", parts=(), nodes=("n1",), active=("n1",), is_clone=True),
+            status(node("n1")),
+            no_nodes(),
+            "several nodes at once",
+        ),
+        (
+            WEB,
+            status(node("n1")),
+            no_nodes('<rsc_location id="cli-prefer-web" rsc="web" node="n1" score="1"/>'),
+            "crm resource clear web",
+        ),
+        (
+            WEB,
+            status(node("n1")),
+            no_nodes(options='<nvpair id="m" name="maintenance-mode" value="true"/>'),
+            "maintenance mode",
+        ),
     ],
 )
 def test_no_drill_without_a_second_place_or_beside_something_else(
-    service: Service, told: StatusReply, configuration: Cib, words: str
+    service: DrilledService, told: StatusReply, configuration: Cib, words: str
 ) -> None:
     assert words in " ".join(objections(service, told, configuration, T))
 
@@ -139,8 +164,8 @@ class Cluster:
         self.way = b"" if kind == "delete" else xml
 
 
-def plan(limit_s: int = 60) -> Plan:
-    return Plan(service=WEB, home="n1", target="n2", is_hard=False, limit_s=limit_s)
+def plan(limit_s: int = 60) -> DrillPlan:
+    return DrillPlan(service=WEB, home="n1", target="n2", is_hard=False, limit_s=limit_s)
 
 
 def test_a_drill_goes_there_and_back_and_leaves_nothing(monkeypatch: pytest.MonkeyPatch) -> None:

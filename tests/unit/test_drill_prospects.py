@@ -10,7 +10,7 @@ from lxml import etree
 from quorate.analysis.drill import command
 from quorate.analysis.drill.objections import able, hindrances
 from quorate.analysis.drill.services import services
-from quorate.analysis.drill.trial import Plan
+from quorate.analysis.drill.trial import DrillPlan
 from quorate.core.doctor.departure import give
 from quorate.model.cib import Cib
 from quorate.model.settings import Settings
@@ -62,7 +62,7 @@ def test_what_has_changed_since_the_question(monkeypatch: pytest.MonkeyPatch) ->
         backend: Any = None
         settings = Settings.parse(SETTINGS, "f")
         cluster = command.DrilledCluster(backend=backend, environ={}, settings=settings, status=status(2), cib=cib)
-        return command._changed(cluster, Plan(service=service, home=home, target=target, is_hard=False, limit_s=60))
+        return command._changed(cluster, DrillPlan(service=service, home=home, target=target, is_hard=False, limit_s=60))
 
     assert changed() == []
     assert "has left n2" in " ".join(changed("n2", "n1"))

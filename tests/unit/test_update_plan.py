@@ -16,7 +16,7 @@ from quorate.core.doctor.departure import against_leaving
 from quorate.model.cib import Cib
 from quorate.model.messages.protocol import NodeFacts, StatusReply
 from quorate.model.settings import Settings
-from quorate.model.update import Options, Run, Survey, Turn
+from quorate.model.update import Options, Survey, Turn, UpdateRun
 from quorate.model.words import in_words
 from tests import build
 
@@ -66,7 +66,7 @@ def ban(resource: str, *nodes: str) -> str:
 def test_idle_nodes_come_first_and_try_one_service_of_each_kind() -> None:
     running = {"n1": dict.fromkeys(("one", "two", "web"), "start")}
     cib = cluster(service("one") + service("two") + service("web", "apache"), running, ban("web", "n3"))
-    run = Run(id="r", by="root", began_at=NOW, turns=tuple(Turn(node=name) for name in NAMES), options=Options(hold_after=1))
+    run = UpdateRun(id="r", by="root", began_at=NOW, turns=tuple(Turn(node=name) for name in NAMES), options=Options(hold_after=1))
     plan = planned(run, dict.fromkeys(NAMES, Survey(manager="apt", count=20)), STATUS, cib, SETTINGS, NOW)
     assert [(turn.node, turn.trials) for turn in plan.turns] == [("n3", ("one",)), ("n2", ("web",)), ("n1", ())]
     lines = list(text.of_plan(plan, None, is_verbose=False))
@@ -105,7 +105,7 @@ def test_bad_options_exit_with_2_and_say_why(words: list[str], sentence: str) ->
 def test_the_simulator_plays_the_plan_from_where_the_services_are() -> None:
     home = '<rsc_location id="home" rsc="one" node="n2" score="100"/>'
     cib = cluster(service("one"), {"n2": {"one": "start"}}, home)
-    run = Run(id="r", by="root", began_at=NOW, turns=tuple(Turn(node=name) for name in NAMES))
+    run = UpdateRun(id="r", by="root", began_at=NOW, turns=tuple(Turn(node=name) for name in NAMES))
     plan = planned(run, dict.fromkeys(NAMES, Survey(manager="apt", count=1)), STATUS, cib, SETTINGS, NOW)
     prediction = predicted(Inputs(settings=SETTINGS, cib=cib), plan, NOW)
     assert not prediction.problem

@@ -12,11 +12,11 @@ from quorate.core.scheduler import schedule
 from quorate.core.update import steps, wishes
 from quorate.core.update.sight import UpdateFacts
 from quorate.core.update.telling import standing
-from quorate.core.update.updater import Job, Result, Seen, Task, Updater
+from quorate.core.update.updater import ClusterWord, Task, TaskResult, UpdateJob, Updater
 from quorate.model.cib import Cib, Operation
 from quorate.model.cib.update_marks import holder, updates_in
 from quorate.model.messages.update import UpdateChange
-from quorate.model.update import Options, OrderResult, Run, Step, Survey, Turn, Updates
+from quorate.model.update import Options, OrderResult, Survey, Turn, UpdateRun, Updates, UpdateStep
 from quorate.model.words import LANGUAGES, in_words
 
 BOOTS = {"n1": "a", "n2": "b", "n3": "c"}
@@ -24,19 +24,19 @@ WELL = UpdateFacts(nodes=tuple(BOOTS), boots=BOOTS, active={"n1": ("web",)}, wal
 WITHOUT_N3 = {"n1": "a", "n2": "b"}
 
 
-def at(step: Step, **changes: Any) -> Run:
+def at(step: UpdateStep, **changes: Any) -> UpdateRun:
     """It is the turn of n2."""
-    is_touched = step in (Step.INSTALLING, Step.CHECKING, Step.RETURNING, Step.WATCHING, Step.STOPPED)
+    is_touched = step in (UpdateStep.INSTALLING, UpdateStep.CHECKING, UpdateStep.RETURNING, UpdateStep.WATCHING, UpdateStep.STOPPED)
     turns = (Turn(node="n2", trials=("web",), is_suspect=is_touched), Turn(node="n3"), Turn(node="n1"))
-    emptied = "n2" if step in (Step.EMPTYING, Step.INSTALLING, Step.CHECKING) else ""
-    run = Run(
+    emptied = "n2" if step in (UpdateStep.EMPTYING, UpdateStep.INSTALLING, UpdateStep.CHECKING) else ""
+    run = UpdateRun(
         id="r", by="root", began_at=1, turns=turns, step=step, order=7, node="n2", emptied=emptied, boots=BOOTS, serving=("web",),
         is_agreed=True, is_fetched=True,
     )  # fmt: skip
     return replace(run, **changes)
 
 
-def after(run: Run, **seen: Any) -> Run | None:
+def after(run: UpdateRun, **seen: Any) -> UpdateRun | None:
     found = steps.following(Updates(run=run), replace(WELL, **seen))
     return None if found is None else found.run or found.earlier[-1]
 
@@ -45,7 +45,7 @@ def told(outcome: Any, boot_id: str = "b", key: str = "r/7", **more: Any) -> dic
     return {"n2": OrderResult(boot_id=boot_id, key=key, outcome=outcome, **more)}
 
 
-def wished(run: Run | None, verb: Any, **seen: Any) -> Any:
+def wished(run: UpdateRun | None, verb: Any, **seen: Any) -> Any:
     wish = UpdateChange(serial=1, request="x", verb=verb, turns=(Turn(node="n9"),) if run is None else ())
     return wishes.granted(Updates(run=run), wish, replace(WELL, **seen), "root")
 
@@ -53,79 +53,90 @@ def wished(run: Run | None, verb: Any, **seen: Any) -> Any:
 @pytest.mark.parametrize(
     ("step", "seen", "cause", "emptied"),
     [
-        (Step.FETCHING, {"waited_s": 91}, "the updater of n2 does not answer", ""),
-        (Step.WAITING, {"failures": (("n1", "web"),)}, "web has failed on n1", ""),
-        (Step.CLEARING, {"words": told("failed", problem="web has no other node")}, "n2: web has no other node", ""),
-        (Step.EMPTYING, {"boots": WITHOUT_N3}, "n3 is not in the cluster", ""),
-        (Step.EMPTYING, {"active": {}}, "web did not start on another node than n2", ""),
-        (Step.EMPTYING, {"is_maintained": True}, "maintenance mode", ""),
-        (Step.INSTALLING, {"words": told("failed", problem="a script")}, "the update of n2 has failed: a script", "n2"),
-        (Step.INSTALLING, {"waited_s": 1801}, "n2 is not back after 1800 s", "n2"),
-        (Step.CHECKING, {"boots": {**BOOTS, "n2": "new"}}, "n2 was lost after its update", "n2"),
-        (Step.RETURNING, {"failures": (("n2", "web"),)}, "web has failed on n2 after its update", "n2"),
-        (Step.WATCHING, {"boots": {**BOOTS, "n3": "new"}}, "n3 has booted unexpectedly", ""),
+        (UpdateStep.FETCHING, {"waited_s": 91}, "the updater of n2 does not answer", ""),
+        (UpdateStep.WAITING, {"failures": (("n1", "web"),)}, "web has failed on n1", ""),
+        (UpdateStep.CLEARING, {"words": told("failed", problem="web has no other node")}, "n2: web has no other node", ""),
+        (UpdateStep.EMPTYING, {"boots": WITHOUT_N3}, "n3 is not in the cluster", ""),
+        (UpdateStep.EMPTYING, {"active": {}}, "web did not start on another node than n2", ""),
+        (UpdateStep.EMPTYING, {"is_maintained": True}, "maintenance mode", ""),
+        (UpdateStep.INSTALLING, {"words": told("failed", problem="a script")}, "the update of n2 has failed: a script", "n2"),
+        (UpdateStep.INSTALLING, {"waited_s": 1801}, "n2 is not back after 1800 s", "n2"),
+        (UpdateStep.CHECKING, {"boots": {**BOOTS, "n2": "new"}}, "n2 was lost after its update", "n2"),
+        (UpdateStep.RETURNING, {"failures": (("n2", "web"),)}, "web has failed on n2 after its update", "n2"),
+        (UpdateStep.WATCHING, {"boots": {**BOOTS, "n3": "new"}}, "n3 has booted unexpectedly", ""),
     ],
 )
-def test_it_stops_at_the_first_doubt(step: Step, seen: dict[str, Any], cause: str, emptied: str) -> None:
+def test_it_stops_at_the_first_doubt(step: UpdateStep, seen: dict[str, Any], cause: str, emptied: str) -> None:
     run = after(at(step), **seen)
-    assert run is not None and (run.step, run.emptied) == (Step.STOPPED, emptied)
+    assert run is not None and (run.step, run.emptied) == (UpdateStep.STOPPED, emptied)
     assert cause in in_words(standing(run))
 
 
 def test_a_node_that_is_out_comes_back_before_the_run_stops_for_another() -> None:
-    run = after(at(Step.INSTALLING), boots={"n1": "a"})
-    assert run is not None and run.step is Step.INSTALLING and run.key == "r/7"
-    for step, seen in ((Step.CHECKING, told("done")), (Step.RETURNING, told("done", key="r/8")), (Step.WATCHING, {}), (Step.STOPPED, {})):
+    run = after(at(UpdateStep.INSTALLING), boots={"n1": "a"})
+    assert run is not None and run.step is UpdateStep.INSTALLING and run.key == "r/7"
+    for step, seen in (
+        (UpdateStep.CHECKING, told("done")),
+        (UpdateStep.RETURNING, told("done", key="r/8")),
+        (UpdateStep.WATCHING, {}),
+        (UpdateStep.STOPPED, {}),
+    ):
         run = after(run, words=seen)
         assert run is not None and run.step is step
     assert not run.emptied and not run.preferred and "n3 is not in the cluster" in in_words(standing(run))
 
 
 def test_a_word_of_another_order_or_of_the_old_boot_is_not_back() -> None:
-    assert after(at(Step.INSTALLING), words=told("done", key="r/6")) is None
-    assert after(at(Step.INSTALLING), words=told("done", has_rebooted=True)) is None
+    assert after(at(UpdateStep.INSTALLING), words=told("done", key="r/6")) is None
+    assert after(at(UpdateStep.INSTALLING), words=told("done", has_rebooted=True)) is None
 
 
 def test_an_interrupted_installation_is_ordered_once_more() -> None:
-    again = after(at(Step.INSTALLING), words=told("interrupted", "new"))
-    assert again is not None and (again.step, again.key, again.boots["n2"]) == (Step.INSTALLING, "r/8", "new")
+    again = after(at(UpdateStep.INSTALLING), words=told("interrupted", "new"))
+    assert again is not None and (again.step, again.key, again.boots["n2"]) == (UpdateStep.INSTALLING, "r/8", "new")
     last = after(again, words=told("interrupted", "newer", "r/8"))
-    assert last is not None and (last.step, last.emptied) == (Step.STOPPED, "n2")
+    assert last is not None and (last.step, last.emptied) == (UpdateStep.STOPPED, "n2")
 
 
 @pytest.mark.parametrize(
     ("minute", "has_begun", "step"),
-    [(22 * 60, False, None), (23 * 60 + 30, False, Step.CLEARING), (30, True, Step.CLEARING), (58, True, Step.STOPPED), (58, False, None)],
+    [
+        (22 * 60, False, None),
+        (23 * 60 + 30, False, UpdateStep.CLEARING),
+        (30, True, UpdateStep.CLEARING),
+        (58, True, UpdateStep.STOPPED),
+        (58, False, None),
+    ],
 )
-def test_a_window_over_midnight(minute: int, has_begun: bool, step: Step | None) -> None:
-    run = after(at(Step.WAITING, options=Options(between=(23 * 60, 60)), has_begun=has_begun), minute=minute)
+def test_a_window_over_midnight(minute: int, has_begun: bool, step: UpdateStep | None) -> None:
+    run = after(at(UpdateStep.WAITING, options=Options(between=(23 * 60, 60)), has_begun=has_begun), minute=minute)
     assert (run and run.step) is step
 
 
 def test_it_is_held_when_the_services_were_watched() -> None:
-    run, active = at(Step.WATCHING, options=Options(hold_after=1)), {"n2": ("web",)}
+    run, active = at(UpdateStep.WATCHING, options=Options(hold_after=1)), {"n2": ("web",)}
     assert after(run, active=active, waited_s=29) is None
     held = after(run, active=active, waited_s=30)
-    assert held is not None and held.step is Step.HELD
-    assert wished(held, "resume").run.step is Step.WAITING  # with the versions that the first node has got
+    assert held is not None and held.step is UpdateStep.HELD
+    assert wished(held, "resume").run.step is UpdateStep.WAITING  # with the versions that the first node has got
 
 
 def test_a_complete_node_is_better_than_none() -> None:
-    run = at(Step.STOPPED, emptied="n2")
+    run = at(UpdateStep.STOPPED, emptied="n2")
     assert after(run, active={}) is None  # its packages may be half installed
     freed = after(replace(run, turns=(Turn(node="n2", is_installed=True, is_suspect=True),)), active={})
-    assert freed is not None and (freed.step, freed.emptied) == (Step.STOPPED, "")
+    assert freed is not None and (freed.step, freed.emptied) == (UpdateStep.STOPPED, "")
 
 
 def test_a_wish_is_taken_or_refused_by_the_step_of_the_update() -> None:
-    assert "Another update by root" in in_words(wished(at(Step.WAITING), "plan"))
+    assert "Another update by root" in in_words(wished(at(UpdateStep.WAITING), "plan"))
     assert "no node n9" in in_words(wished(None, "plan"))
-    assert "has not stopped" in in_words(wished(at(Step.EMPTYING), "resume"))
-    assert "crm resource cleanup web" in in_words(wished(at(Step.STOPPED), "resume", failures=(("n2", "web"),)))
-    assert wished(at(Step.STOPPED, emptied="n2"), "resume").run.step is Step.SURVEYING
-    assert wished(at(Step.INSTALLING), "abandon").run.emptied == "n2"
-    assert wished(at(Step.EMPTYING), "abandon").run is None
-    assert wished(at(Step.PLANNED, is_agreed=False), "abandon") == Updates()
+    assert "has not stopped" in in_words(wished(at(UpdateStep.EMPTYING), "resume"))
+    assert "crm resource cleanup web" in in_words(wished(at(UpdateStep.STOPPED), "resume", failures=(("n2", "web"),)))
+    assert wished(at(UpdateStep.STOPPED, emptied="n2"), "resume").run.step is UpdateStep.SURVEYING
+    assert wished(at(UpdateStep.INSTALLING), "abandon").run.emptied == "n2"
+    assert wished(at(UpdateStep.EMPTYING), "abandon").run is None
+    assert wished(at(UpdateStep.PLANNED, is_agreed=False), "abandon") == Updates()
 
 
 def test_reboots_take_turns() -> None:
@@ -139,45 +150,45 @@ def test_reboots_take_turns() -> None:
 
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_every_step_has_its_words(language: str) -> None:
-    assert len({in_words(standing(at(step, stops=("why",))), language) for step in Step}) == len(Step)
+    assert len({in_words(standing(at(step, stops=("why",))), language) for step in UpdateStep}) == len(UpdateStep)
 
 
 # ---- the updater ------------------------------------------------------------------------------------------------------
 
-SURVEYED = Job(key="r/1", run="r", boot_id="b", survey=Survey(manager="apt"))
+SURVEYED = UpdateJob(key="r/1", run="r", boot_id="b", survey=Survey(manager="apt"))
 
 
-def seen_at(run: Run, stands: bool = True) -> Seen:
-    return Seen(updates=Updates(run=run), stands=stands)
+def seen_at(run: UpdateRun, stands: bool = True) -> ClusterWord:
+    return ClusterWord(updates=Updates(run=run), stands=stands)
 
 
 def test_the_updater_leaves_installs_reboots_and_joins() -> None:
-    updater, seen = Updater("n2", "b", SURVEYED), seen_at(at(Step.INSTALLING))
-    assert updater.due(seen_at(at(Step.INSTALLING), stands=False)) is None
+    updater, seen = Updater("n2", "b", SURVEYED), seen_at(at(UpdateStep.INSTALLING))
+    assert updater.due(seen_at(at(UpdateStep.INSTALLING), stands=False)) is None
     assert updater.due(seen) is Task.LEAVE
-    updater.done(Task.LEAVE, Result())
-    updater.done(Task.INSTALL, Result(reboot="a kernel"))
+    updater.done(Task.LEAVE, TaskResult())
+    updater.done(Task.INSTALL, TaskResult(reboot="a kernel"))
     assert updater.due(None) is Task.REBOOT
     updater = Updater("n2", "new", updater.job)
     for task in (Task.CONFIRM, Task.JOIN):
         assert updater.due(None) is task
-        updater.done(task, Result())
+        updater.done(task, TaskResult())
     assert updater.due(seen) is None
     assert updater.word(seen) == OrderResult(boot_id="new", key="r/7", outcome="done", has_rebooted=True)
 
 
 @pytest.mark.parametrize("boot_id", ["b", "new"])
 def test_the_updater_repeats_no_installation_by_itself(boot_id: str) -> None:
-    updater, seen = Updater("n2", boot_id, replace(SURVEYED, key="r/7", task=Task.INSTALL)), seen_at(at(Step.INSTALLING))
+    updater, seen = Updater("n2", boot_id, replace(SURVEYED, key="r/7", task=Task.INSTALL)), seen_at(at(UpdateStep.INSTALLING))
     assert updater.due(seen) is Task.JOIN
-    updater.done(Task.JOIN, Result())
+    updater.done(Task.JOIN, TaskResult())
     assert updater.due(seen) is None and updater.job.outcome == "interrupted"
 
 
 @pytest.mark.parametrize("changes", [{"boots": {"n2": "former"}}, {"doubt": "n3 is lost"}, {"is_ending": True}])
 def test_the_updater_skips_a_void_order(changes: dict[str, Any]) -> None:
     updater = Updater("n2", "b", SURVEYED)
-    assert updater.due(seen_at(at(Step.INSTALLING, **changes))) is None and updater.job.outcome == "skipped"
+    assert updater.due(seen_at(at(UpdateStep.INSTALLING, **changes))) is None and updater.job.outcome == "skipped"
 
 
 # ---- in the CIB -------------------------------------------------------------------------------------------------------
@@ -205,7 +216,7 @@ def place(document: bytes) -> str:
 def test_readers_decide_as_the_cluster_does(changes: dict[str, Any]) -> None:
     cib = Cib.parse(CIB)
     assert place(cib.serialize()) == "n1"
-    assert write(cib, Updates(serial=1, run=at(Step.HELD, **changes))) == 0
+    assert write(cib, Updates(serial=1, run=at(UpdateStep.HELD, **changes))) == 0
     own = cib.serialize()
     with own_sets_aside(cib):
         shown = cib.serialize()
@@ -214,7 +225,7 @@ def test_readers_decide_as_the_cluster_does(changes: dict[str, Any]) -> None:
 
 
 def test_one_step_follows_each_state_and_no_replacement_touches_it() -> None:
-    cib, updates = Cib.parse(CIB), Updates(serial=1, run=at(Step.EMPTYING))
+    cib, updates = Cib.parse(CIB), Updates(serial=1, run=at(UpdateStep.EMPTYING))
     assert write(cib, updates) == 0 and write(cib, Updates(serial=1)) == 103
     backup = CIB[CIB.index(b"<configuration>") : CIB.index(b"<status>")]
     assert guarded(cib, Operation(kind="replace", section="configuration", xml=backup)).rc == 0

@@ -36,7 +36,7 @@ from quorate.model.entries import ActionResult, HistoryCleared
 from quorate.model.fencing import devices
 from quorate.model.graph import ActionKind
 from quorate.model.rules import evaluate_rule
-from quorate.model.update import Run, Step
+from quorate.model.update import UpdateRun, UpdateStep
 from quorate.simulation.daily import drill_scenarios
 from quorate.simulation.daily.campaign import Bug
 from quorate.tools.cli import crm_ticket, resource_changes
@@ -157,15 +157,15 @@ def update_twice_begun() -> list[Any]:
 def update_mark_dropped() -> list[Any]:
     enter = steps.enter
 
-    def entered(run: Run, step: Step, wall: int, **changes: Any) -> Run:
-        return enter(run, step, wall, **changes | ({"emptied": ""} if step is Step.INSTALLING else {}))
+    def entered(run: UpdateRun, step: UpdateStep, wall: int, **changes: Any) -> UpdateRun:
+        return enter(run, step, wall, **changes | ({"emptied": ""} if step is UpdateStep.INSTALLING else {}))
 
     return [mock.patch.object(steps, "enter", entered)]
 
 
 @bug("a node installs while it is a member", "update", "plain")
 def update_as_member() -> list[Any]:
-    return [mock.patch.dict(updater.FIRST_TASKS, {Step.INSTALLING: updater.Task.INSTALL})]
+    return [mock.patch.dict(updater.FIRST_TASKS, {UpdateStep.INSTALLING: updater.Task.INSTALL})]
 
 
 @bug("a node that is late takes services when it comes after all", "bad-update", "everywhere")

@@ -7,7 +7,7 @@ from typing import Literal, Union
 import msgspec
 
 from quorate.model import alerts, entries
-from quorate.model.agents.waits import Look
+from quorate.model.agents.waits import WaitSample
 from quorate.model.arbiters import ArbiterAnswer
 from quorate.model.engine import group
 from quorate.model.graph import Graph
@@ -122,7 +122,7 @@ class AgentSlow(msgspec.Struct, frozen=True, kw_only=True):
     before its `AgentExited`; not at all where nobody could look."""
 
     key: str
-    look: Look
+    look: WaitSample
 
 
 class AlertExited(msgspec.Struct, frozen=True, kw_only=True):

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from quorate.model.agents.waits import Look, Named, Process, Socket
+from quorate.model.agents.waits import Named, ProcessSample, Socket, WaitSample
 from quorate.model.cib import Cib
 from quorate.model.cib.nvpairs import ordered_sets, pair_value
 from quorate.model.sentences import Field, Said, Sentence, say
@@ -25,7 +25,7 @@ class WaitCause(msgspec.Struct, frozen=True):
     said: Sentence
 
     @classmethod
-    def of(cls, code: str, process: Process, subject: str = "", /, **fields: Field) -> WaitCause:
+    def of(cls, code: str, process: ProcessSample, subject: str = "", /, **fields: Field) -> WaitCause:
         """Make the cause with this code for a process. `subject` is what is waited for, or "" if it is about the process alone."""
         said = say(f"slowness.{code}", process=_who(process.name, process.pid), **fields)
         return cls(code, (code, subject or str(process.pid)), said)
@@ -51,12 +51,12 @@ _WAITS = ("wait4", "waitid", "rt_sigsuspend", "rt_sigtimedwait", "pause")
 _BIRTHS = ("vfork", "clone", "clone3")  # a parent waits in there until its child has begun its program
 
 
-def cause(look: Look) -> WaitCause | None:
+def cause(look: WaitSample) -> WaitCause | None:
     return _Judge(look).operation()
 
 
 class _Judge:
-    def __init__(self, look: Look) -> None:
+    def __init__(self, look: WaitSample) -> None:
         self._look = look
         self._known = {each.pid: each for each in look.processes}
         self._judged: dict[int, WaitCause | None] = {}
@@ -80,13 +80,13 @@ class _Judge:
 
     # ---- one process after the other -------------------------------------------------------------------------------------
 
-    def _follow(self, process: Process, depth: int) -> WaitCause | None:
+    def _follow(self, process: ProcessSample, depth: int) -> WaitCause | None:
         if process.pid not in self._judged and depth <= _FOLLOWED_MAX:
             self._judged[process.pid] = None  # for those that wait for each other in a circle
             self._judged[process.pid] = self._alone(process) or self._behind(process, depth + 1)
         return self._judged.get(process.pid)
 
-    def _behind(self, process: Process, depth: int) -> WaitCause | None:
+    def _behind(self, process: ProcessSample, depth: int) -> WaitCause | None:
         """What it waits for is another process."""
         if process.sockets:
             return self._served(process, depth)
@@ -96,12 +96,12 @@ class _Judge:
             return None  # the one that sleeps may only watch over the time of the other
         return _only(causes) if causes or len(awaited) != 1 else _idle(process, awaited[0])
 
-    def _is_riddle(self, process: Process, depth: int) -> bool:
+    def _is_riddle(self, process: ProcessSample, depth: int) -> bool:
         """Nobody knows what it waits for, and it is no server that the agent has started."""
         is_server = process.part == "service" or any(each.state == "listening" for each in process.sockets)
         return not is_server and self._follow(process, depth) is None
 
-    def _alone(self, process: Process) -> WaitCause | None:
+    def _alone(self, process: ProcessSample) -> WaitCause | None:
         """What can be said of it without the others."""
         states = set(process.states)
         if "-" in states:
@@ -127,13 +127,13 @@ class _Judge:
             return WaitCause.of("sleeps", process, time=f"{process.sleeps_s:g}s")
         return _asleep(process) or alone(process)
 
-    def _awaited(self, process: Process) -> Iterator[Process]:
+    def _awaited(self, process: ProcessSample) -> Iterator[ProcessSample]:
         if process.ends:
             yield from (self._known[each] for each in process.ends if each in self._known)
         elif process.call in (*_WAITS, *_BIRTHS):
             yield from (each for each in self._look.processes if each.parent == process.pid and "-" not in each.states)
 
-    def _served(self, process: Process, depth: int) -> WaitCause | None:
+    def _served(self, process: ProcessSample, depth: int) -> WaitCause | None:
         """The cause if a process waits to be served by another process of this machine, or by another machine."""
         servers = [self._known[end] for socket in _conversations(process) for end in socket.ends if end in self._known]
         behind = _only([found for each in servers if (found := self._follow(each, depth)) is not None])
@@ -172,7 +172,7 @@ def _only(found: list[WaitCause]) -> WaitCause | None:
     return found[0] if len({each.subject for each in found}) == 1 else None
 
 
-def _idle(process: Process, awaited: Process) -> WaitCause | None:
+def _idle(process: ProcessSample, awaited: ProcessSample) -> WaitCause | None:
     """The cause for a process that waits for another, which itself waits for work."""
     if awaited.states.strip("S"):
         return None
@@ -202,7 +202,7 @@ _FOR_FILES = ("fuse_", "request_wait_answer")
 _FILLING = ("wait_for_partner", "fifo_open")
 
 
-def _storage_cause(process: Process, look: Look) -> WaitCause | None:
+def _storage_cause(process: ProcessSample, look: WaitSample) -> WaitCause | None:
     """What a process in state D waits for, or None if no rule fits."""
     if _stands_in(process, *_OWN_LIMIT):
         return WaitCause.of("no-memory-in-group", process, "memory")
@@ -219,7 +219,7 @@ def _storage_cause(process: Process, look: Look) -> WaitCause | None:
     return _of_file_system(process) or _of_device(process, look)
 
 
-def _asleep(process: Process) -> WaitCause | None:
+def _asleep(process: ProcessSample) -> WaitCause | None:
     """What file or file system a process in state S waits for, or None. Some file systems let it sleep in that state."""
     if process.call in ("mount", "umount2"):
         return _mounting(process)
@@ -233,12 +233,12 @@ def _asleep(process: Process) -> WaitCause | None:
     return WaitCause.of("input", process, process.file, file=process.file) if is_terminal and process.call == "read" else None
 
 
-def _mounting(process: Process) -> WaitCause | None:
+def _mounting(process: ProcessSample) -> WaitCause | None:
     code = "mounts" if process.call == "mount" else "unmounts"
     return WaitCause.of(code, process, process.file, file=process.file) if process.file else None
 
 
-def _of_file_system(process: Process) -> WaitCause | None:
+def _of_file_system(process: ProcessSample) -> WaitCause | None:
     place = process.place
     if place is None:
         return None
@@ -251,7 +251,7 @@ def _of_file_system(process: Process) -> WaitCause | None:
     return None
 
 
-def _of_device(process: Process, look: Look) -> WaitCause | None:
+def _of_device(process: ProcessSample, look: WaitSample) -> WaitCause | None:
     assert process.place is not None
     device = look.devices.get(process.place.device)
     if device is None or _stands_in(process, "fuse_", "nfs", "rpc_"):  # the path led elsewhere
@@ -264,7 +264,7 @@ def _of_device(process: Process, look: Look) -> WaitCause | None:
     return None if _stands_in(process, *_HELD_BY_OTHERS) else WaitCause.of("disk", process, device.name, **about)
 
 
-def _stands_in(process: Process, *names: str) -> bool:
+def _stands_in(process: ProcessSample, *names: str) -> bool:
     return any(function.startswith(names) for function in process.functions)
 
 
@@ -276,13 +276,13 @@ _SENDS = ("write", "writev", "sendto", "sendmsg", "sendfile")
 _NAMES = (":53", ":853")
 
 
-def alone(process: Process) -> WaitCause | None:
+def alone(process: ProcessSample) -> WaitCause | None:
     """What has no process of this machine at its other end."""
     sockets = _conversations(process)
     return None if any(each.ends for each in sockets) else _network_cause(process, ())
 
 
-def _network_cause(process: Process, servers: Sequence[Process]) -> WaitCause | None:
+def _network_cause(process: ProcessSample, servers: Sequence[ProcessSample]) -> WaitCause | None:
     """The peer that a process waits for, as a cause, or None. `servers` are the processes of this machine at the other end."""
     sockets = _conversations(process)
     if any(each.state == "listening" for each in process.sockets):
@@ -300,7 +300,7 @@ def _network_cause(process: Process, servers: Sequence[Process]) -> WaitCause | 
     return _of_open(process, sockets[0], servers)
 
 
-def _of_open(process: Process, socket: Socket, servers: Sequence[Process]) -> WaitCause | None:
+def _of_open(process: ProcessSample, socket: Socket, servers: Sequence[ProcessSample]) -> WaitCause | None:
     if socket.state == "closing":
         return None
     if socket.kind in ("icmp", "raw"):
@@ -316,7 +316,7 @@ def _of_open(process: Process, socket: Socket, servers: Sequence[Process]) -> Wa
     return None
 
 
-def _conversations(process: Process) -> list[Socket]:
+def _conversations(process: ProcessSample) -> list[Socket]:
     """The sockets by which a process talks to others, without those that a program has with itself."""
     others = [each for each in process.sockets if each.kind != "other" and each.state != "listening" and each.ends != (process.pid,)]
     return [each for each in others if each.kind != "unix" or each.peer or each.ends]
@@ -338,7 +338,7 @@ _SLOW = frozenset(
 _STOPPED_STORAGE = frozenset({"disk-silent", "disk-suspended", "file-system-frozen", "file-system", "server-of-files"})
 
 
-def is_alive(look: Look, found: WaitCause) -> bool:
+def is_alive(look: WaitSample, found: WaitCause) -> bool:
     if found.code not in _SLOW or not 0 <= look.answered_ms <= ANSWERED_MS:
         return False
     waiting = [_storage_cause(each, look) for each in look.processes if each.states.strip("-") and set(each.states) <= {"D", "-"}]

@@ -24,7 +24,7 @@ DAY_MINUTES = 24 * 60
 Reboot = Literal["never", "when-needed", "always"]
 
 
-class Step(enum.Enum):
+class UpdateStep(enum.Enum):
     """The steps of an update. From `CLEARING` to `WATCHING` they are about one node, and are gone through for each."""
 
     SURVEYING = "surveying"  # each node finds out what it would install
@@ -44,9 +44,9 @@ class Step(enum.Enum):
     ABANDONED = "abandoned"
 
 
-OF_ALL = (Step.SURVEYING, Step.FETCHING)
-OF_ONE = (Step.CLEARING, Step.EMPTYING, Step.INSTALLING, Step.CHECKING, Step.RETURNING, Step.WATCHING)
-AT_REST = (Step.HELD, Step.STOPPED)
+OF_ALL = (UpdateStep.SURVEYING, UpdateStep.FETCHING)
+OF_ONE = (UpdateStep.CLEARING, UpdateStep.EMPTYING, UpdateStep.INSTALLING, UpdateStep.CHECKING, UpdateStep.RETURNING, UpdateStep.WATCHING)
+AT_REST = (UpdateStep.HELD, UpdateStep.STOPPED)
 
 
 class Options(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -84,7 +84,7 @@ class Turn(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     notes: tuple[str, ...] = ()
 
 
-class Run(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+class UpdateRun(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """One run of an update. `order`: grows with each step, and names what the nodes are to do in it. `node`: whose turn it is. `emptied`:
     the node that takes no services. `boots`: of all nodes when the turn began; the node's own as its order has it. `serving`: primitives
     that ran then. `doubt`: why the run stops as soon as the node is back. `is_agreed`: somebody has said yes to the plan. `is_ending`: it
@@ -96,7 +96,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     began_at: int
     turns: tuple[Turn, ...]
     options: Options = msgspec.field(default_factory=Options)
-    step: Step = Step.SURVEYING
+    step: UpdateStep = UpdateStep.SURVEYING
     order: int = 0
     step_at: int = 0
     node: str = ""
@@ -126,7 +126,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     @property
     def preferred(self) -> tuple[tuple[str, str], ...]:
         """(service, node) of all that is tried on a patched node."""
-        if self.step is Step.FINISHING:
+        if self.step is UpdateStep.FINISHING:
             return ()
         return tuple((service, turn.node) for turn in self.turns if turn.is_tried for service in turn.trials)
 
@@ -143,9 +143,9 @@ class Updates(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     serial: int = 0
     request: str = ""
-    run: Run | None = None
+    run: UpdateRun | None = None
     rebooting: Rebooting | None = None
-    earlier: tuple[Run, ...] = ()
+    earlier: tuple[UpdateRun, ...] = ()
 
     @property
     def text(self) -> str:

@@ -40,7 +40,7 @@ from quorate.core.messaging.interface import (
 from quorate.core.messaging.replay import Gatekeeper
 from quorate.model.engine import group, wire
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
-from quorate.model.settings import Node, Quorum
+from quorate.model.settings import ConfiguredNode, Quorum
 from quorate.model.settings.agreed import Agreed
 from quorate.simulation.group_checkers import GroupChecker
 from quorate.simulation.network import Network
@@ -63,7 +63,7 @@ def engine_configuration(
     """Nodes 1..`nodes`; a link whose name begins with "serial" is a slow line, with "multicast" one where a datagram
     reaches all. `shared`: more of the agreed settings."""
     ids = range(1, nodes + 1)
-    members = tuple(Node(name=f"node{n}", id=n) for n in ids)
+    members = tuple(ConfiguredNode(name=f"node{n}", id=n) for n in ids)
     agreed = Agreed(cluster=CLUSTER, nodes=members, links=(), engine="heartbeat", token_ms=token_ms, quorum=Quorum())
     return EngineConfiguration(
         agreed=msgspec.structs.replace(agreed, **shared),

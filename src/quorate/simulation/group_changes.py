@@ -15,7 +15,7 @@ import msgspec
 from quorate.core.membership.configuration import EngineConfiguration, configuration_of
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
-from quorate.model.settings import Link, Node, Quorum, UdpLink
+from quorate.model.settings import ConfiguredNode, Link, Quorum, UdpLink
 from quorate.model.settings.agreed import Agreed
 from quorate.simulation.group import CLUSTER, EngineNode, StubManager
 from quorate.simulation.group_checkers import GroupChecker
@@ -33,7 +33,7 @@ def agreed(nodes: tuple[int, ...], links: dict[int, str], token_ms: int, epoch: 
     """Makes the settings of a cluster. `links` has the network for each link's number."""
     return Agreed(
         cluster=CLUSTER,
-        nodes=tuple(Node(name=f"node{node}", id=node) for node in sorted(nodes)),
+        nodes=tuple(ConfiguredNode(name=f"node{node}", id=node) for node in sorted(nodes)),
         links=tuple(
             UdpLink(
                 name=f"link{number}",

@@ -14,7 +14,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.remotes import RemoteNode
-from quorate.core.remotes.node import Leave, Out, Say
+from quorate.core.remotes.node import LetRemoteStop, Out, Say
 from quorate.model.entries import Position
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol, remote
@@ -139,12 +139,12 @@ class SimulatedRemote(SimulatedNode):
             match out:
                 case Say(message=message):
                     self.cluster.calls.says(self, message)
-                case Leave() if self._off_ns is None:
+                case LetRemoteStop() if self._off_ns is None:
                     self._end(self.manager_process)
                     self.daemon, self.departed = None, True
                     self.cluster.calls.closed_by(self)
                     return
-                case Leave():
+                case LetRemoteStop():
                     self.power_off()
                     self.around.world.after(self._off_ns or 0, self.boot)
                     return
@@ -245,7 +245,7 @@ class RemoteCalls:
             return
         outs = far.daemon.begins(message, now)
         first = outs[0]
-        if isinstance(first, Say) and isinstance(first.message, remote.Refused):
+        if isinstance(first, Say) and isinstance(first.message, remote.CallerRefused):
             refusal = first.message
             self._later(call, lambda: self._hears(call, refusal))
             return
@@ -253,7 +253,7 @@ class RemoteCalls:
         call.is_session = True
         if former is not None and former is not call:
             former.is_session = False
-            refusal = remote.Refused(why="another node serves it")
+            refusal = remote.CallerRefused(why="another node serves it")
             self._later(former, lambda: self._hears(former, refusal))
         far.carry_out(outs)
 

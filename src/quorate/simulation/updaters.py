@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from quorate.core.manager import Manager
-from quorate.core.update.updater import Job, Result, Seen, Task, Updater
+from quorate.core.update.updater import ClusterWord, Task, TaskResult, UpdateJob, Updater
 from quorate.model.cib.private import known_attribute
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
@@ -25,14 +25,14 @@ CLIENT = 3
 class Doings:
     """What tasks come to. By itself all goes well, with one package and without a reboot."""
 
-    def task_begins(self, node: str, task: Task, job: Job) -> None:
+    def task_begins(self, node: str, task: Task, job: UpdateJob) -> None:
         """Whoever judges raises `Violation`."""
 
     def takes_ns(self, node: str, task: Task) -> int:
         return 10 * SECOND if task in (Task.INSTALL, Task.REBOOT) else LOOK_NS
 
-    def result(self, node: str, task: Task, job: Job) -> Result:
-        return Result(survey=Survey(manager="simulated", count=1)) if task is Task.SURVEY else Result()
+    def result(self, node: str, task: Task, job: UpdateJob) -> TaskResult:
+        return TaskResult(survey=Survey(manager="simulated", count=1)) if task is Task.SURVEY else TaskResult()
 
 
 class SimulatedUpdater:
@@ -40,7 +40,7 @@ class SimulatedUpdater:
 
     def __init__(self, cluster: SimulatedCluster, place: SimulatedNode, doings: Doings) -> None:
         self._cluster, self._place, self._doings = cluster, place, doings
-        self.disk = Job()
+        self.disk = UpdateJob()
         self.updater: Updater | None = None
         self.task: Task | None = None
         self._boot = -1
@@ -74,10 +74,10 @@ class SimulatedUpdater:
             self.updater, self._boot, self.task = Updater(machine.name, machine.boot_id, self.disk), machine.boot, None
         updater, asked = self.updater, self._manager()
         updates = asked[1].updating.updates if asked is not None else None
-        seen = Seen(updates=updates, stands=asked[1].updating.stands) if asked is not None and updates is not None else None
+        seen = ClusterWord(updates=updates, stands=asked[1].updating.stands) if asked is not None and updates is not None else None
         if updater.wants_reboot and updater.may_reboot(seen):
             updater.wants_reboot = False
-            self._doings.task_begins(machine.name, Task.REBOOT, Job())
+            self._doings.task_begins(machine.name, Task.REBOOT, UpdateJob())
             self._leave(lambda: self._reboot(updater))
         if self.task is None:
             self.task = updater.due(seen)
@@ -87,7 +87,7 @@ class SimulatedUpdater:
         if asked is not None and seen is not None:
             self._tell(*asked, updater, seen)
 
-    def _tell(self, host: SimulatedNode, manager: Manager, updater: Updater, seen: Seen) -> None:
+    def _tell(self, host: SimulatedNode, manager: Manager, updater: Updater, seen: ClusterWord) -> None:
         word, name = updater.word(seen), self._place.name
         text = None if word is None else word.text
         if manager.situation.synced and known_attribute(manager.state.cib, name, WORD) != text:

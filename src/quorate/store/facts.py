@@ -17,7 +17,7 @@ from pathlib import Path
 import msgspec
 
 from quorate import frames
-from quorate.core.store.events import Known, Leave
+from quorate.core.store.events import ManagerKnows, StoreLeaves
 from quorate.core.store.machine import Store
 from quorate.host import clock
 from quorate.model.agents import AgentError
@@ -115,13 +115,13 @@ MAINTENANCE_NS = 3 * SECOND  # between two looks at the configuration
 WON_DELAY_MS = 500  # so often at most does the manager's log get what this node has won
 
 
-def known(status: protocol.StatusReply, other: str, *, is_power: Callable[[protocol.FenceRecord], bool]) -> Known:
+def known(status: protocol.StatusReply, other: str, *, is_power: Callable[[protocol.FenceRecord], bool]) -> ManagerKnows:
     """What the manager's status says of the other node. `is_power`: whether a fencing has cut the power or reset the machine."""
     node = next((node for node in status.nodes if node.name == other), None)
     if node is None or not status.configuration_synced:
-        return Known(boot=node.boot_id if node is not None else "")
+        return ManagerKnows(boot=node.boot_id if node is not None else "")
     is_off = any(map(is_power, fencings(status, other)))
-    return Known(boot=node.boot_id, is_off=is_off, has_left=node.presence == "left", may_take_over="take-over" in status.rights)
+    return ManagerKnows(boot=node.boot_id, is_off=is_off, has_left=node.presence == "left", may_take_over="take-over" in status.rights)
 
 
 def fencings(status: protocol.StatusReply, other: str) -> list[protocol.FenceRecord]:
@@ -143,7 +143,7 @@ class Follower:
     """Follows the manager's status for the store. `tell` gets each new state of what is known, and once that this node leaves. Runs until
     cancelled; without a manager, what was known stays. `because`: what holds the store up, if it waits."""
 
-    def __init__(self, socket: Path, other: str, tell: Callable[[Known | Leave], None]) -> None:
+    def __init__(self, socket: Path, other: str, tell: Callable[[ManagerKnows | StoreLeaves], None]) -> None:
         self._socket, self._other, self._tell = socket, other, tell
         self._serial = 0
         self._power: dict[str, bool] = {}  # by the id of a fencing: whether it has cut the power
@@ -196,14 +196,14 @@ class Follower:
     async def _follow(self, writer: asyncio.StreamWriter, reading: asyncio.Task[None]) -> None:
         self._answers = asyncio.Queue()
         self._send(writer, protocol.Subscribe(serial=self._next(), user="", client=CLIENT))
-        told: Known | None = None
+        told: ManagerKnows | None = None
         self._told_won = await self._value(writer, won.ATTRIBUTE) or won.text_of(won.Won())
         self._shown.forget()
         while not reading.done():
             self._changed.clear()
             if not self._is_leaving and await self._leaves(writer):
                 self._is_leaving = True
-                self._tell(Leave())
+                self._tell(StoreLeaves())
             status = await self._ask(writer, protocol.StatusQuery(serial=self._next(), user="", client=CLIENT, cib=False))
             if isinstance(status, protocol.StatusReply):
                 await self._learn(writer, status)

@@ -16,7 +16,7 @@ import msgspec
 from quorate import frames
 from quorate.core.store import events as ev
 from quorate.core.store.machine import Store
-from quorate.core.store.table import Table
+from quorate.core.store.table import KeyTable
 from quorate.model.sentences import Sentence
 from quorate.model.store import requests
 from quorate.model.store.entries import REQUEST_BYTES_MAX, Event, is_within
@@ -44,12 +44,12 @@ class _Follower(msgspec.Struct, frozen=True):
 class Changes:
     """The recent changes of the store, and the watches that follow them. `table`: what is committed."""
 
-    def __init__(self, table: Table) -> None:
+    def __init__(self, table: KeyTable) -> None:
         self._followers: dict[Hashable, _Follower] = {}
         self._events: deque[Event] = deque()
         self._begin(table)
 
-    def _begin(self, table: Table) -> None:
+    def _begin(self, table: KeyTable) -> None:
         self._oldest = self._known = table.revision  # the first and the last revision whose events are here
         self._events = deque(
             Event(row.changed, key, row) for key, row in table.rows.items() if row.changed == table.revision
@@ -86,7 +86,7 @@ class Changes:
         while (len(self._events) > EVENTS_MAX or self._bytes > BYTES_MAX) and self._events[0].revision < self._events[-1].revision:
             self._forget_oldest()
 
-    def break_off(self, table: Table) -> None:
+    def break_off(self, table: KeyTable) -> None:
         """What comes next does not follow from what was told."""
         self._begin(table)
         followers, self._followers = self._followers, {}

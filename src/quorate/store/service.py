@@ -35,7 +35,7 @@ from quorate.model.ids import SECOND
 from quorate.model.sentences import Said, say
 from quorate.model.store import backup, between, requests
 from quorate.model.store.backup import values_of
-from quorate.model.store.entries import Image, Mark
+from quorate.model.store.entries import Image, UnbrokenMark
 
 from .facts import Follower, won_here
 from .files import Files, StoreWriter
@@ -224,13 +224,13 @@ class StoreService:
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    def _read_mark(self) -> Mark | None:
+    def _read_mark(self) -> UnbrokenMark | None:
         try:
-            return msgspec.msgpack.decode(self._mark.read_bytes(), type=Mark)
+            return msgspec.msgpack.decode(self._mark.read_bytes(), type=UnbrokenMark)
         except (FileNotFoundError, msgspec.MsgspecError):
             return None
 
-    def _write_mark(self, mark: Mark | None) -> None:
+    def _write_mark(self, mark: UnbrokenMark | None) -> None:
         if mark is None:
             self._mark.unlink(missing_ok=True)
         else:
@@ -290,7 +290,7 @@ class StoreService:
                 return requests.Refused(code="in-use", about=key.removeprefix(claims.PREFIX.decode()))
             if any(store.clients.open()):
                 return requests.Refused(code="too-many")
-            self._happens(ev.Leave(is_store=True))
+            self._happens(ev.StoreLeaves(is_store=True))
         return self._looks()
 
     def _looks(self) -> requests.StoreState:

@@ -13,7 +13,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.agents import AgentRunner, AgentSettings
 from quorate.host.services.groups import Groups
-from quorate.model.agents.waits import Look
+from quorate.model.agents.waits import WaitSample
 from tests.waiting import PATIENCE_SECONDS, until
 
 from .storage_shelf import Storage
@@ -26,7 +26,7 @@ class AgentRig:
 
     def __init__(self, root: Path) -> None:
         self.root = root
-        self.looks: list[Look] = []
+        self.looks: list[WaitSample] = []
         self.settings = AgentSettings(
             run_directory=root / "run",
             ocf_root=root / "ocf",

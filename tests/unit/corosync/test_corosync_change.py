@@ -9,7 +9,7 @@ import pytest
 
 from quorate.model.arbiters import Arbiter
 from quorate.model.sentences import say
-from quorate.model.settings import Node, Quorum, Settings, UdpLink
+from quorate.model.settings import ConfiguredNode, Quorum, Settings, UdpLink
 from quorate.model.settings import corosync as corosync_conf
 from quorate.model.settings.corosync_change import corrected, plan
 
@@ -45,7 +45,7 @@ def test_what_is_so_already_is_left_alone() -> None:
 def test_nodes_links_and_times_are_written_and_the_rest_stays() -> None:
     four = msgspec.structs.replace(
         parsed(2000),
-        nodes=(*parsed().nodes, Node(name="d", id=4)),
+        nodes=(*parsed().nodes, ConfiguredNode(name="d", id=4)),
         links=(msgspec.structs.replace(NET0, addresses={**NET0.addresses, "d": "10.0.0.4"}),),
     )
     made = plan(FILE, parsed(), four)

@@ -5,10 +5,10 @@ from __future__ import annotations
 from quorate.core import engine
 from quorate.core.corosync import messages as packets
 from quorate.core.corosync.interface import (
+    CorosyncFound,
     Drained,
     Effect,
     Event,
-    Found,
     JoinGroup,
     Lost,
     ManagerRequest,
@@ -44,7 +44,7 @@ class CorosyncRig(Rig):
         self.sent: list[bytes] = []
         self.takes = True
         self._waiting: list[Event] = []
-        self.does(Found())
+        self.does(CorosyncFound())
 
     def handle(self, event: Event) -> list[Effect]:
         return self.machine.handle(event, self.now)
@@ -196,7 +196,7 @@ def test_corosyncs_death_is_told_and_begins_anew() -> None:
     assert one.lost() == [(1, "view-change")] and isinstance(one.told[-1], group.EngineGone)
     one.does(ManagerRequest(request=group.Submit(token=2, payload=b"y")))
     assert one.lost()[-1] == (2, "left")
-    assert any(isinstance(effect, JoinGroup) for effect in one.does(Found()))
+    assert any(isinstance(effect, JoinGroup) for effect in one.does(CorosyncFound()))
 
 
 def test_who_slept_does_not_believe_that_the_others_are_gone() -> None:

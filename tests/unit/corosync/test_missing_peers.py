@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.corosync.interface import Found, Lost, Ring, TotemChanged
+from quorate.core.corosync.interface import CorosyncFound, Lost, Ring, TotemChanged
 from quorate.host.engine.corosync import CorosyncEngine
 from quorate.host.log import Log
 from quorate.host.sockets import listen
@@ -29,7 +29,7 @@ class One:
         listener = listen(directory / "engine.sock")
         self.engine = CorosyncEngine(Settings.parse(TEXT, "f"), listener, StampReader(directory / "stamp"), log)
         self.now = self.rings = 0
-        self.engine._machine.handle(Found(), 0)
+        self.engine._machine.handle(CorosyncFound(), 0)
 
     def ring(self, *nodes: int) -> None:
         self.rings += 4
@@ -77,7 +77,7 @@ def test_while_corosync_is_not_here_nobody_is_missed(one: One) -> None:
     one.look()
     one.engine._machine.handle(Lost(cause="killed"), one.now)
     assert one.look(WAIT) == []
-    one.engine._machine.handle(Found(), one.now)
+    one.engine._machine.handle(CorosyncFound(), one.now)
     one.ring(1, 2)
     assert one.look(WAIT) == []  # from now on
     assert len(one.look(WAIT)) == 1

@@ -12,7 +12,7 @@ from quorate.console.reading.status import status
 from quorate.core.doctor import Point, as_line, in_full, verdict
 from quorate.core.doctor.point import remark
 from quorate.core.quorum.conditions import Presence
-from quorate.core.quorum.rights import Electorate, Known, Standing, rights
+from quorate.core.quorum.rights import Electorate, QuorumFacts, Standing, rights
 from quorate.core.scheduler import schedule
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol
@@ -365,7 +365,14 @@ def test_a_silent_arbiter_that_may_object_costs_all_services_when_a_node_is_lost
                                     "have no quorum and stop all services")  # fmt: skip
     electorate = Electorate(votes=dict.fromkeys(("n1", "n2", "n3"), 1))
     here = {"n1": Presence.ONLINE, "n2": Presence.ONLINE, "n3": Presence.LOST}
-    known = Known(presences=here, seen_all=True, synced=True, writable=True, policy=policy, standing=Standing(objections=("gate:silent",)))
+    known = QuorumFacts(
+        presences=here,
+        seen_all=True,
+        synced=True,
+        writable=True,
+        policy=policy,
+        standing=Standing(objections=("gate:silent",)),
+    )
     assert not rights(electorate, known).keep
 
 

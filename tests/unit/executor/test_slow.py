@@ -7,22 +7,29 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.model.agents.waits import Look, Process, Socket
+from quorate.model.agents.waits import ProcessSample, Socket, WaitSample
 from quorate.model.ids import SECOND
 from quorate.model.words import in_words
 from tests.rig import all_of, only
 
 from .rig import ExecutorRig, request, result
 
-CURL = Process(pid=7, parent=6, name="curl", states="SSSS", call="poll", sockets=(Socket(kind="tcp", state="open", peer="10.0.0.9:80"),))
-SILENT = Look(first=7, window_ms=1000, processes=(CURL,))
-SHELL = Process(pid=7, parent=6, name="sh", states="RRRR", ran_ms=30, waited_ms=900)
-STARVED = Look(first=7, window_ms=1000, processes=(SHELL,), answered_ms=40)
-NOTHING_KNOWN = Look(first=7, window_ms=1000, processes=(Process(pid=7, parent=6, name="java", states="SSSS", call="futex"),))
+CURL = ProcessSample(
+    pid=7,
+    parent=6,
+    name="curl",
+    states="SSSS",
+    call="poll",
+    sockets=(Socket(kind="tcp", state="open", peer="10.0.0.9:80"),),
+)
+SILENT = WaitSample(first=7, window_ms=1000, processes=(CURL,))
+SHELL = ProcessSample(pid=7, parent=6, name="sh", states="RRRR", ran_ms=30, waited_ms=900)
+STARVED = WaitSample(first=7, window_ms=1000, processes=(SHELL,), answered_ms=40)
+NOTHING_KNOWN = WaitSample(first=7, window_ms=1000, processes=(ProcessSample(pid=7, parent=6, name="java", states="SSSS", call="futex"),))
 WAITED = "curl (PID 7) waited for an answer from 10.0.0.9:80"
 
 
-def late(rig: ExecutorRig, run: fx.RunAgent, *looks: Look, **more: object) -> list[fx.Effect]:
+def late(rig: ExecutorRig, run: fx.RunAgent, *looks: WaitSample, **more: object) -> list[fx.Effect]:
     rig.now += 14 * SECOND
     for look in looks:
         rig.give(ev.AgentSlow(key=run.key, look=look))
@@ -82,7 +89,7 @@ class Monitored(ExecutorRig):
         (True, msgspec.structs.replace(NOTHING_KNOWN, answered_ms=40), 1),
     ],
 )
-def test_a_service_that_is_only_slow_is_told(tells: bool, look: Look, rc: int) -> None:
+def test_a_service_that_is_only_slow_is_told(tells: bool, look: WaitSample, rc: int) -> None:
     rig = Monitored(tells=tells)
     ended = result(late(rig, rig.again(), look))
     assert ended.rc == rc

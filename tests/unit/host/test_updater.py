@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.update.updater import Job, Result, Task
+from quorate.core.update.updater import Task, TaskResult, UpdateJob
 from quorate.host.update import reboots, service
 from quorate.model.update import Options, Package, Survey
 from quorate.tools.doctor import machine as patching
@@ -39,8 +39,8 @@ class Machine:
         (self.root / name).parent.mkdir(parents=True, exist_ok=True)
         (self.root / name).write_text(text)
 
-    def do(self, task: Task, survey: Survey | None = None, options: Options | None = None, kernel: str = "") -> Result:
-        job = Job(survey=survey, options=options or Options(), kernel=kernel)
+    def do(self, task: Task, survey: Survey | None = None, options: Options | None = None, kernel: str = "") -> TaskResult:
+        job = UpdateJob(survey=survey, options=options or Options(), kernel=kernel)
         return service.Tasks("n1", "quorate", self.root / "output.log", {}, lambda: None).do(task, job)
 
     def call(self, word: str) -> str:

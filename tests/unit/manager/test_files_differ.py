@@ -8,7 +8,7 @@ import msgspec
 
 from quorate.core.manager import Manager
 from quorate.core.quorum.conditions import Presence
-from quorate.core.quorum.rights import Electorate, Known, rights
+from quorate.core.quorum.rights import Electorate, QuorumFacts, rights
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.settings.agreed import Agreed
@@ -109,7 +109,7 @@ def test_links_and_times_give_no_right_and_may_differ() -> None:
 
 def test_what_runs_runs_on() -> None:
     presences = {"n1": Presence.ONLINE, "n2": Presence.ONLINE}
-    known = Known(presences=presences, seen_all=True, synced=True, writable=True, policy="stop", disputed=True)
+    known = QuorumFacts(presences=presences, seen_all=True, synced=True, writable=True, policy="stop", disputed=True)
     here = rights(Electorate(votes={"n1": 1, "n2": 1}), known)
     assert (here.keep, here.deliberating, here.fence, here.write, here.take_over) == (True, True, False, False, False)
 

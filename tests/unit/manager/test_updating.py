@@ -14,7 +14,7 @@ from quorate.core.manager.updating import TIMER
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol
-from quorate.model.update import WORD, OrderResult, Step, Survey, Turn
+from quorate.model.update import WORD, OrderResult, Survey, Turn, UpdateStep
 from quorate.model.words import LANGUAGES, in_words
 from quorate.tools.monitor.headlines import first_lines
 
@@ -77,7 +77,7 @@ def test_a_run_waits_beside_an_earlier_release_and_can_be_abandoned() -> None:
     meet_an_earlier_release(node)
     tell(node, outcome="done")
     told = status(node)
-    assert told.updates.run.step is Step.FETCHING and not told.update_stands and "release of n0 is too old" in told.banners[0]
+    assert told.updates.run.step is UpdateStep.FETCHING and not told.update_stands and "release of n0 is too old" in told.banners[0]
     assert wish(node, "abandon").rc == 0 and b'id="quorate-update"' not in node.manager.state.cib.serialize()
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from quorate.core.quorum.conditions import Presence
 from quorate.core.quorum.last_man import SET, Voters, change_of_voters, current, next_voters, parse, text_in
-from quorate.core.quorum.rights import Electorate, Known, is_quorate
+from quorate.core.quorum.rights import Electorate, QuorumFacts, is_quorate
 from quorate.core.replication.apply import operation_of
 from quorate.core.replication.guard import CLIENT, guarded
 from quorate.model.cib import Cib, Operation
@@ -28,7 +28,7 @@ def cib_with(voters: Voters | None) -> Cib:
 
 def quorate(voters: Voters | None, members: tuple[str, ...]) -> bool:
     presences = {name: Presence.ONLINE if name in members else Presence.LOST for name in NAMES}
-    known = Known(presences=presences, seen_all=True, synced=True, writable=True, policy="stop")
+    known = QuorumFacts(presences=presences, seen_all=True, synced=True, writable=True, policy="stop")
     return is_quorate(current(FIVE, cib_with(voters)), known)[0]
 
 

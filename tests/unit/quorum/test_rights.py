@@ -8,13 +8,13 @@ import msgspec
 import pytest
 
 from quorate.core.quorum.conditions import Method, Presence, blocks_takeover, is_present, settled_by
-from quorate.core.quorum.rights import POLICIES, Electorate, Known, Standing, rights
+from quorate.core.quorum.rights import POLICIES, Electorate, QuorumFacts, Standing, rights
 
 PRESENT = (Presence.ONLINE, Presence.GRACED)
 
 
-def known(presences: dict[str, Presence], *, policy: str = "stop", seen_all: bool = True, synced: bool = True) -> Known:
-    return Known(presences=presences, seen_all=seen_all, synced=synced, writable=True, policy=policy)
+def known(presences: dict[str, Presence], *, policy: str = "stop", seen_all: bool = True, synced: bool = True) -> QuorumFacts:
+    return QuorumFacts(presences=presences, seen_all=seen_all, synced=synced, writable=True, policy=policy)
 
 
 def electorate(count: int, **options: bool) -> Electorate:
@@ -121,7 +121,7 @@ def test_an_engines_own_quorum_may_veto_only():
     voters = electorate(3)
     all_there = {name: Presence.ONLINE for name in voters.votes}
     vetoed = rights(
-        voters, Known(presences=all_there, seen_all=True, synced=True, writable=True, policy="stop", vetoed=True)
+        voters, QuorumFacts(presences=all_there, seen_all=True, synced=True, writable=True, policy="stop", vetoed=True)
     )
     assert not (vetoed.quorate or vetoed.keep or vetoed.fence or vetoed.write or vetoed.take_over)
     assert ("keep", "vetoed") in vetoed.why

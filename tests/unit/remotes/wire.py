@@ -120,12 +120,12 @@ class Near:
         if isinstance(message, remote.Begin):
             outs, former = far.node.begins(message, self.now), far.near
             first = outs[0]
-            if isinstance(first, Say) and isinstance(first.message, remote.Refused):
+            if isinstance(first, Say) and isinstance(first.message, remote.CallerRefused):
                 self.hear(first.message)
                 return
             far.near = self
             if former is not None and former is not self:
-                former.hear(remote.Refused(why="another one has come"))
+                former.hear(remote.CallerRefused(why="another one has come"))
             far.do(outs)
         elif far.near is self:
             far.do(far.node.hears(message, self.now))

@@ -9,7 +9,7 @@ from quorate.core.quorum import agreement
 from quorate.core.replication.guard import CLIENT, guarded, own_sets_aside
 from quorate.model.cib import Cib, Operation
 from quorate.model.cib.patchset import diff
-from quorate.model.settings import Node, Quorum, UdpLink
+from quorate.model.settings import ConfiguredNode, Quorum, UdpLink
 from quorate.model.settings.agreed import SET, Agreed, agreed_in, has_place
 from quorate.model.settings.changes import node_renamed
 
@@ -18,7 +18,7 @@ CIB = b"""<cib admin_epoch="0" epoch="3" num_updates="0" validate-with="pacemake
 <nodes><node id="1" uname="n1"/><node id="2" uname="n2"/></nodes><resources/><constraints/></configuration><status/></cib>"""
 FIRST = Agreed(
     cluster="web",
-    nodes=(Node(name="n1", id=1), Node(name="n2", id=2)),
+    nodes=(ConfiguredNode(name="n1", id=1), ConfiguredNode(name="n2", id=2)),
     links=(UdpLink(name="net0", port=5405, addresses={"n1": "10.0.0.1", "n2": "10.0.0.2"}),),
     engine="heartbeat",
     token_ms=1000,

@@ -3,7 +3,7 @@
 import pytest
 
 from quorate.model.sentences import say
-from quorate.model.settings import Node, Settings, effect
+from quorate.model.settings import ConfiguredNode, Settings, effect
 from quorate.model.settings import changes as change
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.raw import ChangeError
@@ -45,7 +45,7 @@ LOCK = {"url": "https://lock:5480", "token_file": "/etc/quorate/token"}
 
 def test_a_third_node_ends_two_node_and_its_removal_brings_it_back():
     three = change.node_added(PAIR, "n3", ["10.0.0.3", "10.1.0.3"])
-    assert three.nodes[2] == Node(name="n3", id=3)
+    assert three.nodes[2] == ConfiguredNode(name="n3", id=3)
     assert [link.addresses["n3"] for link in (three.links[0], three.links[2])] == ["10.0.0.3", "10.1.0.3"]
     assert not three.quorum.two_node and not three.quorum.wait_for_all
     assert change.node_removed(three, "n3") == PAIR

@@ -6,38 +6,59 @@ import msgspec
 import pytest
 
 from quorate.core.slowness import cause
-from quorate.model.agents.waits import Device, Look, Place, Process, Socket
+from quorate.model.agents.waits import BlockDevice, FilePlace, ProcessSample, Socket, WaitSample
 from quorate.model.words import in_words
 
-DISK = Place(point="/srv", type="ext4", source="/dev/mapper/data", device="253:0")
-NFS = Place(point="/mnt", type="nfs4", source="10.0.0.1:/srv/n")
-SHELL = Process(pid=1, parent=0, name="sh", states="SSSS", call="wait4")
-CAT = Process(pid=2, parent=1, name="cat", states="DDDD", call="read", file="/srv/x", place=DISK, functions=("io_schedule",))
+DISK = FilePlace(point="/srv", type="ext4", source="/dev/mapper/data", device="253:0")
+NFS = FilePlace(point="/mnt", type="nfs4", source="10.0.0.1:/srv/n")
+SHELL = ProcessSample(pid=1, parent=0, name="sh", states="SSSS", call="wait4")
+CAT = ProcessSample(pid=2, parent=1, name="cat", states="DDDD", call="read", file="/srv/x", place=DISK, functions=("io_schedule",))
 DATABASE = Socket(kind="unix", state="open", peer="/run/pg", ends=(9,))
-PSQL = Process(pid=2, parent=1, name="psql", states="SSSS", call="poll", sockets=(DATABASE,))
-CURL = Process(pid=2, parent=1, name="curl", states="SSSS", call="poll", sockets=(Socket(kind="tcp", state="open", peer="10.0.0.9:80"),))
-SLEEP = Process(pid=3, parent=1, name="sleep", states="SSSS", call="clock_nanosleep", sleeps_s=60)
+PSQL = ProcessSample(pid=2, parent=1, name="psql", states="SSSS", call="poll", sockets=(DATABASE,))
+CURL = ProcessSample(
+    pid=2,
+    parent=1,
+    name="curl",
+    states="SSSS",
+    call="poll",
+    sockets=(Socket(kind="tcp", state="open", peer="10.0.0.9:80"),),
+)
+SLEEP = ProcessSample(pid=3, parent=1, name="sleep", states="SSSS", call="clock_nanosleep", sleeps_s=60)
 
 
-def changed(process: Process, **fields: object) -> Process:
+def changed(process: ProcessSample, **fields: object) -> ProcessSample:
     return msgspec.structs.replace(process, **fields)
 
 
-def look(*processes: Process, **device: object) -> Look:
-    found = msgspec.structs.replace(Device(name="/dev/mapper/data", completed=9), **device)
-    return Look(first=1, window_ms=1000, processes=(SHELL, *processes), devices={"253:0": found})
+def look(*processes: ProcessSample, **device: object) -> WaitSample:
+    found = msgspec.structs.replace(BlockDevice(name="/dev/mapper/data", completed=9), **device)
+    return WaitSample(first=1, window_ms=1000, processes=(SHELL, *processes), devices={"253:0": found})
 
 
 @pytest.mark.parametrize(
     ("seen", "text"),
     [
-        (look(CAT, is_suspended=True, completed=0), "cat (PID 2) waited for the disk /dev/mapper/data (/srv/x), which was suspended"),
+        (
+            look(CAT, is_suspended=True, completed=0),
+            "cat (PID 2) waited for the disk /dev/mapper/data (/srv/x), which was suspended",
+        ),
         (
             look(changed(CAT, file="/mnt/x", place=NFS, functions=("rpc_wait_bit_killable",))),
             "cat (PID 2) waited for the file server 10.0.0.1:/srv/n, which is mounted on /mnt",
         ),
         (
-            look(PSQL, Process(pid=9, parent=8, name="postgres", states="SSSS", part="service", call="epoll_wait", has_waiting_title=True)),
+            look(
+                PSQL,
+                ProcessSample(
+                    pid=9,
+                    parent=8,
+                    name="postgres",
+                    states="SSSS",
+                    part="service",
+                    call="epoll_wait",
+                    has_waiting_title=True,
+                ),
+            ),
             "psql (PID 2) waited for an answer from postgres (PID 9); postgres (PID 9) waited for a lock in the database",
         ),
         (
@@ -45,19 +66,23 @@ def look(*processes: Process, **device: object) -> Look:
             "psql (PID 2) waited for an answer from postgres (PID 9); "
             "postgres (PID 9) waited for the disk /dev/mapper/data (/srv/x), which completed no request within 1.0s",
         ),
-        (look(changed(CAT, functions=("do_swap_page",))), "cat (PID 2) waited for memory that was swapped out to a disk"),
+        (
+            look(changed(CAT, functions=("do_swap_page",))),
+            "cat (PID 2) waited for memory that was swapped out to a disk",
+        ),
     ],
 )
-def test_the_cause_of_slowness_has_its_sentence(seen: Look, text: str) -> None:
+def test_the_cause_of_slowness_has_its_sentence(seen: WaitSample, text: str) -> None:
     found = cause(seen)
     assert found is not None and in_words(found.said) == text
 
 
-def readers(*more: Process) -> Look:
+def readers(*more: ProcessSample) -> WaitSample:
     """Twenty of a service that all read from one pipe, into which each of them may write, as of `make -j`."""
     everybody = [*range(10, 30), *(each.pid for each in more)]
-    first = Process(pid=2, parent=1, name="make", states="SSSS", call="read", ends=tuple(everybody))
-    many = [Process(pid=pid, parent=2, name="make", states="SSSS", call="read", ends=(2, *(each for each in everybody if each != pid)))
+    first = ProcessSample(pid=2, parent=1, name="make", states="SSSS", call="read", ends=tuple(everybody))
+    many = [ProcessSample(pid=pid, parent=2, name="make", states="SSSS", call="read",
+                          ends=(2, *(each for each in everybody if each != pid)))
             for pid in range(10, 30)]  # fmt: skip
     return look(first, *many, *more, is_suspended=True, completed=0)
 
@@ -71,7 +96,7 @@ def test_processes_that_all_wait_for_each_other_are_judged_once() -> None:
 
 def test_a_process_of_which_not_all_moments_are_known() -> None:
     """It was found at the end of a socket before it was known to belong to the operation."""
-    child = Process(pid=2, parent=1, name="sh", states="RR", ran_ms=900)
+    child = ProcessSample(pid=2, parent=1, name="sh", states="RR", ran_ms=900)
     assert cause(look(child)) is None
     found = cause(look(child, changed(child, pid=3, states="RRRR")))
     assert found is not None and found.code == "busy"
@@ -90,8 +115,8 @@ def test_a_process_of_which_not_all_moments_are_known() -> None:
         look(changed(CURL, call="futex", sockets=())),
         look(changed(CURL, sockets=(Socket(kind="tcp", state="closing", peer="10.0.0.9:80"),))),
         look(changed(PSQL, sockets=(Socket(kind="unix", state="open", peer="", ends=(2,)),))),  # with itself
-        Look(first=99, window_ms=1000, processes=(SHELL, CURL)),
+        WaitSample(first=99, window_ms=1000, processes=(SHELL, CURL)),
     ],
 )
-def test_no_cause_is_named_without_evidence(seen: Look) -> None:
+def test_no_cause_is_named_without_evidence(seen: WaitSample) -> None:
     assert cause(seen) is None

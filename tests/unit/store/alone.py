@@ -38,7 +38,7 @@ class Alone:
         self.programs = StorePrograms(self.node, "n2", self.happens, lambda request, writer: None)
 
     def open(self) -> None:
-        self.happens(ev.Known(boot="b2", is_off=True, may_take_over=True))
+        self.happens(ev.ManagerKnows(boot="b2", is_off=True, may_take_over=True))
         self.happens(ev.AcceptLoss(at_ms=1_000))
 
     def happens(self, event: ev.Event) -> None:

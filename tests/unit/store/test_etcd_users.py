@@ -7,7 +7,7 @@ import socket
 
 import pytest
 
-from quorate.core.store.table import Table
+from quorate.core.store.table import KeyTable
 from quorate.host.sockets.connections import user_at
 from quorate.model.store import requests as rq
 from quorate.model.store.entries import Delete, Image, Put, Transacted, Transaction
@@ -45,7 +45,7 @@ def test_a_range_that_reaches_beyond_its_prefix_is_not_under_it() -> None:
 
 def test_a_watch_is_ended_where_changes_are_forgotten_and_never_skips_one(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(programs, "EVENTS_MAX", 4)
-    table, told = Table(Image()), list[object]()
+    table, told = KeyTable(Image()), list[object]()
     changes = programs.Changes(table)
     changes.watch("all", rq.Watch(b"/", b"0"), told.append)
     for number in range(6):

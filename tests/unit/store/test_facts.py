@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from quorate import frames
-from quorate.core.store.events import Known
+from quorate.core.store.events import ManagerKnows
 from quorate.model.messages import protocol
 from quorate.model.messages.protocol import FenceRecord, NodeFacts, StatusReply
 from quorate.model.sentences import say
@@ -156,7 +156,7 @@ def test_what_cannot_be_known_is_asked_for_once_and_what_can_be_again() -> None:
 
 
 def test_a_manager_that_is_not_in_the_cluster_knows_nothing() -> None:
-    assert known(StatusReply(serial=1), "n2", is_power=lambda _: True) == Known()
+    assert known(StatusReply(serial=1), "n2", is_power=lambda _: True) == ManagerKnows()
 
 
 def test_the_next_manager_is_asked_at_once(tmp_path: Path) -> None:

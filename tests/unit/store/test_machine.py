@@ -10,16 +10,16 @@ from quorate.core.store.machine import Mode, Store
 from quorate.model.ids import SECOND
 from quorate.model.store import requests as rq
 from quorate.model.store.between import Aside, Have, ImagePiece, Proposed, StoreHello, Take
-from quorate.model.store.entries import Crew, Image, KeyValue, Lease, Mark
+from quorate.model.store.entries import Crew, Image, KeyValue, Lease, UnbrokenMark
 from quorate.model.store.entries import encode as encode_image
 from quorate.model.store.won import Won
 from quorate.store.facts import won_here
 
 CREW = Crew(3, ("d1", "d2"))
-LOST = ev.Known(boot="b2", is_off=True, may_take_over=True)
+LOST = ev.ManagerKnows(boot="b2", is_off=True, may_take_over=True)
 
 
-def store(image: Image, mark: Mark | None = None) -> Store:
+def store(image: Image, mark: UnbrokenMark | None = None) -> Store:
     return Store("n1", "n2", "b1", "d1", image, mark, fresh=1, now=0)
 
 
@@ -41,7 +41,7 @@ def test_a_node_that_has_booted_is_closed_although_the_other_is_off() -> None:
 
 
 def test_an_unbroken_node_goes_on_alone_only_when_the_other_is_off() -> None:
-    one = store(Image(cluster=5, crew=CREW), Mark(boot="b1", generation=3, met="b2"))
+    one = store(Image(cluster=5, crew=CREW), UnbrokenMark(boot="b1", generation=3, met="b2"))
     assert answer(one, rq.Claim("backup")) == rq.Unavailable("not-off")
     saves = [effect for effect in one.handle(LOST, 2 * SECOND) if isinstance(effect, fx.Save)]
     assert len(saves) == 1 and one.mode is Mode.GOING
@@ -50,7 +50,7 @@ def test_an_unbroken_node_goes_on_alone_only_when_the_other_is_off() -> None:
 
 
 def test_a_mark_of_another_boot_or_generation_counts_for_nothing() -> None:
-    for mark in (Mark(boot="b0", generation=3), Mark(boot="b1", generation=2)):
+    for mark in (UnbrokenMark(boot="b0", generation=3), UnbrokenMark(boot="b1", generation=2)):
         assert not store(Image(cluster=5, crew=CREW), mark).is_unbroken
 
 
@@ -71,7 +71,7 @@ def test_a_node_that_cannot_read_its_files_lets_the_other_one_go_on() -> None:
 
 
 def test_a_full_disk_is_named() -> None:
-    one = store(Image(cluster=5, crew=Crew(4, ("d1",))), Mark(boot="b1", generation=4, met="b2", is_gone=True, is_off=True))
+    one = store(Image(cluster=5, crew=Crew(4, ("d1",))), UnbrokenMark(boot="b1", generation=4, met="b2", is_gone=True, is_off=True))
     effects = one.handle(LOST, 0)
     for _ in range(2):  # the journal, then all anew
         number = next(effect.number for effect in effects if isinstance(effect, fx.Save | fx.Replace))
@@ -103,7 +103,7 @@ def test_values_that_a_person_has_given_up_are_kept_when_their_disk_joins() -> N
 # ---- two nodes that meet --------------------------------------------------------------------------------------------
 
 ALONE = Image(cluster=5, crew=Crew(4, ("d1",)))
-GONE = Mark(boot="b1", generation=4, met="b2", is_gone=True, is_off=True)
+GONE = UnbrokenMark(boot="b1", generation=4, met="b2", is_gone=True, is_off=True)
 
 
 def happens(one: Store, event: ev.Event, at: int) -> list[fx.Effect]:
@@ -142,7 +142,7 @@ def joins(one: Store, at: int = 0) -> list[fx.Effect]:
 def test_a_node_that_leaves_while_it_is_alone_lets_the_next_one_go_on() -> None:
     """Its services may still stop when the other one comes back, which would wait until this one is off."""
     one = alone()
-    assert not any(isinstance(effect, fx.Send) for effect in happens(one, ev.Leave(), 0)) and one.mode is Mode.ALONE
+    assert not any(isinstance(effect, fx.Send) for effect in happens(one, ev.StoreLeaves(), 0)) and one.mode is Mode.ALONE
     meets(one)
     assert one.mode is Mode.MEETING  # only this disk has the values
     sent = [effect.message for effect in joins(one) if isinstance(effect, fx.Send)]
@@ -183,7 +183,7 @@ def test_the_end_of_a_lease_that_was_lost_on_the_way_is_asked_for_again() -> Non
 
 def test_a_claim_that_waits_in_vain_leaves_no_lease() -> None:
     """After 1,000 of them, Patroni would get none."""
-    one = store(Image(cluster=5, crew=CREW), Mark(boot="b1", generation=3, met="b2"))
+    one = store(Image(cluster=5, crew=CREW), UnbrokenMark(boot="b1", generation=3, met="b2"))
     for second in range(3):
         assert answer(one, rq.Claim("backup", 3_600_000), 2 * second * SECOND) == rq.Unavailable("not-off")
     assert not one.leases.counted
@@ -196,7 +196,7 @@ def test_each_node_says_whose_disk_is_another_one() -> None:
     assert (old.mode, old.reason) == (Mode.CLOSED, "missing-disk")
     meets(new, CREW)
     assert (new.mode, new.reason) == (Mode.CLOSED, "new-disk")
-    new.handle(ev.Known(boot="b3", may_take_over=True), 0)
+    new.handle(ev.ManagerKnows(boot="b3", may_take_over=True), 0)
     assert new.why_no_loss() == "new-disk" and happens(new, ev.AcceptLoss(at_ms=10**12), 0) == []
 
 
@@ -219,7 +219,7 @@ def test_a_new_process_tells_nothing_until_it_knows_what_counts() -> None:
     """Else the floating address of the primary would stop."""
     rows = {b"/service/main/leader": KeyValue(b"n1", 2, 2, 1, 7, is_won=True)}
     image = Image(cluster=5, crew=CREW, revision=3, rows=rows, leases={7: Lease(7, 20_000, "n1", "b1")})
-    assert won_here(store(image, Mark(boot="b1", generation=3, met="b2"))) is None
+    assert won_here(store(image, UnbrokenMark(boot="b1", generation=3, met="b2"))) is None
     one = store(msgspec.structs.replace(image, crew=Crew(4, ("d1",))), GONE)
     assert won_here(one) is None
     happens(one, LOST, 0)

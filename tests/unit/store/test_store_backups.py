@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.store.table import Table
+from quorate.core.store.table import KeyTable
 from quorate.model.store import backup, entries
 from quorate.model.store import requests as rq
 from quorate.model.store.entries import Image, Lease, Put, Refill, Transacted, Transaction
@@ -22,7 +22,7 @@ class Store:
     """Answers from a table of its own, as a store with one client does."""
 
     def __init__(self) -> None:
-        self.table = Table(Image())
+        self.table = KeyTable(Image())
         self.parts = 0
         self.put({b"config": b"old", b"gone": b"1"})
         self.table.apply(Transacted(Transaction((), (Put(b"leader", b"n1", 7),)), (LEASE,)))

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from quorate.core.store import claims
-from quorate.core.store.table import Table
+from quorate.core.store.table import KeyTable
 from quorate.model.store import entries
 from quorate.model.store.entries import Compare, Crew, Delete, Image, Lease, LeasesEnded, Put, Transacted, Transaction
-from quorate.model.store.requests import Done, Refused
+from quorate.model.store.requests import Refused, TransactionDone
 from quorate.model.store.won import Won
 
 
@@ -15,7 +15,7 @@ def put(key: bytes, value: bytes = b"", lease: int = 0) -> Transacted:
 
 
 def test_a_key_has_the_revisions_of_its_creation_and_of_its_last_change() -> None:
-    table = Table(Image())
+    table = KeyTable(Image())
     for entry in (put(b"a", b"1"), put(b"b"), put(b"a", b"2")):
         table.apply(entry)
     row = table.rows[b"a"]
@@ -23,17 +23,17 @@ def test_a_key_has_the_revisions_of_its_creation_and_of_its_last_change() -> Non
 
 
 def test_a_transaction_does_one_of_two_things() -> None:
-    table = Table(Image())
+    table = KeyTable(Image())
     race = Transacted(Transaction((Compare(b"leader", "created", 0),), (Put(b"leader", b"n1"),), (Delete(b"other"),)))
     first, events = table.apply(race)
     second, none = table.apply(race)
-    assert isinstance(first, Done) and first.succeeded and len(events) == 1
-    assert isinstance(second, Done) and not second.succeeded and none == []
+    assert isinstance(first, TransactionDone) and first.succeeded and len(events) == 1
+    assert isinstance(second, TransactionDone) and not second.succeeded and none == []
     assert second.revision == first.revision == 2  # nothing was changed, so no revision was taken
 
 
 def test_the_keys_of_a_lease_go_with_it() -> None:
-    table = Table(Image())
+    table = KeyTable(Image())
     lease = Lease(7, 5000, "n1", "boot")
     table.apply(Transacted(Transaction((), (Put(b"a", b"", 7), Put(b"b", b""))), (lease,)))
     _, events = table.apply(LeasesEnded(node="n1", boot="boot"))
@@ -42,18 +42,18 @@ def test_the_keys_of_a_lease_go_with_it() -> None:
 
 def test_who_asks_again_and_again_for_a_claim_does_not_fill_the_store() -> None:
     """Each time with another lease: the one who waits for it, and the one who has it and wants it for longer."""
-    table = Table(Image())
+    table = KeyTable(Image())
     for number in range(1, 3 * entries.LEASES_MAX, 2):
         for node, lease in (("n1", number), ("n2", number + 1)):
             mine = claims.value(claims.ClaimHolder(node, "boot"))
             done, _ = table.apply(Transacted(claims.taken("backup", mine, lease), (Lease(lease, 3_600_000, node, "boot"),)))
-            assert isinstance(done, Done)
+            assert isinstance(done, TransactionDone)
     assert list(table.leases) == [number]
 
 
 def test_who_has_taken_an_absent_key_with_a_lease_has_won_it() -> None:
     """As Patroni's primary, which later moves the key to a new lease. Its replica has a lease, too, for a key that it simply writes."""
-    table = Table(Image())
+    table = KeyTable(Image())
     primary, renewed, replica = Lease(1, 5000, "n1", "b1"), Lease(2, 5000, "n1", "b1"), Lease(3, 5000, "n2", "b2")
 
     def race(lease: Lease) -> Transacted:
@@ -67,26 +67,26 @@ def test_who_has_taken_an_absent_key_with_a_lease_has_won_it() -> None:
     assert table.won("n2") == Won()
     table.apply(Transacted(claims.taken("backup", claims.value(claims.ClaimHolder("n2", "b2")), 3), (replica,)))
     assert table.won("n2") == Won(claims=1)
-    assert Table(table.image(cluster=1, crew=Crew(), count=1, digest=0, tail=())).won("n1") == Won(keys=1)
+    assert KeyTable(table.image(cluster=1, crew=Crew(), count=1, digest=0, tail=())).won("n1") == Won(keys=1)
     table.apply(LeasesEnded((2,)))
     assert table.won("n1") == Won()
 
 
 def test_what_uses_a_lease_that_is_gone_is_refused() -> None:
-    assert Table(Image()).apply(put(b"a", b"", 7)) == (Refused(code="no-lease"), [])
+    assert KeyTable(Image()).apply(put(b"a", b"", 7)) == (Refused(code="no-lease"), [])
 
 
 def test_a_full_store_still_changes_what_it_has() -> None:
-    table = Table(Image())
+    table = KeyTable(Image())
     size = 50_000
     for number in range(entries.BYTES_MAX // size + 1):
         last = table.apply(put(b"%d" % number, bytes(size)))[0]
     assert last == Refused(code="full")
-    assert isinstance(table.apply(put(b"0", b"short"))[0], Done)
+    assert isinstance(table.apply(put(b"0", b"short"))[0], TransactionDone)
 
 
 def test_a_range_ends_before_its_end() -> None:
-    table = Table(Image())
+    table = KeyTable(Image())
     for key in (b"a", b"b", b"c"):
         table.apply(put(key))
     assert [key for key, _ in table.found(b"a", b"c")] == [b"a", b"b"]

@@ -17,7 +17,7 @@ from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.entries import Position
 from quorate.model.messages import courier
-from quorate.model.settings import Node as Member
+from quorate.model.settings import ConfiguredNode as Member
 from quorate.model.settings import Quorum
 from quorate.model.settings.agreed import Agreed
 from quorate.model.state import history as lineages

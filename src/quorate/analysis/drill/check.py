@@ -19,7 +19,7 @@ from quorate.model.words import in_words
 from quorate.tools import drills
 from quorate.tools.peer_requests import run_errand
 
-from .services import Service, services
+from .services import DrilledService, services
 
 LOOK_SECONDS = 300.0
 AGAIN_SECONDS = 60.0
@@ -34,7 +34,7 @@ def _now() -> float:
 class Checked(msgspec.Struct, frozen=True, kw_only=True):
     """The result of a check: what each node lacks to start the services. `unseen`: what could not be looked at, with the node."""
 
-    services: tuple[Service, ...]
+    services: tuple[DrilledService, ...]
     nodes: tuple[str, ...]
     lacks: tuple[Lack, ...]
     unseen: tuple[str, ...]
@@ -43,7 +43,7 @@ class Checked(msgspec.Struct, frozen=True, kw_only=True):
     notes: tuple[str, ...] = ()  # what can never be compared: it is on a disk that another node has
     ports: tuple[int, ...] = ()  # TCP, on which the services wait for clients
 
-    def of(self, service: Service, node: str | None = None) -> tuple[Lack, ...]:
+    def of(self, service: DrilledService, node: str | None = None) -> tuple[Lack, ...]:
         parts = {*service.parts}
         return tuple(each for each in self.lacks if parts & {*each.services} and (node is None or each.node == node))
 
@@ -87,7 +87,7 @@ def _ports(answers: Mapping[str, Readiness]) -> Iterator[int]:
                     yield int(port.rpartition(" ")[2])
 
 
-def _only(answer: Readiness, found: tuple[Service, ...]) -> Readiness:
+def _only(answer: Readiness, found: tuple[DrilledService, ...]) -> Readiness:
     """A node's answer without the services that may not run on the node."""
     allowed = {part for service in found if answer.node in service.nodes for part in service.parts}
     return msgspec.structs.replace(

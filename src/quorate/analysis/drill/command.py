@@ -32,8 +32,8 @@ from quorate.tools.setup.files import config_path, read_settings
 from . import text
 from .check import Checked, check, remember
 from .objections import able, against_power_cut, hindrances, objections
-from .services import Service, place_of, services
-from .trial import DOWN, Plan, ProbingClient, Trial
+from .services import DrilledService, place_of, services
+from .trial import DOWN, DrillPlan, ProbingClient, Trial
 
 LIMIT_SECONDS, HARD_LIMIT_SECONDS = 300, 900
 REFUSED, NOT_DONE = 1, 2  # exit codes
@@ -149,7 +149,7 @@ def _tried(
         for line in text.of_check(checked):
             click.echo(one_line(line))
         return _refused([f"{service.id} would perhaps not start on {target or 'any other node'}; mend what is named above"])
-    plan = _planned(cluster, Plan(service=service, home=home, target=chosen, is_hard=is_hard, limit_s=limit_s))
+    plan = _planned(cluster, DrillPlan(service=service, home=home, target=chosen, is_hard=is_hard, limit_s=limit_s))
     if DOWN in (plan.there_ms, plan.back_ms):
         return _refused([f"in the simulation {service.id} stays down; `quorate prove` says why"])
     for line in _announcement(plan):
@@ -163,7 +163,7 @@ def _tried(
     return _carried_out(cluster, plan, checked, program, file)
 
 
-def _wrong(cluster: DrilledCluster, status: protocol.StatusReply, cib: Cib, service: Service, is_hard: bool) -> list[str]:
+def _wrong(cluster: DrilledCluster, status: protocol.StatusReply, cib: Cib, service: DrilledService, is_hard: bool) -> list[str]:
     """Why the service is not to be drilled at this moment."""
     now = int(time.time())
     wrong = list(objections(service, status, cib, now))
@@ -175,7 +175,7 @@ def _wrong(cluster: DrilledCluster, status: protocol.StatusReply, cib: Cib, serv
     return wrong or list(hindrances(service, home, status, cib, now, cluster.settings if is_hard else None))
 
 
-def _changed(cluster: DrilledCluster, plan: Plan) -> list[str]:
+def _changed(cluster: DrilledCluster, plan: DrillPlan) -> list[str]:
     """Why the plan does not fit any more."""
     now = int(time.time())
     (service,) = services(cluster.cib, now, (plan.service.id,))
@@ -205,7 +205,7 @@ def _is_agreed() -> bool:
     return False
 
 
-def _target(nodes: tuple[str, ...], service: Service, wanted: str | None, checked: Checked) -> str | None:
+def _target(nodes: tuple[str, ...], service: DrilledService, wanted: str | None, checked: Checked) -> str | None:
     """The node to which the service is to move: of `nodes` the wanted one, or the first. Those that could not start the service are left
     out."""
     fit = [node for node in nodes if not any(each.severity == "error" for each in checked.of(service, node))]
@@ -221,7 +221,7 @@ def _fencings(cluster: DrilledCluster) -> dict[str, fencing_record.Tried]:
         raise CommandFailed(Exit.INSUFFICIENT_PRIV, f"The record of fencings cannot be read: {error.strerror}; run as root") from None
 
 
-def _planned(cluster: DrilledCluster, plan: Plan) -> Plan:
+def _planned(cluster: DrilledCluster, plan: DrillPlan) -> DrillPlan:
     """The plan with the times that the simulator predicts."""
     from quorate.analysis.proof.inputs import NothingToProve, read
 
@@ -237,7 +237,7 @@ def _planned(cluster: DrilledCluster, plan: Plan) -> Plan:
     return msgspec.structs.replace(plan, there_ms=cut, back_ms=moved)
 
 
-def _announcement(plan: Plan) -> Iterator[str]:
+def _announcement(plan: DrillPlan) -> Iterator[str]:
     name, home, target = plan.service.id, plan.home, plan.target
     if plan.is_hard:
         yield f"The power of {home} will be cut, and all that runs there is taken over. {name} goes back when {home} has booted."
@@ -269,7 +269,7 @@ def _say(line: str) -> None:
         click.echo(one_line(line))
 
 
-def _carried_out(cluster: DrilledCluster, plan: Plan, checked: Checked, program: str, file: str | None) -> int:
+def _carried_out(cluster: DrilledCluster, plan: DrillPlan, checked: Checked, program: str, file: str | None) -> int:
     root = cluster.cib.root
     begun = Drill(
         id=secrets.token_hex(6), service=plan.service.id, at=int(time.time()), is_hard=plan.is_hard,
@@ -305,7 +305,7 @@ def _carried_out(cluster: DrilledCluster, plan: Plan, checked: Checked, program:
     return 0 if done.is_done else NOT_DONE
 
 
-def _addresses(cib: Cib, service: Service) -> list[str]:
+def _addresses(cib: Cib, service: DrilledService) -> list[str]:
     """The floating ones of the service."""
     found = []
     for primitive in cib.root.iter("primitive"):

@@ -20,12 +20,12 @@ from quorate.model.state.fencings import Tried
 from quorate.model.words import in_words
 from quorate.tools.setup.check import faulty_arbiters
 
-from .services import Service
+from .services import DrilledService
 
 _DAY = 86_400
 
 
-def objections(service: Service, status: StatusReply, cib: Cib, now: int) -> Iterator[str]:
+def objections(service: DrilledService, status: StatusReply, cib: Cib, now: int) -> Iterator[str]:
     """The reasons not to begin a drill, each with what to do."""
     if not status.quorate:
         yield "this side of the cluster has no quorum, so it could not bring the service back; `crm status` says who is missing"
@@ -67,12 +67,12 @@ def against_power_cut(home: str, own: str, tried: Mapping[str, Tried], now: int)
 _SECONDS = 600  # in which the simulated preference holds
 
 
-def able(service: Service, home: str, cib: Cib, now: int) -> tuple[str, ...]:
+def able(service: DrilledService, home: str, cib: Cib, now: int) -> tuple[str, ...]:
     """Nodes to which it would go, all of it, when somebody prefers them."""
     return tuple(node for node in service.nodes if node != home and _goes_to(service, home, node, cib, now))
 
 
-def _goes_to(service: Service, home: str, node: str, cib: Cib, now: int) -> bool:
+def _goes_to(service: DrilledService, home: str, node: str, cib: Cib, now: int) -> bool:
     after = deepcopy(cib.root)
     constraints = after.find("configuration/constraints")
     if constraints is None:
@@ -87,7 +87,7 @@ def _goes_to(service: Service, home: str, node: str, cib: Cib, now: int) -> bool
     return bool(parts) and all(will_run(part) and part.assigned is not None and part.assigned.name == node for part in parts)
 
 
-def hindrances(service: Service, home: str, status: StatusReply, cib: Cib, now: int, settings: Settings | None) -> Iterator[str]:
+def hindrances(service: DrilledService, home: str, status: StatusReply, cib: Cib, now: int, settings: Settings | None) -> Iterator[str]:
     """The reasons why a drill could not move the service, or would harm the cluster. `settings`: for a power cut, which takes all that runs
     on `home`; None: the service only moves."""
     top = next((each for each in unpack(cib.root, now).resources if each.id == service.id), None)

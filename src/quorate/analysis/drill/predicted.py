@@ -14,13 +14,13 @@ from quorate.analysis.proof.runs import play
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
 
-from .services import Service
+from .services import DrilledService
 from .trial import DOWN
 
 SEEDS = (1,)  # a move and a power cut that is asked for have no races
 
 
-def predicted_ms(inputs: Inputs, service: Service, begin: Callable[[ProvedCluster], None], hits: tuple[str, ...] = ()) -> int:
+def predicted_ms(inputs: Inputs, service: DrilledService, begin: Callable[[ProvedCluster], None], hits: tuple[str, ...] = ()) -> int:
     """The longest time without one of the service's parts. -1: it cannot be played. `DOWN`: one of them stays down."""
     found = []
     for seed in SEEDS:
@@ -36,7 +36,7 @@ def predicted_ms(inputs: Inputs, service: Service, begin: Callable[[ProvedCluste
     return max(found)
 
 
-def by_move(service: Service, home: str, target: str) -> Callable[[ProvedCluster], None]:
+def by_move(service: DrilledService, home: str, target: str) -> Callable[[ProvedCluster], None]:
     """The step that moves a service in the simulator: somebody on `home` prefers `target`."""
     constraint = etree.Element("rsc_location", id="drill", rsc=service.id, node=target, score="INFINITY")
     if service.is_promotable:

@@ -19,7 +19,7 @@ from quorate.tools.failure import CommandFailed, Exit
 BY_HAND = "cli-"
 
 
-class Service(msgspec.Struct, frozen=True, kw_only=True):
+class DrilledService(msgspec.Struct, frozen=True, kw_only=True):
     """A service that a drill can check or move. `id`: of the group, the clone or the primitive. `nodes`: those that the configuration
     allows. `active`: where it runs."""
 
@@ -31,7 +31,7 @@ class Service(msgspec.Struct, frozen=True, kw_only=True):
     is_promotable: bool = False
 
 
-def services(cib: Cib, now: int, wanted: tuple[str, ...] = ()) -> tuple[Service, ...]:
+def services(cib: Cib, now: int, wanted: tuple[str, ...] = ()) -> tuple[DrilledService, ...]:
     """The services of the configuration. `wanted`: groups, clones or parts of them; nothing: all. Raises CommandFailed for a name that does
     not exist."""
     ws = constrained(cib, now)
@@ -51,7 +51,7 @@ def services(cib: Cib, now: int, wanted: tuple[str, ...] = ()) -> tuple[Service,
             raise CommandFailed(Exit.NOSUCH, f"There is no service {name}; there are: {there}")
     chosen = {known[name] for name in wanted}
     return tuple(
-        Service(
+        DrilledService(
             id=top.id,
             parts=parts,
             nodes=tuple(_allowed(ws, top)),
@@ -70,7 +70,7 @@ def _active(top: Resource) -> tuple[str, ...]:
     return tuple(dict.fromkeys(node.name for part in parts for node in part.running_on))
 
 
-def place_of(cib: Cib, now: int, service: Service) -> str | None:
+def place_of(cib: Cib, now: int, service: DrilledService) -> str | None:
     """The node on which all of it runs, and nothing of it is under way; None: there is none at the moment."""
     ws = unpack(cib.root, now)
     top = next((each for each in ws.resources if each.id == service.id), None)
@@ -84,7 +84,7 @@ def place_of(cib: Cib, now: int, service: Service) -> str | None:
     return names[0] if len(names) == 1 else None
 
 
-def passed_by(before: Cib, cib: Cib, service: Service, home: str) -> str | None:
+def passed_by(before: Cib, cib: Cib, service: DrilledService, home: str) -> str | None:
     """The node that has taken all of it over since `before` and given it back already, as when its home boots at once.
 
     A history keeps only the last action, so what was stopped without a failure has run there."""

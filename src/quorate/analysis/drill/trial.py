@@ -23,7 +23,7 @@ from quorate.tools.backends import Backend
 from quorate.tools.commands import fencing
 from quorate.tools.failure import CommandFailed
 
-from .services import Service, passed_by, place_of
+from .services import DrilledService, passed_by, place_of
 
 # ---- the client ------------------------------------------------------------------------------------------------------
 # A client of the service, for as long as a drill lasts: how long it gets no answer.
@@ -153,10 +153,10 @@ class StoppedError(Exception):
     """The drill was stopped by a person, or by the time limit. `args`: why."""
 
 
-class Plan(msgspec.Struct, frozen=True, kw_only=True):
+class DrillPlan(msgspec.Struct, frozen=True, kw_only=True):
     """What a drill is going to do. `limit_s`: after it the service goes home by itself. Predictions in milliseconds, -1: unknown."""
 
-    service: Service
+    service: DrilledService
     home: str
     target: str
     is_hard: bool
@@ -168,7 +168,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
 class Trial:
     """One drill, which moves a service to another node and back. `say`: a line for people about each step."""
 
-    def __init__(self, plan: Plan, backend: Backend, client: ProbingClient | None, say: Callable[[str], None]) -> None:
+    def __init__(self, plan: DrillPlan, backend: Backend, client: ProbingClient | None, say: Callable[[str], None]) -> None:
         self._plan = plan
         self._backend = backend
         self._client = client

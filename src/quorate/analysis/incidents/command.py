@@ -25,13 +25,13 @@ def found_in(films: Sequence[Film], at_ns: int | None, resource: str | None) -> 
     from quorate.model.ids import SECOND
     from quorate.tools.history.incidents.account import QUIET_NS, chosen, incidents
 
-    from .facts import Reader
+    from .facts import FactReader
 
     around = 600 * SECOND
     end = len([film for film in films if at_ns is None or film.opening.wall_ns <= at_ns + around])
     start = end - 1 if at_ns is None else max(0, len([film for film in films if film.opening.wall_ns <= at_ns - around]) - 1)
     while end:
-        reader = Reader()
+        reader = FactReader()
         found = incidents(reader.of_all(films[start:end]))
         incident = chosen([one for one in found if resource is None or one.concerns(resource)], at_ns)
         if incident is None:

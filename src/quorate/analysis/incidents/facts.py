@@ -37,7 +37,7 @@ STATE_BYTES_MAX = 64 * 1024 * 1024  # a recording may come from a stranger
 SOON_NS = 5 * SECOND  # a link that falls silent so shortly before its node is lost says when
 
 
-class Reader:
+class FactReader:
     """Reads the facts of incidents from the recordings of one node, in their order."""
 
     def __init__(self) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from quorate.analysis.incidents.facts import Fact, Kind, Reader
+from quorate.analysis.incidents.facts import Fact, FactReader, Kind
 from quorate.analysis.replay.sources import Film, find
 from quorate.model.ids import MILLISECOND
 from quorate.model.state.recording import DIRECTORY
@@ -25,7 +25,7 @@ def read(state_dir: str, node: str) -> Measured:
         films = find(Path(state_dir) / DIRECTORY).films.get(node, [])
     except CommandFailed:
         return found
-    reader = Reader()
+    reader = FactReader()
     for key, ms in longest(fact for film in _newest(films) for fact in reader.facts(film)).items():
         found[key] = max(ms, found.get(key, 0))
     return found

@@ -28,14 +28,14 @@ from quorate.model.harmless import one_line
 from quorate.model.ids import SECOND
 from quorate.model.node_names import as_known
 from quorate.model.settings import SettingsError
-from quorate.model.update import AT_REST, Options, Reboot, Run, Step, Turn
+from quorate.model.update import AT_REST, Options, Reboot, Turn, UpdateRun, UpdateStep
 from quorate.model.words import in_words
 from quorate.tools.failure import CommandFailed, Exit
 
 from .cluster import UpdatedCluster
 
 if TYPE_CHECKING:
-    from .plan import Plan
+    from .plan import UpdatePlan
     from .predicted import Prediction
 
 REFUSED, STOPPED, RUNS = 1, 2, 3  # exit codes
@@ -192,15 +192,15 @@ def _drop(cluster: UpdatedCluster, run: str) -> None:
         click.echo(f"quorate: the plan is left in the cluster ({failure.message}); `quorate update abandon` drops it", err=True)
 
 
-def _shown_plan(cluster: UpdatedCluster, id: str, is_verbose: bool) -> Plan | None:
+def _shown_plan(cluster: UpdatedCluster, id: str, is_verbose: bool) -> UpdatePlan | None:
     """Wait for the nodes' surveys, then make the plan and show it. None: it is refused, and that was said."""
     from . import text
     from .plan import lacks, planned
 
     click.echo("Asking the nodes what they would install ...")
-    while (run := cluster.updates().run) is not None and run.id == id and run.step is Step.SURVEYING:
+    while (run := cluster.updates().run) is not None and run.id == id and run.step is UpdateStep.SURVEYING:
         time.sleep(LOOK_SECONDS)
-    if run is None or run.id != id or run.step is not Step.PLANNED:
+    if run is None or run.id != id or run.step is not UpdateStep.PLANNED:
         return _refused([in_words(cause_of(run)) if run is not None and run.id == id else "somebody has abandoned this update"])
     surveys = {node: word.survey for node, word in cluster.words().items() if word.survey is not None and word.key.startswith(id)}
     if silent := [turn.node for turn in run.turns if turn.node not in surveys]:
@@ -216,7 +216,7 @@ def _shown_plan(cluster: UpdatedCluster, id: str, is_verbose: bool) -> Plan | No
     return _refused(objections) if objections else plan
 
 
-def _prediction(plan: Plan) -> Prediction:
+def _prediction(plan: UpdatePlan) -> Prediction:
     from quorate.analysis.proof.inputs import NothingToProve, read
 
     from .predicted import Prediction, predicted
@@ -228,7 +228,7 @@ def _prediction(plan: Plan) -> Prediction:
         return Prediction(problem=f"the cluster cannot be played: {error}")
 
 
-def _refused(reasons: Iterable[str]) -> Plan | None:
+def _refused(reasons: Iterable[str]) -> UpdatePlan | None:
     for reason in reasons:
         click.echo(f"quorate: {one_line(reason)}", err=True)
     click.echo("Nothing was installed or moved", err=True)
@@ -274,7 +274,7 @@ def _followed(cluster: UpdatedCluster, id: str) -> int:
             if line != last:
                 last = line
                 _echo([f"{time.strftime('%H:%M:%S')} {line.removeprefix('An update runs: ')}"])
-            if run is not None and run.step in (*AT_REST, Step.DONE, Step.ABANDONED):
+            if run is not None and run.step in (*AT_REST, UpdateStep.DONE, UpdateStep.ABANDONED):
                 _echo(text.of_turns(run))
                 return _code_of(run)
             time.sleep(LOOK_SECONDS)
@@ -283,8 +283,8 @@ def _followed(cluster: UpdatedCluster, id: str) -> int:
         return _left_running()
 
 
-def _code_of(run: Run) -> int:
-    return {Step.DONE: 0, Step.HELD: 0, Step.STOPPED: STOPPED, Step.ABANDONED: STOPPED}.get(run.step, RUNS)
+def _code_of(run: UpdateRun) -> int:
+    return {UpdateStep.DONE: 0, UpdateStep.HELD: 0, UpdateStep.STOPPED: STOPPED, UpdateStep.ABANDONED: STOPPED}.get(run.step, RUNS)
 
 
 @update.command(context_settings=_HELP)
@@ -336,7 +336,7 @@ def abandon(cluster: UpdatedCluster) -> int:
         return RUNS
     click.echo("The update is abandoned")
     last = next(reversed(updates.earlier), None)
-    _echo(text.of_turns(last) if last is not None and last.step is Step.ABANDONED and time.time() - last.step_at < 60 else ())
+    _echo(text.of_turns(last) if last is not None and last.step is UpdateStep.ABANDONED and time.time() - last.step_at < 60 else ())
     return 0
 
 

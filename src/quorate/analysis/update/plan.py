@@ -10,14 +10,14 @@ from msgspec.structs import replace
 
 from quorate.analysis.drill.check import check
 from quorate.analysis.drill.objections import able
-from quorate.analysis.drill.services import Service, services
+from quorate.analysis.drill.services import DrilledService, services
 from quorate.core.doctor.departure import against_leaving, quorum_without
 from quorate.core.scheduler import unpack
 from quorate.core.scheduler.outcome import primitives
 from quorate.model.cib import Cib
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.settings import Settings
-from quorate.model.update import Run, Survey, Turn
+from quorate.model.update import Survey, Turn, UpdateRun
 from quorate.model.words import in_words
 from quorate.tools.setup.check import faulty_arbiters
 
@@ -31,10 +31,10 @@ class Risk(msgspec.Struct, frozen=True, kw_only=True):
     alone: tuple[str, ...] = ()
 
 
-class Plan(msgspec.Struct, frozen=True, kw_only=True):
+class UpdatePlan(msgspec.Struct, frozen=True, kw_only=True):
     """The plan of an update. `turns`: in their order. `objections`: each with its remedy. `guests`: guest nodes, which are left out."""
 
-    run: Run
+    run: UpdateRun
     turns: tuple[Turn, ...]
     surveys: Mapping[str, Survey]
     risks: Mapping[str, Risk]
@@ -46,13 +46,13 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
         return tuple(turn for turn in self.turns if turn.has_work)
 
 
-def planned(run: Run, surveys: Mapping[str, Survey], status: StatusReply, cib: Cib, settings: Settings, now: int) -> Plan:
+def planned(run: UpdateRun, surveys: Mapping[str, Survey], status: StatusReply, cib: Cib, settings: Settings, now: int) -> UpdatePlan:
     found = services(cib, now)
     turns = _with_trials(_ordered(run.turns, found, status.dc or ""), found, cib, now)
     working = [turn.node for turn in turns if turn.has_work]
     silent = tuple(faulty_arbiters(settings)) if working else ()
     against = (against_leaving(cib, status, settings, node, now, run.options.may_stop, silent) for node in working)
-    return Plan(
+    return UpdatePlan(
         run=run,
         turns=turns,
         surveys=surveys,
@@ -62,14 +62,14 @@ def planned(run: Run, surveys: Mapping[str, Survey], status: StatusReply, cib: C
     )
 
 
-def _ordered(turns: tuple[Turn, ...], found: tuple[Service, ...], dc: str) -> tuple[Turn, ...]:
+def _ordered(turns: tuple[Turn, ...], found: tuple[DrilledService, ...], dc: str) -> tuple[Turn, ...]:
     """Put the nodes' turns in order. Those that serve least come first: a bad package is then met where it harms least. Of equals the DC is
     the last."""
     single = [service for service in found if service.is_promotable or not service.is_clone]
     return tuple(sorted(turns, key=lambda turn: (sum(turn.node in service.active for service in single), turn.node == dc)))
 
 
-def _with_trials(turns: tuple[Turn, ...], found: tuple[Service, ...], cib: Cib, now: int) -> tuple[Turn, ...]:
+def _with_trials(turns: tuple[Turn, ...], found: tuple[DrilledService, ...], cib: Cib, now: int) -> tuple[Turn, ...]:
     """One service of each kind runs on the first patched node that can take it. Otherwise a package that breaks it would reach every node
     that serves nothing before anybody noticed. A kind is a set of agents. Instances of clones start there by themselves."""
     agents = {
@@ -88,12 +88,12 @@ def _with_trials(turns: tuple[Turn, ...], found: tuple[Service, ...], cib: Cib, 
     return tuple(made)
 
 
-def _can_run(service: Service, node: str, cib: Cib, now: int) -> bool:
+def _can_run(service: DrilledService, node: str, cib: Cib, now: int) -> bool:
     return node in service.active or bool(able(replace(service, nodes=(node,)), service.active[0], cib, now))
 
 
 def _risk(
-    node: str, found: tuple[Service, ...], status: StatusReply, cib: Cib, settings: Settings, now: int, silent: tuple[str, ...]
+    node: str, found: tuple[DrilledService, ...], status: StatusReply, cib: Cib, settings: Settings, now: int, silent: tuple[str, ...]
 ) -> Risk:
     others = [each.name for each in status.nodes if each.name != node]
     is_member = len(others) < len(status.nodes)

@@ -13,19 +13,19 @@ from quorate.analysis.proof.inputs import Inputs
 from quorate.analysis.proof.proof import formed
 from quorate.analysis.proof.proved_cluster import FORM_NS, STEP_NS, ProvedCluster
 from quorate.core.update.telling import cause_of
-from quorate.core.update.updater import Job, Result, Task
+from quorate.core.update.updater import Task, TaskResult, UpdateJob
 from quorate.model.cib import Cib
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
-from quorate.model.update import Options, Run, Step, Survey, Turn
+from quorate.model.update import Options, Survey, Turn, UpdateRun, UpdateStep
 from quorate.model.words import in_words
 from quorate.simulation.updaters import Doings, SimulatedUpdater, updates_of
 
-from .plan import Plan
+from .plan import UpdatePlan
 
 _RUN = "predicted"
 _PLACED = "update-placed"
-_MOVING = (Step.EMPTYING, Step.INSTALLING, Step.RETURNING, Step.FINISHING)
+_MOVING = (UpdateStep.EMPTYING, UpdateStep.INSTALLING, UpdateStep.RETURNING, UpdateStep.FINISHING)
 
 
 class Move(msgspec.Struct, frozen=True, kw_only=True):
@@ -33,7 +33,7 @@ class Move(msgspec.Struct, frozen=True, kw_only=True):
     before and after. `allowed_ms`: what the time-outs of its agents allow for the move."""
 
     node: str
-    step: Step
+    step: UpdateStep
     service: str
     origin: tuple[str, ...]
     target: tuple[str, ...]
@@ -49,17 +49,17 @@ class Prediction(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class _AsPlanned(Doings):
-    def __init__(self, plan: Plan) -> None:
+    def __init__(self, plan: UpdatePlan) -> None:
         self._working = {turn.node for turn in plan.working}
 
     def takes_ns(self, node: str, task: Task) -> int:
         return SECOND if task is Task.INSTALL else STEP_NS
 
-    def result(self, node: str, task: Task, job: Job) -> Result:
-        return Result(survey=Survey(manager="simulated", count=int(node in self._working))) if task is Task.SURVEY else Result()
+    def result(self, node: str, task: Task, job: UpdateJob) -> TaskResult:
+        return TaskResult(survey=Survey(manager="simulated", count=int(node in self._working))) if task is Task.SURVEY else TaskResult()
 
 
-def predicted(inputs: Inputs, plan: Plan, now: int) -> Prediction:
+def predicted(inputs: Inputs, plan: UpdatePlan, now: int) -> Prediction:
     cluster, is_formed = formed(inputs.settings, inputs.cib, inputs.recorded)
     if not is_formed or not _placed(cluster, inputs, now):
         return Prediction(problem="the simulated cluster does not come to rest")
@@ -71,25 +71,25 @@ def predicted(inputs: Inputs, plan: Plan, now: int) -> Prediction:
     if refused := _wish(cluster, "plan", plan.turns, options):
         return Prediction(problem=refused)
     moves: list[Move] = []
-    last, before, allowed = ("", Step.SURVEYING), _places(cluster), _allowed_ms(cluster, inputs.cib)
+    last, before, allowed = ("", UpdateStep.SURVEYING), _places(cluster), _allowed_ms(cluster, inputs.cib)
     end = cluster.world.now + (len(plan.turns) + 1) * (FORM_NS + 3 * cluster.starts_ns)
     while cluster.world.now < end:
         cluster.world.run_until(cluster.world.now + STEP_NS)
         if (run := _run(cluster)) is None:
             continue
-        if run.step is Step.PLANNED and (refused := _wish(cluster, "begin", plan.turns, options)):
+        if run.step is UpdateStep.PLANNED and (refused := _wish(cluster, "begin", plan.turns, options)):
             return Prediction(problem=refused)
         if (run.node, run.step) != last and last[1] in _MOVING:
             after = _places(cluster)
             moves += _moves(*last, before, after, allowed)
             before = after
         last = (run.node, run.step)
-        if run.step in (Step.DONE, Step.STOPPED):
-            return Prediction(moves=tuple(moves), problem="" if run.step is Step.DONE else f"it stops: {in_words(cause_of(run))}")
+        if run.step in (UpdateStep.DONE, UpdateStep.STOPPED):
+            return Prediction(moves=tuple(moves), problem="" if run.step is UpdateStep.DONE else f"it stops: {in_words(cause_of(run))}")
     return Prediction(moves=tuple(moves), problem="it does not end")
 
 
-def _run(cluster: ProvedCluster) -> Run | None:
+def _run(cluster: ProvedCluster) -> UpdateRun | None:
     updates = updates_of(cluster)
     return None if updates is None else updates.run or next(reversed(updates.earlier), None)
 
@@ -148,7 +148,7 @@ def _allowed_ms(cluster: ProvedCluster, cib: Cib) -> Counter[str]:
     return found
 
 
-def _moves(node: str, step: Step, before: _Places, after: _Places, allowed_ms: Counter[str]) -> list[Move]:
+def _moves(node: str, step: UpdateStep, before: _Places, after: _Places, allowed_ms: Counter[str]) -> list[Move]:
     found = []
     for top, (target, away) in after.items():
         origin, former = before[top]

@@ -5,19 +5,19 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from quorate.core.update.telling import standing
-from quorate.model.update import Options, Run, Step, Survey, Turn, clock_of
+from quorate.model.update import Options, Survey, Turn, UpdateRun, UpdateStep, clock_of
 from quorate.model.words import in_words
 from quorate.model.words.english import listed, several
 from quorate.tools.history.text import stamp
 
-from .plan import Plan, Risk
+from .plan import Risk, UpdatePlan
 from .predicted import Move, Prediction
 
 PACKAGES_SHOWN = 8
 _INDENT = "   "
 
 
-def of_plan(plan: Plan, prediction: Prediction | None, *, is_verbose: bool) -> Iterator[str]:
+def of_plan(plan: UpdatePlan, prediction: Prediction | None, *, is_verbose: bool) -> Iterator[str]:
     """The plan of an update, in lines for people. `prediction` None: nothing was simulated."""
     options, is_known = plan.run.options, prediction is not None and not prediction.problem
     prediction = prediction or Prediction()
@@ -26,11 +26,11 @@ def of_plan(plan: Plan, prediction: Prediction | None, *, is_verbose: bool) -> I
         yield f"{number}. {turn.node}"
         moves = [move for move in prediction.moves if move.node == turn.node]
         lines = [
-            *([_move(move) for move in moves if move.step is Step.EMPTYING] or (["nothing has to move"] if is_known else [])),
+            *([_move(move) for move in moves if move.step is UpdateStep.EMPTYING] or (["nothing has to move"] if is_known else [])),
             *_installs(survey, options, is_verbose),
             _reboot(survey, options),
             *_risk(plan.risks[turn.node]),
-            *(f"then {_move(move)}{_trial(move, turn)}" for move in moves if move.step is not Step.EMPTYING),
+            *(f"then {_move(move)}{_trial(move, turn)}" for move in moves if move.step is not UpdateStep.EMPTYING),
         ]
         yield from (_INDENT + line for line in lines)
         if number == options.hold_after and number < len(plan.working):
@@ -97,7 +97,7 @@ def _risk(risk: Risk) -> Iterator[str]:
         yield f"meanwhile {several(risk.alone)} {'has' if len(risk.alone) == 1 else 'have'} no second node"
 
 
-def _remedy(plan: Plan) -> Iterator[str]:
+def _remedy(plan: UpdatePlan) -> Iterator[str]:
     risks = plan.risks.values()
     if any(risk.needed for risk in risks):
         yield "This cluster cannot bear a failure while a node is out. For that it needs five nodes with a vote each"
@@ -105,37 +105,43 @@ def _remedy(plan: Plan) -> Iterator[str]:
         yield "Some services cannot bear a failure while a node is out. For that they need a third node that may run them"
 
 
-def of_run(run: Run) -> Iterator[str]:
+def of_run(run: UpdateRun) -> Iterator[str]:
     yield in_words(standing(run))
     yield f"Begun {stamp(run.began_at)} by {run.by}; at this step since {stamp(run.step_at)}"
     yield from of_turns(run)
 
 
-def of_turns(run: Run) -> Iterator[str]:
+def of_turns(run: UpdateRun) -> Iterator[str]:
     width = max((len(turn.node) for turn in run.turns), default=0)
     for turn in run.turns:
         yield f"  {turn.node:<{width}}  {_turn(run, turn)}"
         yield from (f"  {'':<{width}}  note: {note}" for note in turn.notes)
 
 
-def _turn(run: Run, turn: Turn) -> str:
+def _turn(run: UpdateRun, turn: Turn) -> str:
     work = "its program" if run.options.program else f"{turn.packages} {'package' if turn.packages == 1 else 'packages'}"
     if turn.is_done and turn.ended_at:
         return f"done in {turn.ended_at - turn.began_at} s: {work}{', rebooted' if turn.has_rebooted else ''}"
-    if turn.node == run.node and run.step not in (Step.STOPPED, Step.ABANDONED, Step.SURVEYING, Step.FETCHING, Step.WAITING):
+    if turn.node == run.node and run.step not in (
+        UpdateStep.STOPPED,
+        UpdateStep.ABANDONED,
+        UpdateStep.SURVEYING,
+        UpdateStep.FETCHING,
+        UpdateStep.WAITING,
+    ):
         return f"{run.step.value}: {work}"
     if turn.is_suspect:
         return f"NOT CHECKED: {work} installed" if turn.is_installed else f"PERHAPS HALF INSTALLED: {work}"
-    if run.step is Step.SURVEYING or not run.is_agreed:
+    if run.step is UpdateStep.SURVEYING or not run.is_agreed:
         return "not touched"
     return f"not touched: {work}" if turn.has_work else "nothing to install"
 
 
-def as_values(run: Run | None, earlier: Sequence[Run]) -> dict[str, object]:
+def as_values(run: UpdateRun | None, earlier: Sequence[UpdateRun]) -> dict[str, object]:
     return {"run": None if run is None else _values(run), "earlier": [_values(each) for each in earlier]}
 
 
-def _values(run: Run) -> dict[str, object]:
+def _values(run: UpdateRun) -> dict[str, object]:
     nodes = [
         {
             "node": turn.node, "packages": turn.packages, "done": turn.is_done, "suspect": turn.is_suspect, "rebooted": turn.has_rebooted,

@@ -118,7 +118,7 @@ class Entry:
 
     async def look(self, code: str) -> None:
         """Check the code of a link without spending it. Raises Refused for a link that opens nothing."""
-        await self._asked(visits.Look(code=code))
+        await self._asked(visits.CheckLink(code=code))
 
     async def enter(self, code: str) -> str:
         """The header that gives the browser its cookie. Raises Refused."""

@@ -13,7 +13,7 @@ import msgspec
 
 from quorate.core.events import Rights
 from quorate.core.quorum.conditions import Presence
-from quorate.core.quorum.rights import Electorate, Known, Standing, rights
+from quorate.core.quorum.rights import Electorate, QuorumFacts, Standing, rights
 from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.sentences import Sentence, say
 
@@ -79,7 +79,7 @@ def decide(
 
     def granted(others: Presence) -> Rights:
         presences = {name: Presence.ONLINE if name in members else others for name in electorate.votes}
-        known = Known(
+        known = QuorumFacts(
             presences=presences,
             seen_all=True,
             synced=True,

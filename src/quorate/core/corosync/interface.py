@@ -3,7 +3,7 @@
 The driver's duties: events of the group (`TotemChanged`, `MembersChanged`, `Received`) in the order in which Corosync
 gives them, `Drained` when nothing more waits; quorum's events as they come; each `Multicast` is answered at once by
 `Sent`. `JoinGroup` opens a new handle (and tries again until it holds), `LeaveGroup` closes it: nothing of a closed
-handle may be handed over any more. When Corosync dies: `Lost`, and nothing until it is there again, then `Found`.
+handle may be handed over any more. When Corosync dies: `Lost`, and nothing until it is there again, then `CorosyncFound`.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ class Ring(msgspec.Struct, frozen=True, order=True):
 # ---- events ---------------------------------------------------------------------------------------------------------
 
 
-class Found(msgspec.Struct, frozen=True):
+class CorosyncFound(msgspec.Struct, frozen=True):
     """Corosync answers."""
 
 
@@ -91,7 +91,7 @@ class Paused(msgspec.Struct, frozen=True, kw_only=True):
 
 
 Event = Union[
-    Found, Lost, TotemChanged, MembersChanged, Received, Drained, QuorumChanged, Sent, ManagerRequest, ManagerGone,
+    CorosyncFound, Lost, TotemChanged, MembersChanged, Received, Drained, QuorumChanged, Sent, ManagerRequest, ManagerGone,
     ManagerBack, Paused, TimerFired,
 ]  # fmt: skip
 

@@ -33,11 +33,11 @@ import msgspec
 from quorate.core.corosync import messages
 from quorate.core.corosync.interface import (
     CancelTimer,
+    CorosyncFound,
     Drained,
     Effect,
     EngineReport,
     Event,
-    Found,
     JoinGroup,
     LeaveGroup,
     Lost,
@@ -109,7 +109,7 @@ class CorosyncGroup:
         self._members: tuple[int, ...] = ()  # engines in the group
         self._excluded: tuple[int, ...] = ()  # of them, those that do not answer
         self._mark = 0
-        self._standings: dict[int, messages.Standing] = {}
+        self._standings: dict[int, messages.EngineStanding] = {}
         self._latest = NO_VIEW
         self._frozen = True
         self._frozen_since = 0
@@ -178,7 +178,7 @@ class CorosyncGroup:
                 self._report("paused", gap_ms=str(gap_ms))
                 self._tell(group.Diagnosis(code="paused", peer=None, link=None, fields={"gap_ms": str(gap_ms)}))
                 self._hold_until = now + self._hold_ns
-            case Found():
+            case CorosyncFound():
                 self._is_found = True
                 self._young_until = now + self._silent_ns
                 self._forget_group()
@@ -318,7 +318,7 @@ class CorosyncGroup:
             return
         self._dirty = False
         self._send_control(
-            messages.Standing(
+            messages.EngineStanding(
                 format=messages.FORMAT,
                 ring_sequence=ring.sequence,
                 ring_node=ring.node,
@@ -373,7 +373,7 @@ class CorosyncGroup:
     def _agreeing(self) -> tuple[int, ...]:
         return tuple(member for member in self._members if member not in self._excluded)
 
-    def _on_standing(self, node: int, standing: messages.Standing) -> None:
+    def _on_standing(self, node: int, standing: messages.EngineStanding) -> None:
         if self._ring is None or Ring(standing.ring_sequence, standing.ring_node) != self._ring:
             return
         if standing.format != messages.FORMAT:
@@ -417,7 +417,7 @@ class CorosyncGroup:
         if mine.incarnation and mine.incarnation == self._incarnation:
             self._begin_view(self._current)
 
-    def _next_id(self, ring: Ring, agreed: list[messages.Standing]) -> ViewId:
+    def _next_id(self, ring: Ring, agreed: list[messages.EngineStanding]) -> ViewId:
         """The numbers of a ring's views go on from the last that anybody knows."""
         known = [
             each.latest.minor
@@ -457,7 +457,7 @@ class CorosyncGroup:
         match packet:
             case messages.Data(view=view, serial=serial, pieces=pieces):
                 self._on_data(node, view, serial, pieces)
-            case messages.Standing():
+            case messages.EngineStanding():
                 self._on_standing(node, packet)
             case messages.Nudge():
                 self._on_nudge(node, packet)
@@ -564,7 +564,7 @@ class CorosyncGroup:
         self._effects.append(EngineReport(code=code, fields=tuple(sorted(fields.items()))))
 
 
-def _came_along(other: messages.Standing, mine: messages.Standing) -> bool:
+def _came_along(other: messages.EngineStanding, mine: messages.EngineStanding) -> bool:
     """Whether the other node was in the same view before, with the same messages."""
     return (
         mine.previous != NO_VIEW

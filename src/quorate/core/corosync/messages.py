@@ -17,7 +17,7 @@ from quorate.model.ids import ViewId
 FORMAT = 1
 
 
-class Standing(msgspec.Struct, frozen=True, array_like=True, tag="s"):
+class EngineStanding(msgspec.Struct, frozen=True, array_like=True, tag="s"):
     """Where an engine stands at the end of its last view, told when the group has changed.
 
     `mark` names the change after which it was told. `previous`, `delivered`, `digest`: the last view that its manager
@@ -65,7 +65,7 @@ class Data(msgspec.Struct, frozen=True, array_like=True, tag="d"):
     pieces: tuple[SubmissionPiece, ...]
 
 
-Packet = Union[Standing, Nudge, Data]
+Packet = Union[EngineStanding, Nudge, Data]
 
 _encoder = msgspec.msgpack.Encoder()
 _decoder: msgspec.msgpack.Decoder[Packet] = msgspec.msgpack.Decoder(Packet)

@@ -16,7 +16,7 @@ from lxml import etree
 
 from quorate.core.quorum import last_man
 from quorate.core.quorum.conditions import Presence
-from quorate.core.quorum.rights import Known, Standing, rights
+from quorate.core.quorum.rights import QuorumFacts, Standing, rights
 from quorate.core.scheduler import WorkingSet, schedule, unpack
 from quorate.core.scheduler.facts.resource_options import target_role
 from quorate.core.scheduler.outcome import primitives, will_run
@@ -139,7 +139,7 @@ def _keeps_quorum(
     counted = settings if agreed is None else agreed.over(settings)
     electorate = last_man.current(ManagerConfiguration.of(counted, "").electorate, cib)
     presences = {name: Presence.ONLINE if name in left else Presence.LEFT for name in votes}
-    known = Known(
+    known = QuorumFacts(
         presences=presences,
         seen_all=True,
         synced=True,

@@ -9,7 +9,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core.slowness import cause, is_alive
-from quorate.model.agents.waits import Look
+from quorate.model.agents.waits import WaitSample
 from quorate.model.entries import ActionRequest
 from quorate.model.ids import SECOND
 from quorate.model.sentences import Said, Sentence, say
@@ -33,7 +33,7 @@ class Slow(msgspec.Struct, frozen=True):
         return self.cause or ""
 
 
-def judged(look: Look, before: Slow | None, after_ns: int) -> Slow:
+def judged(look: WaitSample, before: Slow | None, after_ns: int) -> Slow:
     """A look that finds nothing does not contradict the one before it; one that finds something else does."""
     found = cause(look)
     if found is None:
@@ -46,7 +46,7 @@ def takes_long(request: ActionRequest, slow: Slow) -> Sentence:
                limit=f"{request.timeout_ms / 1000:g}s", why=slow.said)  # fmt: skip
 
 
-def reports(request: ActionRequest, slow: Slow, look: Look) -> list[fx.Report]:
+def reports(request: ActionRequest, slow: Slow, look: WaitSample) -> list[fx.Report]:
     """The report of a slow action for this node's log: the sentence, or the bare facts."""
     fields = {"resource": request.resource, "operation": request.operation, "time": f"{slow.after_ns / SECOND:.0f}s"}
     if slow.cause is not None:

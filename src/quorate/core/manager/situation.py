@@ -10,7 +10,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.quorum.conditions import Presence, is_present
-from quorate.core.quorum.rights import Known, rights
+from quorate.core.quorum.rights import QuorumFacts, rights
 from quorate.core.replication.output import Output
 from quorate.model.cib import reading_at
 from quorate.model.ids import SECOND
@@ -30,7 +30,7 @@ def situation_now(
     # a DC stands once a majority (or everybody) is synced: before that, rights would flap with each member's disk
     synced = replica.is_synced and replica.dc is not None
     if not synced or replica.view is None:
-        nobody = rights(electorate, Known(presences={}, seen_all=False, synced=False, writable=False, policy=policy))
+        nobody = rights(electorate, QuorumFacts(presences={}, seen_all=False, synced=False, writable=False, policy=policy))
         return msgspec.structs.replace(
             before_any_view(cluster.node, incarnation=cluster.situation.incarnation),
             view=replica.view,
@@ -40,7 +40,7 @@ def situation_now(
     accounted_for = is_accounted_for(electorate, presences)
     granted = rights(
         electorate,
-        Known(
+        QuorumFacts(
             presences=presences,
             seen_all=replica.view_seen_all or replica.seen_all or accounted_for,
             synced=True,

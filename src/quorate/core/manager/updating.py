@@ -23,7 +23,7 @@ from quorate.model.cib.update_marks import holder, updates_in
 from quorate.model.ids import SECOND
 from quorate.model.messages.update import UpdateChange
 from quorate.model.sentences import Said, Sentence, say
-from quorate.model.update import AT_REST, STEP, WORD, Run, Step, Updates
+from quorate.model.update import AT_REST, STEP, WORD, UpdateRun, Updates, UpdateStep
 from quorate.model.words import in_words
 
 from .cluster import KnownCluster
@@ -33,8 +33,8 @@ LOOK_NS = SECOND
 SLOW_LOOK_NS = 10 * SECOND  # while people or the window are waited for
 AGAIN_NS = 5 * SECOND  # after which a step that has not come back from the log is written again
 _REPORTS = {
-    Step.STOPPED: ("error", "update-stopped"), Step.HELD: ("notice", "update-held"), Step.DONE: ("notice", "update-done"),
-    Step.ABANDONED: ("warning", "update-abandoned"),
+    UpdateStep.STOPPED: ("error", "update-stopped"), UpdateStep.HELD: ("notice", "update-held"), UpdateStep.DONE: ("notice", "update-done"),
+    UpdateStep.ABANDONED: ("warning", "update-abandoned"),
 }  # fmt: skip
 
 
@@ -130,7 +130,11 @@ class Updating(ManagerPart):
         step = (updates.rebooting, run.key if run is not None else "")
         if step != self._step:
             self._step, self._step_since = step, now
-        is_slow = run is not None and run.step in (*AT_REST, Step.PLANNED, Step.WAITING) and now - self._step_since > SLOW_LOOK_NS
+        is_slow = (
+            run is not None
+            and run.step in (*AT_REST, UpdateStep.PLANNED, UpdateStep.WAITING)
+            and now - self._step_since > SLOW_LOOK_NS
+        )
         out: list[Output] = [fx.SetTimer(name=TIMER, at=now + (SLOW_LOOK_NS if is_slow else LOOK_NS))]
         after = steps.following(updates, self._sight(is_idle=self._controller.is_idle, waited_s=(now - self._step_since) // SECOND))
         return out if after is None else [*out, *self._write(updates, after, now)]
@@ -181,14 +185,14 @@ class Updating(ManagerPart):
 
     def _news(self, updates: Updates, *, is_dc: bool) -> list[Output]:
         """Each step once. A new DC tells of a stop again: the former one may have died before it did."""
-        run: Run | None = updates.run or next(reversed(updates.earlier), None)
+        run: UpdateRun | None = updates.run or next(reversed(updates.earlier), None)
         if run is None or not run.is_agreed:
             self._told = self._told or ()
             return []
-        before, self._told = self._told, (run.key, is_dc and run.step is Step.STOPPED)
+        before, self._told = self._told, (run.key, is_dc and run.step is UpdateStep.STOPPED)
         if before == self._told or (before is None and updates.run is None):
             return []
         severity, code = _REPORTS.get(run.step, ("notice", "update-step"))
-        if run.step is Step.FETCHING:
+        if run.step is UpdateStep.FETCHING:
             code = "update-begun"
         return [fx.Report(severity=severity, code=code, fields={"text": in_words(telling.standing(run))})]

@@ -22,7 +22,7 @@ from quorate.model.cib import Cib
 from quorate.model.cib.nvpairs import pair_value
 from quorate.model.entries import Hello
 from quorate.model.sentences import Said, Sentence, say
-from quorate.model.settings import Node, Quorum
+from quorate.model.settings import ConfiguredNode, Quorum
 from quorate.model.settings.agreed import NAME, SET, Agreed, AgreedError, agreed_in, differences
 from quorate.model.settings.options import OPTIONAL
 
@@ -47,7 +47,7 @@ def electorate_of(agreed: Agreed) -> Electorate:
     )
 
 
-def _of_the_seated(agreed: Agreed, seated: Sequence[Node]) -> Quorum:
+def _of_the_seated(agreed: Agreed, seated: Sequence[ConfiguredNode]) -> Quorum:
     """Two that wait for a third have the options of a cluster of two."""
     is_pair = len(seated) == 2 and not agreed.quorum.auto_tie_breaker and not any(each.weight for each in agreed.arbiters)
     waits = is_pair or (agreed.quorum.wait_for_all and len(seated) > 1)

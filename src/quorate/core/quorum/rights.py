@@ -143,7 +143,7 @@ class Electorate(msgspec.Struct, frozen=True, kw_only=True):
         return self.count(names) >= self.majority and (self.former is None or self.former.has_majority(names))
 
 
-class Known(msgspec.Struct, frozen=True, kw_only=True):
+class QuorumFacts(msgspec.Struct, frozen=True, kw_only=True):
     """What the rights follow from. `presences`: every node of the electorate (missing: unseen). `seen_all`: a member
     has been in a complete view since it was started. `writable`: the log can commit configuration entries."""
 
@@ -173,7 +173,7 @@ def breaks_tie(electorate: Electorate, presences: Mapping[str, Presence]) -> boo
     return 2 * present_votes(electorate, presences) == electorate.expected
 
 
-def is_quorate(electorate: Electorate, known: Known) -> tuple[bool, str]:
+def is_quorate(electorate: Electorate, known: QuorumFacts) -> tuple[bool, str]:
     """Whether this partition has quorum, and the code of the reason when it has not."""
     if known.vetoed:
         return False, "vetoed"
@@ -190,7 +190,7 @@ def is_quorate(electorate: Electorate, known: Known) -> tuple[bool, str]:
     return True, ""
 
 
-def _as_before(known: Known) -> Known:
+def _as_before(known: QuorumFacts) -> QuorumFacts:
     """What counts for the electorate that is being left."""
     standing = known.standing
     if not standing.coming:
@@ -198,7 +198,7 @@ def _as_before(known: Known) -> Known:
     return msgspec.structs.replace(known, standing=msgspec.structs.replace(standing, granted=standing.granted - standing.coming, coming=0))
 
 
-def _is_deliberating(electorate: Electorate, known: Known, contested: bool) -> bool:
+def _is_deliberating(electorate: Electorate, known: QuorumFacts, contested: bool) -> bool:
     """Whether an arbiter's word that is still to come may decide for this side, and the moment for it is not over."""
     standing = known.standing
     if not standing.grace or (contested and standing.objections):
@@ -210,7 +210,7 @@ def _is_deliberating(electorate: Electorate, known: Known, contested: bool) -> b
     return reason == "votes" and standing.awaited > 0 and hoped >= electorate.needed
 
 
-def rights(electorate: Electorate, known: Known) -> Rights:
+def rights(electorate: Electorate, known: QuorumFacts) -> Rights:
     """The four rights of the partition that `known` describes."""
     policy = known.policy if known.policy in POLICIES else "stop"
     if not known.synced:
@@ -293,6 +293,6 @@ def _goes_on(electorate: Electorate, policy: str, side: tuple[str, ...]) -> bool
     return policy == LEAVES_SERVICES or rights(electorate, _known(electorate, policy, side, NOBODY_ASKED)).keep
 
 
-def _known(electorate: Electorate, policy: str, side: tuple[str, ...], standing: Standing) -> Known:
+def _known(electorate: Electorate, policy: str, side: tuple[str, ...], standing: Standing) -> QuorumFacts:
     presences = {name: Presence.ONLINE if name in side else Presence.LOST for name in electorate.votes}
-    return Known(presences=presences, seen_all=True, synced=True, writable=True, policy=policy, standing=standing)
+    return QuorumFacts(presences=presences, seen_all=True, synced=True, writable=True, policy=policy, standing=standing)

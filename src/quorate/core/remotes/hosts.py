@@ -308,7 +308,7 @@ class Hosts(ManagerPart):
                 self._out.append(fx.ToRemote(node=found.name, message=begin))
             case remote.Ready() if found.here is not None:
                 self._ready(found, found.here, now)
-            case remote.Refused(why=why):
+            case remote.CallerRefused(why=why):
                 self._out.append(fx.HangUp(node=found.name))
                 found.is_calling, found.cause = False, why
                 if found.phase in (Phase.UP, Phase.LOST):  # another node has it: here it runs no more

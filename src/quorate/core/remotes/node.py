@@ -30,11 +30,11 @@ class Say(msgspec.Struct, frozen=True):
     message: remote.FromRemote
 
 
-class Leave(msgspec.Struct, frozen=True):
+class LetRemoteStop(msgspec.Struct, frozen=True):
     """The effect that lets this remote machine stop. It was asked to, and the cluster has let it go or is not connected."""
 
 
-Out = Union[fx.Effect, Say, Leave]
+Out = Union[fx.Effect, Say, LetRemoteStop]
 
 
 class _Facts(msgspec.Struct, frozen=True, array_like=True):
@@ -85,9 +85,9 @@ class RemoteNode:
         """The caller wants to be the host. A host of an older state of the cluster is not taken: another one has come after it."""
         if begin.token < self._token:
             why = f"{self.name} was served by this cluster in a later state than {begin.host} has; if the cluster was set up anew, restart"
-            return [Say(remote.Refused(why=f"{why} quorate-remote there"))]
+            return [Say(remote.CallerRefused(why=f"{why} quorate-remote there"))]
         if begin.how is remote.How.RESUME and self.host not in ("", begin.host):
-            return [Say(remote.Refused(why=f"{self.name} is served by another node of the cluster, which came after {begin.host}"))]
+            return [Say(remote.CallerRefused(why=f"{self.name} is served by another node of the cluster, which came after {begin.host}"))]
         self._token, self.host = begin.token, begin.host
         out: list[Out] = [Say(remote.Ready())]
         if begin.how is remote.How.START:
@@ -117,14 +117,14 @@ class RemoteNode:
                 return self._carried(self._executor.handle(ev.Applied(entry=result, view_index=0, mine=True), Moment(now)))
             case remote.End():
                 self.host = ""
-                return [*self._allow(NO_SESSION, now), *([Leave()] if self.is_leaving else [])]
+                return [*self._allow(NO_SESSION, now), *([LetRemoteStop()] if self.is_leaving else [])]
             case _:
                 return []  # of the driver, or a sign of life
 
     def leave(self) -> list[Out]:
         """`quorate remote` was told to stop. Where no cluster is connected nobody could move the services: they run on."""
         self.is_leaving = True
-        return [Say(remote.Leaving())] if self.host else [Leave()]
+        return [Say(remote.Leaving())] if self.host else [LetRemoteStop()]
 
     # ---- the executor -----------------------------------------------------------------------------------------------
 

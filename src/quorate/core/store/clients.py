@@ -29,7 +29,6 @@ from quorate.model.store.requests import (
     Claimed,
     Claims,
     Do,
-    Done,
     Found,
     Grant,
     Granted,
@@ -41,6 +40,7 @@ from quorate.model.store.requests import (
     Reply,
     Restore,
     Revoke,
+    TransactionDone,
     Unavailable,
 )  # fmt: skip
 
@@ -48,7 +48,7 @@ from . import claims
 from .effects import Answer
 from .events import Asked
 from .leases import Leases
-from .log import Log
+from .log import StoreLog
 from .table import leases_of
 
 PATIENCE_NS = 3 * SECOND
@@ -82,7 +82,7 @@ class StoreClients:
     """Keeps the requests of this node's clients until they are answered. `waiting` are not proposed yet. `proposed` have not arrived yet,
     and are kept by their number. `logged` are kept by their place in the log."""
 
-    def __init__(self, node: str, boot: str, log: Log, leases: Leases, fresh: int) -> None:
+    def __init__(self, node: str, boot: str, log: StoreLog, leases: Leases, fresh: int) -> None:
         self._node, self._boot, self._log, self._leases = node, boot, log, leases
         self._fresh, self._granted = fresh, 0
         self._endless = 0  # the lease of the claims without a time
@@ -216,14 +216,14 @@ class StoreClients:
             self._endless = known[0].lease.number if known else self._grant(0).lease
         return self._endless
 
-    def committed(self, place: int, done: Done | Refused) -> Iterator[Answer]:
+    def committed(self, place: int, done: TransactionDone | Refused) -> Iterator[Answer]:
         """The entry at this place of the log counts."""
         owed = self.logged.pop(place, None)
         if owed is not None:
             self._forget_lease(owed)
         if owed is None or owed.is_answered or not owed.client:
             return
-        is_claim = isinstance(owed.about, Claim | Release) and isinstance(done, Done)
+        is_claim = isinstance(owed.about, Claim | Release) and isinstance(done, TransactionDone)
         yield Answer(owed.client, self._claimed(owed.about) if is_claim else done)  # type: ignore[arg-type]
 
     def _forget_lease(self, owed: OpenChange) -> None:

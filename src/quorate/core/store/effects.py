@@ -33,7 +33,7 @@ class Replace(msgspec.Struct, frozen=True):
 class SetMark(msgspec.Struct, frozen=True):
     """The effect that writes the mark in the run directory, at once, before the next effect. None deletes it."""
 
-    mark: entries.Mark | None
+    mark: entries.UnbrokenMark | None
 
 
 class Rejoin(msgspec.Struct, frozen=True):

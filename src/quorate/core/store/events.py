@@ -44,7 +44,7 @@ class NotSaved(msgspec.Struct, frozen=True):
     code: str = "disk"
 
 
-class Known(msgspec.Struct, frozen=True, kw_only=True):
+class ManagerKnows(msgspec.Struct, frozen=True, kw_only=True):
     """What the manager knows. `boot`: the newest boot of the other node; `is_off`: its power was cut, or the machine was reset, by the
     word of a device or a person. `has_left`: it left cleanly, and runs nothing. `may_take_over`: this side has the right to."""
 
@@ -58,7 +58,7 @@ class Tick(msgspec.Struct, frozen=True):
     """Time has passed. It must come at least every `machine.TICK_NS`."""
 
 
-class Leave(msgspec.Struct, frozen=True):
+class StoreLeaves(msgspec.Struct, frozen=True):
     """The event that this node leaves the cluster, or only the store (`is_store`), and goes on running."""
 
     is_store: bool = False
@@ -77,4 +77,4 @@ class Asked(msgspec.Struct, frozen=True):
     request: Request
 
 
-Event = Union[Viewed, MessageHeard, NotSent, Saved, NotSaved, Known, Tick, Leave, AcceptLoss, Asked]
+Event = Union[Viewed, MessageHeard, NotSent, Saved, NotSaved, ManagerKnows, Tick, StoreLeaves, AcceptLoss, Asked]

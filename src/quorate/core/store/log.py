@@ -12,10 +12,10 @@ from collections.abc import Iterable
 import msgspec
 
 from quorate.model.store.entries import Added, Crew, Entry, Event, Image, Manned, chained, decode
-from quorate.model.store.requests import Done, Refused
+from quorate.model.store.requests import Refused, TransactionDone
 
 from .effects import Replace, Save
-from .table import Table
+from .table import KeyTable
 
 JOURNAL_BYTES_MAX = 4 * 1024 * 1024  # then all is written anew
 _RECORD_BYTES = 16
@@ -32,7 +32,7 @@ class Saving(msgspec.Struct, frozen=True, kw_only=True):
     is_all: bool = False
 
 
-class Log:
+class StoreLog:
     """`length` entries have arrived, `saved` of them are on this disk, and `count` are committed. `crew`: as it is on the disk."""
 
     def __init__(self, image: Image) -> None:
@@ -42,7 +42,7 @@ class Log:
         self._take(image)
 
     def _take(self, image: Image) -> None:
-        self.table = Table(image)
+        self.table = KeyTable(image)
         self.cluster, self.crew, self.accepted = image.cluster, image.crew, image.accepted
         self.count, self.digest = image.count, image.digest
         self._tail = deque(image.tail)
@@ -125,7 +125,7 @@ class Log:
 
     # ---- what is committed ------------------------------------------------------------------------------------------
 
-    def commit(self) -> tuple[Entry, Done | Refused, list[Event]]:
+    def commit(self) -> tuple[Entry, TransactionDone | Refused, list[Event]]:
         """The next entry."""
         entry = decode(self._tail.popleft())
         self.count += 1

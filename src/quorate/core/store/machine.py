@@ -28,8 +28,8 @@ from quorate.model.store.entries import (
     Image,
     Lease,
     LeasesEnded,
-    Mark,
     Transacted,
+    UnbrokenMark,
     decode,
     decode_image,
     encode,
@@ -39,9 +39,21 @@ from quorate.model.store.entries import encode as encode_image
 from . import crew
 from .clients import OpenChange, StoreClients
 from .effects import Changed, Effect, KeepValues, Note, Rejoin, Send, SetMark, StartedAnew
-from .events import AcceptLoss, Asked, Event, Known, Leave, MessageHeard, NotSaved, NotSent, Saved, Tick, Viewed
+from .events import (
+    AcceptLoss,
+    Asked,
+    Event,
+    ManagerKnows,
+    MessageHeard,
+    NotSaved,
+    NotSent,
+    Saved,
+    StoreLeaves,
+    Tick,
+    Viewed,
+)
 from .leases import Leases
-from .log import Log
+from .log import StoreLog
 
 TICK_NS = 250 * MILLISECOND
 HANG_NS = 5 * SECOND  # so long a disk may owe an answer
@@ -65,15 +77,15 @@ class Store:
     without it."""
 
     def __init__(
-        self, node: str, other: str, boot: str, disk: str, image: Image, mark: Mark | None, fresh: int, now: int, broken: str = ""
+        self, node: str, other: str, boot: str, disk: str, image: Image, mark: UnbrokenMark | None, fresh: int, now: int, broken: str = ""
     ) -> None:
         self.node, self.other, self.boot, self.disk = node, other, boot, disk
-        self.log, self.leases = Log(image), Leases(now)
+        self.log, self.leases = StoreLog(image), Leases(now)
         self.clients = StoreClients(node, boot, self.log, self.leases, fresh)
         self.mode, self.reason = (Mode.CLOSED if broken else Mode.WAITS), broken
         self.is_aside = broken != ""  # from now on the other may go on alone
         self.is_released = False
-        self.known = Known()
+        self.known = ManagerKnows()
         is_valid = mark is not None and mark.boot == boot and mark.generation == image.crew.generation
         self.is_unbroken = is_valid
         self._met = mark.met if mark is not None and is_valid else ""
@@ -126,9 +138,9 @@ class Store:
                 self._saved(event.number, now)
             case NotSaved():
                 self._not_saved(event, now)
-            case Known():
+            case ManagerKnows():
                 self._told(event)
-            case Leave():
+            case StoreLeaves():
                 self._leaves = "left-store" if event.is_store else "leaving"
                 if self._may_step_aside():
                     self._step_aside(self._leaves, now)
@@ -371,7 +383,7 @@ class Store:
 
     # ---- alone ------------------------------------------------------------------------------------------------------
 
-    def _told(self, known: Known) -> None:
+    def _told(self, known: ManagerKnows) -> None:
         """A boot that is off stays off, whatever comes later: so this cannot race with a view."""
         if known.has_left and not self.known.has_left:
             self._left_since = self.leases.age
@@ -406,7 +418,7 @@ class Store:
     def _set_unbroken(self, is_unbroken: bool) -> None:
         self.is_unbroken = is_unbroken and not self.is_aside
         generation = self.log.crew.generation
-        mark = Mark(boot=self.boot, generation=generation, met=self._met, is_gone=self._is_gone, is_off=self._is_off)
+        mark = UnbrokenMark(boot=self.boot, generation=generation, met=self._met, is_gone=self._is_gone, is_off=self._is_off)
         self._out.append(SetMark(mark if self.is_unbroken else None))
 
     def why_no_loss(self) -> str:

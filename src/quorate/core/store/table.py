@@ -29,7 +29,7 @@ from quorate.model.store.entries import (
     Transaction,
     is_within,
 )  # fmt: skip
-from quorate.model.store.requests import Done, Refused
+from quorate.model.store.requests import Refused, TransactionDone
 from quorate.model.store.won import Won
 
 from . import claims
@@ -37,7 +37,7 @@ from . import claims
 _KEY_BYTES = 64  # what a row takes beside key and value, about
 
 
-class Table:
+class KeyTable:
     def __init__(self, image: Image) -> None:
         self.revision = image.revision
         self.rows = dict(image.rows)
@@ -82,7 +82,7 @@ class Table:
         mine = {lease.number for lease in self.leases.values() if lease.node == node}
         return [key for key in self._won if self.rows[key].lease in mine]
 
-    def apply(self, entry: Entry) -> tuple[Done | Refused, list[Event]]:
+    def apply(self, entry: Entry) -> tuple[TransactionDone | Refused, list[Event]]:
         """The same on both nodes. An entry that changes nothing takes no revision."""
         events: list[Event] = []
         if isinstance(entry, Transacted):
@@ -95,7 +95,7 @@ class Table:
         elif isinstance(entry, Refill):
             if why := self._refill(entry, events):
                 return Refused(code=why), []
-            done = Done(revision=0, succeeded=True)
+            done = TransactionDone(revision=0, succeeded=True)
         else:
             gone = {number for number in entry.numbers if number in self.leases}
             gone |= {lease.number for lease in self.leases.values() if entry.boot and (lease.node, lease.boot) == (entry.node, entry.boot)}
@@ -103,7 +103,7 @@ class Table:
                 del self.leases[number]
             for key in sorted(key for key, row in self.rows.items() if row.lease in gone):
                 self._delete(key, self.revision + 1, events)
-            done = Done(revision=0, succeeded=True)
+            done = TransactionDone(revision=0, succeeded=True)
         if events:
             self.revision += 1
             self._keys_of = +self._keys_of  # without those of no key
@@ -142,10 +142,10 @@ class Table:
         is_full = keys and len(self.rows) + len(keys) > KEYS_MAX or more > 0 and self._bytes + more > BYTES_MAX
         return "full" if is_full or len(known) > max(LEASES_MAX, len(self.leases)) else ""
 
-    def _do(self, do: Transaction, at: int, events: list[Event]) -> Done:
+    def _do(self, do: Transaction, at: int, events: list[Event]) -> TransactionDone:
         holds = all(map(self._holds, do.compare))
         absent = {each.key for each in do.compare if each.what == "created" and each.wanted == 0}
-        steps: list[Done | int | None] = []
+        steps: list[TransactionDone | int | None] = []
         for step in do.then if holds else do.otherwise:
             match step:
                 case Put():
@@ -167,7 +167,7 @@ class Table:
                     steps.append(len(keys))
                 case Transaction():
                     steps.append(self._do(step, at, events))
-        return Done(revision=at, succeeded=holds, steps=tuple(steps))
+        return TransactionDone(revision=at, succeeded=holds, steps=tuple(steps))
 
     def _delete(self, key: bytes, at: int, events: list[Event]) -> None:
         row = self.rows.pop(key)

@@ -23,10 +23,10 @@ from quorate.model.update import (
     TEXT_MAX,
     OrderResult,
     Rebooting,
-    Run,
-    Step,
     Turn,
+    UpdateRun,
     Updates,
+    UpdateStep,
     has_work,
 )
 
@@ -48,44 +48,44 @@ def following(updates: Updates, sight: UpdateFacts) -> Updates | None:
     run = updates.run
     if run is None:
         return None
-    if run.step in (Step.PLANNED, Step.STOPPED) and not run.is_agreed:
+    if run.step in (UpdateStep.PLANNED, UpdateStep.STOPPED) and not run.is_agreed:
         return replace(updates, run=None) if sight.waited_s > PLAN_S else None
     after = _STEPS[run.step](run, sight) if run.step in _STEPS else None
     return None if after is None else with_run(updates, after)
 
 
-def with_run(updates: Updates, run: Run) -> Updates:
+def with_run(updates: Updates, run: UpdateRun) -> Updates:
     """One that is over is remembered, unless it was only a plan."""
-    if run.step not in (Step.DONE, Step.ABANDONED):
+    if run.step not in (UpdateStep.DONE, UpdateStep.ABANDONED):
         return replace(updates, run=run)
     kept = replace(run, boots={}, serving=(), emptied="", doubt="")
     return replace(updates, run=None, earlier=(*updates.earlier, kept)[-EARLIER_MAX:] if run.is_agreed else updates.earlier)
 
 
-def enter(run: Run, step: Step, wall: int, **changes: Any) -> Run:
+def enter(run: UpdateRun, step: UpdateStep, wall: int, **changes: Any) -> UpdateRun:
     return replace(run, step=step, order=run.order + 1, step_at=wall, **changes)
 
 
-def _turned(run: Run, **changes: Any) -> Run:
+def _turned(run: UpdateRun, **changes: Any) -> UpdateRun:
     """The run with the present turn changed."""
     return replace(run, turns=tuple(replace(turn, **changes) if turn.node == run.node else turn for turn in run.turns))
 
 
-def _stop(run: Run, sight: UpdateFacts, cause: Said, *, keeps_empty: bool = False) -> Run:
+def _stop(run: UpdateRun, sight: UpdateFacts, cause: Said, *, keeps_empty: bool = False) -> UpdateRun:
     """The run, stopped for this cause, or abandoned if it was ending. `keeps_empty`: the doubt is about the node itself."""
     stops = (*run.stops, cause)[-STOPS_MAX:]
     if run.is_ending and not keeps_empty:
-        return enter(run, Step.ABANDONED, sight.wall, stops=stops)
-    return enter(run, Step.STOPPED, sight.wall, stops=stops, emptied=run.node if keeps_empty else "", doubt="", is_ending=False)
+        return enter(run, UpdateStep.ABANDONED, sight.wall, stops=stops)
+    return enter(run, UpdateStep.STOPPED, sight.wall, stops=stops, emptied=run.node if keeps_empty else "", doubt="", is_ending=False)
 
 
-def _word(run: Run, sight: UpdateFacts, node: str) -> OrderResult | None:
+def _word(run: UpdateRun, sight: UpdateFacts, node: str) -> OrderResult | None:
     """About the present order."""
     word = sight.words.get(node)
     return word if word is not None and word.key == run.key else None
 
 
-def _is_late(run: Run, sight: UpdateFacts) -> bool:
+def _is_late(run: UpdateRun, sight: UpdateFacts) -> bool:
     return sight.waited_s > run.options.timeout_s
 
 
@@ -114,13 +114,13 @@ def trouble(sight: UpdateFacts, boots: Mapping[str, str] | None = None, but: str
     return say("update.maintained") if sight.is_maintained else ""
 
 
-def _down(run: Run, sight: UpdateFacts) -> tuple[str, ...]:
+def _down(run: UpdateRun, sight: UpdateFacts) -> tuple[str, ...]:
     """What ran when the turn began, and runs nowhere though the cluster is at rest."""
     serving = {*sight.serving, *run.options.may_stop, run.node}
     return tuple(name for name in run.serving if name not in serving) if sight.is_idle else ()
 
 
-def _of_the_node(run: Run, sight: UpdateFacts) -> Said:
+def _of_the_node(run: UpdateRun, sight: UpdateFacts) -> Said:
     """What is wrong with a patched node that was back."""
     if sight.boots.get(run.node) != run.boots.get(run.node) and (sight.is_idle or run.node not in sight.remotes):
         return say("update.lost-again", node=run.node)
@@ -128,7 +128,7 @@ def _of_the_node(run: Run, sight: UpdateFacts) -> Said:
     return say("update.fails-there", service=failed, node=run.node) if failed else ""
 
 
-def _doubted(run: Run, sight: UpdateFacts) -> Run | None:
+def _doubted(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
     """The run with a first doubt about the other nodes, or None if there is no such doubt."""
     doubt = "" if run.doubt else trouble(sight, run.boots, but=run.node)
     return replace(run, doubt=doubt) if doubt else None
@@ -137,7 +137,7 @@ def _doubted(run: Run, sight: UpdateFacts) -> Run | None:
 # ---- all nodes at once ----------------------------------------------------------------------------------------------
 
 
-def _answers(run: Run, sight: UpdateFacts) -> dict[str, OrderResult] | Run | None:
+def _answers(run: UpdateRun, sight: UpdateFacts) -> dict[str, OrderResult] | UpdateRun | None:
     """The words of all nodes that are left, when all have done the step; or the run, stopped; or None while it waits."""
     words = {}
     for turn in run.left:
@@ -151,7 +151,7 @@ def _answers(run: Run, sight: UpdateFacts) -> dict[str, OrderResult] | Run | Non
     return words if len(words) == len(run.left) else None
 
 
-def _unanswered(run: Run, sight: UpdateFacts, node: str, word: OrderResult | None) -> Said:
+def _unanswered(run: UpdateRun, sight: UpdateFacts, node: str, word: OrderResult | None) -> Said:
     """Why the work of a node that stays in the cluster has come to nothing; "" while it has not."""
     if word is None:
         return say("update.silent", node=node) if sight.waited_s > ANSWER_S else ""
@@ -160,7 +160,7 @@ def _unanswered(run: Run, sight: UpdateFacts, node: str, word: OrderResult | Non
     return say("update.slow", node=node, seconds=run.options.timeout_s) if word.outcome != "done" and _is_late(run, sight) else ""
 
 
-def _surveying(run: Run, sight: UpdateFacts) -> Run | None:
+def _surveying(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
     words = _answers(run, sight)
     if not isinstance(words, dict):
         return words
@@ -169,12 +169,12 @@ def _surveying(run: Run, sight: UpdateFacts) -> Run | None:
         replace(turn, packages=found[turn.node].count, has_work=has_work(found[turn.node], run.options)) if turn.node in found else turn
         for turn in run.turns
     )
-    return enter(run, Step.FETCHING if run.is_agreed else Step.PLANNED, sight.wall, turns=turns)
+    return enter(run, UpdateStep.FETCHING if run.is_agreed else UpdateStep.PLANNED, sight.wall, turns=turns)
 
 
-def _fetching(run: Run, sight: UpdateFacts) -> Run | None:
+def _fetching(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
     words = _answers(run, sight)
-    return enter(run, Step.WAITING, sight.wall, is_fetched=True) if isinstance(words, dict) else words
+    return enter(run, UpdateStep.WAITING, sight.wall, is_fetched=True) if isinstance(words, dict) else words
 
 
 # ---- between two nodes ----------------------------------------------------------------------------------------------
@@ -187,18 +187,18 @@ def minutes_left(between: tuple[int, int], minute: int) -> int:
     return max(0, length - passed)
 
 
-def _minutes_needed(run: Run) -> int:
+def _minutes_needed(run: UpdateRun) -> int:
     """The minutes that a node's turn needs: as long as the slowest node so far, but never more than a window that has just opened."""
     assert run.options.between is not None
     longest = max((turn.ended_at - turn.began_at for turn in run.turns if turn.is_done and turn.began_at), default=0)
     return min(max(TURN_MINUTES_MIN, longest // 60 + 1), minutes_left(run.options.between, run.options.between[0]) - 1)
 
 
-def _waiting(run: Run, sight: UpdateFacts) -> Run | None:
+def _waiting(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
     turn = next((each for each in run.left if each.is_suspect), None) or next((each for each in run.left if each.has_work), None)
     if turn is None:
         turns = tuple(replace(each, is_done=True) for each in run.turns)
-        return enter(run, Step.FINISHING, sight.wall, turns=turns, node="", emptied="", serving=sight.serving, boots=sight.boots)
+        return enter(run, UpdateStep.FINISHING, sight.wall, turns=turns, node="", emptied="", serving=sight.serving, boots=sight.boots)
     keeps_empty = bool(run.emptied)
     if run.options.between is not None and minutes_left(run.options.between, sight.minute) < _minutes_needed(run):
         return _stop(run, sight, say("update.window-over", node=turn.node), keeps_empty=keeps_empty) if run.has_begun else None
@@ -209,45 +209,45 @@ def _waiting(run: Run, sight: UpdateFacts) -> Run | None:
     if not sight.is_idle:
         is_late = run.options.between is None and _is_late(run, sight)
         return _stop(run, sight, say("update.restless", seconds=run.options.timeout_s), keeps_empty=keeps_empty) if is_late else None
-    begun = enter(run, Step.CLEARING, sight.wall, node=turn.node, boots=sight.boots, serving=sight.serving, has_begun=True)
+    begun = enter(run, UpdateStep.CLEARING, sight.wall, node=turn.node, boots=sight.boots, serving=sight.serving, has_begun=True)
     return _turned(begun, began_at=sight.wall, is_tried=False, interruptions=0)
 
 
 # ---- one node -------------------------------------------------------------------------------------------------------
 
 
-def _is_suspect(run: Run) -> bool:
+def _is_suspect(run: UpdateRun) -> bool:
     return run.turn is not None and run.turn.is_suspect
 
 
-def _clearing(run: Run, sight: UpdateFacts) -> Run | None:
+def _clearing(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
     word = _word(run, sight, run.node)
     if cause := trouble(sight, run.boots) or _unanswered(run, sight, run.node, word):
         return _stop(run, sight, cause, keeps_empty=bool(run.emptied))
-    return enter(run, Step.EMPTYING, sight.wall, emptied=run.node) if word is not None and word.outcome == "done" else None
+    return enter(run, UpdateStep.EMPTYING, sight.wall, emptied=run.node) if word is not None and word.outcome == "done" else None
 
 
-def _emptying(run: Run, sight: UpdateFacts) -> Run | None:
+def _emptying(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
     cause = trouble(sight, run.boots)
     if not cause and (down := _down(run, sight)):
         cause = say("update.no-place", services=down, node=run.node)
     if not cause and sight.is_idle and not sight.active.get(run.node):
-        return _turned(enter(run, Step.INSTALLING, sight.wall), is_suspect=True, is_installed=False)
+        return _turned(enter(run, UpdateStep.INSTALLING, sight.wall), is_suspect=True, is_installed=False)
     if not cause and _is_late(run, sight):
         cause = say("update.not-empty", node=run.node, seconds=run.options.timeout_s)
     return _stop(run, sight, cause, keeps_empty=_is_suspect(run)) if cause else None
 
 
-def is_back(run: Run, word: OrderResult) -> bool:
+def is_back(run: UpdateRun, word: OrderResult) -> bool:
     """A node that has rebooted tells so in another boot than that of its order."""
     return not word.has_rebooted or word.boot_id != run.boots.get(run.node)
 
 
-def _installing(run: Run, sight: UpdateFacts) -> Run | None:
+def _installing(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
     node, word = run.node, _word(run, sight, run.node)
     outcome = word.outcome if word is not None else ""
     if word is not None and outcome == "done" and is_back(run, word):
-        checking = enter(run, Step.CHECKING, sight.wall, boots={**run.boots, node: word.boot_id})
+        checking = enter(run, UpdateStep.CHECKING, sight.wall, boots={**run.boots, node: word.boot_id})
         notes = tuple(note[:TEXT_MAX] for note in word.notes[:NOTES_MAX])
         return _turned(checking, is_installed=True, has_rebooted=word.has_rebooted, notes=notes)
     if word is not None and outcome == "failed":
@@ -264,41 +264,41 @@ def _installing(run: Run, sight: UpdateFacts) -> Run | None:
     return _doubted(run, sight)
 
 
-def late(run: Run, sight: UpdateFacts) -> Run:
+def late(run: UpdateRun, sight: UpdateFacts) -> UpdateRun:
     """Stop the run because its node is late. The node stays empty when it comes after all."""
     return _stop(run, sight, say("update.late", node=run.node, seconds=run.options.timeout_s), keeps_empty=True)
 
 
-def _once_more(run: Run, sight: UpdateFacts, word: OrderResult) -> Run | None:
+def _once_more(run: UpdateRun, sight: UpdateFacts, word: OrderResult) -> UpdateRun | None:
     """A new order, for its present boot: the package manager completes what it had begun."""
     assert run.turn is not None
     if run.turn.interruptions or run.doubt or run.is_ending:
         return _stop(run, sight, say("update.interrupted", node=run.node), keeps_empty=True)
     if not sight.is_idle and not _is_late(run, sight):
         return _doubted(run, sight)
-    return _turned(enter(run, Step.INSTALLING, sight.wall, boots={**run.boots, run.node: word.boot_id}), interruptions=1)
+    return _turned(enter(run, UpdateStep.INSTALLING, sight.wall, boots={**run.boots, run.node: word.boot_id}), interruptions=1)
 
 
-def _checking(run: Run, sight: UpdateFacts) -> Run | None:
+def _checking(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
     word = _word(run, sight, run.node)
     if cause := _of_the_node(run, sight) or _unanswered(run, sight, run.node, word):
         return _stop(run, sight, cause, keeps_empty=True)
     if word is None or word.outcome != "done":
         return _doubted(run, sight)
-    return _turned(enter(run, Step.RETURNING, sight.wall, emptied=""), is_tried=not run.doubt and not run.is_ending)
+    return _turned(enter(run, UpdateStep.RETURNING, sight.wall, emptied=""), is_tried=not run.doubt and not run.is_ending)
 
 
-def _returning(run: Run, sight: UpdateFacts) -> Run | None:
+def _returning(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
     if cause := _of_the_node(run, sight):
         return _stop(run, sight, cause, keeps_empty=True)
     if sight.is_idle:
-        return enter(run, Step.WATCHING, sight.wall)
+        return enter(run, UpdateStep.WATCHING, sight.wall)
     if _is_late(run, sight):
         return _stop(run, sight, run.doubt or say("update.restless", seconds=run.options.timeout_s))
     return _doubted(run, sight)
 
 
-def _watching(run: Run, sight: UpdateFacts) -> Run | None:
+def _watching(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
     word = _word(run, sight, run.node)
     if cause := _of_the_node(run, sight) or (_unanswered(run, sight, run.node, word) if run.options.check else ""):
         return _stop(run, sight, cause, keeps_empty=True)
@@ -306,7 +306,7 @@ def _watching(run: Run, sight: UpdateFacts) -> Run | None:
     if cause := run.doubt or trouble(sight, run.boots) or (say("update.down", services=down) if down else ""):
         return _stop(run, sight, cause)
     if run.is_ending:
-        return enter(run, Step.ABANDONED, sight.wall)
+        return enter(run, UpdateStep.ABANDONED, sight.wall)
     if run.options.check and (word is None or word.outcome != "done"):
         return None
     if sight.active.get(run.node) and sight.waited_s < run.options.watch_s:
@@ -315,41 +315,41 @@ def _watching(run: Run, sight: UpdateFacts) -> Run | None:
         return None
     done = _turned(run, is_done=True, is_suspect=False, ended_at=sight.wall)
     is_held = sum(turn.is_done for turn in done.turns) == run.options.hold_after and any(turn.has_work for turn in done.left)
-    return enter(done, Step.HELD if is_held else Step.WAITING, sight.wall, node="")
+    return enter(done, UpdateStep.HELD if is_held else UpdateStep.WAITING, sight.wall, node="")
 
 
 # ---- the end --------------------------------------------------------------------------------------------------------
 
 
-def _finishing(run: Run, sight: UpdateFacts) -> Run | None:
+def _finishing(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
     down = _down(run, sight)
     if cause := trouble(sight, run.boots) or (say("update.down", services=down) if down else ""):
         return _stop(replace(run, turns=tuple(map(_untried, run.turns))), sight, cause)
-    return enter(run, Step.DONE, sight.wall) if sight.is_idle or _is_late(run, sight) else None
+    return enter(run, UpdateStep.DONE, sight.wall) if sight.is_idle or _is_late(run, sight) else None
 
 
 def _untried(turn: Turn) -> Turn:
     return replace(turn, is_tried=False)
 
 
-def _stopped(run: Run, sight: UpdateFacts) -> Run | None:
+def _stopped(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
     """A node whose packages are complete is better than none."""
     is_usable = run.emptied in sight.boots and run.turn is not None and run.turn.is_installed
     return _turned(replace(run, emptied=""), is_tried=False) if is_usable and _down(run, sight) else None
 
 
-_STEPS: dict[Step, Callable[[Run, UpdateFacts], Run | None]] = {
-    Step.SURVEYING: _surveying,
-    Step.FETCHING: _fetching,
-    Step.WAITING: _waiting,
-    Step.CLEARING: _clearing,
-    Step.EMPTYING: _emptying,
-    Step.INSTALLING: _installing,
-    Step.CHECKING: _checking,
-    Step.RETURNING: _returning,
-    Step.WATCHING: _watching,
-    Step.FINISHING: _finishing,
-    Step.STOPPED: _stopped,
+_STEPS: dict[UpdateStep, Callable[[UpdateRun, UpdateFacts], UpdateRun | None]] = {
+    UpdateStep.SURVEYING: _surveying,
+    UpdateStep.FETCHING: _fetching,
+    UpdateStep.WAITING: _waiting,
+    UpdateStep.CLEARING: _clearing,
+    UpdateStep.EMPTYING: _emptying,
+    UpdateStep.INSTALLING: _installing,
+    UpdateStep.CHECKING: _checking,
+    UpdateStep.RETURNING: _returning,
+    UpdateStep.WATCHING: _watching,
+    UpdateStep.FINISHING: _finishing,
+    UpdateStep.STOPPED: _stopped,
 }
 
 
@@ -359,7 +359,7 @@ _STEPS: dict[Step, Callable[[Run, UpdateFacts], Run | None]] = {
 def _reboot_turn(updates: Updates, sight: UpdateFacts) -> Updates | None:
     """One node at a time, while all are here and no node of a run is out."""
     run = updates.run
-    if run is not None and (run.emptied or run.step not in (*AT_REST, Step.WAITING, Step.PLANNED)):
+    if run is not None and (run.emptied or run.step not in (*AT_REST, UpdateStep.WAITING, UpdateStep.PLANNED)):
         return None
     node = next((name for name, word in sorted(sight.words.items()) if word.wants_reboot), None)
     if node is None or not sight.is_idle or sight.fenced or any(name not in sight.boots for name in sight.nodes):

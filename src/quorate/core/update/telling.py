@@ -3,28 +3,28 @@
 from __future__ import annotations
 
 from quorate.model.sentences import Said, Sentence, say
-from quorate.model.update import OF_ONE, Run, Step, Updates, clock_of
+from quorate.model.update import OF_ONE, UpdateRun, Updates, UpdateStep, clock_of
 from quorate.model.words import readable
 
 
-def cause_of(run: Run) -> Said:
+def cause_of(run: UpdateRun) -> Said:
     """The cause of the run's last stop. A later release may have written it."""
     last = run.stops[-1] if run.stops else ""
     return readable(last, last if isinstance(last, str) else last.code)
 
 
-def standing(run: Run) -> Sentence:
+def standing(run: UpdateRun) -> Sentence:
     """What it does, or what it waits for."""
     done, count = sum(turn.is_done for turn in run.turns), len(run.turns)
-    if run.step is Step.STOPPED:
+    if run.step is UpdateStep.STOPPED:
         return say("update.is-stopped", cause=cause_of(run), left=_left(run))
-    if run.step is Step.HELD:
+    if run.step is UpdateStep.HELD:
         return say("update.is-held", done=done, count=count)
-    if run.step is Step.DONE:
+    if run.step is UpdateStep.DONE:
         return say("update.is-done", count=count)
-    if run.step is Step.ABANDONED:
+    if run.step is UpdateStep.ABANDONED:
         return say("update.is-abandoned", done=done, count=count)
-    if run.step is Step.WAITING and run.options.between is not None and not run.has_begun:
+    if run.step is UpdateStep.WAITING and run.options.between is not None and not run.has_begun:
         return say("update.awaits-window", window=clock_of(run.options.between))
     doing = _doing(run)
     if run.step in OF_ONE and (run.doubt or run.is_ending):
@@ -32,23 +32,23 @@ def standing(run: Run) -> Sentence:
     return say("update.runs", doing=doing, done=done, count=count)
 
 
-def _doing(run: Run) -> Sentence:
+def _doing(run: UpdateRun) -> Sentence:
     node = run.node
     return {
-        Step.SURVEYING: say("update.surveying"),
-        Step.PLANNED: say("update.planned", by=run.by),
-        Step.FETCHING: say("update.fetching"),
-        Step.WAITING: say("update.waiting"),
-        Step.CLEARING: say("update.clearing", node=node),
-        Step.EMPTYING: say("update.emptying", node=node),
-        Step.INSTALLING: say("update.installing", node=node),
-        Step.CHECKING: say("update.checking", node=node),
-        Step.RETURNING: say("update.returning", node=node),
-        Step.WATCHING: say("update.watching", node=node),
+        UpdateStep.SURVEYING: say("update.surveying"),
+        UpdateStep.PLANNED: say("update.planned", by=run.by),
+        UpdateStep.FETCHING: say("update.fetching"),
+        UpdateStep.WAITING: say("update.waiting"),
+        UpdateStep.CLEARING: say("update.clearing", node=node),
+        UpdateStep.EMPTYING: say("update.emptying", node=node),
+        UpdateStep.INSTALLING: say("update.installing", node=node),
+        UpdateStep.CHECKING: say("update.checking", node=node),
+        UpdateStep.RETURNING: say("update.returning", node=node),
+        UpdateStep.WATCHING: say("update.watching", node=node),
     }.get(run.step, say("update.finishing"))
 
 
-def _left(run: Run) -> Said:
+def _left(run: UpdateRun) -> Said:
     """What is half done."""
     if run.emptied:
         return say("update.stays-empty", node=run.emptied)

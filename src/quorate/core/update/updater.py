@@ -13,7 +13,18 @@ import enum
 import msgspec
 from msgspec.structs import replace
 
-from quorate.model.update import LISTED_MAX, OF_ALL, TEXT_MAX, Options, OrderResult, Outcome, Run, Step, Survey, Updates
+from quorate.model.update import (
+    LISTED_MAX,
+    OF_ALL,
+    TEXT_MAX,
+    Options,
+    OrderResult,
+    Outcome,
+    Survey,
+    UpdateRun,
+    Updates,
+    UpdateStep,
+)
 
 
 class Task(enum.Enum):
@@ -30,12 +41,12 @@ class Task(enum.Enum):
 
 
 FIRST_TASKS = {
-    Step.SURVEYING: Task.SURVEY, Step.FETCHING: Task.FETCH, Step.CLEARING: Task.CLEAR, Step.INSTALLING: Task.LEAVE,
-    Step.CHECKING: Task.CHECK, Step.WATCHING: Task.VERIFY,
+    UpdateStep.SURVEYING: Task.SURVEY, UpdateStep.FETCHING: Task.FETCH, UpdateStep.CLEARING: Task.CLEAR, UpdateStep.INSTALLING: Task.LEAVE,
+    UpdateStep.CHECKING: Task.CHECK, UpdateStep.WATCHING: Task.VERIFY,
 }  # fmt: skip
 
 
-class Result(msgspec.Struct, frozen=True, kw_only=True):
+class TaskResult(msgspec.Struct, frozen=True, kw_only=True):
     """The outcome of one task of the updater. `problem` is "" when all went well. After an installation, `reboot` says why a reboot is
     needed, and `kernel` which kernel is to run after it."""
 
@@ -46,7 +57,7 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
     notes: tuple[str, ...] = ()
 
 
-class Job(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+class UpdateJob(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The last order, and what is left of it. `task`: the one that is under way or next, in the boot `boot_id`. `survey`: of the run `run`,
     with all its versions."""
 
@@ -64,7 +75,7 @@ class Job(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     notes: tuple[str, ...] = ()
 
 
-class Seen(msgspec.Struct, frozen=True, kw_only=True):
+class ClusterWord(msgspec.Struct, frozen=True, kw_only=True):
     """What the cluster says. `stands`: it is committed, and this side has quorum."""
 
     updates: Updates
@@ -75,12 +86,12 @@ class Updater:
     """Decides the next task of an update on one node. `job` is as the disk has it. `wants_reboot`: the system waits for its turn to
     reboot."""
 
-    def __init__(self, node: str, boot_id: str, job: Job) -> None:
+    def __init__(self, node: str, boot_id: str, job: UpdateJob) -> None:
         self.node, self._boot_id = node, boot_id
         self.job = self._recovered(job)
         self.wants_reboot = False
 
-    def _recovered(self, job: Job) -> Job:
+    def _recovered(self, job: UpdateJob) -> UpdateJob:
         """The machine or this program has ended in the middle of a task."""
         has_booted = job.boot_id != self._boot_id
         job = replace(job, boot_id=self._boot_id)
@@ -92,7 +103,7 @@ class Updater:
             return job
         return replace(job, key="", task=None)  # it changes nothing, and is done again if it is still wanted
 
-    def due(self, seen: Seen | None) -> Task | None:
+    def due(self, seen: ClusterWord | None) -> Task | None:
         """`seen` None: the cluster does not answer here."""
         if self.job.task is None and seen is not None and seen.stands:
             run = seen.updates.run
@@ -100,24 +111,24 @@ class Updater:
                 self.job = self._taken(run)
         return self.job.task
 
-    def _is_meant(self, run: Run) -> bool:
+    def _is_meant(self, run: UpdateRun) -> bool:
         if run.step in OF_ALL:
             return any(turn.node == self.node for turn in run.left)
-        return run.node == self.node and run.step in FIRST_TASKS and (run.step is not Step.WATCHING or bool(run.options.check))
+        return run.node == self.node and run.step in FIRST_TASKS and (run.step is not UpdateStep.WATCHING or bool(run.options.check))
 
-    def _taken(self, run: Run) -> Job:
+    def _taken(self, run: UpdateRun) -> UpdateJob:
         survey = self.job.survey if self.job.run == run.id else None
-        job = Job(key=run.key, run=run.id, boot_id=self._boot_id, options=run.options, survey=survey, outcome="working")
-        if run.step is Step.INSTALLING and self._is_void(run):
+        job = UpdateJob(key=run.key, run=run.id, boot_id=self._boot_id, options=run.options, survey=survey, outcome="working")
+        if run.step is UpdateStep.INSTALLING and self._is_void(run):
             return replace(job, outcome="skipped")
-        if run.step in (Step.FETCHING, Step.INSTALLING) and survey is None:
+        if run.step in (UpdateStep.FETCHING, UpdateStep.INSTALLING) and survey is None:
             return replace(job, outcome="failed", problem="it has lost the list of its packages")
         return replace(job, task=FIRST_TASKS[run.step])
 
-    def _is_void(self, run: Run) -> bool:
+    def _is_void(self, run: UpdateRun) -> bool:
         return run.boots.get(self.node) != self._boot_id or bool(run.doubt) or run.is_ending or self.wants_reboot
 
-    def done(self, task: Task, result: Result) -> None:
+    def done(self, task: Task, result: TaskResult) -> None:
         job = replace(self.job, notes=(*self.job.notes, *result.notes))
         if result.problem:
             is_out = task in (Task.LEAVE, Task.INSTALL, Task.REBOOT, Task.CONFIRM)
@@ -133,18 +144,18 @@ class Updater:
         else:
             self.job = replace(job, task=None, outcome="done" if job.outcome == "working" else job.outcome)
 
-    def _installed(self, job: Job, result: Result) -> Job:
+    def _installed(self, job: UpdateJob, result: TaskResult) -> UpdateJob:
         if job.options.reboot == "always" or (job.options.reboot == "when-needed" and result.reboot):
             return replace(job, task=Task.REBOOT, kernel=result.kernel)
         notes = (f"it needs a reboot: {result.reboot}",) if result.reboot else ()
         return replace(job, task=Task.JOIN, notes=(*job.notes, *notes))
 
-    def may_reboot(self, seen: Seen | None) -> bool:
+    def may_reboot(self, seen: ClusterWord | None) -> bool:
         """Whether the reboot that the system has asked for has its turn."""
         turn = seen.updates.rebooting if seen is not None and seen.stands else None
         return turn is not None and (turn.node, turn.boot_id) == (self.node, self._boot_id)
 
-    def word(self, seen: Seen) -> OrderResult | None:
+    def word(self, seen: ClusterWord) -> OrderResult | None:
         """What this node has to tell of its update, or None if there is nothing to tell."""
         job, run = self.job, seen.updates.run
         if run is None or run.id != job.run:

@@ -6,12 +6,12 @@ from msgspec.structs import replace
 
 from quorate.model.messages.update import UpdateChange
 from quorate.model.sentences import Said, say
-from quorate.model.update import AT_REST, Run, Step, Turn, Updates
+from quorate.model.update import AT_REST, Turn, UpdateRun, Updates, UpdateStep
 
 from .sight import UpdateFacts
 from .steps import enter, trouble, with_run
 
-_AWAY = (Step.INSTALLING, Step.CHECKING)  # the node must come back first
+_AWAY = (UpdateStep.INSTALLING, UpdateStep.CHECKING)  # the node must come back first
 
 
 def granted(updates: Updates, wish: UpdateChange, sight: UpdateFacts, user: str) -> Updates | Said:
@@ -23,12 +23,12 @@ def granted(updates: Updates, wish: UpdateChange, sight: UpdateFacts, user: str)
         return say("update.no-run")
     if wish.verb == "abandon":
         is_away = run.step in _AWAY
-        return with_run(updates, replace(run, is_ending=True) if is_away else enter(run, Step.ABANDONED, sight.wall))
+        return with_run(updates, replace(run, is_ending=True) if is_away else enter(run, UpdateStep.ABANDONED, sight.wall))
     if wish.verb == "begin":
-        after = _begun(run, wish, sight) if run.step is Step.PLANNED else say("update.no-run")
+        after = _begun(run, wish, sight) if run.step is UpdateStep.PLANNED else say("update.no-run")
     else:
         after = _resumed(run, sight) if run.step in AT_REST else say("update.not-stopped")
-    return with_run(updates, after) if isinstance(after, Run) else after
+    return with_run(updates, after) if isinstance(after, UpdateRun) else after
 
 
 def _planned(updates: Updates, wish: UpdateChange, sight: UpdateFacts, user: str) -> Updates | Said:
@@ -42,11 +42,11 @@ def _planned(updates: Updates, wish: UpdateChange, sight: UpdateFacts, user: str
     if cause := trouble(sight):
         return say("update.not-well", cause=cause)
     turns = tuple(Turn(node=name) for name in nodes)
-    run = Run(id=wish.run, by=wish.by or user, began_at=sight.wall, step_at=sight.wall, turns=turns, options=wish.options)
+    run = UpdateRun(id=wish.run, by=wish.by or user, began_at=sight.wall, step_at=sight.wall, turns=turns, options=wish.options)
     return replace(updates, run=run)
 
 
-def _begun(run: Run, wish: UpdateChange, sight: UpdateFacts) -> Run | Said:
+def _begun(run: UpdateRun, wish: UpdateChange, sight: UpdateFacts) -> UpdateRun | Said:
     """The plan has the order of the nodes, and what is tried on each."""
     known = {turn.node: turn for turn in run.turns}
     if sorted(turn.node for turn in wish.turns) != sorted(known):
@@ -54,10 +54,10 @@ def _begun(run: Run, wish: UpdateChange, sight: UpdateFacts) -> Run | Said:
     if cause := trouble(sight):
         return say("update.not-well", cause=cause)
     turns = tuple(replace(known[turn.node], trials=turn.trials) for turn in wish.turns)
-    return enter(run, Step.FETCHING, sight.wall, turns=turns, is_agreed=True)
+    return enter(run, UpdateStep.FETCHING, sight.wall, turns=turns, is_agreed=True)
 
 
-def _resumed(run: Run, sight: UpdateFacts) -> Run | Said:
+def _resumed(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | Said:
     """The versions stay those that the first node has got. After a doubt about a node they are looked up again: somebody may have mended a
     package, or withdrawn it. That node is then the first one to get them."""
     if not run.is_agreed:
@@ -65,4 +65,4 @@ def _resumed(run: Run, sight: UpdateFacts) -> Run | Said:
     if cause := trouble(sight):
         return say("update.not-well", cause=cause)
     is_anew = not run.is_fetched or (run.turn is not None and run.turn.is_suspect)
-    return enter(run, Step.SURVEYING if is_anew else Step.WAITING, sight.wall, has_begun=False, is_fetched=not is_anew)
+    return enter(run, UpdateStep.SURVEYING if is_anew else UpdateStep.WAITING, sight.wall, has_begun=False, is_fetched=not is_anew)

@@ -18,7 +18,7 @@ import msgspec
 
 import quorate
 from quorate.model import python
-from quorate.model.agents.waits import Look
+from quorate.model.agents.waits import WaitSample
 
 from .process import Loop, SpawnError, spawn
 
@@ -33,7 +33,7 @@ HANGING_MAX = 8
 _BYTES_MAX = 4 * 1024 * 1024
 _READ_BYTES = 64 * 1024
 _PROGRAM = "import sys; sys.path.append(sys.argv.pop(1)); from quorate.host.slowness.look import main; main(sys.argv[1:])"
-_LOOK = msgspec.json.Decoder(Look)
+_LOOK = msgspec.json.Decoder(WaitSample)
 
 
 class Timer(Protocol):
@@ -58,7 +58,7 @@ def command(subject: Subject, window_s: float) -> list[str]:
     return [sys.executable, "-IBS", "-c", _PROGRAM, place, str(subject.first), subject.group, processes, window, kept]
 
 
-def read(output: bytes) -> Look | None:
+def read(output: bytes) -> WaitSample | None:
     """Decode what the program has seen. None: it came to no end, or another release has written it."""
     try:
         return _LOOK.decode(output)
@@ -69,7 +69,7 @@ def read(output: bytes) -> Look | None:
 class SlowActions:
     """Starts the looks at slow actions when they are due. `tell` hears what was seen, with the key of the action."""
 
-    def __init__(self, loop: Loop, environment: Mapping[str, str], tell: Callable[[str, Look], None]) -> None:
+    def __init__(self, loop: Loop, environment: Mapping[str, str], tell: Callable[[str, WaitSample], None]) -> None:
         self._loop, self._environment, self._tell = loop, python.without_variables(environment), tell
         self._timers: dict[str, list[Timer]] = {}
         self._under_way: dict[int, str] = {}  # pipes on which an answer is to come: whose

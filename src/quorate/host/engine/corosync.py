@@ -156,7 +156,7 @@ class CorosyncEngine:
         self._poll.register(self._quorum_descriptor, select.EPOLLIN)
         self._missing_told = False
         self._log.write("notice", "corosync-found", {})
-        self._events.append(interface.Found())
+        self._events.append(interface.CorosyncFound())
 
     def _is_safe(self, now: int) -> bool:
         """Whether the running Corosync has safe settings. Somebody else may have started it, with another file than now is there. Raises

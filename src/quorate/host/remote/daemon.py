@@ -22,7 +22,7 @@ from quorate import __version__, atomic_file, directories
 from quorate.core import effects, events
 from quorate.core.remotes import RemoteNode
 from quorate.core.remotes.hosts import port_of
-from quorate.core.remotes.node import Leave, Out, Say
+from quorate.core.remotes.node import LetRemoteStop, Out, Say
 from quorate.host import clock, facts_file, places
 from quorate.host.agents import AgentRunner, AgentSettings, bundle_keys
 from quorate.host.keys import read_private
@@ -180,7 +180,7 @@ class Daemon:
                 case Say(message=message):
                     if self._session is not None:
                         self._session.send(remote.encode(message))
-                case Leave():
+                case LetRemoteStop():
                     self._finish()
                 case effects.SetTimer():
                     self._alarm.set(out.name, out.at)
@@ -236,12 +236,12 @@ class Daemon:
     async def _serve(self, link: RemoteLink, begin: remote.Begin) -> None:
         outs = self._node.begins(begin, clock.now())
         first = outs[0]
-        if isinstance(first, Say) and isinstance(first.message, remote.Refused):
+        if isinstance(first, Say) and isinstance(first.message, remote.CallerRefused):
             link.send(remote.encode(first.message))
             link.close()
             return
         if self._session is not None:
-            self._session.send(remote.encode(remote.Refused(why=f"{begin.host} serves this node")))
+            self._session.send(remote.encode(remote.CallerRefused(why=f"{begin.host} serves this node")))
             self._session.close()
         self._session = link
         self._log.write("notice", "remote-session", {"host": begin.host, "peer": link.peer})

@@ -25,7 +25,7 @@ import click
 import msgspec
 
 from quorate import atomic_file, directories
-from quorate.core.update.updater import Job, Result, Seen, Task, Updater
+from quorate.core.update.updater import ClusterWord, Task, TaskResult, UpdateJob, Updater
 from quorate.host import clock, places
 from quorate.host.keys import read_private
 from quorate.host.log import Log
@@ -37,7 +37,7 @@ from quorate.model.files.authkey import AuthKeyError
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
-from quorate.model.update import AT_REST, WORD, Step, Survey
+from quorate.model.update import AT_REST, WORD, Survey, UpdateStep
 
 from . import reboots
 from .packages import TaskFailed, UpdatePrograms, manager_of, require_program
@@ -62,20 +62,20 @@ class Tasks:
         self._variables = {**variables, "QUORATE_NODE": node}
         self._before_reboot = before_reboot
 
-    def do(self, task: Task, job: Job) -> Result:
+    def do(self, task: Task, job: UpdateJob) -> TaskResult:
         """Carry out a task. It takes long, so it is for a thread."""
         try:
-            return self._done(task, job, UpdatePrograms(self._log, job.options.timeout_s, self._variables)) or Result()
+            return self._done(task, job, UpdatePrograms(self._log, job.options.timeout_s, self._variables)) or TaskResult()
         except TaskFailed as trouble:
-            return Result(problem=str(trouble))
+            return TaskResult(problem=str(trouble))
         except OSError as error:
-            return Result(problem=f"{error.filename or 'the machine'}: {error.strerror}")
+            return TaskResult(problem=f"{error.filename or 'the machine'}: {error.strerror}")
 
-    def _done(self, task: Task, job: Job, programs: UpdatePrograms) -> Result | None:
+    def _done(self, task: Task, job: UpdateJob, programs: UpdatePrograms) -> TaskResult | None:
         options, packages = job.options, job.survey.packages if job.survey is not None else ()
         match task:
             case Task.SURVEY:
-                return Result(survey=self._survey(job, programs))
+                return TaskResult(survey=self._survey(job, programs))
             case Task.FETCH:
                 manager_of(programs, options.program).fetch(packages)
                 require_room(has_kernel=bool(reboots.expected(packages)))
@@ -89,7 +89,7 @@ class Tasks:
                 manager = manager_of(programs, options.program)
                 notes = manager.install(packages)
                 why = reboots.needed(programs) or ("the package manager asks for it" if manager.wants_reboot() else "")
-                return Result(notes=notes, reboot=why, kernel=reboots.newer_kernel())
+                return TaskResult(notes=notes, reboot=why, kernel=reboots.newer_kernel())
             case Task.REBOOT:
                 self._before_reboot()
                 programs.must("the machine does not reboot", ["systemctl", "reboot"])
@@ -106,7 +106,7 @@ class Tasks:
                 assert_never(task)
         return None
 
-    def _survey(self, job: Job, programs: UpdatePrograms) -> Survey:
+    def _survey(self, job: UpdateJob, programs: UpdatePrograms) -> Survey:
         options = job.options
         if programs.run(["systemctl", "is-active", self._unit]).code:
             raise TaskFailed(f"{self._unit} was not started by systemd, so the updater cannot stop and start it")
@@ -159,7 +159,7 @@ class UpdaterService:
         self._inhibitor = Inhibitor(lambda why: log.write("warning", "updater-no-lock", {"cause": why}))
         variables = {"QUORATE_RUN": str(home.run), **({"QUORATE_CONFIG": str(home.source)} if home.unit == "quorate" else {})}
         self._tasks = Tasks(home.node, home.unit, home.state / "output.log", variables, self._inhibitor.release)
-        self._news: queue.SimpleQueue[Result | None] = queue.SimpleQueue()
+        self._news: queue.SimpleQueue[TaskResult | None] = queue.SimpleQueue()
         self._task: Task | None = None  # under way
         self._is_ending = False
         self._has_told = True  # a former run may have
@@ -175,7 +175,7 @@ class UpdaterService:
         while not self._is_ending or self._task is Task.INSTALL:
             status = self._ask(protocol.StatusQuery(serial=1, cib=False))
             told = status if isinstance(status, protocol.StatusReply) else None
-            seen = None if told is None or told.updates is None else Seen(updates=told.updates, stands=told.update_stands)
+            seen = None if told is None or told.updates is None else ClusterWord(updates=told.updates, stands=told.update_stands)
             self._let_reboot(seen, told)
             if self._task is None and not self._is_ending:
                 self._begin(self._updater.due(seen))
@@ -190,9 +190,9 @@ class UpdaterService:
         self._is_ending = True
         self._news.put(None)
 
-    def _wait(self, seen: Seen | None) -> None:
+    def _wait(self, seen: ClusterWord | None) -> None:
         run = seen.updates.run if seen is not None else None
-        rests = run is None or run.step in AT_REST or (run.step is Step.WAITING and not run.has_begun)
+        rests = run is None or run.step in AT_REST or (run.step is UpdateStep.WAITING and not run.has_begun)
         is_idle = rests and not self._inhibitor.is_waiting
         try:
             result = self._news.get(timeout=IDLE_LOOK_SECONDS if is_idle else LOOK_SECONDS)
@@ -214,25 +214,25 @@ class UpdaterService:
             return
         self._task = task
         if problem and task is not Task.JOIN:
-            self._news.put(Result(problem=problem))
+            self._news.put(TaskResult(problem=problem))
             return
         self._log.write("notice", "updater-task", {"task": task.value})
         threading.Thread(target=self._work, args=(task, self._updater.job), daemon=True).start()
 
-    def _work(self, task: Task, job: Job) -> None:
+    def _work(self, task: Task, job: UpdateJob) -> None:
         try:
             self._news.put(self._tasks.do(task, job))
         except Exception as error:  # of ours: the node must still find its way back, and the run must hear of it
-            self._news.put(Result(problem=f"an error in quorate: {error!r}"))
+            self._news.put(TaskResult(problem=f"an error in quorate: {error!r}"))
 
-    def _read(self) -> Job:
+    def _read(self) -> UpdateJob:
         try:
-            return msgspec.json.decode(self._file.read_bytes(), type=Job)
+            return msgspec.json.decode(self._file.read_bytes(), type=UpdateJob)
         except FileNotFoundError:
-            return Job()
+            return UpdateJob()
         except (OSError, msgspec.MsgspecError) as error:
             self._log.write("warning", "updater-forgets", {"file": str(self._file), "error": str(error)})
-            return Job()
+            return UpdateJob()
 
     def _keep(self) -> str:
         """Why it has failed; "" when it has not."""
@@ -254,7 +254,7 @@ class UpdaterService:
 
     # ---- the cluster --------------------------------------------------------------------------------------------
 
-    def _let_reboot(self, seen: Seen | None, status: protocol.StatusReply | None) -> None:
+    def _let_reboot(self, seen: ClusterWord | None, status: protocol.StatusReply | None) -> None:
         now, is_waiting = clock.now(), self._inhibitor.is_waiting
         if not is_waiting or self._task is Task.INSTALL or (seen is not None and seen.stands):
             self._stood_at = now
@@ -266,7 +266,7 @@ class UpdaterService:
             self._inhibitor.release()
         self._updater.wants_reboot = self._inhibitor.is_waiting
 
-    def _tell(self, seen: Seen) -> None:
+    def _tell(self, seen: ClusterWord) -> None:
         """Set the updater's attribute whenever the cluster has not got it: attributes go with a node that leaves."""
         word, node = self._updater.word(seen), self._home.node
         if word is None and not self._has_told:

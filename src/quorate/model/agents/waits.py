@@ -12,7 +12,7 @@ class Named(msgspec.Struct, frozen=True, array_like=True):
     name: str
 
 
-class Place(msgspec.Struct, frozen=True, omit_defaults=True):
+class FilePlace(msgspec.Struct, frozen=True, omit_defaults=True):
     """Where a file is. `point`: of its mount; `source`: what is mounted there; `device`: number of the disk, "" for none."""
 
     point: str
@@ -21,7 +21,7 @@ class Place(msgspec.Struct, frozen=True, omit_defaults=True):
     device: str = ""
 
 
-class Device(msgspec.Struct, frozen=True, omit_defaults=True):
+class BlockDevice(msgspec.Struct, frozen=True, omit_defaults=True):
     """A block device that is waited for. `completed`: requests that it ended during the look."""
 
     name: str
@@ -42,7 +42,7 @@ class Socket(msgspec.Struct, frozen=True, omit_defaults=True):
     ends: tuple[int, ...] = ()
 
 
-class Process(msgspec.Struct, frozen=True, omit_defaults=True):
+class ProcessSample(msgspec.Struct, frozen=True, omit_defaults=True):
     """What one process did while it was looked at. `states`: a letter for each moment of the look, as `ps` has them; "-" before it began,
     or after its end. `part`: of what it is; "other" is who is at the other end of something. `call`: the system call in which it was all
     the time, "" if it was in several, or in none. `functions`: of the kernel, in which it waited, the innermost first. `file`, `place`:
@@ -59,7 +59,7 @@ class Process(msgspec.Struct, frozen=True, omit_defaults=True):
     call: str = ""
     functions: tuple[str, ...] = ()
     file: str = ""
-    place: Place | None = None
+    place: FilePlace | None = None
     sockets: tuple[Socket, ...] = ()
     ends: tuple[int, ...] = ()
     holders: tuple[Named, ...] = ()
@@ -72,14 +72,14 @@ class Process(msgspec.Struct, frozen=True, omit_defaults=True):
     tracer: Named | None = None
 
 
-class Look(msgspec.Struct, frozen=True, omit_defaults=True):
+class WaitSample(msgspec.Struct, frozen=True, omit_defaults=True):
     """One look at the processes of a slow operation. `first`: the process that runs the operation. `window_ms`: how long was looked.
     `full`: file systems without room that the processes use. `answered_ms`: how long ago the service sent something to a client of its own;
     -1: not known."""
 
     first: int
     window_ms: int
-    processes: tuple[Process, ...] = ()
-    devices: dict[str, Device] = {}
+    processes: tuple[ProcessSample, ...] = ()
+    devices: dict[str, BlockDevice] = {}
     full: tuple[str, ...] = ()
     answered_ms: int = -1

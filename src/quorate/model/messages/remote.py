@@ -1,7 +1,7 @@
 """What a remote node and the manager that serves its connection tell each other (docs/decisions/0190).
 
 The remote node speaks first (`Here`), the manager begins the session (`Begin`), and the remote node takes it (`Ready`) or not
-(`Refused`). Then entries of the log go there, results come back, and so do the questions of commands that are called there.
+(`CallerRefused`). Then entries of the log go there, results come back, and so do the questions of commands that are called there.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ class Ready(msgspec.Struct, frozen=True, kw_only=True, tag="ready"):
     """The session stands. What the log has not taken yet follows."""
 
 
-class Refused(msgspec.Struct, frozen=True, kw_only=True, tag="refused"):
+class CallerRefused(msgspec.Struct, frozen=True, kw_only=True, tag="refused"):
     """The remote node refuses a caller, or the former host when another one has come. `why`: a sentence. The connection ends."""
 
     why: str
@@ -136,7 +136,7 @@ class Poke(msgspec.Struct, frozen=True, kw_only=True, tag="poke"):
 
 
 ToRemote = Union[Begin, Allowed, Committed, Recorded, Secrets, Keys, Answered, End, Poke]
-FromRemote = Union[Here, Ready, Refused, ActionOutcome, Question, Gone, Leaving, Poke]
+FromRemote = Union[Here, Ready, CallerRefused, ActionOutcome, Question, Gone, Leaving, Poke]
 
 _encoder = msgspec.msgpack.Encoder()
 _to_remote: msgspec.msgpack.Decoder[ToRemote] = msgspec.msgpack.Decoder(ToRemote)

@@ -33,7 +33,7 @@ class Judge(msgspec.Struct, frozen=True, kw_only=True, tag="judge"):
     proof: str
 
 
-class Look(msgspec.Struct, frozen=True, kw_only=True, tag="look"):
+class CheckLink(msgspec.Struct, frozen=True, kw_only=True, tag="look"):
     """Whether the link with this code can be opened. It stays as it is. No data."""
 
     serial: int = 0
@@ -81,7 +81,7 @@ class For(msgspec.Struct, frozen=True, kw_only=True, tag="for"):
     request: protocol.Request
 
 
-Request = Union[protocol.Request, Judge, Look, Enter, OnDuty, Guest, Leave, For]
+Request = Union[protocol.Request, Judge, CheckLink, Enter, OnDuty, Guest, Leave, For]
 
 
 class Judged(msgspec.Struct, frozen=True, kw_only=True):

@@ -35,10 +35,10 @@ from .options import not_at_default
 from .parts import LINKS_MAX as LINKS_MAX
 from .parts import NODES_MAX as NODES_MAX
 from .parts import BroadcastLink as BroadcastLink
+from .parts import ConfiguredNode as ConfiguredNode
 from .parts import Link as Link
 from .parts import MulticastLink as MulticastLink
 from .parts import NetworkLink as NetworkLink
-from .parts import Node as Node
 from .parts import Quorum as Quorum
 from .parts import SerialLink as SerialLink
 from .parts import UdpLink as UdpLink
@@ -72,7 +72,7 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     log_file: str
     self_fence_command: tuple[str, ...]
     quorum: Quorum
-    nodes: tuple[Node, ...]
+    nodes: tuple[ConfiguredNode, ...]
     links: tuple[Link, ...]
     arbiters: tuple[Arbiter, ...] = ()
     watchdog: WatchdogSettings = msgspec.field(default_factory=WatchdogSettings)
@@ -96,7 +96,7 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
         return Settings.parse(text_of_file(data, source), source)
 
     @property
-    def me(self) -> Node:
+    def me(self) -> ConfiguredNode:
         return next(node for node in self.nodes if node.name == self.node)
 
     @property

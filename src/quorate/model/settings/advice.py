@@ -17,7 +17,7 @@ from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.sentences import Sentence, say, with_remedy
 from quorate.model.words import in_words
 
-from .parts import Link, Node, Quorum, SerialLink, WatchdogSettings
+from .parts import ConfiguredNode, Link, Quorum, SerialLink, WatchdogSettings
 from .tables import StoreTable
 
 
@@ -25,7 +25,7 @@ class Settings(Protocol):
     """The part of the settings that is looked at here."""
 
     @property
-    def nodes(self) -> tuple[Node, ...]: ...
+    def nodes(self) -> tuple[ConfiguredNode, ...]: ...
     @property
     def links(self) -> tuple[Link, ...]: ...
     @property

@@ -16,7 +16,7 @@ from quorate.model.arbiters import Arbiter
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
 
-from . import Link, Node, Quorum, SerialLink, Settings
+from . import ConfiguredNode, Link, Quorum, SerialLink, Settings
 from .options import SHARED
 
 if TYPE_CHECKING:
@@ -40,7 +40,7 @@ class Agreed(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     The order of the fields is that of the stored text and of messages: a new field comes last, and has a default."""
 
     cluster: str
-    nodes: tuple[Node, ...]  # sorted by id
+    nodes: tuple[ConfiguredNode, ...]  # sorted by id
     links: tuple[Link, ...]
     engine: str
     token_ms: int

@@ -22,7 +22,7 @@ def host_and_port(text: str) -> tuple[str, int] | None:
     return found if 1 <= found[1] <= 65_535 else None
 
 
-class Node(msgspec.Struct, frozen=True, kw_only=True):
+class ConfiguredNode(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     id: int
     votes: int = 1
@@ -86,7 +86,7 @@ class Quorum(msgspec.Struct, frozen=True, kw_only=True):
     auto_tie_breaker: bool = False
     auto_tie_breaker_node: str = "lowest"
 
-    def tie_breakers(self, nodes: Sequence[Node]) -> tuple[str, ...]:
+    def tie_breakers(self, nodes: Sequence[ConfiguredNode]) -> tuple[str, ...]:
         """Names of nodes in the order in which they break a tie; empty: nobody does. `nodes` in any order."""
         if not self.auto_tie_breaker:
             return ()

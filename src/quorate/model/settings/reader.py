@@ -24,10 +24,10 @@ from .parts import (
     LINKS_MAX,
     NODES_MAX,
     BroadcastLink,
+    ConfiguredNode,
     Link,
     MulticastLink,
     NetworkLink,
-    Node,
     Quorum,
     SerialLink,
     UdpLink,
@@ -465,9 +465,9 @@ class SettingsReader(ArbiterRules):
 
     # -- nodes --
 
-    def _nodes(self, rows: list[dict[str, Any]], links: list[Link]) -> list[Node]:
+    def _nodes(self, rows: list[dict[str, Any]], links: list[Link]) -> list[ConfiguredNode]:
         first = next((link for link in links if not isinstance(link, SerialLink)), None)
-        built: list[Node] = []
+        built: list[ConfiguredNode] = []
         owner: dict[int, str] = {}
         for number, row in enumerate(rows):
             name, node_id = row["name"], row["id"]
@@ -492,7 +492,7 @@ class SettingsReader(ArbiterRules):
                     say("mistakes.own-id"),
                 )
             owner.setdefault(node_id, name)
-            built.append(Node(name=name, id=node_id, votes=row["votes"]))
+            built.append(ConfiguredNode(name=name, id=node_id, votes=row["votes"]))
         return built
 
     def _mistake(self, path: Path, what: Said, remedy: Said) -> None:

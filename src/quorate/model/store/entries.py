@@ -157,7 +157,7 @@ class Image(msgspec.Struct, frozen=True, kw_only=True):
     coming: dict[bytes, bytes] = {}
 
 
-class Mark(msgspec.Struct, frozen=True, kw_only=True):
+class UnbrokenMark(msgspec.Struct, frozen=True, kw_only=True):
     """The mark that this node is unbroken. It is in the run directory, so that it is gone with the boot. It counts only for this boot and
     generation. `met`: the boot of the other node which it met last; `is_gone`: that one has stepped aside since, or `is_off`."""
 

@@ -111,12 +111,12 @@ Request = Union[Do, Read, Grant, Renew, Revoke, Claim, Release, Claims, Restore]
 # ---- answers --------------------------------------------------------------------------------------------------------
 
 
-class Done(msgspec.Struct, frozen=True, kw_only=True, tag="done"):
+class TransactionDone(msgspec.Struct, frozen=True, kw_only=True, tag="done"):
     """What a transaction did. `steps` has one item for each: nothing, how many keys were deleted, or a nested one."""
 
     revision: int
     succeeded: bool
-    steps: tuple[Union[Done, int, None], ...] = ()
+    steps: tuple[Union[TransactionDone, int, None], ...] = ()
 
 
 class Found(msgspec.Struct, frozen=True, kw_only=True, tag="found"):
@@ -195,7 +195,7 @@ class WatchEnded(msgspec.Struct, frozen=True, tag="ended"):
     oldest: int
 
 
-Reply = Union[Done, Found, Refused, Granted, Claimed, Held, Unavailable]
+Reply = Union[TransactionDone, Found, Refused, Granted, Claimed, Held, Unavailable]
 
 
 class StoreQuestion(msgspec.Struct, frozen=True, array_like=True):

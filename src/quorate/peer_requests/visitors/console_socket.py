@@ -224,7 +224,7 @@ class ConsoleSocket:
                 await self._for(request, writer)
             case visits.Judge():
                 await _say(writer, _reply(request, data=await self._judged(request.proof)))
-            case visits.Look():
+            case visits.CheckLink():
                 self._judge.look(request.code)
                 await _say(writer, _reply(request))
             case visits.Enter():

@@ -7,7 +7,7 @@ from collections import Counter
 from quorate.core import effects as fx
 from quorate.core.doctor.departure import against_leaving
 from quorate.core.replication.stored import replayed
-from quorate.core.update.updater import Job, Result, Task
+from quorate.core.update.updater import Task, TaskResult, UpdateJob
 from quorate.model.cib import Cib
 from quorate.model.cib.update_marks import updates_in
 from quorate.model.ids import MILLISECOND, SECOND
@@ -53,24 +53,24 @@ class Patching(Doings, Observer):
         low, high = (3_000, 12_000) if task in (Task.INSTALL, Task.REBOOT) else (100, 2_000)
         return self._day.luck.randint(low, high) * MILLISECOND
 
-    def result(self, node: str, task: Task, job: Job) -> Result:
+    def result(self, node: str, task: Task, job: UpdateJob) -> TaskResult:
         if task is Task.JOIN:
             self.out.pop(node, None)
         if task in self.fails:
             self.is_doubted = True
-            return Result(problem=f"{task.value} fails")
+            return TaskResult(problem=f"{task.value} fails")
         if task is Task.SURVEY:
-            return Result(survey=Survey(manager="simulated", count=int(node not in self.installed)))
+            return TaskResult(survey=Survey(manager="simulated", count=int(node not in self.installed)))
         if task is Task.CLEAR:
-            return Result(problem=self._against(node, job))
+            return TaskResult(problem=self._against(node, job))
         if task is Task.CHECK:
             self.unchecked.discard(node)
         if task is Task.INSTALL:
             self.installed.add(node)
-            return Result(reboot="a kernel" if self._reboots else "")
-        return Result()
+            return TaskResult(reboot="a kernel" if self._reboots else "")
+        return TaskResult()
 
-    def _against(self, node: str, job: Job) -> str:
+    def _against(self, node: str, job: UpdateJob) -> str:
         answers: list[protocol.Answer] = []
         if (asked := node if node in self._cluster.nodes else self._day.pick(joined=True)) is not None:
             self._cluster.ask(asked, protocol.StatusQuery(serial=self._cluster.new_request("clear")[0]), answers.append)
@@ -83,7 +83,7 @@ class Patching(Doings, Observer):
 
     # ---- what must hold ---------------------------------------------------------------------------------------------
 
-    def task_begins(self, node: str, task: Task, job: Job) -> None:
+    def task_begins(self, node: str, task: Task, job: UpdateJob) -> None:
         machine = self._cluster.places[node].machine
         if task in (Task.LEAVE, Task.INSTALL):
             self._done[node, job.key, task] += 1
@@ -99,7 +99,7 @@ class Patching(Doings, Observer):
         if task is Task.REBOOT and not job.key:
             self._goes_out(node)
 
-    def _leaves(self, node: str, job: Job) -> None:
+    def _leaves(self, node: str, job: UpdateJob) -> None:
         self._goes_out(node)
         if self.is_doubted and node not in self.patched:
             raise Violation("goes-on", f"there was a doubt about {self.patched[-1:]}, and {node} is updated")

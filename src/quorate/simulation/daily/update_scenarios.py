@@ -13,7 +13,7 @@ from quorate.core.update.telling import cause_of
 from quorate.core.update.updater import Task
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
-from quorate.model.update import AT_REST, OF_ONE, Options, Run, Step, Turn
+from quorate.model.update import AT_REST, OF_ONE, Options, Turn, UpdateRun, UpdateStep
 from quorate.model.words import in_words
 from quorate.simulation.ground_truth import DISK_DELAY_NS
 from quorate.simulation.updaters import SimulatedUpdater, updates_of
@@ -28,7 +28,7 @@ LOOK_NS = 100 * MILLISECOND
 TIMEOUT_S, WATCH_S = 150, 25  # a start may take most of a minute; a monitor comes within 20 s
 SLOW_DISK_NS = (500 * MILLISECOND, 900 * MILLISECOND)
 RUN_NS = 1800 * SECOND
-STEPS = (Step.FETCHING, Step.WAITING, *OF_ONE, Step.FINISHING)
+STEPS = (UpdateStep.FETCHING, UpdateStep.WAITING, *OF_ONE, UpdateStep.FINISHING)
 TROUBLES = ("restart-manager", "restart-engine", "power", "service-dies")
 
 
@@ -40,21 +40,21 @@ class Update:
         self.id = day.cluster.new_request("run")[1]
         self.updaters = {name: SimulatedUpdater(day.cluster, place, patching) for name, place in day.cluster.places.items()}
 
-    def run(self) -> Run | None:
+    def run(self) -> UpdateRun | None:
         updates = updates_of(self.day.cluster)
         runs = (updates.run, *updates.earlier) if updates is not None else ()
         return next((run for run in runs if run is not None and run.id == self.id), None)
 
-    def until(self, is_so: Callable[[Run], bool]) -> Run:
+    def until(self, is_so: Callable[[UpdateRun], bool]) -> UpdateRun:
         """Or until the run is over, or waits for a person. It always comes to one of these."""
         day, end = self.day, self.day.world.now + RUN_NS
-        while (run := self.run()) is None or not (is_so(run) or run.step in (*AT_REST, Step.DONE, Step.ABANDONED)):
+        while (run := self.run()) is None or not (is_so(run) or run.step in (*AT_REST, UpdateStep.DONE, UpdateStep.ABANDONED)):
             if day.world.now > end:
                 day.must("an update was begun", f"it stands at {run.step.value if run else 'nothing'} for ever", "update-hangs")
             day.world.run_until(day.world.now + LOOK_NS)
         return run
 
-    def end(self) -> Run:
+    def end(self) -> UpdateRun:
         return self.until(lambda run: False)
 
     def wish(self, verb: Literal["plan", "begin", "resume", "abandon"], turns: tuple[Turn, ...] = (), *, twice: bool = False) -> int:
@@ -79,7 +79,11 @@ class Update:
         accepted = self.wish("plan", turns, twice=True)
         if accepted > 1:
             self.day.must("two administrators began an update at once", "both were told yes", "two-updates")
-        return bool(accepted) and self.until(lambda run: run.step is Step.PLANNED).step is Step.PLANNED and bool(self.wish("begin", turns))
+        return (
+            bool(accepted)
+            and self.until(lambda run: run.step is UpdateStep.PLANNED).step is UpdateStep.PLANNED
+            and bool(self.wish("begin", turns))
+        )
 
     def mend(self) -> None:
         """All that was wrong is mended, as far as an administrator can."""
@@ -101,7 +105,7 @@ class Update:
         day.rests(120 * SECOND)
         patching.is_doubted = False
 
-    def see_through(self) -> Run:
+    def see_through(self) -> UpdateRun:
         """Sees an update to its end. After each stop all is mended, and the run is resumed or abandoned."""
         run = self.end()
         for _ in range(3):
@@ -146,8 +150,8 @@ def _updating(day: Day) -> Iterator[Update]:
         day.crm(f"node online {resting}")
 
 
-def _must_be_complete(update: Update, run: Run) -> None:
-    if run.step is Step.DONE and (left := set(update.updaters) - update.patching.installed):
+def _must_be_complete(update: Update, run: UpdateRun) -> None:
+    if run.step is UpdateStep.DONE and (left := set(update.updaters) - update.patching.installed):
         update.day.must("an update is done", f"{' '.join(sorted(left))} has not installed", "update-incomplete")
 
 
@@ -162,7 +166,7 @@ def update(day: Day) -> str:
         if not each.begin(tuple(_alone(day)[:1])):
             return ""
         run = each.end()
-        if run.step is not Step.DONE and (len(each.patching.patched) > sum(turn.is_done for turn in run.turns) or run.emptied):
+        if run.step is not UpdateStep.DONE and (len(each.patching.patched) > sum(turn.is_done for turn in run.turns) or run.emptied):
             day.must("an update met no trouble", f"it stopped: {in_words(cause_of(run))}", "update-stops")
         _must_be_complete(each, run)
         for node in day.cluster.nodes.values():
@@ -186,28 +190,32 @@ def bad_update(day: Day) -> str:
             patching.fails = {Task(what)}
         if not each.begin((service,) if service else ()):
             return ""
-        first = each.until(lambda run: run.step is Step.INSTALLING).node
+        first = each.until(lambda run: run.step is UpdateStep.INSTALLING).node
         patching.is_doubted |= what == "slow" and bool(each.until(lambda run: bool(patching.patched)))
-        run = each.until(lambda run: run.step is Step.WATCHING)
-        if what == "service" and first in day.cluster.owners(service) and run.step is Step.WATCHING:
+        run = each.until(lambda run: run.step is UpdateStep.WATCHING)
+        if what == "service" and first in day.cluster.owners(service) and run.step is UpdateStep.WATCHING:
             patching.is_doubted = True
         run = each.end()
         day.wait(20_000, 90_000)
-        if patching.is_doubted and (run.step is not Step.STOPPED or len(patching.patched) > 1):
+        if patching.is_doubted and (run.step is not UpdateStep.STOPPED or len(patching.patched) > 1):
             day.must(f"the {what} of {first} went wrong", f"the run is {run.step.value} with {patching.patched}", "bad-spreads")
         _must_be_complete(each, each.see_through())
     return f"the nodes are updated, and the {what} goes wrong"
 
 
-def _troubled(day: Day, trouble: Callable[[Update, Run], str]) -> str:
+def _troubled(day: Day, trouble: Callable[[Update, UpdateRun], str]) -> str:
     if not day.is_well():
         return ""
     with _updating(day) as each:
         if not each.begin(tuple(_alone(day)[:1])):
             return ""
         step, passed = day.luck.choice(STEPS), day.luck.randrange(len(day.names))
-        run = each.until(lambda run: run.step is step and (step is Step.FETCHING or sum(turn.is_done for turn in run.turns) >= passed))
-        day.wait(0, 12_000 if step is Step.INSTALLING else 1_200)
+        run = each.until(
+            lambda run: (
+                run.step is step and (step is UpdateStep.FETCHING or sum(turn.is_done for turn in run.turns) >= passed)
+            )
+        )
+        day.wait(0, 12_000 if step is UpdateStep.INSTALLING else 1_200)
         told = trouble(each, run)
         ended = each.see_through()
         _must_be_complete(each, ended)
@@ -216,7 +224,7 @@ def _troubled(day: Day, trouble: Callable[[Update, Run], str]) -> str:
 
 
 def update_leader_dies(day: Day) -> str:
-    def dies(each: Update, run: Run) -> str:
+    def dies(each: Update, run: UpdateRun) -> str:
         dc = idle.dc_of(day.cluster)
         if dc is not None:
             scenarios.lose_power(day, dc.configuration.node, 3, 25)
@@ -226,7 +234,7 @@ def update_leader_dies(day: Day) -> str:
 
 
 def update_among_troubles(day: Day) -> str:
-    def trouble(each: Update, run: Run) -> str:
+    def trouble(each: Update, run: UpdateRun) -> str:
         node = run.node or day.luck.choice(day.names)
         what = day.luck.choice(("node", "node", "all", "cut", "updater", "replace", "abandon", "other", "other"))
         if what in ("node", "all"):

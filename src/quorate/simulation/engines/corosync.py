@@ -399,7 +399,7 @@ class CorosyncNode:
         self._tick_at = self.world.now
         self._tick()
         self._corosync.started(self.id)
-        self.handle(interface.Found())
+        self.handle(interface.CorosyncFound())
 
     def crash(self) -> None:
         self._end("CRASH", orderly=False)

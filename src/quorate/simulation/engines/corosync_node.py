@@ -184,7 +184,7 @@ class CorosyncSimulatedNode(SimulatedNode):
         if self.corosync_runs:
             self._found = True
             self._corosync.attached(self.id)
-            self._tell_group(interface.Found())
+            self._tell_group(interface.CorosyncFound())
             return
         self.around.world.after(_FIND_NS, lambda: self._guarded(process, lambda: self._look_for_corosync(run)))
 

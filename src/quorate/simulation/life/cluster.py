@@ -14,7 +14,7 @@ from quorate.model.arbiters import Arbiter
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.model.messages.settings import SettingsChange, SettingsQuery, SettingsReply
-from quorate.model.settings import Node, Quorum, Settings, UdpLink
+from quorate.model.settings import ConfiguredNode, Quorum, Settings, UdpLink
 from quorate.model.settings.agreed import Agreed, agreed_in
 from quorate.simulation.cluster import SimulatedCluster, settings_of_nodes
 from quorate.simulation.daily import idle
@@ -52,7 +52,7 @@ def first_settings(names: Sequence[str], arbiters: tuple[Arbiter, ...] = ()) -> 
         cluster="life", node=names[0], key_file="", engine="heartbeat", token_ms=1_000, state_dir="/", run_dir="/",
         manager_stall_ms=10_000, manager_grace_ms=10_000, log_file="", self_fence_command=(),
         quorum=Quorum(two_node=is_pair, wait_for_all=is_pair),
-        arbiters=arbiters, nodes=tuple(Node(name=name, id=id_of(name)) for name in names),
+        arbiters=arbiters, nodes=tuple(ConfiguredNode(name=name, id=id_of(name)) for name in names),
         links=(UdpLink(name="net0", port=5405, addresses={name: address(name) for name in names}),),
     )  # fmt: skip
 

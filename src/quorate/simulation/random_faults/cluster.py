@@ -12,7 +12,7 @@ from quorate.model.cib import Cib, Operation, apply
 from quorate.model.cib.patchset import diff
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
-from quorate.model.settings import Node, Quorum, UdpLink
+from quorate.model.settings import ConfiguredNode, Quorum, UdpLink
 from quorate.model.settings.agreed import Agreed
 from quorate.simulation.agent_runner import AgentNode, SimulatedRunner
 from quorate.simulation.cluster import LINKS, SimulatedCluster
@@ -352,7 +352,7 @@ def _file(plan: SeedPlan, ids: dict[str, int]) -> Agreed:
     )
     return Agreed(
         cluster="simulated",
-        nodes=tuple(Node(name=name, id=number) for name, number in ids.items()),
+        nodes=tuple(ConfiguredNode(name=name, id=number) for name, number in ids.items()),
         links=tuple(
             UdpLink(name=link, number=i, port=5405 + i, addresses={name: f"10.{i}.0.{number}" for name, number in ids.items()})
             for i, link in enumerate(LINKS)

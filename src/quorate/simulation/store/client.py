@@ -105,15 +105,15 @@ class Client:
             self._refused(request, answer)
             return
         match answer:
-            case rq.Done() | rq.Found():
-                is_fresh = isinstance(answer, rq.Done) or (isinstance(request, rq.Read) and request.is_fresh)
+            case rq.TransactionDone() | rq.Found():
+                is_fresh = isinstance(answer, rq.TransactionDone) or (isinstance(request, rq.Read) and request.is_fresh)
                 if is_fresh and answer.revision < question.floor:
                     raise Violation("stale", f"{self.node.name} answers from revision {answer.revision} after {question.floor}")
                 if answer.revision < self._seen:
                     raise Violation("backwards", f"{self.node.name} answers from revision {answer.revision} after {self._seen}")
                 self._seen = answer.revision
                 checks.answered = max(checks.answered, answer.revision)
-                if isinstance(answer, rq.Done):
+                if isinstance(answer, rq.TransactionDone):
                     self._acknowledged()
             case rq.Claimed(is_mine=True) if isinstance(request, rq.Claim):
                 if not any(each.request == rq.Release(request.name) for each in self._open.values()):

@@ -8,7 +8,7 @@ from __future__ import annotations
 import functools
 import random
 
-from quorate.core.store.events import Known
+from quorate.core.store.events import ManagerKnows
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.world import World
 
@@ -37,12 +37,12 @@ class Managers:
         """Takes note that a node has ended its services and said good-bye. Nobody fences it."""
         other = node.peer
         if other.is_on and self._pair.group.is_linked:
-            self._tell(other, Known(boot=node.boot, has_left=True, may_take_over=True))
+            self._tell(other, ManagerKnows(boot=node.boot, has_left=True, may_take_over=True))
 
     def confirmed(self, node: Node) -> None:
         """A person says that the other one is off."""
         if not self._is_barred(node):
-            self._tell(node, Known(boot=node.known.boot, is_off=True, may_take_over=True))
+            self._tell(node, ManagerKnows(boot=node.known.boot, is_off=True, may_take_over=True))
 
     def _is_barred(self, node: Node) -> bool:
         """A person has given its values up, and sees to it that it does not go on alone."""
@@ -55,7 +55,7 @@ class Managers:
         other = node.peer
         if self._sees(node):
             self._has_seen[node.boot] = other.boot
-            self._tell(node, Known(boot=other.boot, has_left=other.has_left, may_take_over=True))
+            self._tell(node, ManagerKnows(boot=other.boot, has_left=other.has_left, may_take_over=True))
             return
         known = node.known
         if known.is_off and (not other.is_on or known.boot != other.boot):
@@ -65,7 +65,7 @@ class Managers:
             return
         if known.has_left:
             return
-        self._tell(node, Known(boot=seen or known.boot))
+        self._tell(node, ManagerKnows(boot=seen or known.boot))
         if self.is_fencing:
             node.later(self._luck.randint(300, 4000) * MILLISECOND, lambda: self._fence(node))
         else:
@@ -81,11 +81,11 @@ class Managers:
         self._world.note("device", f"cuts the power of {target.name} for {by.name}")
         target.power_off()
         boot = self._has_seen.get(by.boot, "")
-        self._tell(by, Known(boot=boot, is_off=True, may_take_over=True))
+        self._tell(by, ManagerKnows(boot=boot, is_off=True, may_take_over=True))
         if self.is_rebooting:
             self._world.after(self._luck.randint(*self.returns_after_ns), target.switch_on)
 
-    def _tell(self, node: Node, known: Known) -> None:
+    def _tell(self, node: Node, known: ManagerKnows) -> None:
         if known != node.known:
             node.known = known
             node.tell()

@@ -8,7 +8,7 @@ from quorate.core.store import effects as fx
 from quorate.core.store import events as ev
 from quorate.core.store.machine import TICK_NS, Mode, Store
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.store.entries import Mark
+from quorate.model.store.entries import UnbrokenMark
 
 from . import parts
 from .disk import Disk
@@ -31,8 +31,8 @@ class Node:
         self.is_paused = False
         self.boot_number = self.life = 0
         self.store: Store | None = None
-        self.mark: Mark | None = None
-        self.known = ev.Known()  # by the manager
+        self.mark: UnbrokenMark | None = None
+        self.known = ev.ManagerKnows()  # by the manager
         self.has_left = self._is_coming = False
         self.troubled_at = 0
         self.has_trouble = True  # until it is open again
@@ -64,7 +64,7 @@ class Node:
             return
         self.is_on, self.mark, self.has_left = True, None, False
         self.boot_number += 1
-        self.known = ev.Known()
+        self.known = ev.ManagerKnows()
         self._pair.manager.changed()
         self.begin()
 
@@ -159,7 +159,7 @@ class Node:
 
     def _happens(self, event: ev.Event) -> None:
         assert self.store is not None
-        if isinstance(event, ev.Viewed | ev.Leave | ev.Known):
+        if isinstance(event, ev.Viewed | ev.StoreLeaves | ev.ManagerKnows):
             self._world.note(self.name, f"{event}")
         before = self.store.mode
         for effect in self.store.handle(event, self._world.now):

@@ -24,7 +24,7 @@ class Node(Protocol):
     has_left: bool
     life: int
     store: Store | None
-    known: ev.Known
+    known: ev.ManagerKnows
     troubled_at: int
     has_trouble: bool
     arrivals: int

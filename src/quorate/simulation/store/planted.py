@@ -10,14 +10,14 @@ import msgspec
 
 from quorate.core.store import crew, leases
 from quorate.core.store.effects import Changed, SetMark, StartedAnew
-from quorate.core.store.events import Known, Leave
+from quorate.core.store.events import ManagerKnows, StoreLeaves
 from quorate.core.store.leases import Leases
-from quorate.core.store.log import Log
+from quorate.core.store.log import StoreLog
 from quorate.core.store.machine import Mode, Store
-from quorate.core.store.table import Table
+from quorate.core.store.table import KeyTable
 from quorate.model.ids import SECOND
 from quorate.model.store.between import Have, Message
-from quorate.model.store.entries import Crew, Event, Image, Mark, Refill, encode
+from quorate.model.store.entries import Crew, Event, Image, Refill, UnbrokenMark, encode
 from quorate.simulation.daily.campaign import Bug
 
 from . import scenarios
@@ -71,7 +71,7 @@ def overtakes_a_crew() -> list[Any]:
     original = Store._may_go_on
 
     def may(self: Store) -> bool:
-        with mock.patch.object(Log, "has_crew_under_way", False):
+        with mock.patch.object(StoreLog, "has_crew_under_way", False):
             return original(self)
 
     return [mock.patch.object(Store, "_may_go_on", may)]
@@ -82,7 +82,7 @@ def left_is_off() -> list[Any]:
     original = Store._step_aside
 
     def step_aside(self: Store, why: str, now: int) -> None:
-        mark = Mark(boot=self.boot, generation=self.log.crew.generation, met=self._met)
+        mark = UnbrokenMark(boot=self.boot, generation=self.log.crew.generation, met=self._met)
         original(self, why, now)
         self._out.append(SetMark(mark))
 
@@ -108,7 +108,7 @@ def aside_for_ever() -> list[Any]:
         original(self, now)
         self._is_gone |= was_gone
 
-    def told(self: Store, known: Known) -> None:
+    def told(self: Store, known: ManagerKnows) -> None:
         self.known = msgspec.structs.replace(known, may_take_over=True)
 
     return [mock.patch.object(Store, "_meet", meet), mock.patch.object(Store, "_told", told)]
@@ -118,7 +118,7 @@ def aside_for_ever() -> list[Any]:
 def disk_fence_is_off() -> list[Any]:
     def fence(self: Managers, by: Any) -> None:
         if not self._sees(by) and not by.known.is_off:
-            self._tell(by, Known(boot=by.known.boot, is_off=True, may_take_over=True))
+            self._tell(by, ManagerKnows(boot=by.known.boot, is_off=True, may_take_over=True))
 
     return [mock.patch.object(Managers, "_fence", fence)]
 
@@ -127,7 +127,7 @@ def disk_fence_is_off() -> list[Any]:
 def broken_by_a_moment_without_rights() -> list[Any]:
     original = Store._told
 
-    def told(self: Store, known: Known) -> None:
+    def told(self: Store, known: ManagerKnows) -> None:
         original(self, known)
         if not known.may_take_over:
             self._set_unbroken(False)
@@ -186,7 +186,7 @@ def raises_each_time() -> list[Any]:
 def newer_boot_is_not_off() -> list[Any]:
     original = Store._told
 
-    def told(self: Store, known: Known) -> None:
+    def told(self: Store, known: ManagerKnows) -> None:
         self._knows_met = False
         original(self, known)
 
@@ -270,7 +270,7 @@ def watch_before_commit() -> list[Any]:
 
     def logged(self: Store, *given: Any) -> None:
         log(self, *given)
-        table = Table(self.log.image())
+        table = KeyTable(self.log.image())
         events = [table.apply(entry)[1] for entry in self.log.uncommitted()][-1]
         if events:
             self._out.append(Early(tuple(events)))
@@ -287,7 +287,7 @@ def watch_before_commit() -> list[Any]:
 def frees_too_soon() -> list[Any]:
     original = Store._told
 
-    def told(self: Store, known: Known) -> None:
+    def told(self: Store, known: ManagerKnows) -> None:
         original(self, known)
         self._left_since = self._aside_since
 
@@ -325,25 +325,25 @@ def given_up_disk_alone() -> list[Any]:
 
 @bug("an accepted loss raises the generation by one, and not to the time", "found-disk")
 def accept_loss_adds_one() -> list[Any]:
-    original = Log.join
+    original = StoreLog.join
 
-    def join(self: Log, image: Image, now: int) -> Any:
+    def join(self: StoreLog, image: Image, now: int) -> Any:
         if image.accepted == image.crew.generation != self.accepted:
             generation = self.crew.generation + 1
             image = msgspec.structs.replace(image, crew=Crew(generation, image.crew.disks), accepted=generation)
         return original(self, image, now)
 
-    return [mock.patch.object(Log, "join", join)]
+    return [mock.patch.object(StoreLog, "join", join)]
 
 
 @bug("each part of a restore counts at once", "restore")
 def restores_in_parts() -> list[Any]:
-    original = Table._refill
+    original = KeyTable._refill
 
-    def refill(self: Table, part: Refill, events: list[Event]) -> str:
+    def refill(self: KeyTable, part: Refill, events: list[Event]) -> str:
         return original(self, msgspec.structs.replace(part, place=0, is_last=True), events)
 
-    return [mock.patch.object(Table, "_refill", refill)]
+    return [mock.patch.object(KeyTable, "_refill", refill)]
 
 
 @bug("a node that leaves the store does not wait until the other one goes on", "leave-store")
@@ -362,7 +362,7 @@ def forgets_to_leave() -> list[Any]:
     original = Store.handle
 
     def handle(self: Store, event: Any, now: int) -> list[Any]:
-        return [] if isinstance(event, Leave) and self.mode is Mode.ALONE else original(self, event, now)
+        return [] if isinstance(event, StoreLeaves) and self.mode is Mode.ALONE else original(self, event, now)
 
     return [mock.patch.object(Store, "handle", handle)]
 

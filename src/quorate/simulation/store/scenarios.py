@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from quorate.core.store.events import AcceptLoss, Leave
+from quorate.core.store.events import AcceptLoss, StoreLeaves
 from quorate.core.store.machine import Mode
 from quorate.model.ids import MILLISECOND, SECOND
 
@@ -93,7 +93,7 @@ def leave(pair: Pair, node: Node) -> str:
     """
     if node.is_paused:
         return "cannot leave"
-    node.happens(Leave())
+    node.happens(StoreLeaves())
     node.troubled_at = pair.world.now
     node.later(800 * MILLISECOND, lambda: _left(pair, node))
     return "leaves the cluster"
@@ -103,7 +103,7 @@ def leave_store(pair: Pair, node: Node) -> str:
     """A person takes a node out of the store. It takes part again later, in the same boot."""
     if node.is_paused:
         return "cannot leave the store"
-    node.happens(Leave(is_store=True))
+    node.happens(StoreLeaves(is_store=True))
     node.troubled_at = pair.world.now
     node.later(pair.luck.randint(500, 9000) * MILLISECOND, node.replace_process)
     return "leaves the store"
@@ -196,7 +196,7 @@ def short_reign(pair: Pair, node: Node) -> str:
 def leave_alone(pair: Pair, node: Node) -> str:
     """A node that is alone leaves. Its services still stop when the other one comes back."""
     _loses_its_peer(pair, node)
-    node.happens(Leave())
+    node.happens(StoreLeaves())
     node.peer.switch_on()
     node.troubled_at = pair.world.now
     _wait(pair, 6)

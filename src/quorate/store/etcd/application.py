@@ -133,17 +133,17 @@ class Application:
             case "/v3/kv/range":
                 return etcd.found(*await self._ask(etcd.range_request(fields), requests.Found, user))
             case "/v3/kv/put":
-                return etcd.put_done(*await self._ask(etcd.put_request(fields), requests.Done, user))
+                return etcd.put_done(*await self._ask(etcd.put_request(fields), requests.TransactionDone, user))
             case "/v3/kv/deleterange":
-                return etcd.deleted(*await self._ask(etcd.delete_request(fields), requests.Done, user))
+                return etcd.deleted(*await self._ask(etcd.delete_request(fields), requests.TransactionDone, user))
             case "/v3/kv/txn":
-                return etcd.transaction_done(*await self._ask(etcd.transaction_request(fields), requests.Done, user))
+                return etcd.transaction_done(*await self._ask(etcd.transaction_request(fields), requests.TransactionDone, user))
             case "/v3/lease/grant":
                 return etcd.granted(*await self._ask(etcd.grant_request(fields), requests.Granted, user))
             case "/v3/lease/keepalive":
                 return etcd.granted(*await self._ask(requests.Renew(etcd.lease_of(fields)), requests.Granted, user))
             case "/v3/lease/revoke":
-                return etcd.put_done(*await self._ask(requests.Revoke(etcd.lease_of(fields)), requests.Done, user))
+                return etcd.put_done(*await self._ask(requests.Revoke(etcd.lease_of(fields)), requests.TransactionDone, user))
             case "/v3/cluster/member/list":
                 head, _ = await self._ask(_PROBE, requests.Found)
                 return etcd.members(head, self._node, self._address)
@@ -165,7 +165,7 @@ class Application:
 
     def _head(self, answered: requests.Answered) -> etcd.Head:
         answer, revision = answered.answer, answered.revision
-        if isinstance(answer, requests.Done | requests.Found):
+        if isinstance(answer, requests.TransactionDone | requests.Found):
             revision = answer.revision
         elif isinstance(answer, requests.Seen):
             revision = answer.events[-1].revision

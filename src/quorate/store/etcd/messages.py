@@ -257,16 +257,16 @@ def found(head: Head, answer: requests.Found) -> Message:
     return {"header": head.told(), **({"kvs": rows, "count": str(len(rows))} if rows else {})}
 
 
-def put_done(head: Head, _answer: requests.Done) -> Message:
+def put_done(head: Head, _answer: requests.TransactionDone) -> Message:
     """The answer to a put. Also for the end of a lease: there is nothing more to say."""
     return {"header": head.told()}
 
 
-def deleted(head: Head, answer: requests.Done) -> Message:
+def deleted(head: Head, answer: requests.TransactionDone) -> Message:
     return {"header": head.told(), **_count(answer.steps[0])}
 
 
-def transaction_done(head: Head, answer: requests.Done) -> Message:
+def transaction_done(head: Head, answer: requests.TransactionDone) -> Message:
     return _outcome(head.told(), answer)
 
 
@@ -293,7 +293,7 @@ def watched(head: Head, answer: object) -> Message:
             return {"header": head.told(), "created": True}
 
 
-def _outcome(header: Message, answer: requests.Done) -> Message:
+def _outcome(header: Message, answer: requests.TransactionDone) -> Message:
     responses = [_step(step, answer.revision) for step in answer.steps]
     return {
         "header": header,
@@ -302,7 +302,7 @@ def _outcome(header: Message, answer: requests.Done) -> Message:
     }
 
 
-def _step(step: requests.Done | int | None, revision: int) -> Message:
+def _step(step: requests.TransactionDone | int | None, revision: int) -> Message:
     match step:
         case None:
             return {"response_put": {"header": {"revision": str(revision)}}}
@@ -312,7 +312,7 @@ def _step(step: requests.Done | int | None, revision: int) -> Message:
             return {"response_txn": _outcome({}, step)}
 
 
-def _count(step: requests.Done | int | None) -> Message:
+def _count(step: requests.TransactionDone | int | None) -> Message:
     return {"deleted": str(step)} if step else {}
 
 

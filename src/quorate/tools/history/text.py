@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 
 from quorate.model.state.drills import Drill, DrillStep
 from quorate.model.time import in_calendar
-from quorate.model.update import Run
+from quorate.model.update import UpdateRun
 from quorate.model.words import in_words, readable
 
 from .book import ITSELF, Book, Entry, Kept, unpacked
@@ -54,7 +54,7 @@ def of_drill(drill: Drill) -> str:
     return f"{stamp(drill.at)}  {drill.service}  {kind} by {drill.by}: {went}; {drill.outcome or 'not finished'}"
 
 
-def of_update(run: Run) -> list[str]:
+def of_update(run: UpdateRun) -> list[str]:
     """One line, and one for each time that it has stopped."""
     done = [turn.node + (" (rebooted)" if turn.has_rebooted else "") for turn in run.turns if turn.ended_at]
     suspect = "".join(f"; {turn.node} was not completed" for turn in run.turns if turn.is_suspect)

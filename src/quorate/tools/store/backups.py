@@ -63,7 +63,7 @@ def _send(connection: StoreConnection, part: Refill) -> None:
     began = time.clock_gettime(time.CLOCK_BOOTTIME)
     while True:
         answer = connection.ask(requests.Restore(part))
-        if isinstance(answer, requests.Done):
+        if isinstance(answer, requests.TransactionDone):
             return
         is_late = time.clock_gettime(time.CLOCK_BOOTTIME) - began > PATIENCE_SECONDS
         if not isinstance(answer, requests.Unavailable) or answer.may_count or is_late:

@@ -11,7 +11,7 @@ from quorate.core.controller import Controller
 from quorate.core.executor import Executor
 from quorate.core.fencing.watchdog_fencing import may_be_armed
 from quorate.core.quorum.conditions import Presence, settled_by
-from quorate.core.quorum.rights import Electorate, Known, Standing, is_quorate
+from quorate.core.quorum.rights import Electorate, QuorumFacts, Standing, is_quorate
 from quorate.core.replication.guard import own_sets_aside
 from quorate.core.replication.refuted import is_refuted, liars, why_of
 from quorate.core.replication.state import ReplicatedState
@@ -66,7 +66,14 @@ def thin_quorum(cluster: KnownCluster, arbitration: Arbitration, now: int) -> Se
 
 
 def _goes_on(electorate: Electorate, presences: Mapping[str, Presence], lost: str, standing: Standing) -> bool:
-    known = Known(presences={**presences, lost: Presence.LOST}, seen_all=True, synced=True, writable=True, policy="stop", standing=standing)
+    known = QuorumFacts(
+        presences={**presences, lost: Presence.LOST},
+        seen_all=True,
+        synced=True,
+        writable=True,
+        policy="stop",
+        standing=standing,
+    )
     return is_quorate(electorate, known)[0]
 
 

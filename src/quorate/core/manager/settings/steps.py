@@ -14,7 +14,7 @@ from quorate.core import effects as fx
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.quorum import agreement
 from quorate.core.quorum.conditions import settled_by
-from quorate.core.quorum.rights import Known, is_quorate, present_votes
+from quorate.core.quorum.rights import QuorumFacts, is_quorate, present_votes
 from quorate.core.replication import membership
 from quorate.core.replication.guard import CLIENT
 from quorate.core.replication.machine import Replication
@@ -59,7 +59,7 @@ def costs_quorum(state: ReplicatedState, arbitration: Arbitration, step: Agreed,
     staying = msgspec.structs.replace(standing, granted=standing.granted - standing.leaving, leaving=0)
     for settings, heard in ((step, standing), (agreement.ended(step), staying)):
         electorate = agreement.electorate_of(settings)
-        known = Known(presences=state.presences, seen_all=True, synced=True, writable=True, policy="stop", standing=heard)
+        known = QuorumFacts(presences=state.presences, seen_all=True, synced=True, writable=True, policy="stop", standing=heard)
         if not is_quorate(electorate, known)[0]:
             votes = present_votes(electorate, state.presences) + staying.granted
             total = electorate.expected + electorate.arbiter_votes
