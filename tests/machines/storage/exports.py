@@ -83,7 +83,7 @@ class Export(abc.ABC):
 
     def make(self) -> None:
         """Unless a laboratory that was kept has it, by whatever name."""
-        found = [told for told in self._stack.sets().values() if self.volume in (*told["volumes"], *told.get("files", ()))]
+        found = [told for told in self._stack.sets().values() if self._is_it(told)]
         if found:
             self.name, self.disks = found[0]["set"], found[0]["disks"]
         else:
@@ -91,6 +91,10 @@ class Export(abc.ABC):
             self.create()
         self._stack.exports.append(self)
         until(f"{self.name} is served", self._stack.is_back)
+
+    def _is_it(self, told: Told) -> bool:
+        """Whether a set of `quorate storage status` is this one. Earlier releases do not name the volumes with files."""
+        return told["set"] == self.name or self.volume in (*told["volumes"], *told.get("files", ()))
 
     def make_array(self, *, is_zeros: bool) -> None:
         more = [*(["--assume-clean"] if is_zeros else []), *([SMALL] if self._is_small else [])]
