@@ -20,7 +20,7 @@ import zipfile
 from pathlib import Path
 
 from quorate.tools.cli import COMMANDS
-from quorate.tools.installation.command import Work
+from quorate.tools.installation.command import SetupWork
 from quorate.tools.installation.places import (
     AGENTS,
     DAEMONS_ELSEWHERE,
@@ -28,7 +28,7 @@ from quorate.tools.installation.places import (
     OWN_COMMANDS,
     SBIN,
     UNITS_OF_PACKAGES,
-    Link,
+    Symlink,
     links,
 )
 
@@ -134,7 +134,7 @@ def put_units(root: Path, names: tuple[str, ...]) -> None:
         shutil.copyfile(TOP / f"systemd/{name}.service", place / f"{name}.service")
 
 
-def programs(root: Path, architecture: str, again: str) -> list[Link]:
+def programs(root: Path, architecture: str, again: str) -> list[Symlink]:
     """All of the package `quorate` but its documents. Returns the links of `quorate setup`: those that no other package has are made."""
     prefix = root / PREFIX.relative_to("/")
     packages = prefix / "lib/python3/site-packages"
@@ -148,11 +148,11 @@ def programs(root: Path, architecture: str, again: str) -> list[Link]:
     return links(PREFIX, root)
 
 
-def place(root: Path, found: list[Link]) -> None:
-    Work(root=root).place([link for link in found if not link.is_contested and link.command not in OWN_COMMANDS[1:]], [])
+def place(root: Path, found: list[Symlink]) -> None:
+    SetupWork(root=root).place([link for link in found if not link.is_contested and link.command not in OWN_COMMANDS[1:]], [])
 
 
-def contested(found: list[Link]) -> list[str]:
+def contested(found: list[Symlink]) -> list[str]:
     """Files that quorate links when another package's go, and leaves when they come: the package manager tells of them."""
     watched = (SBIN, DAEMONS_OF_DEBIAN, DAEMONS_ELSEWHERE, AGENTS, UNITS_OF_PACKAGES[-1])
     return [str(link.place) for link in found if link.is_contested and any(link.place.is_relative_to(each) for each in watched)]

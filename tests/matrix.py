@@ -12,9 +12,9 @@ from lxml import html
 
 from quorate.console.reading.look import look
 from quorate.console.reading.status import status as console_status
-from quorate.core.doctor import Machine, Running, examine
+from quorate.core.doctor import MachineFacts, Running, examine
 from quorate.model.cib import Cib
-from quorate.model.messages.courier import Problem
+from quorate.model.messages.courier import MachineProblem
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.state.fencings import Tried
 from quorate.model.zones import UTC, LocalTime
@@ -121,10 +121,10 @@ def told(found: StatusReply) -> Iterator[tuple[str, str]]:
 
 def _doctor(found: StatusReply, cib: Cib) -> str:
     """Its first two findings and its last line, on a machine where nothing else is wrong."""
-    silent = [Problem(fatal=False, place=f"arbiter {each.name}", said="it does not answer", code="arbiter-faulty")
+    silent = [MachineProblem(fatal=False, place=f"arbiter {each.name}", said="it does not answer", code="arbiter-faulty")
               for each in found.arbiters if each.last == "silent"]  # fmt: skip
     tried = {node.name: Tried(worked_at=NOW - 3600, device="power") for node in found.nodes}
-    machine, settings = Machine(problems=tuple(silent)), clusters.sized(len(found.nodes))
+    machine, settings = MachineFacts(problems=tuple(silent)), clusters.sized(len(found.nodes))
     facts = clusters.facts(settings, cib, now=NOW, tried=tried, machine=machine, running=Running(status=found))
     diagnosis = examine(facts)
     gathered = Gathered(facts=facts, looked="quorate.toml, this machine and the running cluster")

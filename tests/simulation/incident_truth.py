@@ -22,7 +22,7 @@ from quorate.simulation.node import WALL_EPOCH
 from quorate.simulation.observers import Observer
 from quorate.simulation.services import OCF_OK, OCF_PROMOTED, plain
 from quorate.simulation.world import World
-from quorate.tools.history.incidents.account import Cause
+from quorate.tools.history.incidents.account import IncidentCause
 
 from .taped import Tapes
 
@@ -152,7 +152,7 @@ class Truth(Observer):
 class Told(msgspec.Struct, frozen=True, kw_only=True):
     """What an account has to say of one incident. Times in ns of simulated time; `ends` None: it is not over."""
 
-    cause: Cause
+    cause: IncidentCause
     about: str  # the node or the service
     begins: int
     ends: int | None
@@ -229,67 +229,67 @@ class Play:
 
     # ---- faults: each returns the cause, and what it is about -------------------------------------------------------
 
-    def dies(self) -> tuple[Cause, str]:
+    def dies(self) -> tuple[IncidentCause, str]:
         service = self.a_service()
         self.cluster.dies(self.served_by(service), service)
-        return Cause.SERVICE, service
+        return IncidentCause.SERVICE, service
 
-    def dies_and_cannot_be_stopped(self) -> tuple[Cause, str]:
+    def dies_and_cannot_be_stopped(self) -> tuple[IncidentCause, str]:
         service = self.a_service()
         node = self.served_by(service)
         self.cluster.agents.failing.add((node, service, "stop"))
         self.cluster.dies(node, service)
-        return Cause.SERVICE, service
+        return IncidentCause.SERVICE, service
 
-    def one_of_many_dies(self) -> tuple[Cause, str]:
+    def one_of_many_dies(self) -> tuple[IncidentCause, str]:
         self.cluster.dies(self.luck.choice(NODES), "cache")
-        return Cause.SERVICE, "cache"
+        return IncidentCause.SERVICE, "cache"
 
-    def dies_and_cannot_start_there(self) -> tuple[Cause, str]:
+    def dies_and_cannot_start_there(self) -> tuple[IncidentCause, str]:
         service = self.a_service()
         node = self.served_by(service)
         self.cluster.agents.failing.add((node, service, "start"))
         self.cluster.dies(node, service)
-        return Cause.SERVICE, service
+        return IncidentCause.SERVICE, service
 
     def promoted(self) -> str:
         lives = {name: node.machine.services for name, node in self.cluster.nodes.items()}
         return next(name for name, found in lives.items() if any(life.is_promoted for life in found.values()))
 
-    def promoted_dies(self) -> tuple[Cause, str]:
+    def promoted_dies(self) -> tuple[IncidentCause, str]:
         self.cluster.dies(self.promoted(), "base")
-        return Cause.SERVICE, "base"
+        return IncidentCause.SERVICE, "base"
 
-    def promoted_loses_power(self) -> tuple[Cause, str]:
+    def promoted_loses_power(self) -> tuple[IncidentCause, str]:
         node = self.promoted()
         self.power_off(node)
-        return Cause.NODE, node
+        return IncidentCause.NODE, node
 
-    def loses_power_and_the_device_is_slow(self) -> tuple[Cause, str]:
+    def loses_power_and_the_device_is_slow(self) -> tuple[IncidentCause, str]:
         node = self.a_node()
         self.cluster.devices[DEVICE] = FenceDevice(ns=(10 * SECOND, 40 * SECOND))
         self.power_off(node)
-        return Cause.NODE, node
+        return IncidentCause.NODE, node
 
-    def is_fenced_by_hand(self) -> tuple[Cause, str]:
+    def is_fenced_by_hand(self) -> tuple[IncidentCause, str]:
         node = self.a_node()
         serial, request = self.cluster.new_request("fence")
         self.cluster.ask(self.other(node), protocol.FenceAsked(serial=serial, request=request, target=node, action="reboot"))
-        return Cause.ORDER, node
+        return IncidentCause.ORDER, node
 
-    def loses_power(self) -> tuple[Cause, str]:
+    def loses_power(self) -> tuple[IncidentCause, str]:
         node = self.a_node()
         self.power_off(node)
-        return Cause.NODE, node
+        return IncidentCause.NODE, node
 
-    def loses_power_and_cannot_start_there(self) -> tuple[Cause, str]:
+    def loses_power_and_cannot_start_there(self) -> tuple[IncidentCause, str]:
         service = self.a_service()
         node = self.served_by(service)
         self.cluster.agents.failing.add((self.luck.choice([each for each in NODES if each != node]), service, "start"))
         self.power_off(node)
-        return Cause.NODE, node
+        return IncidentCause.NODE, node
 
-    def loses_power_and_waits_for_a_person(self) -> tuple[Cause, str]:
+    def loses_power_and_waits_for_a_person(self) -> tuple[IncidentCause, str]:
         """The fence device does not work. Somebody looks, and confirms that the node is off."""
         node = self.a_node()
         self.cluster.devices[DEVICE] = FenceDevice(fail=1.0)
@@ -303,41 +303,41 @@ class Play:
 
         self.world.after(int(at * SECOND), confirm)
         self.run(at)
-        return Cause.NODE, node
+        return IncidentCause.NODE, node
 
-    def loses_power_for_good(self) -> tuple[Cause, str]:
+    def loses_power_for_good(self) -> tuple[IncidentCause, str]:
         node = self.a_node()
         self.cluster.devices[DEVICE] = FenceDevice(fail=1.0)
         self.cluster.nodes[node].unplugged = True
         self.cluster.nodes[node].power_off()
         self.run(60)
-        return Cause.NODE, node
+        return IncidentCause.NODE, node
 
-    def is_cut_off(self) -> tuple[Cause, str]:
+    def is_cut_off(self) -> tuple[IncidentCause, str]:
         node = self.a_node()
         self.cut(node)
-        return Cause.NODE, node
+        return IncidentCause.NODE, node
 
-    def is_emptied(self) -> tuple[Cause, str]:
+    def is_emptied(self) -> tuple[IncidentCause, str]:
         node = self.a_node()
         self.standby(node)
-        return Cause.ORDER, node
+        return IncidentCause.ORDER, node
 
-    def is_emptied_and_cannot_be_stopped(self) -> tuple[Cause, str]:
+    def is_emptied_and_cannot_be_stopped(self) -> tuple[IncidentCause, str]:
         service = self.a_service()
         node = self.served_by(service)
         self.cluster.agents.times = lambda name, effect: (
             25 * SECOND if (name, effect.resource, effect.operation) == (node, service, "stop") else None
         )
         self.standby(node)
-        return Cause.ORDER, node
+        return IncidentCause.ORDER, node
 
-    def goes_away_and_comes_home(self) -> tuple[Cause, str]:
+    def goes_away_and_comes_home(self) -> tuple[IncidentCause, str]:
         node = self.a_node()
         self.standby(node)
         self.run(self.luck.uniform(5, 12))
         self.standby(node, "off")
-        return Cause.ORDER, node
+        return IncidentCause.ORDER, node
 
 
 FAULTS = (

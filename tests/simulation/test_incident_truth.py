@@ -14,7 +14,7 @@ from quorate.analysis.incidents.command import of_incident
 from quorate.analysis.incidents.facts import FactReader
 from quorate.analysis.replay.sources import find
 from quorate.model.ids import SECOND
-from quorate.tools.history.incidents.account import Cause, Incident, incidents
+from quorate.tools.history.incidents.account import Incident, IncidentCause, incidents
 
 from .incident_truth import MONITOR_S, Play, Told, played, wall
 
@@ -81,6 +81,6 @@ def test_a_node_that_was_off_says_so_and_a_report_lets_another_one_tell(tmp_path
     play.run(60)
     play.tapes.write(tmp_path)
     (own,) = account_of(tmp_path, node)
-    assert own.cause is Cause.UNRECORDED and set(own.first.by.split(", ")) == {"n1", "n2", "n3"} - {node}
+    assert own.cause is IncidentCause.UNRECORDED and set(own.first.by.split(", ")) == {"n1", "n2", "n3"} - {node}
     told = "\n".join(of_incident(tmp_path, "last", None, None))
     assert f"{node} IS LOST" in told and "Not served: mail for" in told

@@ -7,7 +7,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from quorate.analysis.incidents.facts import Fact, Kind
+from quorate.analysis.incidents.facts import EntryKind, Fact
 from quorate.analysis.proof import against, store
 from quorate.analysis.proof.inputs import Inputs
 from quorate.analysis.proof.json_output import as_json
@@ -311,16 +311,16 @@ def test_two_faults_in_order() -> None:
 
 
 def test_times_of_a_recording() -> None:
-    def fact(kind: Kind, at: int = 0, **more: object) -> Fact:
+    def fact(kind: EntryKind, at: int = 0, **more: object) -> Fact:
         return Fact(at=at * SECOND, kind=kind, **more)  # type: ignore[arg-type]
 
     facts = [
-        fact(Kind.DONE, resource="db:1", operation="start", took=3 * SECOND),
-        fact(Kind.DONE, resource="db:0", operation="start", took=2 * SECOND),
-        fact(Kind.FAILED, resource="web", operation="stop", took=20 * SECOND, is_cut_off=True),
-        fact(Kind.FAILED, resource="web", operation="start", took=SECOND),
-        fact(Kind.FENCING, at=10, key="f", delay=2 * SECOND),
-        fact(Kind.FENCED, at=15, key="f", by="power"),
+        fact(EntryKind.DONE, resource="db:1", operation="start", took=3 * SECOND),
+        fact(EntryKind.DONE, resource="db:0", operation="start", took=2 * SECOND),
+        fact(EntryKind.FAILED, resource="web", operation="stop", took=20 * SECOND, is_cut_off=True),
+        fact(EntryKind.FAILED, resource="web", operation="start", took=SECOND),
+        fact(EntryKind.FENCING, at=10, key="f", delay=2 * SECOND),
+        fact(EntryKind.FENCED, at=15, key="f", by="power"),
     ]
     assert longest(iter(facts)) == {("db", "start"): 3_000, ("web", "stop"): 21_000, ("power", "off"): 3_000}
 

@@ -16,12 +16,12 @@ from quorate.tools.report.masks import Masks
 from .actions.changes import StagedStore
 from .cluster import ANSWERS_BY_LINK, Refused, Visitor
 from .live.acts import Acts, Submitter
-from .live.connection import Connection
+from .live.connection import ManagerConnection
 from .live.visible_status import StatusViewer, only_its_incident, seconds
 from .live.workers import Workers
 from .reading import status as reading
 from .reading.incidents import cases, timeline
-from .reading.look import Look
+from .reading.look import ClusterSnapshot
 from .reading.resources import resources
 from .reading.why import why
 from .values import Act, Change, Done, Effects, Fencing, Incident, Proof, Status, TimeLine, Why
@@ -40,7 +40,7 @@ class LiveCluster:
         self._consoles = consoles or {}
         self._turn = asyncio.Event()
         self._turned_at = 0.0
-        self._connection = Connection(socket, self._changed)
+        self._connection = ManagerConnection(socket, self._changed)
         self._viewer = StatusViewer(self._connection)
         self._acts = Acts(self._viewer, Submitter(self._connection), settings, store or StagedStore(), workers or Workers())
 
@@ -141,5 +141,5 @@ def _by_link(found: TimeLine) -> TimeLine:
     return msgspec.structs.replace(found, questions=tuple(each for each in questions if each.choices))
 
 
-def _timelines(seen: Look) -> dict[str, TimeLine]:
+def _timelines(seen: ClusterSnapshot) -> dict[str, TimeLine]:
     return {case.incident.id: timeline(seen, case) for case in cases(seen, tuple(resources(seen)))}

@@ -46,7 +46,7 @@ from .access.entry import routes as entry_routes
 from .actions.changes import StagedStore
 from .api.routes import routes as api
 from .cluster import Refused
-from .live.connection import Connection
+from .live.connection import ManagerConnection
 from .live.workers import Workers
 from .manager import LiveCluster
 from .metrics.routes import routes as metrics
@@ -70,7 +70,7 @@ class Console:
         self._where = where
         self._log = log
         self._told = ""
-        courier = asking(Connection(where.console_socket, lambda: None))
+        courier = asking(ManagerConnection(where.console_socket, lambda: None))
         self.entry = Entry(courier, chosen.node, is_plain=chosen.console.is_plain)
         self.names = names_of(chosen)
 

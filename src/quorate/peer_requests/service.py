@@ -292,7 +292,7 @@ class Courier:
         self._programs += 1
         try:
             if self._programs <= _PROGRAMS_MAX:
-                data = courier.encode(await self._run_errand(await _told(reader)))
+                data = courier.encode(await self._ask_nodes(await _told(reader)))
                 writer.write(frames.frame(data))
                 await writer.drain()
         except (OSError, asyncio.IncompleteReadError, msgspec.MsgspecError):
@@ -301,7 +301,7 @@ class Courier:
             self._programs -= 1
             writer.close()
 
-    async def _run_errand(self, errand: PeerRequest) -> PeerAnswers:
+    async def _ask_nodes(self, errand: PeerRequest) -> PeerAnswers:
         with contextlib.suppress(TimeoutError):  # the engine may just have cut us off: we are back in a moment
             async with asyncio.timeout(_JOINING_SECONDS), self._news:
                 await self._news.wait_for(lambda: self._group is not None)

@@ -11,7 +11,7 @@ from quorate import atomic_file
 from quorate.model.state.drills import BYTES_MAX, NAME, DrillRecord, KeepDrills, parse, render
 
 from .failure import CommandFailed
-from .peer_requests import run_errand
+from .peer_requests import ask_peers
 
 _SECONDS = 20.0
 
@@ -40,7 +40,7 @@ def keep(state_dir: str | Path, news: DrillRecord) -> None:
 def tell(environ: Mapping[str, str], news: DrillRecord, nodes: tuple[str, ...]) -> tuple[str, ...]:
     """Have all `nodes` keep news of drills. Returns those that could not keep it."""
     try:
-        outcome = run_errand(environ, KeepDrills(news=news), nodes, seconds=_SECONDS)
+        outcome = ask_peers(environ, KeepDrills(news=news), nodes, seconds=_SECONDS)
     except CommandFailed:
         return nodes
     return tuple(name for name in nodes if name not in outcome.answers or outcome.answers[name].problem)

@@ -17,7 +17,7 @@ from typing import Any, Literal
 
 import msgspec
 
-from quorate.core.doctor import Card, Problem
+from quorate.core.doctor import Card, MachineProblem
 from quorate.model.sentences import Said, say, with_remedy
 from quorate.model.settings import SerialLink, Settings
 
@@ -42,7 +42,7 @@ class Packet(msgspec.Struct, frozen=True, kw_only=True):
     interface: str = ""
 
 
-class Rule(msgspec.Struct, frozen=True):
+class FirewallRule(msgspec.Struct, frozen=True):
     """A rule of a firewall, as it applies to one packet. `chain`: to which it jumps or goes."""
 
     matches: Match
@@ -78,13 +78,13 @@ def _comes_by(packet: Packet, name: str, wildcard: str) -> Match:
     return packet.interface.startswith(name[:-1]) if name.endswith(wildcard) else packet.interface == name
 
 
-def _drops(chains: Mapping[str, Sequence[Rule]], first: str, policy: str) -> bool:
+def _drops(chains: Mapping[str, Sequence[FirewallRule]], first: str, policy: str) -> bool:
     """Whether the rules drop the packet for certain. `policy`: of the chain `first`."""
     ends = _ends(chains, first, 0, {})
     return "accept" not in ends and ("return" not in ends or policy.lower() == "drop")
 
 
-def _ends(chains: Mapping[str, Sequence[Rule]], name: str, depth: int, known: dict[str, set[str]]) -> set[str]:
+def _ends(chains: Mapping[str, Sequence[FirewallRule]], name: str, depth: int, known: dict[str, set[str]]) -> set[str]:
     if name in known:
         return known[name]
     if depth > _DEPTH_MAX:
@@ -124,7 +124,7 @@ def _closing_nftables(ruleset: Sequence[Mapping[str, Json]], packet: Packet) -> 
         if any("dormant" in each.get("flags", ()) for each in _all(ruleset, "table") if (each["family"], each["name"]) == place):
             continue
         sets = {f"@{each['name']}": each.get("elem", []) for each in _all(ruleset, "set") if (each["family"], each["table"]) == place}
-        chains: dict[str, list[Rule]] = {}
+        chains: dict[str, list[FirewallRule]] = {}
         for rule in (each for each in _all(ruleset, "rule") if (each["family"], each["table"]) == place):
             chains.setdefault(rule["chain"], []).extend(_rules(rule["expr"], packet, sets))
         if _drops(chains, chain["name"], chain.get("policy", "accept")):
@@ -136,7 +136,7 @@ def _all(ruleset: Sequence[Mapping[str, Json]], kind: str) -> Iterator[Json]:
     return (each[kind] for each in ruleset if kind in each)
 
 
-def _rules(statements: Sequence[Mapping[str, Json]], packet: Packet, sets: Mapping[str, Json]) -> Iterator[Rule]:
+def _rules(statements: Sequence[Mapping[str, Json]], packet: Packet, sets: Mapping[str, Json]) -> Iterator[FirewallRule]:
     """The rules that the statements of one nftables rule come to. A map of verdicts is a rule for each entry."""
     matches: list[Match] = []
     for statement in statements:
@@ -153,13 +153,13 @@ def _rules(statements: Sequence[Mapping[str, Json]], packet: Packet, sets: Mappi
             matches.append(None)  # what is not known here may also be a condition
 
 
-def _rule(matches: Match, statement: Mapping[str, Json]) -> Rule:
+def _rule(matches: Match, statement: Mapping[str, Json]) -> FirewallRule:
     ((kind, value),) = statement.items()
     if kind in ("jump", "goto"):
-        return Rule(matches, "jump" if kind == "jump" else "goto", value["target"])
+        return FirewallRule(matches, "jump" if kind == "jump" else "goto", value["target"])
     if kind in ("drop", "reject", "return"):
-        return Rule(matches, "return" if kind == "return" else "drop")
-    return Rule(matches if kind in ("accept", "continue") else matches and None, "next" if kind == "continue" else "accept")
+        return FirewallRule(matches, "return" if kind == "return" else "drop")
+    return FirewallRule(matches if kind in ("accept", "continue") else matches and None, "next" if kind == "continue" else "accept")
 
 
 def _nftables_match(left: Json, right: Json, operator: str, packet: Packet, sets: Mapping[str, Json]) -> Match:
@@ -217,14 +217,18 @@ def _is_closed_by_iptables(saved: str, packet: Packet) -> bool:
     """Whether the saved rules drop a packet for certain. Raises ValueError for what iptables has not written."""
     lines = saved.splitlines()
     policies = {words[0][1:]: words[1] for words in (line.split() for line in lines if line.startswith(":"))}
-    chains: dict[str, list[Rule]] = {name: [] for name in policies}
+    chains: dict[str, list[FirewallRule]] = {name: [] for name in policies}
     for _, chain, *words in (shlex.split(line) for line in lines if line.startswith("-A ")):
         at = next((at for at, word in enumerate(words) if word in ("-j", "-g")), len(words))
         matches, target = _every(_matches(words[:at], packet)), "".join(words[at + 1 : at + 2])
         if target in policies:
-            chains[chain].append(Rule(matches, "jump" if words[at] == "-j" else "goto", target))
+            chains[chain].append(FirewallRule(matches, "jump" if words[at] == "-j" else "goto", target))
         else:
-            chains[chain].append(Rule(matches, _VERDICTS[target]) if target in _VERDICTS else Rule(matches and None, "accept"))
+            chains[chain].append(
+                FirewallRule(matches, _VERDICTS[target])
+                if target in _VERDICTS
+                else FirewallRule(matches and None, "accept")
+            )
     return _drops(chains, "INPUT", policies.get("INPUT", "ACCEPT"))
 
 
@@ -276,7 +280,7 @@ def _output(program: str, *words: str) -> str:
         return ""
 
 
-def problems(settings: Settings, cards: Mapping[str, Card], ask: Ask = _output) -> Iterator[Problem]:
+def problems(settings: Settings, cards: Mapping[str, Card], ask: Ask = _output) -> Iterator[MachineProblem]:
     """The problems of ports that the firewall closes, one for each port. `ask` runs a program."""
     ask, told = cache(ask), set()
     for purpose, packet in _expected(settings, cards):
@@ -289,7 +293,13 @@ def problems(settings: Settings, cards: Mapping[str, Card], ask: Ask = _output) 
         if found is not None:
             told.add((packet.protocol, packet.port))
             what = say("confinement.port-closed", protocol=packet.protocol.upper(), port=str(packet.port), purpose=purpose)
-            yield Problem(code=CODE, place=say("confinement.firewall"), said=with_remedy(what, found[0]), lines=found[1], fatal=False)
+            yield MachineProblem(
+                code=CODE,
+                place=say("confinement.firewall"),
+                said=with_remedy(what, found[0]),
+                lines=found[1],
+                fatal=False,
+            )
 
 
 def _expected(settings: Settings, cards: Mapping[str, Card]) -> Iterator[tuple[Said, Packet]]:

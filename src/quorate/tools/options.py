@@ -87,7 +87,7 @@ APPLICATION_OPTIONS = (
 )
 
 
-class Table(msgspec.Struct, frozen=True):
+class OptionTable(msgspec.Struct, frozen=True):
     """All options of one command."""
 
     command: str
@@ -144,7 +144,7 @@ def _help_lines(option: CommandOption) -> list[str]:
 
 
 class _Parser:
-    def __init__(self, table: Table) -> None:
+    def __init__(self, table: OptionTable) -> None:
         self.table = table
         self.by_name = {name: option for option in table.options for name in option.names}
 
@@ -230,7 +230,7 @@ class _Parser:
         return index
 
 
-def begin(call: Invocation, table: Table) -> Parsed | None:
+def begin(call: Invocation, table: OptionTable) -> Parsed | None:
     """Parse; serve --help and --version. None: done, exit with 0."""
     parsed = table.parse(call.args)
     if "help" in parsed:

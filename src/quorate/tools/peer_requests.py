@@ -30,7 +30,7 @@ def _boottime_s() -> float:
 def keep_secret(environ: Mapping[str, str], secret: Secret, ask: Callable[..., courier.PeerAnswers] | None = None) -> courier.PeerAnswers:
     """Store a secret on all nodes that are up. A change of the view can lose answers of what was done: those nodes are asked again, and
     keep the same secret once."""
-    errand, work = ask or run_errand, courier.KeepSecrets(secrets=(secret,))
+    errand, work = ask or ask_peers, courier.KeepSecrets(secrets=(secret,))
     nodes: tuple[str, ...] | None = None
     answers: dict[str, courier.NodeAnswer] = {}
     deadline = _boottime_s() + AGAIN_SECONDS
@@ -48,7 +48,7 @@ def keep_secret(environ: Mapping[str, str], secret: Secret, ask: Callable[..., c
         time.sleep(_PAUSE_SECONDS)
 
 
-def run_errand(
+def ask_peers(
     environ: Mapping[str, str], work: courier.Work, nodes: tuple[str, ...] | None, *, seconds: float = 30.0
 ) -> courier.PeerAnswers:
     """The answers by node. Raises CommandFailed(102) when the cluster does not run here, (4) without permission."""

@@ -15,7 +15,7 @@ from quorate.model.messages.courier import Fitness
 from quorate.model.messages.settings import NodeSettings, SettingsChange, SettingsQuery, SettingsReply
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import Agreed
-from quorate.tools.changes.cluster import Answers, Cluster
+from quorate.tools.changes.cluster import Answers, ChangedCluster
 from tests.unit.tools.fake_manager import FakeManager
 
 from .desk import CIB, SETTINGS, WEB, Desk, document
@@ -72,7 +72,7 @@ def manager(desk: Desk, monkeypatch: pytest.MonkeyPatch, tmp_path_factory: pytes
     desk.config.parent.mkdir()
     desk.config.write_text('node = "node1"\n' + SETTINGS)
     with Manager(run) as made:
-        monkeypatch.setattr(Cluster, "answers", lambda _, agreed: made.answers(agreed))
+        monkeypatch.setattr(ChangedCluster, "answers", lambda _, agreed: made.answers(agreed))
         yield made
 
 

@@ -30,13 +30,13 @@ def asked(monkeypatch: pytest.MonkeyPatch, *said: courier.PeerAnswers | CommandF
     """Each of `said` is one answer; all are needed."""
     answers = list(said)
 
-    def run_errand(*_: object, **__: object) -> courier.PeerAnswers:
+    def ask_peers(*_: object, **__: object) -> courier.PeerAnswers:
         answer = answers.pop(0)
         if isinstance(answer, CommandFailed):
             raise answer
         return answer
 
-    monkeypatch.setattr(cluster, "run_errand", run_errand)
+    monkeypatch.setattr(cluster, "ask_peers", ask_peers)
     monkeypatch.setattr(cluster, "_POLL_SECONDS", 0)
     outcome = cluster.ask_all({}, WORK, ("n1", "n2"))
     assert not answers
@@ -62,7 +62,7 @@ def test_so_is_this_node_and_what_is_no_passing_trouble_ends_it(monkeypatch: pyt
 def test_a_change_waits_for_a_manager_that_is_absent_for_a_moment(monkeypatch: pytest.MonkeyPatch) -> None:
     told = [["online", "graced"], ["online", "joining"], ["online", "left"]]
     monkeypatch.setattr(cluster, "_POLL_SECONDS", 0)
-    asking = cluster.Cluster.__new__(cluster.Cluster)
+    asking = cluster.ChangedCluster.__new__(cluster.ChangedCluster)
     monkeypatch.setattr(asking, "status", lambda: SimpleNamespace(nodes=[SimpleNamespace(presence=each) for each in told.pop(0)]))
     asking.await_managers()
     assert told == []

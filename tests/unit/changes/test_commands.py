@@ -265,11 +265,11 @@ def test_a_wrong_argument_is_named(cluster):
 def test_this_node_leaves_for_good(cluster, monkeypatch):
     asked = []
 
-    def run_errand(environ, work, nodes, *, seconds):
+    def ask_peers(environ, work, nodes, *, seconds):
         asked.append((work, nodes))
         raise CommandFailed(Exit.DISCONNECT, "it went away with this node")
 
-    monkeypatch.setattr(leave, "run_errand", run_errand)
+    monkeypatch.setattr(leave, "ask_peers", ask_peers)
     monkeypatch.setattr(leave, "has_left", lambda settings: True)
     assert "leaves for good" in refused("leave --yes")
     assert quorate("leave --forget -n").return_value == 0 and not asked
@@ -286,7 +286,7 @@ def test_nobody_is_there_to_see_this_node_out(cluster):
 
 
 def test_another_node_is_seen_out(cluster, monkeypatch):
-    monkeypatch.setattr(leave, "Cluster", lambda config: cluster)
+    monkeypatch.setattr(leave, "ChangedCluster", lambda config: cluster)
     assert leave.see_out(cluster.path, "n2") == ""
     assert cluster.did == ["stop n2", "change"] and [node.name for node in cluster.agreed.nodes] == ["n1"]
     assert "n1 is the last node" in leave.see_out(cluster.path, "n1")
@@ -294,5 +294,5 @@ def test_another_node_is_seen_out(cluster, monkeypatch):
 
 def test_what_the_other_node_has_against_it_is_told(cluster, monkeypatch):
     answer = courier.NodeAnswer(data=courier.encode("the cluster has no quorum"))
-    monkeypatch.setattr(leave, "run_errand", lambda *_, **__: courier.PeerAnswers(answers={"n2": answer}))
+    monkeypatch.setattr(leave, "ask_peers", lambda *_, **__: courier.PeerAnswers(answers={"n2": answer}))
     assert refused("leave --forget --yes").endswith("error: n2: the cluster has no quorum\n") and cluster.path.exists()

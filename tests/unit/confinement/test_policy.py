@@ -10,7 +10,7 @@ from click.testing import CliRunner
 
 from quorate.model.confinement import APPARMOR, ROLES, SELINUX, name_of
 from quorate.tools.confinement import command, policy, problems
-from quorate.tools.confinement.problems import Process
+from quorate.tools.confinement.problems import ConfinedProcess
 
 TOP = Path(__file__).parents[3]
 SOURCES = TOP / "share/quorate/confinement"
@@ -40,7 +40,7 @@ def test_in_an_image_it_is_installed_and_no_kernel_gets_it(machine: Path) -> Non
 
 
 def test_a_domain_in_which_a_process_runs_is_never_removed(machine: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    engine = Process(role="engine", id=1, began=0, label="", is_confined=True, is_enforced=True)
+    engine = ConfinedProcess(role="engine", id=1, began=0, label="", is_confined=True, is_enforced=True)
     monkeypatch.setattr(policy, "_is_live", lambda module: module == SELINUX)
     monkeypatch.setattr(problems, "running_processes", lambda module: [engine])
     assert not policy.remove()
@@ -49,7 +49,7 @@ def test_a_domain_in_which_a_process_runs_is_never_removed(machine: Path, monkey
 
 def test_a_tool_that_refuses_is_quoted_in_one_line(machine: Path) -> None:
     (machine / "semodule").write_text("#!/bin/sh\necho 'Failed to resolve\nat line 3' >&2\nexit 1\n")
-    with pytest.raises(policy.Refused, match="^semodule has failed: Failed to resolve at line 3$"):
+    with pytest.raises(policy.PolicyError, match="^semodule has failed: Failed to resolve at line 3$"):
         policy.install()
 
 

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.doctor import Machine, Severity, examine
+from quorate.core.doctor import MachineFacts, Severity, examine
 from quorate.model import confinement
 from quorate.model.confinement import APPARMOR, SELINUX, Need, Unconfined
 from quorate.model.words import LANGUAGES, in_words
-from quorate.tools.confinement.problems import Denial, Process, judged, parse_denials, running_processes
+from quorate.tools.confinement.problems import ConfinedProcess, Denial, judged, parse_denials, running_processes
 from tests.unit.doctor.clusters import facts
 
 AVC = (
@@ -29,8 +29,8 @@ def switched_on(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(confinement, "OFF_FILE", str(tmp_path / "unconfined"))
 
 
-def process(role: str, outside: Unconfined | None = None, *, is_confined: bool = False, began: float = 0) -> Process:
-    return Process(role=role, id=1, began=began, label="", is_confined=is_confined, is_enforced=True, outside=outside)
+def process(role: str, outside: Unconfined | None = None, *, is_confined: bool = False, began: float = 0) -> ConfinedProcess:
+    return ConfinedProcess(role=role, id=1, began=began, label="", is_confined=is_confined, is_enforced=True, outside=outside)
 
 
 def test_denials_are_read_from_the_audit_log_and_from_the_journal() -> None:
@@ -62,7 +62,7 @@ def test_a_denial_counts_for_a_day_or_until_the_process_is_replaced() -> None:
 def test_processes_with_one_reason_are_one_piece_of_advice() -> None:
     running = [process("engine"), process("console", Unconfined("not-loaded")), process("arbiter"), process("etcd", is_confined=True)]
     problems = tuple(judged(APPARMOR, running, ()))
-    (finding,) = [each for each in examine(facts(machine=Machine(problems=problems))).findings if each.code == "unconfined"]
+    (finding,) = [each for each in examine(facts(machine=MachineFacts(problems=problems))).findings if each.code == "unconfined"]
     assert finding.severity == Severity.ADVICE
     assert finding.lines == ("quorate confinement on", "quorate reload", "systemctl restart quorate-arbiter")
     assert all("quorate-console" in in_words(finding.what, language) for language in LANGUAGES)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.console.metrics.page import Facts
+from quorate.console.metrics.page import MetricFacts
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
 from quorate.tools.monitor.words import calendar
@@ -169,5 +169,5 @@ DRBD = b"""[{"name": "data", "node-id": 0, "role": "Primary", "suspended": false
    "pending": 3, "unacked": 4, "percent-in-sync": 87.5}]}]}]"""
 
 
-def facts(reply: protocol.StatusReply | None = HEALTHY, **more: object) -> Facts:
-    return Facts(**{"now": NOW, "reply": reply, "settings": demo_settings()} | more)  # type: ignore[arg-type]
+def facts(reply: protocol.StatusReply | None = HEALTHY, **more: object) -> MetricFacts:
+    return MetricFacts(**{"now": NOW, "reply": reply, "settings": demo_settings()} | more)  # type: ignore[arg-type]

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from quorate.console.actions.changes import BYTES_MAX, KEPT_MAX, Changes, Staged, StagedStore
+from quorate.console.actions.changes import BYTES_MAX, KEPT_MAX, Changes, StagedChange, StagedStore
 from quorate.console.cluster import Refused, Visitor
 from quorate.console.live import workers as module
 from quorate.console.live.workers import Workers
@@ -144,7 +144,7 @@ def test_who_stages_most_loses_his_oldest() -> None:
     changes = Changes(StagedStore())
 
     def stage(id: str, by: str, size: int = 1) -> str:
-        changes.keep(Staged(id=id, by=by, created_at=0, patch=bytes(size), lines=(), epoch=(0, 1)))
+        changes.keep(StagedChange(id=id, by=by, created_at=0, patch=bytes(size), lines=(), epoch=(0, 1)))
         return id
 
     own = stage("own", "root")

@@ -9,9 +9,9 @@ from quorate.core.doctor import (
     CODES,
     Card,
     Facts,
-    Machine,
+    MachineFacts,
+    MachineProblem,
     Peer,
-    Problem,
     Running,
     Severity,
     bonds,
@@ -57,16 +57,16 @@ from .clusters import (
 U, W, A, B = Severity.UNSAFE, Severity.WARNING, Severity.ADVICE, Severity.BROKEN
 
 
-def machine(code: str, *, fatal: bool = False) -> Machine:
-    return Machine(problems=(Problem(code=code, place="here", text="it is broken; mend it", fatal=fatal),))
+def machine(code: str, *, fatal: bool = False) -> MachineFacts:
+    return MachineFacts(problems=(MachineProblem(code=code, place="here", text="it is broken; mend it", fatal=fatal),))
 
 
-def cards(one: str, other: str, carrier: str = "eth0") -> Machine:
+def cards(one: str, other: str, carrier: str = "eth0") -> MachineFacts:
     own = {
         "10.0.0.1": Card(interface="a", network=one, carrier="eth0"),
         "10.0.1.1": Card(interface="b", network=other, carrier=carrier),
     }
-    return Machine(cards=own)
+    return MachineFacts(cards=own)
 
 
 def running(**changes: object) -> Running:
@@ -212,7 +212,7 @@ BITES: list[tuple[str, Severity, Facts]] = [
     ("versions-differ", U, facts(configuration=pair_cib(POWER, WEB, FAR, status=started("power")), running=running(nodes=(
         *status().nodes[:1], replace(status().nodes[1], knows_remotes=False, synced=False))))),
     ("clocks-differ", W, facts(running=of_peer(ahead_ms=-9000, within_ms=100))),
-    ("zones-differ", A, facts(machine=Machine(zone="UTC", offsets=(0,)), running=of_peer(zone="Asia/Shanghai", offsets=(28_800,)))),
+    ("zones-differ", A, facts(machine=MachineFacts(zone="UTC", offsets=(0,)), running=of_peer(zone="Asia/Shanghai", offsets=(28_800,)))),
     ("accepted-unknown", A, facts(SETTINGS + '[doctor]\naccepted = { no-such-thing = "because" }\n')),
 ]  # fmt: skip
 
@@ -341,8 +341,8 @@ def test_one_cause_is_told_once_for_all_peers() -> None:
     ("192.0.2.9:7410: no answer in 1000 ms", "See that it runs"),
 ])  # fmt: skip
 def test_a_file_that_is_missing_is_no_service_that_does_not_run(text: str, remedy: str) -> None:
-    problem = Problem(code="arbiter-faulty", place="quorate.toml: arbiter office", text=text, fatal=False)
-    (found,) = diagnosed(facts(ARBITRATED, machine=Machine(problems=(problem,)))).findings
+    problem = MachineProblem(code="arbiter-faulty", place="quorate.toml: arbiter office", text=text, fatal=False)
+    (found,) = diagnosed(facts(ARBITRATED, machine=MachineFacts(problems=(problem,)))).findings
     assert in_words(found.remedy).startswith(remedy)
 
 
@@ -352,7 +352,7 @@ def test_a_full_disk_is_told_before_it_is_full() -> None:
     for free in (total // 25, 0):
         problem = problem_of_room("/var/lib/quorate", free, total)
         assert problem is not None
-        (found,) = diagnosed(facts(machine=Machine(problems=(problem,)))).findings
+        (found,) = diagnosed(facts(machine=MachineFacts(problems=(problem,)))).findings
         assert (found.code, found.severity) == ("disk-full", W) and "/var/lib/quorate" in in_words(found.what)
 
 
@@ -367,7 +367,7 @@ def test_the_cause_of_a_one_way_fault_is_shown_as_long_as_the_engine_tells_the_f
 
 def test_what_another_node_lacks_is_told_with_its_name() -> None:
     said = with_remedy(say("machine.no-watchdog", device="/dev/watchdog", error="none"), say("machine.load-watchdog"))
-    problem = Problem(code="watchdog-missing", place="quorate.toml: watchdog", said=said, lines=("modprobe softdog",), fatal=False)
+    problem = MachineProblem(code="watchdog-missing", place="quorate.toml: watchdog", said=said, lines=("modprobe softdog",), fatal=False)
     examined = courier.Examined(version="1", digest="", wall_ms=0, problems=(problem.for_any_release(),))
     sent = courier.decode_examined(courier.encode(examined))
     (found,) = diagnosed(facts(running=of_peer(problems=sent.problems))).findings
@@ -376,7 +376,7 @@ def test_what_another_node_lacks_is_told_with_its_name() -> None:
 
 
 def test_a_node_of_an_earlier_release_has_sent_a_text() -> None:
-    problem = Problem(place="quorate.toml: watchdog", text="/dev/watchdog: none; load it", fatal=False)
+    problem = MachineProblem(place="quorate.toml: watchdog", text="/dev/watchdog: none; load it", fatal=False)
     (found,) = diagnosed(facts(running=of_peer(problems=(problem,)))).findings
     assert (found.what, found.remedy) == ("/dev/watchdog: none", "Load it")
 
@@ -511,8 +511,8 @@ def test_a_machine_without_power_is_switched_on_before_quorate_is_started_there(
 
 def test_a_missing_file_of_an_arbiter_is_no_silent_service() -> None:
     text = "authority /etc/quorate/ca.pem: cannot be read: No such file; correct its place or its rights"
-    problem = Problem(place="arbiter office", said=text, fatal=False, code="arbiter-faulty")
-    ((remedy, _),) = remedies("arbiter-faulty", facts(machine=Machine(problems=(problem,))))
+    problem = MachineProblem(place="arbiter office", said=text, fatal=False, code="arbiter-faulty")
+    ((remedy, _),) = remedies("arbiter-faulty", facts(machine=MachineFacts(problems=(problem,))))
     assert remedy == "Correct its place or its rights"
 
 

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 
 import pytest
 
-from quorate.core.doctor import Card, Problem
+from quorate.core.doctor import Card, MachineProblem
 from quorate.model.settings import Settings
 from quorate.model.words import in_words
 from quorate.tools import firewall
@@ -45,7 +45,7 @@ OWN = """table inet filter {
 }"""
 
 
-def found(answers: Mapping[str, str], head: str = "") -> list[Problem]:
+def found(answers: Mapping[str, str], head: str = "") -> list[MachineProblem]:
     settings = Settings.parse_bytes(build.settings_toml(head).encode(), "quorate.toml")
     return list(firewall.problems(settings, CARDS, lambda name, *_: answers.get(name, "")))
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.doctor import Card, Problem
+from quorate.core.doctor import Card, MachineProblem
 from quorate.host.manager.storage import Storage
 from quorate.model import entries
 from quorate.model.entries import Position
@@ -224,7 +224,7 @@ def test_what_only_root_may_see_is_no_fault_of_the_node(
 ) -> None:
     """Monitoring runs as somebody else: that is unknown, not unsafe."""
     quorate("keygen")
-    refused = Problem(fatal=True, place="/etc/quorate/authkey", said=say("keys.unread", error="Permission denied"), is_refused=True)
+    refused = MachineProblem(fatal=True, place="/etc/quorate/authkey", said=say("keys.unread", error="Permission denied"), is_refused=True)
     monkeypatch.setattr(gathering, "examine_machine", lambda settings: [refused])
     (home / "good.xml").write_bytes(pair_cib(POWER, WEB).serialize())
     monkeypatch.setattr(os, "geteuid", lambda: 0)

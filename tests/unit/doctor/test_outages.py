@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from quorate.core.doctor import Facts, Finding, Machine, Rank, Running, Severity, examine, verdict
-from quorate.model.messages.courier import Problem
+from quorate.core.doctor import Facts, Finding, MachineFacts, Rank, Running, Severity, examine, verdict
+from quorate.model.messages.courier import MachineProblem
 from quorate.model.messages.protocol import Waiting
 from quorate.model.sentences import say
 from quorate.model.state.fencings import Tried
@@ -81,8 +81,8 @@ def test_what_needs_a_thought_between_is_no_block_to_paste(name: str, code: str,
 
 def test_a_silent_arbiter_is_told_with_what_it_may_cost() -> None:
     places = ("quorate.toml: arbiter lock", "quorate.toml: arbiter other")
-    problems = tuple(Problem(fatal=False, place=place, said="no answer", code="arbiter-faulty") for place in places)
-    found = examine(replace(of("the arbiter is silent"), machine=Machine(problems=problems))).findings
+    problems = tuple(MachineProblem(fatal=False, place=place, said="no answer", code="arbiter-faulty") for place in places)
+    found = examine(replace(of("the arbiter is silent"), machine=MachineFacts(problems=problems))).findings
     told = [in_words(each.what) for each in found if each.code == "arbiter-faulty"]
     assert told == ["No answer. If a node is lost before it does, the cluster may have no quorum and stop all services", "No answer"]
 

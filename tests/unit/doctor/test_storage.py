@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.doctor import CODES, Facts, Machine, Problem, Severity
+from quorate.core.doctor import CODES, Facts, MachineFacts, MachineProblem, Severity
 from quorate.core.doctor.storage import CODES as OWN
 from quorate.core.doctor.storage import FILES
 from quorate.model.cib import Cib
@@ -34,8 +34,8 @@ def rebuilt() -> Cib:
     return Cib.parse(storage().serialize().replace(b"</lrm_resources>", looked.encode(), 1))
 
 
-def machine(code: str) -> Machine:
-    return Machine(problems=(Problem(code=code, place="here", text="it is missing; make it", fatal=False),))
+def machine(code: str) -> MachineFacts:
+    return MachineFacts(problems=(MachineProblem(code=code, place="here", text="it is missing; make it", fatal=False),))
 
 
 def codes(given: Facts) -> dict[str, Severity]:

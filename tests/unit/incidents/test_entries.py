@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.model import entries
-from quorate.tools.history.incidents.entries import Fact, Kind, facts_of
+from quorate.tools.history.incidents.entries import EntryKind, Fact, facts_of
 
 
 def change(xml: bytes, command: str) -> list[Fact]:
@@ -21,7 +21,7 @@ def attribute(name: str) -> bytes:
 def test_what_an_agent_writes_down_is_nobodys_command() -> None:
     """As those of PostgreSQL and RabbitMQ do."""
     (found,) = change(attribute("data-status"), "crm_attribute -l forever -N n1 -n data-status -v LATEST")
-    assert (found.kind, found.node, found.why, found.by) == (Kind.ATTRIBUTE, "n1", "data-status is LATEST", "")
+    assert (found.kind, found.node, found.why, found.by) == (EntryKind.ATTRIBUTE, "n1", "data-status is LATEST", "")
 
 
 @pytest.mark.parametrize(
@@ -37,7 +37,7 @@ def test_what_an_agent_writes_down_is_nobodys_command() -> None:
 )
 def test_an_order_is_told_with_who_gave_it(xml: bytes) -> None:
     (found,) = change(xml, "crm node standby n1")
-    assert (found.kind, found.by, found.why) == (Kind.COMMAND, "root@n1", "crm node standby n1")
+    assert (found.kind, found.by, found.why) == (EntryKind.COMMAND, "root@n1", "crm node standby n1")
 
 
 def result(rc: int, target: int, interval_ms: int = 0, operation: str = "monitor") -> list[Fact]:
@@ -51,17 +51,17 @@ def result(rc: int, target: int, interval_ms: int = 0, operation: str = "monitor
 @pytest.mark.parametrize(
     ("rc", "target", "interval_ms", "kind"),
     [
-        (0, 7, 0, Kind.SEEN),  # a probe finds that it runs
-        (7, 7, 0, Kind.SEEN),
-        (7, 0, 0, Kind.FAILED),  # it was to run
-        (1, 7, 0, Kind.FAILED),
-        (0, 0, 10_000, Kind.SEEN),
-        (190, 0, 10_000, Kind.SEEN),  # degraded: it runs
-        (7, 0, 10_000, Kind.FAILED),
-        (0, 8, 10_000, Kind.FAILED),  # it was to be promoted
+        (0, 7, 0, EntryKind.SEEN),  # a probe finds that it runs
+        (7, 7, 0, EntryKind.SEEN),
+        (7, 0, 0, EntryKind.FAILED),  # it was to run
+        (1, 7, 0, EntryKind.FAILED),
+        (0, 0, 10_000, EntryKind.SEEN),
+        (190, 0, 10_000, EntryKind.SEEN),  # degraded: it runs
+        (7, 0, 10_000, EntryKind.FAILED),
+        (0, 8, 10_000, EntryKind.FAILED),  # it was to be promoted
     ],
 )
-def test_a_monitor_that_finds_something_has_not_failed(rc: int, target: int, interval_ms: int, kind: Kind) -> None:
+def test_a_monitor_that_finds_something_has_not_failed(rc: int, target: int, interval_ms: int, kind: EntryKind) -> None:
     (found,) = result(rc, target, interval_ms)
     assert found.kind is kind
 
@@ -72,9 +72,10 @@ def test_a_monitor_that_fails_knows_when_it_had_the_last_answer() -> None:
 
 
 @pytest.mark.parametrize(
-    ("by_hand", "confirmed", "kind"), [(True, True, Kind.CONFIRMED), (False, True, Kind.FENCED), (False, False, Kind.NOT_FENCED)]
+    ("by_hand", "confirmed", "kind"),
+    [(True, True, EntryKind.CONFIRMED), (False, True, EntryKind.FENCED), (False, False, EntryKind.NOT_FENCED)]
 )
-def test_a_persons_word_is_no_fencing(by_hand: bool, confirmed: bool, kind: Kind) -> None:
+def test_a_persons_word_is_no_fencing(by_hand: bool, confirmed: bool, kind: EntryKind) -> None:
     message = entries.FenceResult(
         id="f", target="n2", boot_id="b", action="reboot", executor="n1", device="power", confirmed=confirmed, by_hand=by_hand
     )

@@ -6,37 +6,41 @@ from typing import Any
 
 from quorate.model.ids import SECOND
 from quorate.tools.history.incidents.configured import Configured, Placement
-from quorate.tools.history.incidents.entries import Fact, Kind
+from quorate.tools.history.incidents.entries import EntryKind, Fact
 
 
-def fact(at_s: float, kind: Kind, **fields: Any) -> Fact:
+def fact(at_s: float, kind: EntryKind, **fields: Any) -> Fact:
     return Fact(at=int(at_s * SECOND), kind=kind, **fields)
 
 
 def begun(at_s: float, operation: str, node: str, resource: str = "web") -> Fact:
-    return fact(at_s, Kind.BEGUN, operation=operation, node=node, resource=resource, key=f"{operation}-{node}-{at_s}")
+    return fact(at_s, EntryKind.BEGUN, operation=operation, node=node, resource=resource, key=f"{operation}-{node}-{at_s}")
 
 
 def done(at_s: float, operation: str, node: str, resource: str = "web", took_s: float = 1) -> list[Fact]:
     """Begun at that time, and done."""
     first = begun(at_s, operation, node, resource)
     took = int(took_s * SECOND)
-    return [first, fact(at_s + took_s, Kind.DONE, operation=operation, node=node, resource=resource, key=first.key, took=took)]
+    return [first, fact(at_s + took_s, EntryKind.DONE, operation=operation, node=node, resource=resource, key=first.key, took=took)]
 
 
 def dies(at_s: float, node: str, resource: str = "web", interval_s: int = 10) -> Fact:
     """Its monitor notices it."""
     interval = interval_s * SECOND
-    return fact(at_s, Kind.FAILED, operation="monitor", node=node, resource=resource, interval=interval, rc=7, why="not running",
+    return fact(at_s, EntryKind.FAILED, operation="monitor", node=node, resource=resource, interval=interval, rc=7, why="not running",
                 well_at=int(at_s * SECOND) - interval)  # fmt: skip
 
 
 def typed(at_s: float, command: str) -> Fact:
-    return fact(at_s, Kind.COMMAND, by="root@n1", why=command)
+    return fact(at_s, EntryKind.COMMAND, by="root@n1", why=command)
 
 
 def runs(*places: tuple[str, str], wanted: tuple[str, ...] = (), clones: tuple[str, ...] = ()) -> Fact:
     """The configuration at the beginning, and where what runs: (resource, node)."""
     names = {resource for resource, _ in places} | set(wanted)
     found = frozenset(Placement(resource, node) for resource, node in places)
-    return fact(-100, Kind.CONFIGURED, configured=Configured(wanted=frozenset(names), lonely=frozenset(names - set(clones)), runs=found))
+    return fact(
+        -100,
+        EntryKind.CONFIGURED,
+        configured=Configured(wanted=frozenset(names), lonely=frozenset(names - set(clones)), runs=found),
+    )

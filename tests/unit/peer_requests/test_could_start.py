@@ -92,10 +92,10 @@ def test_the_names_of_a_node_differ_by_nature_although_a_fence_device_has_them(w
 
 
 def test_the_command_compares_the_nodes_that_can_answer(worker: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
-    def run_errand(environ: object, work: courier.Work, nodes: tuple[str, ...], **_: Any) -> PeerAnswers:  # noqa: ANN401
+    def ask_peers(environ: object, work: courier.Work, nodes: tuple[str, ...], **_: Any) -> PeerAnswers:  # noqa: ANN401
         return PeerAnswers(node="n1", answers={name: worker.do(work) for name in nodes})
 
-    monkeypatch.setattr(checking, "run_errand", run_errand)
+    monkeypatch.setattr(checking, "ask_peers", ask_peers)
     status = told()
     checked = checking.check({}, status, pair_cib(POWER, DUMMY, status=started("power")))
     assert [service.id for service in checked.services] == ["shop"]

@@ -15,7 +15,7 @@ from quorate.model.cib import Cib
 from quorate.model.entries import Position
 from quorate.model.sentences import say
 from quorate.model.state import history as lineages
-from quorate.model.state.history import Record, Step, Unreadable, Whole, frame, records
+from quorate.model.state.history import HistoryStep, Record, Unreadable, Whole, frame, records
 
 NOW = 1_800_000_000
 
@@ -49,7 +49,7 @@ def test_changes_follow_a_whole_configuration_without_status(tmp_path: Path) -> 
     book.keep_changes([(Position(1, 2), change(2)), (Position(1, 3), change(3))])
     whole, *steps = kept(tmp_path / "history")
     assert isinstance(whole, Whole) and b"status" not in whole.document and b"dc-uuid" not in whole.document
-    assert [step.position.index for step in steps if isinstance(step, Step)] == [2, 3]
+    assert [step.position.index for step in steps if isinstance(step, HistoryStep)] == [2, 3]
     assert (tmp_path / "history").stat().st_mode & 0o777 == 0o700
     assert all(path.stat().st_mode & 0o777 == 0o600 for path in (tmp_path / "history").iterdir())
 
@@ -105,12 +105,12 @@ class Later(msgspec.Struct, tag="later"):
 
 
 def test_a_damaged_record_and_one_of_a_later_release_cost_themselves_alone() -> None:
-    steps = [frame(Step(position=Position(1, number), change=change(number))) for number in (1, 2, 3, 4)]
+    steps = [frame(HistoryStep(position=Position(1, number), change=change(number))) for number in (1, 2, 3, 4)]
     damaged = bytearray(steps[1])
     damaged[-3] ^= 0xFF
     later = frame(Later(7))  # type: ignore[arg-type]
     found = list(records(steps[0] + bytes(damaged) + steps[2] + later + steps[3] + steps[0][:-5]))
-    assert [record.position.index if isinstance(record, Step) else record for record in found] == [
+    assert [record.position.index if isinstance(record, HistoryStep) else record for record in found] == [
         1, Unreadable(say("history.damaged")), 3, Unreadable(say("history.later-release")), 4,
     ]  # fmt: skip
     assert list(records(b"no history at all")) == [Unreadable(say("history.damaged"))]
@@ -123,4 +123,4 @@ def test_what_a_power_cut_left_unfinished_is_cut_off(tmp_path: Path) -> None:
     book = History(tmp_path)
     book.keep_state(Position(1, 1), stored(1), b"", "", NOW)
     book.keep_changes([(Position(1, 2), change(2))])
-    assert [type(record) for record in kept(tmp_path)] == [Whole, Step]
+    assert [type(record) for record in kept(tmp_path)] == [Whole, HistoryStep]

@@ -69,7 +69,7 @@ class Nodes:
 @pytest.fixture
 def nodes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Nodes:
     made = Nodes(tmp_path)
-    monkeypatch.setattr(cibsecret, "run_errand", made.errand)
+    monkeypatch.setattr(cibsecret, "ask_peers", made.errand)
     return made
 
 

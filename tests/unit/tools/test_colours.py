@@ -21,7 +21,7 @@ from quorate.tools.cli.crm_mon import _COLOUR_RULES
 from quorate.tools.doctor.text import COLOURS as DOCTOR
 from quorate.tools.invocation import captured
 from quorate.tools.monitor import options
-from quorate.tools.monitor.options import Shown
+from quorate.tools.monitor.options import ShownParts
 from quorate.tools.monitor.screen import fitting
 from quorate.tools.terminal import ALARM, BOLD, GREEN, RED, YELLOW, paint
 from tests.waiting import PATIENCE_SECONDS, until
@@ -118,7 +118,7 @@ def test_crm_can_be_told_to_be_plain(tmp_path: Path) -> None:
 
 def test_each_key_switches_its_part_and_back() -> None:
     for key in options.KEYS:
-        shown = Shown()
+        shown = ShownParts()
         first = key.is_on(shown), set(shown.sections), shown.fence_level
         assert options.press(shown, key.letter)
         assert (key.is_on(shown), set(shown.sections), shown.fence_level) != first
@@ -126,11 +126,11 @@ def test_each_key_switches_its_part_and_back() -> None:
             options.press(shown, key.letter)
         if key.letter not in "tm":  # these bring sections that stay
             assert (key.is_on(shown), shown.sections) == first[:2]
-    assert not options.press(Shown(), "x")
+    assert not options.press(ShownParts(), "x")
 
 
 def test_times_come_with_the_operations_and_go_with_them() -> None:
-    shown = Shown()
+    shown = ShownParts()
     options.press(shown, "t")
     assert shown.timing and shown.has("operations")
     options.press(shown, "o")
@@ -223,5 +223,5 @@ def test_without_its_terminal_the_live_display_ends(tmp_path: Path) -> None:
 
 
 def test_every_key_has_a_text() -> None:
-    page = options.help_page(Shown(), crm_mon._KEY_TEXTS)
+    page = options.help_page(ShownParts(), crm_mon._KEY_TEXTS)
     assert len(re.findall(r"^[ *\d] \w: \t\w", page, re.MULTILINE)) == len(options.KEYS)

@@ -24,7 +24,7 @@ from quorate.model.state import history as lineages
 from quorate.model.state.history import FORKS, LossNote, note_text
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history import restore
-from quorate.tools.history.book import AWAY, FIRST, UNREAD, Book, _authored
+from quorate.tools.history.book import AWAY, FIRST, UNREAD, ConfigurationHistory, _authored
 from quorate.tools.history.command import history
 from quorate.tools.history.difference import difference
 from quorate.tools.history.text import head
@@ -135,7 +135,7 @@ def test_a_report_has_the_changes_of_its_time(node: Node) -> None:
 def test_a_time_means_what_was_in_force_then(node: Node) -> None:
     for name in ("a", "b", "c"):
         node.change(dummy(name))
-    book = Book(node.state / "history")
+    book = ConfigurationHistory(node.state / "history")
     found = [book.as_of(NOON + later) for later in (0, 3600, 7000, 10**6)]
     assert [entry.number for entry in found if entry is not None] == ["0", "1", "1", "3"]
     assert book.as_of(NOON - 1) is None
@@ -157,9 +157,9 @@ def test_what_happened_while_the_node_was_away_is_one_entry(node: Node) -> None:
     node.book = History(node.state / "history")
     node.save()
     node.save()
-    *_, last = Book(node.state / "history").latest(5)
+    *_, last = ConfigurationHistory(node.state / "history").latest(5)
     assert last.note == AWAY and difference(Cib.parse(b"<cib><configuration/></cib>"), last.cib)
-    assert len(Book(node.state / "history").latest(5)) == 3
+    assert len(ConfigurationHistory(node.state / "history").latest(5)) == 3
 
 
 def test_entries_go_on_over_files(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -167,7 +167,7 @@ def test_entries_go_on_over_files(node: Node, monkeypatch: pytest.MonkeyPatch) -
     for number in range(6):
         node.change(dummy(f"r{number}"), whole=number % 2 == 0)
     assert len(list((node.state / "history").iterdir())) == 4
-    book = Book(node.state / "history")
+    book = ConfigurationHistory(node.state / "history")
     assert [entry.number for entry in book.latest(3)] == ["4", "5", "6"]
     assert all(entry.before for entry in book.latest(3))
     book.read_all()
@@ -188,9 +188,9 @@ def test_damage_costs_the_differences_up_to_the_next_whole_configuration(node: N
     node.save()
     out = run().output
     assert "this record is damaged" in out and "a change before it is damaged" in out and UNREAD in out
-    assert [entry.number for entry in Book(node.state / "history").latest(9)] == ["0", "1", "", "", "4"]
+    assert [entry.number for entry in ConfigurationHistory(node.state / "history").latest(9)] == ["0", "1", "", "", "4"]
     with pytest.raises(CommandFailed, match="cannot be rebuilt: a change before it is damaged"):
-        assert Book(node.state / "history").latest(2)[0].cib
+        assert ConfigurationHistory(node.state / "history").latest(2)[0].cib
 
 
 # ---- restoring --------------------------------------------------------------------------------------------------------

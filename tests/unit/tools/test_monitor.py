@@ -16,7 +16,7 @@ from quorate.tools import cli
 from quorate.tools.cli import crm_mon
 from quorate.tools.invocation import captured
 from quorate.tools.monitor import html, output_schema, text, words, xml
-from quorate.tools.monitor.options import Shown, choose
+from quorate.tools.monitor.options import ShownParts, choose
 from quorate.tools.monitor.status import build, name_key
 from tests.build import QUORATE, VALIDATED, cib_xml, nvpairs, primitive
 
@@ -62,7 +62,7 @@ def state(number: int, content: str = "", *, online: bool = True) -> str:
 
 
 def show(data: bytes, **shown: object) -> str:
-    chosen = Shown(**shown)  # type: ignore[arg-type]
+    chosen = ShownParts(**shown)  # type: ignore[arg-type]
     return text.render(build(parse_fragment(data), NOW, shown=chosen))
 
 
@@ -228,7 +228,7 @@ def test_a_part_of_a_bundle_is_shown_by_itself() -> None:
     assert show(two_nodes(BUNDLE), inactive=True, only_resource="httpd").count("* httpd\t(ocf:heartbeat:apache):\t Stopped") == 2
     assert show(two_nodes(BUNDLE), inactive=True, only_resource="web").count("    * web-") == 2
     root = etree.Element("crm_mon")
-    xml.fill(root, build(parse_fragment(two_nodes(BUNDLE)), NOW, shown=Shown(inactive=True, only_resource="web-docker-1")))
+    xml.fill(root, build(parse_fragment(two_nodes(BUNDLE)), NOW, shown=ShownParts(inactive=True, only_resource="web-docker-1")))
     assert [[part.get("id") for part in each] for each in root.iter("replica")] == [["web-docker-1"]]
 
 
@@ -261,7 +261,7 @@ def test_a_description_is_shown_by_node_or_when_asked_for() -> None:
     out = show(data, description=True)
     assert "* Resource Group: g (all of it):\n    * r1\t(ocf:pacemaker:Dummy):\t Started node1 (the shop)\n" in out
     root = etree.Element("crm_mon")
-    xml.fill(root, build(parse_fragment(data), NOW, shown=Shown(description=True)))
+    xml.fill(root, build(parse_fragment(data), NOW, shown=ShownParts(description=True)))
     assert [each.get("description") for each in root.iterfind("resources//*[@managed]")] == ["all of it", "the shop"]
 
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.options import Table, opt
+from quorate.tools.options import OptionTable, opt
 
-TABLE = Table(
+TABLE = OptionTable(
     "x",
     "a command",
     (

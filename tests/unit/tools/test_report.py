@@ -234,7 +234,7 @@ def test_what_a_node_sends_lies_in_the_report(tmp_path: Path, monkeypatch: pytes
     node(tmp_path)
     sent = {"n1": {"cib.xml": b"<a/>", "pengine/pe-input-1.bz2": b"x"}, "n2": {name: b"evil", "cib.xml": b"<a/>"}}
     answers = {each: courier.NodeAnswer(data=msgspec.msgpack.encode(parts)) for each, parts in sent.items()}
-    monkeypatch.setattr(crm_report, "run_errand", lambda *given, **more: courier.PeerAnswers(node="n1", answers=answers))
+    monkeypatch.setattr(crm_report, "ask_peers", lambda *given, **more: courier.PeerAnswers(node="n1", answers=answers))
     code, _, err = report(tmp_path, "-f", "2h", "-d", "--dest", "tree")
     assert code == 0 and f"n2 is missing: it sent {name!r}, which would not lie in the report" in err
     assert (tmp_path / "tree/n1/pengine/pe-input-1.bz2").is_file() and not list(tmp_path.rglob("evil"))

@@ -10,7 +10,7 @@ import pytest
 from quorate.model.messages import protocol
 from quorate.tools import cli
 from quorate.tools.invocation import captured
-from quorate.tools.shell.configuration import Staged
+from quorate.tools.shell.configuration import StagedCib
 from tests.unit.shell.shells import install_agents
 
 from .fake_manager import FakeManager
@@ -120,16 +120,16 @@ def test_a_change_undoes_none_that_came_in_between(
     manager: FakeManager, monkeypatch: pytest.MonkeyPatch, mine: tuple[str, ...], theirs: tuple[str, ...]
 ) -> None:
     assert crm(manager, "resource", "param", "web", "set", "fake", "1")[0] == 0
-    commit = Staged.commit
+    commit = StagedCib.commit
     after: list[bytes] = []
 
-    def late(staged: Staged, **how: bool) -> None:
+    def late(staged: StagedCib, **how: bool) -> None:
         monkeypatch.undo()
         assert crm(manager, *theirs)[0] == 0
         after.append(manager.cib.serialize())
         commit(staged, **how)
 
-    monkeypatch.setattr(Staged, "commit", late)
+    monkeypatch.setattr(StagedCib, "commit", late)
     code, _, said = crm(manager, "configure", *mine)
     assert code and "changed by somebody else" in said and "same places" in said
     assert after == [manager.cib.serialize()]
@@ -137,12 +137,12 @@ def test_a_change_undoes_none_that_came_in_between(
 
 def test_the_same_change_at_once_is_one(manager: FakeManager, monkeypatch: pytest.MonkeyPatch) -> None:
     """A script on all nodes."""
-    commit = Staged.commit
+    commit = StagedCib.commit
 
-    def late(staged: Staged, **how: bool) -> None:
+    def late(staged: StagedCib, **how: bool) -> None:
         monkeypatch.undo()
         assert crm(manager, "configure", "property", "stonith-enabled=no")[0] == 0
         commit(staged, **how)
 
-    monkeypatch.setattr(Staged, "commit", late)
+    monkeypatch.setattr(StagedCib, "commit", late)
     assert crm(manager, "configure", "property", "stonith-enabled=no")[0] == 0

@@ -17,7 +17,7 @@ from quorate.model.sentences import Sentence
 from quorate.model.state.drills import DrillRecord, Lack, ServiceCheck
 from quorate.model.words import in_words
 from quorate.tools import drills
-from quorate.tools.peer_requests import run_errand
+from quorate.tools.peer_requests import ask_peers
 
 from .services import DrilledService, services
 
@@ -108,7 +108,7 @@ def _asked(
         else:
             same.append(node)
     for work, names in groups:
-        outcome = run_errand(environ, work, tuple(names), seconds=seconds)
+        outcome = ask_peers(environ, work, tuple(names), seconds=seconds)
         for node, answer in outcome.answers.items():
             if answer.problem:
                 unseen.append(f"{node}: {answer.problem}")

@@ -47,7 +47,7 @@ def found_in(films: Sequence[Film], at_ns: int | None, resource: str | None) -> 
 def about(found: FoundRecordings, at: str, resource: str | None, node: str | None) -> tuple[str, Incident]:
     """The incident, and the node whose recording tells of it. Raises CommandFailed."""
     from quorate.analysis.replay import sources, terminal
-    from quorate.tools.history.incidents.account import Cause
+    from quorate.tools.history.incidents.account import IncidentCause
 
     if node is not None and node not in found.films:
         raise CommandFailed(Exit.NOSUCH, f"there is no recording of {node}; there are: {', '.join(sorted(found.films))}")
@@ -57,7 +57,7 @@ def about(found: FoundRecordings, at: str, resource: str | None, node: str | Non
     first: tuple[str, Incident] | None = None
     for teller in tellers:
         incident = found_in(found.films[teller], at_ns, resource)
-        if incident is not None and not incident.is_cut and incident.cause is not Cause.UNRECORDED:
+        if incident is not None and not incident.is_cut and incident.cause is not IncidentCause.UNRECORDED:
             return teller, incident
         first = first or (None if incident is None else (teller, incident))
     if first is None:

@@ -29,8 +29,8 @@ from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.tools.history.incidents.configured import configured, plain
 from quorate.tools.history.incidents.entries import CHANGES as CHANGES
+from quorate.tools.history.incidents.entries import EntryKind as EntryKind
 from quorate.tools.history.incidents.entries import Fact as Fact
-from quorate.tools.history.incidents.entries import Kind as Kind
 from quorate.tools.history.incidents.entries import facts_of
 
 STATE_BYTES_MAX = 64 * 1024 * 1024  # a recording may come from a stranger
@@ -60,7 +60,7 @@ class FactReader:
     def of_all(self, films: Iterable[Film]) -> list[Fact]:
         """The facts of all files, with what is known in the end: a fencing after which the node ran on has the reason `RAN_ON`."""
         found = [fact for film in films for fact in self.facts(film)]
-        return [replace(fact, why=RAN_ON) if fact.kind is Kind.FENCED and fact.key in self._refuted else fact for fact in found]
+        return [replace(fact, why=RAN_ON) if fact.kind is EntryKind.FENCED and fact.key in self._refuted else fact for fact in found]
 
     def facts(self, film: Film) -> Iterator[Fact]:
         self._own = film.opening.node
@@ -97,7 +97,7 @@ class FactReader:
         if self._cib is None and known.runs is not None:
             self.begins_whole = self.begins_whole and known.wanted <= {plain(place.resource) for place in known.runs}
         self._cib = cib
-        return Fact(at=at, kind=Kind.CONFIGURED, configured=known)
+        return Fact(at=at, kind=EntryKind.CONFIGURED, configured=known)
 
     def _started(self, at: int, boot_id: str) -> Iterator[Fact]:
         """The manager of this node. After a boot nothing is known of what was before."""
@@ -107,7 +107,7 @@ class FactReader:
             self._members = ()
             if self._own not in self._leaving:
                 others = ", ".join(name for name in sorted(self._names.values()) if name != self._own)
-                yield Fact(at=at, kind=Kind.UNRECORDED, node=self._own, took=at - self._heard_at, by=others, well_at=self._heard_at)
+                yield Fact(at=at, kind=EntryKind.UNRECORDED, node=self._own, took=at - self._heard_at, by=others, well_at=self._heard_at)
         self._leaving.discard(self._own)
         self._boots[self._own] = boot_id
 
@@ -120,7 +120,7 @@ class FactReader:
         match event:
             case group.LinkChanged(up=False):
                 self._silent[event.peer] = at, event.cause in group.ENGINE_ENDED
-                yield Fact(at=at, kind=Kind.UNHEARD, node=self._name(event.peer), why=f"{event.link}: {event.cause}")
+                yield Fact(at=at, kind=EntryKind.UNHEARD, node=self._name(event.peer), why=f"{event.link}: {event.cause}")
             case group.ViewChanged():
                 yield from self._view(at, event.view)
             case group.Delivered():
@@ -139,7 +139,7 @@ class FactReader:
                 is_alive = number in view.nodes or (is_recent and has_ended)
                 well_at = at if is_alive else (silent_at if is_recent else at) - self._token_ns
                 self._lost_at[name] = at
-                yield Fact(at=at, kind=Kind.LOST, node=name, well_at=well_at, is_alive=is_alive)
+                yield Fact(at=at, kind=EntryKind.LOST, node=name, well_at=well_at, is_alive=is_alive)
         for number in view.members:
             if self._members and number not in self._members:
                 self._leaving.discard(self._name(number))
@@ -172,7 +172,7 @@ class FactReader:
             self._refuted.add(fencing)
         if self._returned.pop(message.node, None) is not None:
             lost_at = self._lost_at.pop(message.node, 0)
-            yield Fact(at=at, kind=Kind.BACK, node=message.node, is_booted=known not in (None, message.boot_id), well_at=lost_at)
+            yield Fact(at=at, kind=EntryKind.BACK, node=message.node, is_booted=known not in (None, message.boot_id), well_at=lost_at)
 
     def _snapshot(self, at: int, message: entries.Snapshot) -> Iterator[Fact]:
         """What runs when this node joins."""

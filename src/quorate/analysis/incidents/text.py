@@ -10,9 +10,9 @@ from msgspec.structs import replace
 from quorate.analysis.replay.terminal import clock, day
 from quorate.core.replication.refuted import RAN_ON
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.tools.history.incidents.account import Cause, Incident
+from quorate.tools.history.incidents.account import Incident, IncidentCause
 from quorate.tools.history.incidents.configured import plain
-from quorate.tools.history.incidents.entries import Fact, Kind, is_order
+from quorate.tools.history.incidents.entries import EntryKind, Fact, is_order
 from quorate.tools.history.incidents.serving import Interruption
 
 SAID_LINES = 8
@@ -31,12 +31,12 @@ def lines(incident: Incident, teller: str) -> Iterator[str]:
     begins = incident.begins
     yield f"Incident of {day(begins)}, {_state(incident)}, as {teller} has recorded it"
     yield ""
-    if begins < incident.facts[0].at and incident.cause is Cause.NODE:
+    if begins < incident.facts[0].at and incident.cause is IncidentCause.NODE:
         yield _line(begins, begins, f"{incident.first.node} was heard for the last time")
     aimed: set[str] = set()  # nodes that are to be fenced; membership only
     last = ""
     for fact, count in _without_repeats(incident.facts):
-        if fact.kind is Kind.FENCING:
+        if fact.kind is EntryKind.FENCING:
             aimed.add(fact.node)
         step = _step(_as_waited(fact, incident), is_aimed=fact.node in aimed, is_cause=fact is incident.first)
         if step and step != last:  # one command may change several things
@@ -68,7 +68,7 @@ def _names(names: Sequence[str]) -> str:
 
 
 def _state(incident: Incident) -> str:
-    if incident.cause is Cause.UNRECORDED:
+    if incident.cause is IncidentCause.UNRECORDED:
         return f"while {incident.first.node} was off"
     if incident.ends is not None:
         return f"over after {_seconds(incident.ends - incident.begins)}"
@@ -96,7 +96,7 @@ def _reasons(incident: Incident) -> Iterator[str]:
 def _without_repeats(facts: Sequence[Fact]) -> Iterator[tuple[Fact, int]]:
     """The facts without repeats: of many attempts of the same only the first and the last one, which has their number."""
     total = Counter(map(_attempt, facts))
-    seen: Counter[tuple[Kind, str, str, str]] = Counter()
+    seen: Counter[tuple[EntryKind, str, str, str]] = Counter()
     for fact in facts:
         attempt = _attempt(fact)
         seen[attempt] += 1
@@ -108,56 +108,56 @@ def _without_repeats(facts: Sequence[Fact]) -> Iterator[tuple[Fact, int]]:
 
 def _as_waited(fact: Fact, incident: Incident) -> Fact:
     """A fencing without its delay, if the node was fenced before that was over: a wait that did not take place explains nothing."""
-    if fact.kind is not Kind.FENCING:
+    if fact.kind is not EntryKind.FENCING:
         return fact
-    fenced = (each.at for each in incident.facts if each.kind is Kind.FENCED and each.node == fact.node)
+    fenced = (each.at for each in incident.facts if each.kind is EntryKind.FENCED and each.node == fact.node)
     return replace(fact, delay=0) if any(fact.at <= at < fact.at + fact.delay for at in fenced) else fact
 
 
-def _attempt(fact: Fact) -> tuple[Kind, str, str, str]:
+def _attempt(fact: Fact) -> tuple[EntryKind, str, str, str]:
     return fact.kind, fact.node, fact.resource, fact.operation or fact.why
 
 
 def _step(fact: Fact, *, is_aimed: bool, is_cause: bool) -> str:
     """One fact in words. Empty: it goes without saying. `is_aimed`: the node is to be fenced, so that it falls silent."""
     match fact.kind:
-        case Kind.UNHEARD:
+        case EntryKind.UNHEARD:
             return "" if is_aimed else f"{fact.node} is not heard on {fact.why}"
-        case Kind.LOST if fact.is_alive:
+        case EntryKind.LOST if fact.is_alive:
             return f"quorate has ended on {fact.node}, and the machine runs"
-        case Kind.LOST:
+        case EntryKind.LOST:
             return f"{fact.node} is silent" if is_aimed else f"{fact.node} IS LOST"
-        case Kind.BACK:
+        case EntryKind.BACK:
             return f"{fact.node} is a member again" + (", after a boot" if fact.is_booted else "")
-        case Kind.FAILED:
+        case EntryKind.FAILED:
             return f"{fact.operation} of {fact.resource} on {fact.node} FAILED after {_seconds(fact.took)}: {fact.why}"
-        case Kind.DONE:
+        case EntryKind.DONE:
             return "" if fact.is_device else f"{fact.resource} {_ENDED[fact.operation]} on {fact.node} (it took {_seconds(fact.took)})"
-        case Kind.TWICE:
+        case EntryKind.TWICE:
             return f"{fact.resource} WAS FOUND RUNNING on {fact.why} at once"
-        case Kind.FENCING:
+        case EntryKind.FENCING:
             first = f". {fact.by} waits up to {_seconds(fact.delay)} first, unless it finds {fact.node} off: they must not fence each other"
             waits = first if fact.delay > 0 else ""
             return f"{fact.node} is to be fenced ({fact.operation}) by {fact.by}, because {fact.why}{waits}"
-        case Kind.FENCED if fact.why == RAN_ON:
+        case EntryKind.FENCED if fact.why == RAN_ON:
             return f"the device {fact.by} SAID THAT {fact.node} IS OFF, AND {fact.node} RAN ON"
-        case Kind.FENCED:
+        case EntryKind.FENCED:
             return f"{fact.node} IS FENCED ({fact.operation}{f', by the device {fact.by}' if fact.by else ''})"
-        case Kind.NOT_FENCED:
+        case EntryKind.NOT_FENCED:
             return f"fencing of {fact.node}{f' with {fact.by}' if fact.by else ''} FAILED: {fact.why or 'no reason was given'}"
-        case Kind.CONFIRMED:
+        case EntryKind.CONFIRMED:
             return f"a person has confirmed that {fact.node} is off"
-        case Kind.WORD:
+        case EntryKind.WORD:
             return _word(fact)
-        case Kind.LAPSED:
+        case EntryKind.LAPSED:
             return f"{fact.node} counts as lost: {fact.why}"
-        case Kind.LEAVES:
+        case EntryKind.LEAVES:
             return f"{fact.node} is to be stopped by a person"
-        case Kind.COMMAND:
+        case EntryKind.COMMAND:
             return f"{fact.by} typed: {_shortened(fact.why)}"
-        case Kind.ATTRIBUTE if is_cause or is_order(fact):
+        case EntryKind.ATTRIBUTE if is_cause or is_order(fact):
             return _attribute(fact) + (f", by {fact.by}" if fact.by else "")
-        case Kind.UNRECORDED:
+        case EntryKind.UNRECORDED:
             more = f". To see what happened, run this command on {fact.by}" if fact.by else ""
             return f"{fact.node} has booted. It has no record of the last {_seconds(fact.took)}{more}"
         case _:
@@ -179,7 +179,7 @@ def _shortened(command: str) -> str:
 
 def _said(fact: Fact) -> list[str]:
     """The last lines, which tell the most."""
-    return [line.strip() for line in fact.said.splitlines() if line.strip()][-SAID_LINES:] if fact.kind is Kind.FAILED else []
+    return [line.strip() for line in fact.said.splitlines() if line.strip()][-SAID_LINES:] if fact.kind is EntryKind.FAILED else []
 
 
 # ---- what was not served ------------------------------------------------------------------------------------------------
@@ -215,7 +215,7 @@ def _short(incident: Incident) -> Iterator[str]:
     told: dict[str, None] = {}
     aimed: set[str] = set()  # whose loss follows from this
     for fact in incident.facts:
-        if fact.kind is Kind.FENCING:
+        if fact.kind is EntryKind.FENCING:
             aimed.add(fact.node)
         if link := _link(fact, is_aimed=fact.node in aimed, is_cause=fact is incident.first):
             told[link] = None
@@ -232,31 +232,31 @@ def _short(incident: Incident) -> Iterator[str]:
 
 def _link(fact: Fact, *, is_aimed: bool, is_cause: bool) -> str:
     match fact.kind:
-        case Kind.COMMAND:
+        case EntryKind.COMMAND:
             return f"{fact.by} typed `{_shortened(fact.why)}`"
-        case Kind.LEAVES:
+        case EntryKind.LEAVES:
             return f"{fact.node} was stopped"
-        case Kind.ATTRIBUTE if is_cause or is_order(fact):
+        case EntryKind.ATTRIBUTE if is_cause or is_order(fact):
             return _attribute(fact)
-        case Kind.BACK if not is_aimed:
+        case EntryKind.BACK if not is_aimed:
             return f"{fact.node} came back"
-        case Kind.FAILED:
+        case EntryKind.FAILED:
             return f"{fact.operation} of {fact.resource} failed on {fact.node}"
-        case Kind.TWICE:
+        case EntryKind.TWICE:
             return f"{fact.resource} was found running on {fact.why} at once"
-        case Kind.LOST if not is_aimed:
+        case EntryKind.LOST if not is_aimed:
             return f"{fact.node} was lost"
-        case Kind.FENCED if fact.why == RAN_ON:
+        case EntryKind.FENCED if fact.why == RAN_ON:
             return f"the device {fact.by} said that {fact.node} was off, but it ran on"
-        case Kind.FENCED:
+        case EntryKind.FENCED:
             return f"{fact.node} was fenced"
-        case Kind.NOT_FENCED:
+        case EntryKind.NOT_FENCED:
             return f"{fact.node} could not be fenced"
-        case Kind.CONFIRMED:
+        case EntryKind.CONFIRMED:
             return f"a person confirmed that {fact.node} is off"
-        case Kind.WORD:
+        case EntryKind.WORD:
             return _word(fact)
-        case Kind.UNRECORDED:
+        case EntryKind.UNRECORDED:
             return f"{fact.node} had booted"
         case _:
             return ""
@@ -267,5 +267,5 @@ def _ends_on(incident: Incident) -> dict[str, str]:
     found = {each.resource: each.node if each.until is not None else "" for each in incident.interruptions}
     if found:
         return {name: node for name, node in found.items() if node or any(each.resource == name for each in incident.down)}
-    started = (fact for fact in incident.facts if fact.kind is Kind.DONE and fact.operation in _COMES and not fact.is_device)
+    started = (fact for fact in incident.facts if fact.kind is EntryKind.DONE and fact.operation in _COMES and not fact.is_device)
     return {plain(fact.resource): fact.node for fact in started}

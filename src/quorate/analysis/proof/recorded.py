@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from quorate.analysis.incidents.facts import Fact, FactReader, Kind
+from quorate.analysis.incidents.facts import EntryKind, Fact, FactReader
 from quorate.analysis.replay.sources import Film, find
 from quorate.model.ids import MILLISECOND
 from quorate.model.state.recording import DIRECTORY
@@ -56,11 +56,11 @@ def longest(facts: Iterator[Fact]) -> Measured:
     found: dict[tuple[str, str], int] = {}
     begun: dict[str, int] = {}  # fencing -> when its device was told, at the latest
     for fact in facts:
-        if fact.kind is Kind.FENCING:
+        if fact.kind is EntryKind.FENCING:
             begun[fact.key] = fact.at + fact.delay
-        elif fact.kind is Kind.FENCED and fact.key in begun and fact.by:
+        elif fact.kind is EntryKind.FENCED and fact.key in begun and fact.by:
             _note(found, (fact.by, FENCING), fact.at - begun[fact.key])
-        elif fact.took and not fact.is_device and (fact.kind is Kind.DONE or fact.is_cut_off):
+        elif fact.took and not fact.is_device and (fact.kind is EntryKind.DONE or fact.is_cut_off):
             _note(found, (plain(fact.resource), fact.operation), fact.took + (LONGER_MS * MILLISECOND if fact.is_cut_off else 0))
     return found
 

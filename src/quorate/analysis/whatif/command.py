@@ -23,7 +23,7 @@ from quorate.model.state.durations import Durations, Took
 from quorate.simulation.services import plain
 from quorate.tools import durations_file
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.history.incidents.entries import Fact, Kind
+from quorate.tools.history.incidents.entries import EntryKind, Fact
 from quorate.tools.history.incidents.serving import Interruption, interruptions
 
 from . import changes
@@ -52,11 +52,11 @@ def outcome(facts: Sequence[Fact], interruptions: Iterable[Interruption]) -> Inc
         else:
             away[each.resource] = before[0] + each.until - each.noticed, before[1] + each.until - each.since
     return IncidentOutcome(
-        fenced=tuple(dict.fromkeys(fact.node for fact in facts if fact.kind is Kind.FENCED)),
+        fenced=tuple(dict.fromkeys(fact.node for fact in facts if fact.kind is EntryKind.FENCED)),
         failed=frozenset(
             (fact.operation, plain(fact.resource), fact.node)
             for fact in facts
-            if fact.kind is Kind.FAILED and fact.operation != "monitor" and not fact.is_device
+            if fact.kind is EntryKind.FAILED and fact.operation != "monitor" and not fact.is_device
         ),
         served=served,
         away=away,

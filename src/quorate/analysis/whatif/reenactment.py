@@ -28,7 +28,7 @@ from quorate.simulation.observers import Observer
 from quorate.simulation.services import OCF_ERROR, OCF_OK, OCF_PROMOTED, SimulatedAgents, SimulatedResult, plain
 from quorate.simulation.world import World
 from quorate.tools.history.incidents.configured import configured
-from quorate.tools.history.incidents.entries import CHANGES, Fact, Kind
+from quorate.tools.history.incidents.entries import CHANGES, EntryKind, Fact
 
 from .script import Deed, RecordedResult, Script, What
 
@@ -91,21 +91,21 @@ class _Witness(Observer):
 
     def _configured(self, *, with_places: bool) -> None:
         known = configured(unpack(self._cib.root, 0), with_places=with_places)
-        self.facts.append(Fact(at=self._cluster.world.now, kind=Kind.CONFIGURED, configured=known))
+        self.facts.append(Fact(at=self._cluster.world.now, kind=EntryKind.CONFIGURED, configured=known))
 
     def changed(self, change: entries.Change) -> None:
         if not carry_out(self._cib, change):
             self._configured(with_places=False)
 
-    def _tell(self, kind: Kind, node: str, **fields: object) -> None:
+    def _tell(self, kind: EntryKind, node: str, **fields: object) -> None:
         self.facts.append(msgspec.structs.replace(Fact(at=self._cluster.world.now, kind=kind, node=node), **fields))
 
     def begins(self, node: str, effect: fx.RunAgent) -> None:
         self._begun[node, effect.key] = self._cluster.world.now
         if effect.operation in CHANGES:
-            self._about(Kind.BEGUN, node, effect)
+            self._about(EntryKind.BEGUN, node, effect)
 
-    def _about(self, kind: Kind, node: str, effect: fx.RunAgent, took: int = 0, rc: int = 0) -> None:
+    def _about(self, kind: EntryKind, node: str, effect: fx.RunAgent, took: int = 0, rc: int = 0) -> None:
         interval = effect.interval_ms * MILLISECOND
         self._tell(kind, node, resource=effect.resource, operation=effect.operation, key=f"{node}/{effect.key}", took=took, rc=rc,
                    is_device=effect.agent_class == "stonith", interval=interval,
@@ -115,19 +115,19 @@ class _Witness(Observer):
         took = self._cluster.world.now - self._begun.pop((node, effect.key), self._cluster.world.now)
         is_well = rc in (OCF_OK, OCF_PROMOTED)
         if effect.operation in CHANGES or (effect.operation == "monitor" and effect.interval_ms and not is_well):
-            self._about(Kind.DONE if is_well else Kind.FAILED, node, effect, took, rc)
+            self._about(EntryKind.DONE if is_well else EntryKind.FAILED, node, effect, took, rc)
 
     def fences(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
-        self._tell(Kind.FENCING, target, by=by, operation=effect.action, key=effect.key)
+        self._tell(EntryKind.FENCING, target, by=by, operation=effect.action, key=effect.key)
 
     def lost_power(self, node: str) -> None:
-        self._tell(Kind.LOST, node)
+        self._tell(EntryKind.LOST, node)
 
     def reported(self, node: str, report: fx.Report) -> None:
         request = report.fields.get("request", "")
         if report.code == "fenced" and request not in self._fenced:
             self._fenced.add(request)
-            self._tell(Kind.FENCED, report.fields["target"])
+            self._tell(EntryKind.FENCED, report.fields["target"])
 
 
 class _RecordedCluster(SimulatedCluster):

@@ -20,7 +20,7 @@ from quorate.model.cib import Cib
 from quorate.model.ids import MILLISECOND
 from quorate.simulation.services import plain
 from quorate.tools.history.incidents.account import Incident
-from quorate.tools.history.incidents.entries import Fact, Kind
+from quorate.tools.history.incidents.entries import EntryKind, Fact
 
 OCF_NOT_RUNNING = 7
 
@@ -103,24 +103,24 @@ def _running(cib: Cib) -> Iterator[Runs]:
 def _deeds(incident: Incident) -> Iterator[Deed]:
     """A machine is gone a while before anybody notices. One whose processes were only started again has lost nothing."""
     fenced: set[str] = set()
-    ran_on = {fact.node for fact in incident.facts if fact.kind is Kind.BACK and not fact.is_booted}
-    ran_on &= {fact.node for fact in incident.facts if fact.kind is Kind.LOST and fact.is_alive}
+    ran_on = {fact.node for fact in incident.facts if fact.kind is EntryKind.BACK and not fact.is_booted}
+    ran_on &= {fact.node for fact in incident.facts if fact.kind is EntryKind.LOST and fact.is_alive}
     for fact in incident.facts:
         after = fact.at - incident.begins
         match fact.kind:
-            case Kind.FENCING:
+            case EntryKind.FENCING:
                 fenced.add(fact.node)
-            case (Kind.LOST | Kind.BACK) if fact.node in ran_on:
+            case (EntryKind.LOST | EntryKind.BACK) if fact.node in ran_on:
                 continue
-            case Kind.LOST if fact.node not in fenced:
+            case EntryKind.LOST if fact.node not in fenced:
                 yield Deed(after=max(0, (fact.well_at or fact.at) - incident.begins), what=What.LOST, node=fact.node)
-            case Kind.BACK:
+            case EntryKind.BACK:
                 yield Deed(after=after, what=What.BACK, node=fact.node)
-            case Kind.LEAVES:
+            case EntryKind.LEAVES:
                 yield Deed(after=after, what=What.STOPPED, node=fact.node)
-            case (Kind.COMMAND | Kind.ATTRIBUTE) if fact.change is not None:
+            case (EntryKind.COMMAND | EntryKind.ATTRIBUTE) if fact.change is not None:
                 yield Deed(after=after, what=What.CHANGED, change=fact.change)
-            case Kind.FAILED if fact.operation == "monitor":
+            case EntryKind.FAILED if fact.operation == "monitor":
                 what = What.DIED if fact.rc == OCF_NOT_RUNNING else What.SICK
                 yield Deed(after=after, what=what, node=fact.node, resource=plain(fact.resource))
             case _:
@@ -130,7 +130,7 @@ def _deeds(incident: Incident) -> Iterator[Deed]:
 def _results(incident: Incident) -> dict[tuple[str, str, str], tuple[RecordedResult, ...]]:
     found: dict[tuple[str, str, str], tuple[RecordedResult, ...]] = {}
     for fact in incident.facts:
-        if fact.kind in (Kind.DONE, Kind.FAILED) and fact.operation != "monitor":
+        if fact.kind in (EntryKind.DONE, EntryKind.FAILED) and fact.operation != "monitor":
             key = (fact.node, plain(fact.resource), fact.operation)
             found[key] = (*found.get(key, ()), RecordedResult(fact.rc, fact.took, fact.is_cut_off))
     return found
@@ -140,9 +140,9 @@ def _fencing(incident: Incident) -> dict[str, tuple[tuple[bool, int], ...]]:
     asked: dict[str, Fact] = {}
     found: dict[str, tuple[tuple[bool, int], ...]] = {}
     for fact in incident.facts:
-        if fact.kind is Kind.FENCING:
+        if fact.kind is EntryKind.FENCING:
             asked[fact.key] = fact
-        elif fact.kind in (Kind.FENCED, Kind.NOT_FENCED) and fact.key in asked:
+        elif fact.kind in (EntryKind.FENCED, EntryKind.NOT_FENCED) and fact.key in asked:
             took = max(50 * MILLISECOND, fact.at - asked[fact.key].at - asked[fact.key].delay)
-            found[fact.node] = (*found.get(fact.node, ()), (fact.kind is Kind.FENCED, took))
+            found[fact.node] = (*found.get(fact.node, ()), (fact.kind is EntryKind.FENCED, took))
     return found

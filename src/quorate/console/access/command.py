@@ -24,7 +24,7 @@ from quorate.model.settings import SettingsError
 from quorate.model.state.console import DAY, TOKEN_NAME, TOKENS, Closed, Scope, Token, tokens_of
 from quorate.tools.client import run_dir
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.peer_requests import keep_secret, run_errand
+from quorate.tools.peer_requests import ask_peers, keep_secret
 
 TOKEN_PREFIX = "qc_"
 DAYS_MAX = 3650
@@ -195,8 +195,8 @@ def revoke(name: str) -> int:
 
 
 def _tokens() -> tuple[Token, ...]:
-    node = run_errand(os.environ, courier.AllSecrets(), ()).node
-    answer = run_errand(os.environ, courier.AllSecrets(), (node,)).answers[node]
+    node = ask_peers(os.environ, courier.AllSecrets(), ()).node
+    answer = ask_peers(os.environ, courier.AllSecrets(), (node,)).answers[node]
     if answer.problem:
         raise CommandFailed(Exit.ERROR, answer.problem)
     return tokens_of(msgspec.msgpack.decode(answer.data, type=list[Secret]))

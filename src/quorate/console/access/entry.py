@@ -24,7 +24,7 @@ from quorate.model.state.console import Duty
 from quorate.model.words import in_words
 
 from ..cluster import Refused, Visitor
-from ..live.connection import Connection, ManagerSilent
+from ..live.connection import ManagerConnection, ManagerSilent
 from ..live.visible_status import unheard
 from ..web.elements import element
 from ..web.guard import FORM_TYPE, Visit, fields, form_of
@@ -179,7 +179,7 @@ def form_token(proof: str) -> str:
     return hashlib.sha256(f"form {proof}".encode()).hexdigest()
 
 
-def asking(connection: Connection) -> Callable[[visits.Request], Awaitable[protocol.Answer]]:
+def asking(connection: ManagerConnection) -> Callable[[visits.Request], Awaitable[protocol.Answer]]:
     return lambda request: connection.ask(request, ANSWER_SECONDS)
 
 

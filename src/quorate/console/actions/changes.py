@@ -40,7 +40,7 @@ FILE_BYTES_MAX = 64 * 1024 * 1024  # then it is written anew
 _TITLE = "quorate-staged"
 
 
-class Staged(msgspec.Struct, frozen=True, kw_only=True):
+class StagedChange(msgspec.Struct, frozen=True, kw_only=True):
     """A staged change of the configuration. `epoch`: of the configuration for which the patch is. `shown`: its effects when it was
     staged."""
 
@@ -54,7 +54,7 @@ class Staged(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class _Line(msgspec.Struct, frozen=True, omit_defaults=True):
-    staged: Staged | None = None
+    staged: StagedChange | None = None
     dropped: str = ""
 
 
@@ -62,7 +62,7 @@ class StagedStore:
     """`path` None: nothing outlives the process. `complain` is told why the file cannot be used."""
 
     def __init__(self, path: Path | None = None, complain: Callable[[str], None] = lambda text: None) -> None:
-        self.found: dict[str, Staged] = {}
+        self.found: dict[str, StagedChange] = {}
         self._complain = complain
         self._file = -1
         if path is None:
@@ -83,7 +83,7 @@ class StagedStore:
         """The descriptor of the file; -1 if there is none."""
         return self._file
 
-    def add(self, staged: Staged) -> None:
+    def add(self, staged: StagedChange) -> None:
         self._write(_Line(staged))
 
     def drop(self, name: str) -> None:
@@ -92,7 +92,7 @@ class StagedStore:
     def is_full(self) -> bool:
         return self._file >= 0 and os.fstat(self._file).st_size > FILE_BYTES_MAX
 
-    def write_anew(self, known: Iterable[Staged]) -> None:
+    def write_anew(self, known: Iterable[StagedChange]) -> None:
         if self._file >= 0:
             os.ftruncate(self._file, 0)
             self._put(f"{_TITLE} {FORMAT}".encode())
@@ -119,7 +119,7 @@ class StagedStore:
         self._file = -1
 
 
-def _read(path: Path) -> dict[str, Staged]:
+def _read(path: Path) -> dict[str, StagedChange]:
     """Read the staged changes from their file. Raises OSError, and ValueError for what another version has written. A line that was cut
     off, as by a power failure, is skipped."""
     if not path.exists():
@@ -127,7 +127,7 @@ def _read(path: Path) -> dict[str, Staged]:
     title, *lines = path.read_bytes().split(b"\n")
     if lines and title != f"{_TITLE} {FORMAT}".encode():
         raise ValueError(f"it begins with {title[:40]!r}, and this release reads format {FORMAT}")
-    found: dict[str, Staged] = {}
+    found: dict[str, StagedChange] = {}
     for text in filter(None, lines):
         try:
             line = msgspec.json.decode(text, type=_Line)
@@ -147,12 +147,12 @@ BYTES_MAX = 32 * 1024 * 1024  # of all together
 KEPT_S = 86_400
 
 
-def effects(change: Staged, setting: Setting) -> Effects:
+def effects(change: StagedChange, setting: Setting) -> Effects:
     """The effects of a staged change on the cluster as it is now. CommandFailed when it would be refused."""
     return effects_of(setting, change.patch, (), change.lines, (), change.id)
 
 
-def applied(change: Staged, setting: Setting) -> bytes:
+def applied(change: StagedChange, setting: Setting) -> bytes:
     """The whole document with it. CommandFailed when the cluster would refuse it."""
     whole = document(setting.whole)
     if refused := carry_out(whole, change_of(change.patch, setting.now), is_new=True):
@@ -160,13 +160,13 @@ def applied(change: Staged, setting: Setting) -> bytes:
     return whole.serialize()
 
 
-def staged(setting: Setting, given: bytes) -> Staged:
+def staged(setting: Setting, given: bytes) -> StagedChange:
     """CommandFailed for what is no configuration, changes nothing, or would be refused."""
     present = setting.present()
     found = difference_between(present, wanted(present, given), setting.now, is_whole=setting.is_whole)
     if not found.patch:
         raise CommandRefused(ExitCode.EXISTS, say("reasons.nothing-new"))
-    change = Staged(
+    change = StagedChange(
         id=secrets.token_hex(8), by=setting.user, created_at=int(setting.now), patch=found.patch, lines=found.lines,
         epoch=epoch_of(present),
     )  # fmt: skip
@@ -178,7 +178,7 @@ class Changes:
         self._staged_store = store
         self._kept = store.found
 
-    def keep(self, change: Staged) -> None:
+    def keep(self, change: StagedChange) -> None:
         self._kept = {key: each for key, each in self._kept.items() if change.created_at - each.created_at < KEPT_S}
         while self._kept and _size(change, *self._kept.values()) > BYTES_MAX:
             self._forget_one()
@@ -194,7 +194,7 @@ class Changes:
         most = max(sorted(owners), key=lambda owner: _size(*(each for each in self._kept.values() if each.by == owner)))
         del self._kept[next(name for name, each in self._kept.items() if each.by == most)]
 
-    def find(self, setting: Setting, name: str) -> Staged:
+    def find(self, setting: Setting, name: str) -> StagedChange:
         """CommandFailed for one that does not exist, or that somebody else has staged."""
         found = self._kept.get(name)
         if found is None or not self.is_open(setting, name):
@@ -209,7 +209,7 @@ class Changes:
             self._staged_store.drop(name)
 
 
-def _size(*changes: Staged) -> int:
+def _size(*changes: StagedChange) -> int:
     """The bytes that staged changes count for. Each counts for as much as it has where there are `KEPT_MAX`."""
     return sum(max(BYTES_MAX // KEPT_MAX, len(each.patch) + sum(map(len, each.lines))) for each in changes)
 
@@ -239,13 +239,13 @@ def wanted(present: Cib, given: bytes) -> Cib:
     return target
 
 
-def fresh(change: Staged) -> Change:
+def fresh(change: StagedChange) -> Change:
     """One that was staged just now."""
     assert change.shown is not None
     return Change(id=change.id, by=change.by, created_at=change.created_at, effects=change.shown, is_stale=False)
 
 
-def as_value(change: Staged, setting: Setting) -> Change:
+def as_value(change: StagedChange, setting: Setting) -> Change:
     """One that was overtaken keeps the effects that it had: it cannot be committed any more."""
     is_stale = epoch_of(setting.present()) != change.epoch
     found = change.shown if is_stale and change.shown is not None else effects(change, setting)

@@ -35,7 +35,7 @@ from quorate.model.words import in_words
 from quorate.model.zones import LocalTime
 from quorate.tools.failure import CommandFailed
 from quorate.tools.simulate.injection import inject
-from quorate.tools.simulate.summary import Change, node_changes, resource_changes
+from quorate.tools.simulate.summary import SummaryLine, node_changes, resource_changes
 from quorate.tools.simulate.timetable import Timetable
 
 from ..cluster import CommandRefused
@@ -110,7 +110,7 @@ def foreseen(root: etree._Element, now: LocalTime, ended_at_once: Collection[str
     )
 
 
-def _text_of_action(change: Change) -> Text:
+def _text_of_action(change: SummaryLine) -> Text:
     reason = masked(change.reason.strip())
     text = effect("notice", f"verb-{change.verb.lower()}", resource=change.resource, details=change.details)
     return msgspec.structs.replace(text, text=f"{text.text} {reason}".strip())
@@ -163,7 +163,7 @@ def add_sections(configuration: etree._Element, like: etree._Element, *, only_em
             configuration.insert(place, etree.Element(section.tag))
 
 
-class Plan(msgspec.Struct, frozen=True, kw_only=True):
+class ActPlan(msgspec.Struct, frozen=True, kw_only=True):
     """What is sent for an act, and its effects. `patch`: of the configuration, b"" for none. `beside`: what else is asked. `words`: of the
     command, for the history. `confirm`: what a person has to type for it."""
 
@@ -174,7 +174,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     confirm: str = ""
 
 
-def plan(setting: Setting, act: Act) -> Plan:
+def plan(setting: Setting, act: Act) -> ActPlan:
     """CommandFailed when it cannot be done."""
     present = setting.present()
     act = _known(present, act)
@@ -189,7 +189,12 @@ def plan(setting: Setting, act: Act) -> Plan:
     patch, lines = found.patch, found.lines
     words = " ".join(command)
     effects = effects_of(setting, patch, done.beside, lines, [plain(masked(text), "warning") for text in done.warnings], repr(act))
-    return Plan(effects=msgspec.structs.replace(effects, leaves=_left(setting, act, lines)), patch=patch, beside=done.beside, words=words)
+    return ActPlan(
+        effects=msgspec.structs.replace(effects, leaves=_left(setting, act, lines)),
+        patch=patch,
+        beside=done.beside,
+        words=words,
+    )
 
 
 def _known(cib: Cib, act: Act) -> Act:
@@ -231,18 +236,18 @@ def effects_of(
 def _judge(setting: Setting, whole: Cib, patch: bytes, beside: Sequence[Beside]) -> None:
     """Raise CommandRefused if the manager would refuse the change. The manager's own functions judge it, so a dry run says no as well."""
     user, groups, now = setting.user, setting.groups, setting.now
-    refused: changes.Refusal | entries.Change | None = None
+    refused: changes.ChangeRefusal | entries.Change | None = None
     if patch:
         request = protocol.CibChange(serial=0, request="", kind="patch", xml=patch)
         refused = changes.refusal(whole, request, user, groups, now) or changes.settled(whole, change_of(patch, now, user, groups))
     for each in beside:
-        if isinstance(refused, changes.Refusal):
+        if isinstance(refused, changes.ChangeRefusal):
             break
         if isinstance(each, protocol.ClearHistory):
             refused = changes.clearing_refused(whole, cleared(each), user, groups, now)
         elif acl.is_restricted(whole, user, now):
-            refused = changes.Refusal(ExitCode.INSUFFICIENT_PRIV, say("refusals.restricted", user=user))
-    if isinstance(refused, changes.Refusal) and refused.rc:
+            refused = changes.ChangeRefusal(ExitCode.INSUFFICIENT_PRIV, say("refusals.restricted", user=user))
+    if isinstance(refused, changes.ChangeRefusal) and refused.rc:
         raise CommandRefused(refused.rc, refused.message)
 
 
@@ -320,14 +325,14 @@ def _left(setting: Setting, act: Act, lines: Sequence[str]) -> tuple[Text, ...]:
 # ---- words to the manager --------------------------------------------------------------------------------------------
 
 
-def _of_word(setting: Setting, act: Act) -> Plan:
+def _of_word(setting: Setting, act: Act) -> ActPlan:
     """Answers, fencing and confirmations: the cluster is looked at as it will be then."""
     if acl.is_restricted(document(setting.whole), setting.user, setting.now):
         raise CommandRefused(ExitCode.INSUFFICIENT_PRIV, say("refusals.restricted", user=setting.user))
     match act:
         case Fence(node=node, action=action):
             asked = protocol.FenceAsked(serial=0, request="", target=node, action=action)
-            return Plan(effects=_of_fencing(setting, node, action), beside=(asked,), confirm=node)
+            return ActPlan(effects=_of_fencing(setting, node, action), beside=(asked,), confirm=node)
         case ConfirmOff(node=node):
             return _of_off(setting, node)
         case Answer():
@@ -349,12 +354,12 @@ def _of_fencing(setting: Setting, node: str, action: str) -> Effects:
     return _after(setting, "node-fail", node, f"fence {action}", back=node if action == "reboot" else "")
 
 
-def _of_off(setting: Setting, node: str) -> Plan:
+def _of_off(setting: Setting, node: str) -> ActPlan:
     asked = protocol.FenceConfirmed(serial=0, request="", target=node)
-    return Plan(effects=_after(setting, "node-down", node, "off"), beside=(asked,), confirm=node)
+    return ActPlan(effects=_after(setting, "node-down", node, "off"), beside=(asked,), confirm=node)
 
 
-def _of_answer(setting: Setting, act: Answer) -> Plan:
+def _of_answer(setting: Setting, act: Answer) -> ActPlan:
     question = next((each for each in setting.whole.questions if each.id == act.question), None)
     if question is None:
         raise CommandRefused(ExitCode.NOSUCH, say("reasons.no-question", question=act.question))
@@ -364,7 +369,7 @@ def _of_answer(setting: Setting, act: Answer) -> Plan:
     if act.word == "off":
         return _of_off(setting, node)
     word = protocol.TakeoverAsked(serial=0, request="", node=node, word=act.word, boot_id=question.boot_id, loss=question.loss)
-    return Plan(effects=_after(setting, "node-down" if act.word == "now" else "", node, act.word), beside=(word,))
+    return ActPlan(effects=_after(setting, "node-down" if act.word == "now" else "", node, act.word), beside=(word,))
 
 
 def _after(setting: Setting, event: str, node: str, subject: str, back: str = "") -> Effects:

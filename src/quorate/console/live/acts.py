@@ -21,9 +21,9 @@ from quorate.model.words import said_by
 from quorate.tools.client import request_id
 from quorate.tools.failure import CommandFailed
 
-from ..actions.changes import Changes, Staged, StagedStore, applied, as_value, epoch_of, fresh, staged
+from ..actions.changes import Changes, StagedChange, StagedStore, applied, as_value, epoch_of, fresh, staged
 from ..actions.changes import effects as effects_of
-from ..actions.plan import Plan, Setting, plan
+from ..actions.plan import ActPlan, Setting, plan
 from ..actions.trial import command_of
 from ..cluster import ANSWERS_BY_LINK, Refused, Visitor
 from ..proving.proofs import Proofs
@@ -33,7 +33,7 @@ from ..reading.look import document
 from ..reading.status import digest
 from ..reading.texts import effect
 from ..values import Act, Answer, Change, Done, Effects, Proof
-from .connection import CLIENT, OWN, Connection, ManagerSilent, refused, refused_with
+from .connection import CLIENT, OWN, ManagerConnection, ManagerSilent, refused, refused_with
 from .visible_status import StatusViewer, VisibleStatus, local_now, only_its_incident, person, require, seconds
 from .workers import Bench, Workers
 
@@ -50,7 +50,7 @@ COMMAND_MAX = 1_000
 
 
 class Submitter:
-    def __init__(self, connection: Connection) -> None:
+    def __init__(self, connection: ManagerConnection) -> None:
         self._connection = connection
 
     async def patch(self, id: str, patch: bytes, words: str, who: VisibleStatus) -> None:
@@ -168,7 +168,7 @@ class Acts:
                     raise
         return False
 
-    async def _carry_out(self, found: Plan, sight: VisibleStatus, id: str, by: str) -> None:
+    async def _carry_out(self, found: ActPlan, sight: VisibleStatus, id: str, by: str) -> None:
         """Send the requests of a plan. The last request has the id itself: who knows it knows that all is done."""
         left = len(found.beside)
         if found.patch:
@@ -218,7 +218,7 @@ class Acts:
         setting = self._setting(await self._sight(who))
         return await self._worked_out(who, self._workers.documents, as_value, self._found(setting, name), setting)
 
-    def _found(self, setting: Setting, name: str) -> Staged:
+    def _found(self, setting: Setting, name: str) -> StagedChange:
         """The staged change of this name. Raises Refused."""
         try:
             return self._changes.find(setting, name)

@@ -36,7 +36,7 @@ class ManagerSilent(Exception):
         self.said = said
 
 
-class Connection:
+class ManagerConnection:
     """The console's connection to the manager. `changed` is called after each change of the cluster, when a connection was made, and when
     it was lost."""
 

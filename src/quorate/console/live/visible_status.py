@@ -23,8 +23,8 @@ from quorate.model.words import said_by
 from quorate.model.zones import LocalTime
 
 from ..cluster import Refused, Scope, Visitor
-from ..reading.look import Look, look
-from .connection import CLIENT, OWN, Connection, ManagerSilent, refused
+from ..reading.look import ClusterSnapshot, look
+from .connection import CLIENT, OWN, ManagerConnection, ManagerSilent, refused
 from .workers import Turns
 
 # ---- the cache -------------------------------------------------------------------------------------------------------
@@ -45,7 +45,7 @@ class StatusCache:
     """Asks the manager for the status, and caches it with what is read from it. `reasons`: turns at the scheduler, of all caches
     together. `user`, `proof`: of a visitor who sees the same as all for whom this looks; "": what the console itself is shown."""
 
-    def __init__(self, connection: Connection, reasons: Turns) -> None:
+    def __init__(self, connection: ManagerConnection, reasons: Turns) -> None:
         self._connection = connection
         self.user, self.proof = OWN, ""
         self.asked_with = ""  # whose proof was sent last
@@ -128,7 +128,7 @@ class VisibleStatus(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class StatusViewer:
-    def __init__(self, connection: Connection) -> None:
+    def __init__(self, connection: ManagerConnection) -> None:
         self._connection = connection
         self._reasons = Turns(1)
         self._own, self._unrestricted = StatusCache(connection, self._reasons), StatusCache(connection, self._reasons)
@@ -155,13 +155,13 @@ class StatusViewer:
         return VisibleStatus(whole=whole, seen=seen, user=user, groups=who.groups, proof=who.proof)
 
     async def read(
-        self, who: Visitor, key: Hashable, make: Callable[[Look], T], *, of_incident: bool = False, is_long: bool = False
+        self, who: Visitor, key: Hashable, make: Callable[[ClusterSnapshot], T], *, of_incident: bool = False, is_long: bool = False
     ) -> T:
         """What `make` reads, once for each version of what is shown."""
         cache = self._cache_of(who, of_incident=of_incident)
         return await _read(cache, key, make, proof=who.proof, long_for=person(who) if is_long else "")
 
-    async def read_all(self, key: Hashable, make: Callable[[Look], T]) -> T:
+    async def read_all(self, key: Hashable, make: Callable[[ClusterSnapshot], T]) -> T:
         """Read as `read` does, but from what the console itself is shown."""
         return await _read(self._own, key, make)
 
@@ -189,7 +189,7 @@ def person(who: Visitor) -> str:
     return who.user or f"the link of {who.incident}"
 
 
-async def _read(cache: StatusCache, key: Hashable, make: Callable[[Look], T], *, proof: str = "", long_for: str = "") -> T:
+async def _read(cache: StatusCache, key: Hashable, make: Callable[[ClusterSnapshot], T], *, proof: str = "", long_for: str = "") -> T:
     seen = await _told(cache, 0.0, proof)
     return await cache.reading(seen, key, lambda: make(look(seen, local_now())), long_for=long_for)
 

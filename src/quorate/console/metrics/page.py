@@ -7,7 +7,7 @@ import msgspec
 from quorate.model.cib import CibError, parse_fragment
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.settings import Settings
-from quorate.tools.monitor.options import XML_DEFAULT, Shown
+from quorate.tools.monitor.options import XML_DEFAULT, ShownParts
 from quorate.tools.monitor.status import ClusterStatus, build
 
 from . import drbd, own, pacemaker, quorum
@@ -15,7 +15,7 @@ from .drbd import Drbd
 from .sheet import Family, Sheet
 
 
-class Facts(msgspec.Struct, frozen=True, kw_only=True):
+class MetricFacts(msgspec.Struct, frozen=True, kw_only=True):
     """`reply` None: no manager answers. `settings`: None if the console's user may not read quorate.toml. `missing`: devices of quorum
     disks that are not there. `now`: wall seconds."""
 
@@ -34,7 +34,7 @@ DURATION = Family(
 )
 
 
-def text(facts: Facts) -> bytes:
+def text(facts: MetricFacts) -> bytes:
     sheet = Sheet()
     reply, settings = facts.reply, facts.settings
     cluster = reply.cluster if reply is not None else settings.cluster if settings is not None else ""
@@ -66,7 +66,7 @@ def text_of_durations(durations: dict[str, float]) -> bytes:
     return sheet.page()
 
 
-def _cluster(facts: Facts) -> ClusterStatus | None:
+def _cluster(facts: MetricFacts) -> ClusterStatus | None:
     """The status of the cluster, as `crm_mon` builds it. None without a configuration that can be read."""
     if facts.reply is None or not facts.reply.cib:
         return None
@@ -78,5 +78,5 @@ def _cluster(facts: Facts) -> ClusterStatus | None:
         root,
         facts.now,
         reply=facts.reply,
-        shown=Shown(sections=set(XML_DEFAULT), inactive=True, timing=True, fence_level=3),
+        shown=ShownParts(sections=set(XML_DEFAULT), inactive=True, timing=True, fence_level=3),
     )

@@ -22,7 +22,7 @@ from quorate.model.zones import LocalTime
 
 from ..cluster import Cluster, Refused
 from .drbd import Drbd, drbd8_resources, resources_of
-from .page import Facts, text, text_of_durations
+from .page import MetricFacts, text, text_of_durations
 from .sheet import CONTENT_TYPE
 
 KEPT_NS = SECOND  # for so long a page serves everybody who asks
@@ -43,7 +43,7 @@ class _Metrics:
         self._settings = chosen  # this process may have no right to read the file
         self._turn = asyncio.Lock()
         self._page = b""
-        self._facts: Facts | None = None
+        self._facts: MetricFacts | None = None
         self._text = b""
         self._made_at: int | None = None
 
@@ -63,7 +63,7 @@ class _Metrics:
         if drbd is None:
             del durations["drbd"]
         now = LocalTime(clock.wall() // _DATE_SECONDS * _DATE_SECONDS, clock.zone())
-        facts = Facts(now=now, reply=reply, settings=settings, missing=missing, drbd=drbd)
+        facts = MetricFacts(now=now, reply=reply, settings=settings, missing=missing, drbd=drbd)
         if facts != self._facts:  # else the text would be the same
             self._text = await asyncio.to_thread(text, facts)
             self._facts = facts

@@ -27,7 +27,7 @@ from ..values import (
 )
 from ..web.elements import Child, Element, element
 from . import paths
-from .document import View, back, button, document, hidden_fields
+from .document import PageView, back, button, document, hidden_fields
 from .language import Words
 from .marks import picture
 
@@ -142,7 +142,7 @@ def page_of(act: Act) -> str:
 # What would follow from an act or a staged change: the important first, each step and each line of the configuration on demand.
 
 
-def effects(view: View, found: Effects) -> Element:
+def effects(view: PageView, found: Effects) -> Element:
     """What stands above the buttons."""
     known = {each.command for each in found.leaves if each.command}  # what it leaves behind, the doctor finds again
     return element(
@@ -154,7 +154,7 @@ def effects(view: View, found: Effects) -> Element:
     )
 
 
-def _notes(view: View, texts: Iterable[Text]) -> list[Element]:
+def _notes(view: PageView, texts: Iterable[Text]) -> list[Element]:
     return [
         element(
             "p",
@@ -170,7 +170,7 @@ def _command(text: Text) -> Child:
     return [" ", element("code", text.command)] if text.command else None
 
 
-def _particulars(view: View, found: Effects) -> list[Element]:
+def _particulars(view: PageView, found: Effects) -> list[Element]:
     """What stands below them."""
     words, shown = view.words, []
     if len(found.stopped_s) > 1:
@@ -203,7 +203,7 @@ def _particulars(view: View, found: Effects) -> list[Element]:
 MINUTES = (0, 60, 480)  # how long a move may bind; 0: until somebody takes it back
 
 
-def ask(view: View, act: Act, found: Effects, refused: Refused | None = None) -> Element:
+def ask(view: PageView, act: Act, found: Effects, refused: Refused | None = None) -> Element:
     """The page that shows the effects of an act and asks whether to do it. `refused`: why the last attempt did nothing."""
     words = view.words
     name = _name_of(words, act, view.status)
@@ -240,7 +240,7 @@ def ask(view: View, act: Act, found: Effects, refused: Refused | None = None) ->
     )
 
 
-def _refusal_note(view: View, refused: Refused) -> Element:
+def _refusal_note(view: PageView, refused: Refused) -> Element:
     words = view.words
     text: Child = (
         words("pages.overtaken")
@@ -250,7 +250,7 @@ def _refusal_note(view: View, refused: Refused) -> Element:
     return element("p", picture("warning"), element("span", text), class_="note warning", role="alert")
 
 
-def _fields(view: View, act: Act, found: Effects) -> dict[str, str]:
+def _fields(view: PageView, act: Act, found: Effects) -> dict[str, str]:
     """The act, bound to what is shown. A form that is sent twice acts once."""
     fields = paths.fields_of(act)
     del fields["act"]
@@ -258,7 +258,7 @@ def _fields(view: View, act: Act, found: Effects) -> dict[str, str]:
     return {**fields, "etag": found.etag, "request": secrets.token_hex(16), **view.hidden}
 
 
-def _typed(view: View, text: str) -> Element | None:
+def _typed(view: PageView, text: str) -> Element | None:
     if not text:
         return None
     return element(
@@ -277,7 +277,7 @@ def _typed(view: View, text: str) -> Element | None:
     )
 
 
-def _how_long(view: View, act: Move) -> Element:
+def _how_long(view: PageView, act: Move) -> Element:
     words = view.words
     choices = [
         element(
@@ -299,7 +299,7 @@ def _how_long(view: View, act: Move) -> Element:
 COMMIT, DROP = "commit", "drop"
 
 
-def change(view: View, found: Change, refused: Refused | None = None, proof: Element | None = None) -> Element:
+def change(view: PageView, found: Change, refused: Refused | None = None, proof: Element | None = None) -> Element:
     """The page of a staged change. `proof`: what is known of faults with this change."""
     words = view.words
     stale = (
@@ -322,7 +322,7 @@ def change(view: View, found: Change, refused: Refused | None = None, proof: Ele
     )
 
 
-def _form(view: View, found: Change) -> Element:
+def _form(view: PageView, found: Change) -> Element:
     """The form to commit or drop a staged change. A change of an earlier configuration can only be dropped."""
     words = view.words
     fields = {"etag": found.effects.etag, **view.hidden}
@@ -353,11 +353,11 @@ def maintenance_above(status: Status, nodes: Collection[str] = ()) -> Maintenanc
     return next((Maintenance(node=node.name, on=False) for node in status.nodes if node.is_maintenance and node.name in nodes), None)
 
 
-def maintenance_explained(view: View, act: Maintenance) -> Element:
+def maintenance_explained(view: PageView, act: Maintenance) -> Element:
     words = view.words
     text = words("pages.maintained-node", node=act.node) if act.node else words("pages.maintained-all")
     return element("p", text, class_="soft")
 
 
-def end_maintenance(view: View, act: Maintenance) -> Element:
+def end_maintenance(view: PageView, act: Maintenance) -> Element:
     return button(_name_of(view.words, act, view.status), paths.act(act))

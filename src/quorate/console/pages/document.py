@@ -19,7 +19,7 @@ EVENTS = "/api/v1/events"
 _SIGNS = {"error": "\u2715 ", "warning": "! "}  # so that a tab in the background tells
 
 
-class View(msgspec.Struct, frozen=True):
+class PageView(msgspec.Struct, frozen=True):
     """Who looks, at what, in which language."""
 
     who: Visitor
@@ -33,7 +33,7 @@ class View(msgspec.Struct, frozen=True):
         return self.who.scope != "read"
 
 
-def document(view: View, title: str, *content: Child, follows: bool = True, level: Level = "ok") -> Element:
+def document(view: PageView, title: str, *content: Child, follows: bool = True, level: Level = "ok") -> Element:
     """A whole page around its content. `follows`: the page is merged with its new state when the cluster changes. A page on which somebody
     decides stays as it is."""
     words, status = view.words, view.status
@@ -67,13 +67,13 @@ def document(view: View, title: str, *content: Child, follows: bool = True, leve
     return element("html", head, body, lang=TAGS[words.language])
 
 
-def _busy(view: View) -> Element:
+def _busy(view: PageView) -> Element:
     """Shown by the script when the page was fetched too often."""
     text = element("p", view.words("pages.busy"))
     return element("div", picture("warning"), text, id="busy", class_="old mild", role="status", hidden=True)
 
 
-def _old(view: View) -> Element:
+def _old(view: PageView) -> Element:
     """Shown by the script when the node behind the page does not answer."""
     words, status = view.words, view.status
     return element(
@@ -95,7 +95,7 @@ def _old(view: View) -> Element:
     )
 
 
-def _other_consoles(view: View) -> Element | None:
+def _other_consoles(view: PageView) -> Element | None:
     nodes = [node for node in view.status.nodes if not node.is_here and _is_address(node.console)]
     links = [element("a", node.name, href=node.console, class_="button") for node in nodes]
     return element("p", view.words("pages.old-others"), " ", links, class_="choices") if links else None
@@ -105,7 +105,7 @@ def _is_address(address: str) -> bool:
     return address.startswith(("https://", "http://"))
 
 
-def _footer(view: View) -> Child:
+def _footer(view: PageView) -> Child:
     words, status = view.words, view.status
     zone = time.strftime("%Z", time.localtime(status.at))
     leave = element("button", words("pages.leave"), type="submit", class_="button quiet")
@@ -194,7 +194,7 @@ def _remedy(words: Words, refused: Refused) -> Child:
     return words("pages.send-again") if refused.status == 504 else remedy(words.plain(refused.help))
 
 
-def refusal(view: View, refused: Refused) -> Element:
+def refusal(view: PageView, refused: Refused) -> Element:
     words = view.words
     return document(
         view,

@@ -12,7 +12,7 @@ from quorate.model.time import in_calendar
 from ..values import Bar, Mark, TimeLine
 from ..web.elements import Element, element
 from . import paths
-from .document import View, back, document, section
+from .document import PageView, back, document, section
 from .language import Words
 from .marks import Mark as Picture
 from .marks import picture
@@ -24,7 +24,7 @@ PICTURES: Mapping[str, Picture] = {
 }  # fmt: skip
 
 
-def incident(view: View, found: TimeLine) -> Element:
+def incident(view: PageView, found: TimeLine) -> Element:
     words, what = view.words, found.incident
     marks = sorted(found.marks, key=lambda mark: mark.at)
     if what.ended_at is None:
@@ -52,7 +52,7 @@ def incident(view: View, found: TimeLine) -> Element:
     )
 
 
-def _events(view: View, marks: Sequence[Mark]) -> list[Element]:
+def _events(view: PageView, marks: Sequence[Mark]) -> list[Element]:
     """Numbered as in the time line."""
     return [
         element(

@@ -11,14 +11,14 @@ from ..cluster import Refused
 from ..values import Act, ConfirmOff, Fence, Maintenance, Node, Resource, Standby
 from ..web.elements import Element, element
 from . import acts, paths
-from .document import View, back, button, document, row, section
+from .document import PageView, back, button, document, row, section
 from .marks import node_since, picture
 from .overview import mark_of, service
 
 MENTIONED_MIB = 512  # a service that needs less says nothing of a node
 
 
-def node(view: View, name: str) -> Element:
+def node(view: PageView, name: str) -> Element:
     words, status = view.words, view.status
     name = as_known(name, (each.name for each in status.nodes))
     found = next((each for each in status.nodes if each.name == name), None)
@@ -58,7 +58,7 @@ def _nodes_of(resource: Resource) -> set[str]:
     return {place.node for place in resource.places}.union(*map(_nodes_of, resource.children))
 
 
-def _notes(view: View, found: Node) -> Iterator[str]:
+def _notes(view: PageView, found: Node) -> Iterator[str]:
     words = view.words
     if found.kind != "cluster":
         yield words("pages.is-remote" if found.kind == "remote" else "pages.is-guest")
@@ -85,7 +85,7 @@ def _gib(mib: int) -> str:
     return f"{mib / 1024:.1f}"
 
 
-def _links(view: View, found: Node) -> Element | None:
+def _links(view: PageView, found: Node) -> Element | None:
     """The section with the links between a node and the node that answers."""
     words = view.words
     links = [link for link in view.status.links if link.peer == found.name]
@@ -106,7 +106,7 @@ def _links(view: View, found: Node) -> Element | None:
     return section(words("pages.links"), element("ul", rows, class_="rows"), name="links")
 
 
-def _acts(view: View, found: Node) -> Element | None:
+def _acts(view: PageView, found: Node) -> Element | None:
     if not view.may_act:
         return None
     words, over = view.words, acts.maintenance_above(view.status)
@@ -135,7 +135,7 @@ def _possible(found: Node) -> Iterator[tuple[str, Act]]:
         yield "pages.do-off", Fence(node=found.name, action="off", confirm="")
 
 
-def _attributes(view: View, found: Node) -> Element | None:
+def _attributes(view: PageView, found: Node) -> Element | None:
     if not found.attributes:
         return None
     rows = [

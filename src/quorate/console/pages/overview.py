@@ -9,7 +9,7 @@ from ..reading.resources import is_service
 from ..values import Answer, Arbiter, Incident, Link, Maintenance, Node, Question, Resource, Status, Text
 from ..web.elements import Child, Element, element
 from . import paths
-from .document import View, button, document, row, section
+from .document import PageView, button, document, row, section
 from .marks import (
     OF_ARBITER,
     OF_NODE,
@@ -28,7 +28,7 @@ from .marks import (
 ASKS = ("takeover now", "--confirm")  # in commands for which a question has a button
 
 
-def overview(view: View) -> Element:
+def overview(view: PageView) -> Element:
     words, status = view.words, view.status
     verdict = element(
         "section",
@@ -54,7 +54,7 @@ def overview(view: View) -> Element:
     )
 
 
-def _asks(view: View, note: Text) -> bool:
+def _asks(view: PageView, note: Text) -> bool:
     """The same as a question, with commands: it stands below the buttons."""
     return any(f"{command} {question.node}" in note.text for question in view.status.questions for command in ASKS)
 
@@ -65,7 +65,7 @@ def _is_last(text: Text, notes: Sequence[Text]) -> bool:
     return bool(text.command) and not any(text.command == note.command or f"`{text.command}`" in note.text for note in later)
 
 
-def _note(view: View, note: Text) -> Element:
+def _note(view: PageView, note: Text) -> Element:
     return element(
         "p",
         view.words.text(note),
@@ -74,7 +74,7 @@ def _note(view: View, note: Text) -> Element:
     )
 
 
-def _whole(view: View) -> Element | None:
+def _whole(view: PageView) -> Element | None:
     """What can be done to the cluster as a whole."""
     if not view.may_act:
         return None
@@ -88,11 +88,11 @@ def _whole(view: View) -> Element | None:
 # What only a person can decide. Each answer leads to the page that shows what would follow from it.
 
 
-def questions(view: View, found: Iterable[Question]) -> list[Element]:
+def questions(view: PageView, found: Iterable[Question]) -> list[Element]:
     return [_question(view, question) for question in found]
 
 
-def _question(view: View, question: Question) -> Element:
+def _question(view: PageView, question: Question) -> Element:
     words = view.words
     may_answer = view.may_act or bool(view.who.incident)
     choices: Child = [
@@ -116,7 +116,7 @@ def _question(view: View, question: Question) -> Element:
     )
 
 
-def _until(view: View, until: int) -> Element:
+def _until(view: PageView, until: int) -> Element:
     words = view.words
     left = words.span(max(until - words.now, 0))
     return element("p", words("pages.time-left", left=left, until=words.moment(until)), class_="soft")
@@ -129,13 +129,13 @@ def _until(view: View, until: int) -> Element:
 SERVICES_SHOWN_MAX = 12
 
 
-def services(view: View) -> Element:
+def services(view: PageView) -> Element:
     found = sorted((each for each in view.status.resources if is_service(each)), key=urgency)
     content = _service_list(view, found) if found else element("p", view.words("pages.no-services"), class_="soft")
     return section(view.words("pages.services"), content, name="services")
 
 
-def _fence_devices(view: View) -> Element | None:
+def _fence_devices(view: PageView) -> Element | None:
     found = sorted((each for each in view.status.resources if not is_service(each)), key=urgency)
     return (
         section(view.words("pages.fence-devices"), _service_list(view, found), name="fence-devices", class_="quiet")
@@ -144,7 +144,7 @@ def _fence_devices(view: View) -> Element | None:
     )
 
 
-def _service_list(view: View, found: Sequence[Resource]) -> Child:
+def _service_list(view: PageView, found: Sequence[Resource]) -> Child:
     """The list of services, whose end is folded away if it is long. Those that are not well are all shown."""
     first = max(SERVICES_SHOWN_MAX, sum(of_resource(each) != "ok" for each in found))
     if len(found) <= first + 1:
@@ -159,7 +159,7 @@ def _service_list(view: View, found: Sequence[Resource]) -> Child:
     ]
 
 
-def service(view: View, resource: Resource) -> Element:
+def service(view: PageView, resource: Resource) -> Element:
     """A group names what is inside it; a part that is not well says so itself."""
     inside = (
         "" if resource.kind == "clone" else view.words("pages.row", names=tuple(each.id for each in resource.children))
@@ -181,7 +181,7 @@ def service(view: View, resource: Resource) -> Element:
 NODES_SHOWN_MAX = 8
 
 
-def nodes(view: View) -> Element:
+def nodes(view: PageView) -> Element:
     words, status = view.words, view.status
     drawn = _is_drawn(status)
     found = sorted(status.nodes, key=lambda node: OF_NODE[node.state] != "error")
@@ -208,7 +208,7 @@ def mark_of(node: Node) -> Mark:
     return "notice" if node.state == "online" and (node.is_standby or node.is_maintenance) else OF_NODE[node.state]
 
 
-def _node(view: View, node: Node) -> Element:
+def _node(view: PageView, node: Node) -> Element:
     words = view.words
     down = (
         tuple(link.name for link in view.status.links if link.peer == node.name and not link.is_up)
@@ -224,11 +224,11 @@ def _node(view: View, node: Node) -> Element:
     )
 
 
-def _said_of(view: View, arbiter: Arbiter) -> Child:
+def _said_of(view: PageView, arbiter: Arbiter) -> Child:
     return view.words.text(Text(text=arbiter.text, said=arbiter.said)) if arbiter.text else None
 
 
-def arbiters(view: View) -> Element | None:
+def arbiters(view: PageView) -> Element | None:
     found = view.status.arbiters
     if not found:
         return None
@@ -250,7 +250,7 @@ def _is_drawn(status: Status) -> bool:
     return any(node.is_here for node in status.nodes) and 1 < len(status.nodes) <= PEERS_MAX + 1
 
 
-def _drawing(view: View) -> Element:
+def _drawing(view: PageView) -> Element:
     here = next(node for node in view.status.nodes if node.is_here)
     peers = [node for node in view.status.nodes if not node.is_here]
     height = len(peers) * _ROW
@@ -276,7 +276,7 @@ def _middle(number: int) -> float:
     return (number + 0.5) * _ROW
 
 
-def _box(view: View, node: Node, x: float, middle: float) -> Element:
+def _box(view: PageView, node: Node, x: float, middle: float) -> Element:
 
     top = middle - _HEIGHT / 2
     state = node_in_words(view.words, node)
@@ -330,7 +330,7 @@ def cut(text: str, letters: int) -> str:
 EARLIER_MAX = 5
 
 
-def _going_on(view: View) -> list[Element]:
+def _going_on(view: PageView) -> list[Element]:
     words = view.words
     return [
         element(
@@ -344,7 +344,7 @@ def _going_on(view: View) -> list[Element]:
     ]
 
 
-def _earlier(view: View) -> Element | None:
+def _earlier(view: PageView) -> Element | None:
     found = [each for each in view.status.incidents if each.ended_at is not None]
     if not found:
         return None
@@ -360,11 +360,11 @@ def _earlier(view: View) -> Element | None:
     )
 
 
-def _incident_list(view: View, found: list[Incident]) -> Element:
+def _incident_list(view: PageView, found: list[Incident]) -> Element:
     return element("ul", [_incident(view, each) for each in found], class_="rows")
 
 
-def _incident(view: View, incident: Incident) -> Element:
+def _incident(view: PageView, incident: Incident) -> Element:
     words = view.words
     when = words(
         "pages.lasted",

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from ..values import Fault, Proof, Text
 from ..web.elements import Child, Element, element
 from . import paths
-from .document import View, back, button, document, hidden_fields, row, section
+from .document import PageView, back, button, document, hidden_fields, row, section
 from .language import Words
 from .marks import Mark, picture
 
@@ -23,7 +23,7 @@ GRAVE = ("unsafe", "all-down", "stays-down")
 NAMED_MAX = 3  # faults in a headline
 
 
-def proof(view: View, change: str, found: Proof | None) -> Element:
+def proof(view: PageView, change: str, found: Proof | None) -> Element:
     """The page of a proof. `change`: the staged one that is proved; "": the present configuration."""
     words = view.words
     return document(
@@ -79,7 +79,7 @@ def _below(words: Words, found: Proof | None) -> Child:
     ]
 
 
-def _form(view: View, change: str, found: Proof | None) -> Element:
+def _form(view: PageView, change: str, found: Proof | None) -> Element:
     text = view.words("pages.do-prove" if found is None else "pages.do-prove-again")
     return element(
         "form",
@@ -90,7 +90,7 @@ def _form(view: View, change: str, found: Proof | None) -> Element:
     )
 
 
-def _faults(view: View, found: Proof) -> list[Element]:
+def _faults(view: PageView, found: Proof) -> list[Element]:
     order = list(_MARKS)
     faults = sorted(found.faults, key=lambda each: (each.change != "worse", not each.change, order.index(each.verdict), -each.seconds))
     first = [each for each in faults if each.change or (not found.change and each.verdict not in ("survives", "not-played"))]
@@ -101,11 +101,11 @@ def _faults(view: View, found: Proof) -> list[Element]:
     ]
 
 
-def _list(view: View, faults: Sequence[Fault]) -> Element:
+def _list(view: PageView, faults: Sequence[Fault]) -> Element:
     return element("ul", [_fault(view, each) for each in faults], class_="rows")
 
 
-def _fault(view: View, fault: Fault) -> Element:
+def _fault(view: PageView, fault: Fault) -> Element:
     words = view.words
     end = words(_ENDS[fault.verdict], span=words.span(fault.seconds))
     if fault.change:
@@ -126,7 +126,7 @@ def _ended(words: Words, was: str) -> str:
     return words(code) if code else was
 
 
-def of_change(view: View, name: str, found: Proof | None) -> Element:
+def of_change(view: PageView, name: str, found: Proof | None) -> Element:
     """The paragraph about the proof on the page of a staged change."""
     words = view.words
     is_done = found is not None and found.state == "done" and not found.is_stale

@@ -26,7 +26,7 @@ from ..values import (
 from ..web.elements import Child, Element, element
 from . import paths
 from .acts import end_maintenance, maintenance_above, maintenance_explained
-from .document import View, back, button, document, row, section
+from .document import PageView, back, button, document, row, section
 from .language import Words
 from .marks import Mark, failure_in_words, notes, picture, resource_in_words
 from .marks import of_resource as mark_of
@@ -55,7 +55,7 @@ def _find(status: Status, name: str) -> tuple[Resource, Resource | None]:
     raise Refused(404, "no-such-resource", say("reasons.no-resource", resource=name))
 
 
-def resource(view: View, name: str, why: Why) -> Element:
+def resource(view: PageView, name: str, why: Why) -> Element:
     words = view.words
     found, parent = _find(view.status, name)
     return document(
@@ -83,7 +83,7 @@ def resource(view: View, name: str, why: Why) -> Element:
     )
 
 
-def _may_act(view: View, found: Resource) -> bool:
+def _may_act(view: PageView, found: Resource) -> bool:
     """Whether the visitor may act on a resource. Nothing can be done to one instance of a clone, such as `web:0`: the configuration knows
     the clone only."""
     return view.may_act and ":" not in found.id
@@ -98,7 +98,7 @@ def _all_failures(found: Resource) -> Iterator[Failure]:
         yield from _all_failures(child)
 
 
-def _failures(view: View, found: Resource) -> Element | None:
+def _failures(view: PageView, found: Resource) -> Element | None:
     failures = sorted(_all_failures(found), key=lambda failure: -(failure.at or 0))
     if not failures:
         return None
@@ -124,7 +124,7 @@ def _failures(view: View, found: Resource) -> Element | None:
 # ---- where -----------------------------------------------------------------------------------------------------------
 
 
-def _places(view: View, found: Resource, why: Why) -> Element | None:
+def _places(view: PageView, found: Resource, why: Why) -> Element | None:
     if not why.nodes:
         return None
     order = list(_VERDICTS)
@@ -136,7 +136,7 @@ def _places(view: View, found: Resource, why: Why) -> Element | None:
     )
 
 
-def _place(view: View, found: Resource, place: NodeReasons) -> Element:
+def _place(view: PageView, found: Resource, place: NodeReasons) -> Element:
     words = view.words
     mark, code = _VERDICTS[place.verdict]
     is_there = any(each.node == place.node for each in found.places)
@@ -169,7 +169,7 @@ def _place(view: View, found: Resource, place: NodeReasons) -> Element:
     )
 
 
-def _inside(view: View, found: Resource) -> Element | None:
+def _inside(view: PageView, found: Resource) -> Element | None:
     if not found.children:
         return None
     return section(
@@ -230,7 +230,7 @@ def reason(words: Words, found: Reason) -> Child:
 # ---- what can be done ------------------------------------------------------------------------------------------------
 
 
-def _acts(view: View, found: Resource) -> Element | None:
+def _acts(view: PageView, found: Resource) -> Element | None:
     if not _may_act(view, found):
         return None
     over = maintenance_above(view.status, {place.node for place in found.places}) if found.is_maintenance else None

@@ -20,7 +20,7 @@ from ..web.elements import Element, element, html
 from ..web.page import language_of
 from . import files, language, paths
 from .acts import COMMIT, DROP, ask, change, page_of, read_act
-from .document import View, document, refusal
+from .document import PageView, document, refusal
 from .incident import incident
 from .language import Words
 from .marks import picture
@@ -107,7 +107,7 @@ class _Pages:
             view = _view_of(request, who, self._last[1])
         return _page(refusal(view, refused), refused.status)
 
-    async def _view(self, request: Request, who: Visitor) -> View:
+    async def _view(self, request: Request, who: Visitor) -> PageView:
         if who.incident:
             status = await self._of_incident(who)
         else:
@@ -209,7 +209,7 @@ class _Pages:
     async def _proof(self, who: Visitor, change: str) -> Proof | None:
         return next((each for each in await self._cluster.proofs(who) if each.change == change), None)
 
-    async def _proof_of_change(self, view: View, name: str) -> Element | None:
+    async def _proof_of_change(self, view: PageView, name: str) -> Element | None:
         """The paragraph about the proof of a staged change. None for who may not see the whole cluster."""
         try:
             return of_change(view, name, await self._proof(view.who, name))
@@ -229,9 +229,9 @@ def _etag(fields: dict[str, str]) -> str:
     return fields["etag"]
 
 
-def _view_of(request: Request, who: Visitor, status: Status, done: Done | None = None) -> View:
+def _view_of(request: Request, who: Visitor, status: Status, done: Done | None = None) -> PageView:
     words = Words(language_of(request.headers.get("accept-language", "")), status.at)
-    return View(who, words, status, {FORM_TOKEN: form_token(request)}, _receipt(words, done) if done else None)
+    return PageView(who, words, status, {FORM_TOKEN: form_token(request)}, _receipt(words, done) if done else None)
 
 
 def _receipt(words: Words, done: Done) -> Element:

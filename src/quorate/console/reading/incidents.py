@@ -20,12 +20,12 @@ from quorate.model.state.fencings import MANUAL
 from quorate.tools.history.incidents import account
 from quorate.tools.history.incidents.account import is_trouble
 from quorate.tools.history.incidents.configured import plain
-from quorate.tools.history.incidents.entries import Fact, Kind
+from quorate.tools.history.incidents.entries import EntryKind, Fact
 from quorate.tools.history.incidents.remembered import facts
 from quorate.tools.history.incidents.serving import Stay, stays
 
 from ..values import Bar, Choice, Incident, Level, Mark, Question, Resource, Text, TimeLine
-from .look import Look
+from .look import ClusterSnapshot
 from .texts import quoted, told
 
 REMEMBERED_S = 7 * 86_400
@@ -47,7 +47,7 @@ def _incident_id(node: str, boot_id: str) -> str:
     return f"{node}-{boot_id[:BOOT_CHARACTERS]}" if boot_id else node
 
 
-def cases(look: Look, resources: Sequence[Resource]) -> list[Case]:
+def cases(look: ClusterSnapshot, resources: Sequence[Resource]) -> list[Case]:
     """The newest first. Of several with one name the newest has it; the others have the time of their beginning in theirs."""
     names: set[str] = set()
     found: list[Case] = []
@@ -72,15 +72,15 @@ def _incident(one: account.Incident, name: str, text: Text, node: str, resources
 # ---- nodes -----------------------------------------------------------------------------------------------------------
 
 
-def _of_nodes(look: Look, one: account.Incident) -> Iterator[Incident]:
+def _of_nodes(look: ClusterSnapshot, one: account.Incident) -> Iterator[Incident]:
     """Each that was lost or fenced."""
     requests = {fence.id: fence for fence in look.reply.fences}
     boots = dict.fromkeys(
-        (fact.node, fact.key if fact.kind is Kind.LOST else requests[fact.key].boot_id)
+        (fact.node, fact.key if fact.kind is EntryKind.LOST else requests[fact.key].boot_id)
         for fact in one.facts
-        if fact.kind is Kind.LOST or fact.kind is Kind.FENCING
+        if fact.kind is EntryKind.LOST or fact.kind is EntryKind.FENCING
     )
-    began = {plain(fact.resource) for fact in one.facts if fact.kind is Kind.DONE and fact.operation in _STARTS and not fact.is_device}
+    began = {plain(fact.resource) for fact in one.facts if fact.kind is EntryKind.DONE and fact.operation in _STARTS and not fact.is_device}
     for name, boot_id in boots:
         fences = [each for each in look.reply.fences if (each.target, each.boot_id) == (name, boot_id) and each.action != "on"]
         losses = [each for each in look.reply.losses if (each.node, each.boot_id) == (name, boot_id)]
@@ -119,7 +119,7 @@ def _text_of_loss(name: str, loss: Loss | None) -> Text:
 
 def _of_copies(one: account.Incident) -> Iterator[Incident]:
     """Each service that was found running on several nodes."""
-    for fact in {plain(fact.resource): fact for fact in one.facts if fact.kind is Kind.TWICE}.values():
+    for fact in {plain(fact.resource): fact for fact in one.facts if fact.kind is EntryKind.TWICE}.values():
         name = plain(fact.resource)
         text = told("error" if one.ends is None else "warning", "was-twice", name=name, nodes=fact.nodes)
         found = _incident(one, f"{name}-twice", text, fact.node, (name,))
@@ -131,7 +131,7 @@ def _of_copies(one: account.Incident) -> Iterator[Incident]:
 
 def _of_failures(one: account.Incident) -> Iterator[Incident]:
     """Each on a node that is not itself what the incident is about."""
-    lost = {fact.node for fact in one.facts if fact.kind in (Kind.LOST, Kind.FENCING)}
+    lost = {fact.node for fact in one.facts if fact.kind in (EntryKind.LOST, EntryKind.FENCING)}
     down = {each.resource for each in one.down}
     for name, node in dict.fromkeys((plain(fact.resource), fact.node) for fact in _failures(one) if fact.node not in lost):
         text = told("error" if name in down else "warning", "incident-failure", resource=name, node=node)
@@ -139,7 +139,7 @@ def _of_failures(one: account.Incident) -> Iterator[Incident]:
 
 
 def _failures(one: account.Incident) -> Iterator[Fact]:
-    return (fact for fact in one.facts if fact.kind is Kind.FAILED)
+    return (fact for fact in one.facts if fact.kind is EntryKind.FAILED)
 
 
 def within(resources: Iterable[Resource]) -> Iterator[Resource]:
@@ -192,7 +192,7 @@ _MARKS: dict[str, Literal["start", "stop", "promote", "demote"]] = {
 }  # fmt: skip
 
 
-def timeline(look: Look, case: Case) -> TimeLine:
+def timeline(look: ClusterSnapshot, case: Case) -> TimeLine:
     marks = sorted((mark for fact in case.told.facts for mark in _marks(fact)), key=lambda mark: mark.at)
     return TimeLine(
         incident=case.incident,
@@ -208,30 +208,30 @@ def timeline(look: Look, case: Case) -> TimeLine:
 def _marks(fact: Fact) -> Iterator[Mark]:
     node = fact.node
     match fact.kind:
-        case Kind.LOST:
+        case EntryKind.LOST:
             yield _mark(fact, "lost", told("error", "mark-lost", node=node))
-        case Kind.FENCING:
+        case EntryKind.FENCING:
             cause, by = quoted(fact.reason), fact.by or say("reasons.cluster")
             yield _mark(fact, "fencing", told("warning", "mark-fencing", by=by, node=node, action=fact.operation, cause=cause))
-        case Kind.NOT_FENCED:
+        case EntryKind.NOT_FENCED:
             reason = quoted(fact.reason) or say("reasons.no-reason")
             yield _mark(fact, "fencing", told("error", "mark-fencing-failed", node=node, reason=reason))
-        case Kind.FENCED:
+        case EntryKind.FENCED:
             yield _mark(fact, "fenced", told("notice", "mark-fenced", node=node, device=fact.by or say("reasons.other-node")))
-        case Kind.CONFIRMED:
+        case EntryKind.CONFIRMED:
             yield _mark(fact, "decision", told("notice", "mark-confirmed", node=node))
-        case Kind.WORD:
+        case EntryKind.WORD:
             yield _mark(fact, "decision", told("notice", f"mark-{fact.why}", node=node, by=fact.by))
-        case Kind.LAPSED:
+        case EntryKind.LAPSED:
             yield _mark(fact, "decision", told("warning", "mark-lapsed", node=node))
-        case Kind.BACK:
+        case EntryKind.BACK:
             yield _mark(fact, "return", told("ok", "mark-return", node=node))
-        case Kind.FAILED:
+        case EntryKind.FAILED:
             text = told("error", "mark-failure", operation=fact.operation, resource=fact.resource, reason=quoted(fact.reason))
             yield _mark(fact, "failure", text)
-        case Kind.TWICE:
+        case EntryKind.TWICE:
             yield _mark(fact, "failure", told("error", "was-twice", name=fact.resource, nodes=fact.nodes))
-        case Kind.DONE if not fact.is_device:
+        case EntryKind.DONE if not fact.is_device:
             kind = _MARKS[fact.operation]
             yield _mark(fact, kind, told("notice", f"mark-{kind}", resource=fact.resource))
         case _:

@@ -14,7 +14,7 @@ from quorate.model.zones import LocalTime
 from quorate.tools.monitor.status import ClusterStatus, build
 
 
-class Look(msgspec.Struct, frozen=True, kw_only=True):
+class ClusterSnapshot(msgspec.Struct, frozen=True, kw_only=True):
     """The cluster's status at one moment. `reply` has a document; `status` is that, read as `crm_mon` does."""
 
     reply: StatusReply
@@ -26,8 +26,8 @@ class Look(msgspec.Struct, frozen=True, kw_only=True):
         return self.status.ws
 
 
-def look(reply: StatusReply, now: LocalTime) -> Look:
-    return Look(reply=reply, now=now, status=build(document(reply).root, now, reply=reply))
+def look(reply: StatusReply, now: LocalTime) -> ClusterSnapshot:
+    return ClusterSnapshot(reply=reply, now=now, status=build(document(reply).root, now, reply=reply))
 
 
 def document(reply: StatusReply) -> Cib:

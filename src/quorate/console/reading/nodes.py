@@ -14,7 +14,7 @@ from quorate.tools.monitor.status import attributes_of, sorted_nodes
 from quorate.tools.report.masks import HIDDEN, Masks
 
 from ..values import Arbiter, Link, Node
-from .look import Look
+from .look import ClusterSnapshot
 from .texts import masked
 
 Health = Literal["green", "yellow", "red"]
@@ -23,7 +23,7 @@ _REFUSED = ("held", "stale", "objects")
 POSTPONING = ("manual", "delay")  # arbiters that only make a takeover wait
 
 
-def nodes(look: Look, consoles: Mapping[str, str]) -> Iterator[Node]:
+def nodes(look: ClusterSnapshot, consoles: Mapping[str, str]) -> Iterator[Node]:
     """Members in the order of their ids, then remote and guest nodes. `consoles`: the addresses of their own ones, by name."""
     reply = look.reply
     fencing = being_fenced(reply)

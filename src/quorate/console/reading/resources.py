@@ -15,7 +15,7 @@ from quorate.tools.monitor.status import failures
 from quorate.tools.monitor.words import rc_text, result, status_text
 
 from ..values import Failure, Place, Resource, Text
-from .look import Look
+from .look import ClusterSnapshot
 from .texts import masked, quoted, told
 
 _KINDS: dict[ResourceVariant, Literal["primitive", "group", "clone", "bundle"]] = {
@@ -30,7 +30,7 @@ def is_service(resource: Resource) -> bool:
     return not resource.agent.startswith("stonith:")
 
 
-def resources(look: Look) -> Iterator[Resource]:
+def resources(look: ClusterSnapshot) -> Iterator[Resource]:
     """The top-level resources, as configured; then what still runs of removed ones."""
     found, names = all_failures(look), with_failures(look.ws)
     for rsc in look.ws.resources:
@@ -38,7 +38,7 @@ def resources(look: Look) -> Iterator[Resource]:
             yield _resource(rsc, found, names)
 
 
-def all_failures(look: Look) -> list[Failure]:
+def all_failures(look: ClusterSnapshot) -> list[Failure]:
     return [_failure(each) for each in failures(look.status)]
 
 

@@ -18,7 +18,7 @@ from quorate.model.words import in_words
 
 from ..values import Fencing, Level, Status, Text
 from .incidents import cases, questions
-from .look import Look
+from .look import ClusterSnapshot
 from .nodes import arbiters, links, nodes
 from .resources import resources
 from .texts import masked, of_manager, quoted
@@ -26,7 +26,7 @@ from .texts import masked, of_manager, quoted
 _encoder = msgspec.json.Encoder(order="deterministic")
 
 
-def status(look: Look, consoles: Mapping[str, str]) -> Status:
+def status(look: ClusterSnapshot, consoles: Mapping[str, str]) -> Status:
     """The status of the cluster for pages and API. Its `etag` is made of all it shows but the time."""
     reply = look.reply
     services = tuple(resources(look))
@@ -57,7 +57,7 @@ def status(look: Look, consoles: Mapping[str, str]) -> Status:
     return msgspec.structs.replace(found, etag=digest(msgspec.structs.replace(found, at=0)))
 
 
-def version(look: Look) -> str:
+def version(look: ClusterSnapshot) -> str:
     root = look.status.cib
     return ".".join(root.get(part, "0") for part in ("admin_epoch", "epoch", "num_updates"))
 
@@ -102,7 +102,7 @@ _THE_SAME = {
 }  # fmt: skip
 
 
-def points(look: Look) -> list[Text]:
+def points(look: ClusterSnapshot) -> list[Text]:
     """The most important first: its text is whole, with the reason and what to do, which also follow as texts of their own."""
     first, *others = verdict(Cib(look.status.cib), look.now, look.reply)
     whole = masked(in_words(in_full(replace(first, since=None), look.now)))  # its age would be another text each minute
@@ -147,7 +147,7 @@ TASKS = ("start", "stop", "promote", "demote", "migrate_from", "migrate_to")
 PENDING = "-1"
 
 
-class Operation(msgspec.Struct, frozen=True, kw_only=True):
+class PastOperation(msgspec.Struct, frozen=True, kw_only=True):
     at: int
     resource: str
     node: str
@@ -155,7 +155,7 @@ class Operation(msgspec.Struct, frozen=True, kw_only=True):
     is_done: bool  # and it has succeeded
 
 
-def operations(ws: WorkingSet) -> Iterator[Operation]:
+def operations(ws: WorkingSet) -> Iterator[PastOperation]:
     for state in ws.cib.iterfind("status/node_state"):
         for resource in state.iterfind("lrm/lrm_resources/lrm_resource"):
             if resource.get("class") == "stonith":
@@ -164,7 +164,7 @@ def operations(ws: WorkingSet) -> Iterator[Operation]:
                 at, task = record.get("last-rc-change") or "", record.get("operation") or ""
                 if not at.isdecimal() or at == "0":
                     continue
-                yield Operation(
+                yield PastOperation(
                     at=int(at),
                     resource=resource.get("id") or "",
                     node=state.get("uname") or "",

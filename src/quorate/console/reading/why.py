@@ -10,11 +10,11 @@ from quorate.tools.explain import causes, text, trials
 from quorate.tools.explain.command import holds_up
 
 from ..values import NodeReasons, Reason, Text, Why
-from .look import Look, document
+from .look import ClusterSnapshot, document
 from .texts import of_explain, of_manager, told
 
 
-def why(look: Look, name: str) -> Why | None:
+def why(look: ClusterSnapshot, name: str) -> Why | None:
     """Why a resource runs where it does, or nowhere. None: there is no such resource. Of a clone each node tells its best instance."""
     waiting = look.reply.waiting
     if causes.find(look.ws, name) is None:

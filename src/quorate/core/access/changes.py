@@ -43,18 +43,18 @@ _TOO_DEEP = etree.XPath(f"boolean({'/'.join('*' * DEPTH_MAX)})")
 _UTF_8 = lazy_pattern(rb"\s*<[^?\0]")  # without a declaration it can be nothing else
 
 
-class Refusal(msgspec.Struct, frozen=True):
+class ChangeRefusal(msgspec.Struct, frozen=True):
     """The answer to a change that is not logged; rc 0: there is nothing to do."""
 
     rc: int
     message: Said
 
 
-def not_quick(search: str) -> Refusal:
-    return Refusal(RC_USAGE, say("refusals.slow-search", search=search[:200]))
+def not_quick(search: str) -> ChangeRefusal:
+    return ChangeRefusal(RC_USAGE, say("refusals.slow-search", search=search[:200]))
 
 
-def clearing_refused(cib: Cib, cleared: entries.HistoryCleared, user: str, groups: tuple[str, ...], wall: int) -> Refusal | None:
+def clearing_refused(cib: Cib, cleared: entries.HistoryCleared, user: str, groups: tuple[str, ...], wall: int) -> ChangeRefusal | None:
     """Who may delete a resource's history and fail counts may have them forgotten. So it is in Pacemaker."""
     if not acl.is_restricted(cib, user, wall):
         return None
@@ -65,23 +65,23 @@ def clearing_refused(cib: Cib, cleared: entries.HistoryCleared, user: str, group
         return None
     resource = cleared.resource or say("refusals.every-resource")  # no name of another: the user may not know it
     where = say("refusals.on-node", node=cleared.node) if cleared.node else ""
-    return Refusal(RC_PERMISSION, say("refusals.clears-nothing", user=user, resource=resource, where=where))
+    return ChangeRefusal(RC_PERMISSION, say("refusals.clears-nothing", user=user, resource=resource, where=where))
 
 
-def _writes_nothing(cib: Cib, user: str, groups: tuple[str, ...]) -> Refusal | None:
+def _writes_nothing(cib: Cib, user: str, groups: tuple[str, ...]) -> ChangeRefusal | None:
     if any(rule.kind is acl.Access.WRITE for rule in acl.permissions_of(cib, user, groups)):
         return None
-    return Refusal(RC_PERMISSION, say("refusals.writes-nothing", user=user))
+    return ChangeRefusal(RC_PERMISSION, say("refusals.writes-nothing", user=user))
 
 
-def _too_large(cib: Cib, request: protocol.CibChange) -> Refusal | None:
+def _too_large(cib: Cib, request: protocol.CibChange) -> ChangeRefusal | None:
     """Every element is judged, by every node, and meanwhile their managers do nothing else."""
     count, room = _elements_in(request.xml or b""), ELEMENTS_MAX
     if count <= room:
         return None
     if request.kind == "replace" and request.xpath is None and request.section in (None, "all", "cib", "configuration"):
         room += sum(1 for _ in cib.root.iter())  # what is there is brought along
-    return Refusal(RC_DATA, say("refusals.too-many-elements", count=count, most=room)) if count > room else None
+    return ChangeRefusal(RC_DATA, say("refusals.too-many-elements", count=count, most=room)) if count > room else None
 
 
 def _elements_in(xml: bytes) -> int:
@@ -95,19 +95,19 @@ def _elements_in(xml: bytes) -> int:
         return 0  # who applies it says what is wrong with it
 
 
-def refusal(cib: Cib, request: protocol.CibChange, user: str, groups: tuple[str, ...], wall: int) -> Refusal | None:
+def refusal(cib: Cib, request: protocol.CibChange, user: str, groups: tuple[str, ...], wall: int) -> ChangeRefusal | None:
     """Why a change is refused, or None. It is judged by what the request says, whatever it would find."""
     is_restricted = acl.is_restricted(cib, user, wall)
     if is_restricted and (refused := _writes_nothing(cib, user, groups) or _too_large(cib, request)):
         return refused
     if request.xpath is not None and request.kind not in SEARCHING:
-        return Refusal(RC_USAGE, say("refusals.takes-no-xpath", kind=request.kind, kinds=SEARCHING))
+        return ChangeRefusal(RC_USAGE, say("refusals.takes-no-xpath", kind=request.kind, kinds=SEARCHING))
     if request.xpath is not None and not searches.is_quick(request.xpath):
         return not_quick(request.xpath)
     if request.kind == "patch" and (path := _search_in(request.xml, SEARCHES_MAX if is_restricted else None)):
-        return Refusal(RC_DATA, say("refusals.no-patch-path", path=path[:200]))
+        return ChangeRefusal(RC_DATA, say("refusals.no-patch-path", path=path[:200]))
     if not request.forced and (text := acl.objection(cib, request.xml)):
-        return Refusal(RC_CONFIGURATION, say("refusals.stored-by-force", problem=text))
+        return ChangeRefusal(RC_CONFIGURATION, say("refusals.stored-by-force", problem=text))
     return None
 
 
@@ -129,7 +129,7 @@ def _search_in(xml: bytes | None, searches_max: int | None) -> str:
     return ""
 
 
-def crowded(xml: bytes | None) -> Refusal | None:
+def crowded(xml: bytes | None) -> ChangeRefusal | None:
     """One element with thousands of attributes, whoever brings it: libxml2 goes through all of them for each that is read or set. No
     element that the cluster knows has thirty."""
     if xml is None or not _may_be_crowded(xml):
@@ -140,7 +140,7 @@ def crowded(xml: bytes | None) -> Refusal | None:
         return None  # who applies it says what is wrong with it
     for element in top.iter(etree.Element):
         if (len(element) if element.tag == "change-list" else len(element.attrib)) > ATTRIBUTES_MAX:
-            return Refusal(RC_DATA, flaw_of_crowded(element, ATTRIBUTES_MAX).said)
+            return ChangeRefusal(RC_DATA, flaw_of_crowded(element, ATTRIBUTES_MAX).said)
     return None
 
 
@@ -152,7 +152,7 @@ def _may_be_crowded(xml: bytes) -> bool:
     return any(tag.count(b"=") > ATTRIBUTES_MAX for tag in xml.split(b"<"))
 
 
-def settled(cib: Cib, entry: entries.Change) -> entries.Change | Refusal:
+def settled(cib: Cib, entry: entries.Change) -> entries.Change | ChangeRefusal:
     """The entry as it is logged: what it means is named by ids, and its author may do it."""
     if refused := crowded(entry.xml):
         return refused
@@ -167,9 +167,9 @@ def settled(cib: Cib, entry: entries.Change) -> entries.Change | Refusal:
             if is_restricted:
                 found = _readable(cib, entry, found)
                 if entry.kind == "delete-all" and len(found) > FOUND_MAX:
-                    return Refusal(RC_USAGE, say("refusals.too-many-found", count=len(found), most=FOUND_MAX))
+                    return ChangeRefusal(RC_USAGE, say("refusals.too-many-found", count=len(found), most=FOUND_MAX))
             named = _by_ids(entry, found)
-            if isinstance(named, Refusal):
+            if isinstance(named, ChangeRefusal):
                 return named
             entry = named
         if is_restricted:
@@ -178,7 +178,7 @@ def settled(cib: Cib, entry: entries.Change) -> entries.Change | Refusal:
     return entry
 
 
-def _tried(cib: Cib, entry: entries.Change) -> Refusal | None:
+def _tried(cib: Cib, entry: entries.Change) -> ChangeRefusal | None:
     """Try a change on a copy, and return why it is refused, or None. What nobody foresaw is a refusal, as in the log: it must not end the
     manager of the node where somebody asks."""
     before = _concerned(cib, entry)
@@ -187,18 +187,18 @@ def _tried(cib: Cib, entry: entries.Change) -> Refusal | None:
     except MemoryError:
         raise
     except Exception as error:
-        return Refusal(FAULT, say("refusals.fault", kind=type(error).__name__, error=str(error)))
+        return ChangeRefusal(FAULT, say("refusals.fault", kind=type(error).__name__, error=str(error)))
     if reports and reports[0].code == CROWDED:
-        return Refusal(RC_DATA, reports[0].said)
+        return ChangeRefusal(RC_DATA, reports[0].said)
     if reports:
-        return Refusal(RC_PERMISSION, say("refusals.denied", reason=reports[0].said))
+        return ChangeRefusal(RC_PERMISSION, say("refusals.denied", reason=reports[0].said))
     if not entry.kind.startswith("delete") and _TOO_DEEP(after.root):
-        return Refusal(RC_DATA, say("refusals.too-deep", most=DEPTH_MAX))
+        return ChangeRefusal(RC_DATA, say("refusals.too-deep", most=DEPTH_MAX))
     if _overfills(after.configuration, before.configuration) or _overfills(after.status, before.status):
-        return Refusal(RC_DATA, say("refusals.configuration-full", most=BYTES_MAX // 2**20))
+        return ChangeRefusal(RC_DATA, say("refusals.configuration-full", most=BYTES_MAX // 2**20))
     keeps_status = brings_a_status(operation_of(entry))
     if refused := objection(before, after, entry.user, entry.groups, keeps_status=keeps_status):
-        return Refusal(RC_PERMISSION, say("refusals.denied", reason=refused))
+        return ChangeRefusal(RC_PERMISSION, say("refusals.denied", reason=refused))
     return None
 
 
@@ -208,13 +208,13 @@ def _overfills(after: Element, before: Element) -> bool:
     return size > BYTES_MAX and size > len(etree.tostring(before))
 
 
-def _by_ids(entry: entries.Change, found: list[Element]) -> entries.Change | Refusal:
+def _by_ids(entry: entries.Change, found: list[Element]) -> entries.Change | ChangeRefusal:
     assert entry.xpath is not None
     chosen = searches.chosen(entry.kind, found)
     if not chosen:
         if entry.kind.startswith("delete"):
-            return Refusal(0, "")
-        return Refusal(RC_NO_SUCH, say("refusals.nothing-matches", xpath=entry.xpath))
+            return ChangeRefusal(0, "")
+        return ChangeRefusal(RC_NO_SUCH, say("refusals.nothing-matches", xpath=entry.xpath))
     if (path := searches.path_to(chosen, entry.xpath)) is not None:
         return msgspec.structs.replace(entry, xpath=path)
     return msgspec.structs.replace(entry, kind="patch", section=None, xpath=None, xml=searches.deletions(chosen, entry.xpath))

@@ -6,7 +6,7 @@ from .bonds import left_behind
 from .condition import UNDER_WAY, State, serves, state_of, with_failures
 from .departure import Cost, cost_of_leaving, objection_to_reload, services_lost_by_rest
 from .examination import CODES, Diagnosis, examine, meaning
-from .facts import Card, Facts, Machine, Peer, Problem, Running
+from .facts import Card, Facts, MachineFacts, MachineProblem, Peer, Running
 from .findings import Finding, Severity
 from .fit import Crowded, crowded, sizes_of
 from .live import problem_of_room
@@ -24,11 +24,11 @@ __all__ = [
     "Diagnosis",
     "Facts",
     "Finding",
-    "Machine",
+    "MachineFacts",
     "NodeState",
     "Peer",
     "Point",
-    "Problem",
+    "MachineProblem",
     "Rank",
     "Running",
     "Severity",

@@ -11,7 +11,7 @@ from quorate.model.arbiters import Nature
 from quorate.model.cib import Cib, options_at
 from quorate.model.fencing.devices import Device, read_devices
 from quorate.model.messages import protocol
-from quorate.model.messages.courier import Problem as Problem
+from quorate.model.messages.courier import MachineProblem as MachineProblem
 from quorate.model.options import DEFAULTS, ClusterOptions
 from quorate.model.settings import Settings
 from quorate.model.state.drills import DrillRecord
@@ -27,11 +27,11 @@ class Card(msgspec.Struct, frozen=True, kw_only=True):
     carrier: str
 
 
-class Machine(msgspec.Struct, frozen=True, kw_only=True):
+class MachineFacts(msgspec.Struct, frozen=True, kw_only=True):
     """What the doctor knows of this node's machine. `cards` has the network cards by the node's own addresses. `offsets` are those of its
     time zone from UTC, in the coming year."""
 
-    problems: tuple[Problem, ...] = ()
+    problems: tuple[MachineProblem, ...] = ()
     cards: Mapping[str, Card] = msgspec.field(default_factory=dict)
     zone: str = ""
     offsets: tuple[int, ...] = ()
@@ -45,7 +45,7 @@ class Peer(msgspec.Struct, frozen=True, kw_only=True):
     digest: str = ""
     ahead_ms: int = 0
     within_ms: int = 0
-    problems: tuple[Problem, ...] = ()
+    problems: tuple[MachineProblem, ...] = ()
     zone: str = ""
     offsets: tuple[int, ...] = ()
 
@@ -68,7 +68,7 @@ class Facts(msgspec.Struct, frozen=True, kw_only=True):
     cib: Cib | None = None
     is_cib_seen: bool = True
     now: int = 0
-    machine: Machine = msgspec.field(default_factory=Machine)
+    machine: MachineFacts = msgspec.field(default_factory=MachineFacts)
     running: Running | None = None
     is_planned: bool = False
     tried: Mapping[str, Tried] | None = None

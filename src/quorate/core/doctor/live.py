@@ -17,7 +17,7 @@ from quorate.model.sentences import Said, halves, say, with_remedy
 from quorate.model.state.history import LOST
 from quorate.model.words import LANGUAGES, has_words, in_words, problem_and_remedy
 
-from .facts import Facts, Problem, Running
+from .facts import Facts, MachineProblem, Running
 from .findings import Finding, Severity, as_told, parted
 from .point import Point
 from .seen import being_fenced
@@ -55,7 +55,7 @@ def machine(facts: Facts, points: Sequence[Point] = ()) -> Iterator[Finding]:
             yield _of_problem(problem, name)
 
 
-def _of_problem(problem: Problem, node: str) -> Finding:
+def _of_problem(problem: MachineProblem, node: str) -> Finding:
     what: Said
     remedy: Said
     if isinstance(problem.said, str) and problem.said:  # what a driver says of itself names its remedy last
@@ -344,10 +344,10 @@ FULL_PERCENT = 95
 DISK_FULL = "disk-full"
 
 
-def problem_of_room(directory: str, free: int, total: int) -> Problem | None:
+def problem_of_room(directory: str, free: int, total: int) -> MachineProblem | None:
     """The problem that a disk is nearly full, or None if it has enough room. `free` is how many bytes root may still write there."""
     percent = 100 - 100 * free // total if total else 0
     if free >= LOW_BYTES and percent < FULL_PERCENT:
         return None
     what = say("doctor.disk-full", directory=directory, percent=percent, megabytes=free // 1_000_000)
-    return Problem(fatal=False, place=directory, said=with_remedy(what, say("doctor.free-room")), code=DISK_FULL)
+    return MachineProblem(fatal=False, place=directory, said=with_remedy(what, say("doctor.free-room")), code=DISK_FULL)

@@ -19,7 +19,7 @@ from quorate.model.storage_sets import ETHMONITOR, MOUNT, NFS_EXPORT, NFS_KEEPER
 from quorate.model.time import parse_interval_ms
 from quorate.model.values import is_true, score
 
-from .facts import Facts, Problem
+from .facts import Facts, MachineProblem
 from .findings import CONFIGURATION, Finding, Severity, in_configuration
 
 CLIENT_MS = 30_000  # after which a client's SCSI layer gives up a request, unless it was told otherwise
@@ -50,7 +50,7 @@ def relevant(facts: Facts) -> Facts:
     sets = storage_of(facts.cib.root).sets if facts.cib is not None else ()
     idle = set(FILES) if not sets else set() if any(each.volumes for each in sets) else _OF_FRONTS
 
-    def left(problems: tuple[Problem, ...]) -> tuple[Problem, ...]:
+    def left(problems: tuple[MachineProblem, ...]) -> tuple[MachineProblem, ...]:
         return tuple(problem for problem in problems if problem.code not in idle)
 
     running = facts.running

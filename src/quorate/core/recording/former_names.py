@@ -32,6 +32,7 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
 }  # fmt: skip
 
 CLASSES: dict[str, str] = {
+    "quorate.core.access.changes.Refusal": "quorate.core.access.changes.ChangeRefusal",
     "quorate.core.alerts.news.Row": "quorate.core.alerts.news.AlertRule",
     "quorate.core.alerts.planned.Planned": "quorate.core.alerts.news.Planned",
     "quorate.core.alerts.questions.Open": "quorate.core.alerts.questions.AskedQuestion",
@@ -165,6 +166,7 @@ CLASSES: dict[str, str] = {
     "quorate.model.settings.parts.Node": "quorate.model.settings.parts.ConfiguredNode",
     "quorate.model.settings.parts.Watchdog": "quorate.model.settings.parts.WatchdogSettings",
     "quorate.model.settings.store.StoreTable": "quorate.model.settings.tables.StoreTable",
+    "quorate.model.state.history.Step": "quorate.model.state.history.HistoryStep",
     "quorate.model.state.lineages.Reach": "quorate.model.state.history.Reach",
     "quorate.model.update.Run": "quorate.model.update.UpdateRun",
     "quorate.model.update.Step": "quorate.model.update.UpdateStep",

@@ -24,10 +24,10 @@ from quorate.model.cib.private import private_aside
 from quorate.model.entries import Position
 from quorate.model.state.history import (
     FILE_NAME,
+    HistoryStep,
     LossNote,
     Reaches,
     Record,
-    Step,
     Unreadable,
     Whole,
     frame,
@@ -237,7 +237,7 @@ class History:
             if not self._goes_on:
                 return
             self._goes_on = False
-            self._append(Step(position=position, change=change))
+            self._append(HistoryStep(position=position, change=change))
             self._behind, self._document = _after(self._behind, position, change), b""
             self._goes_on = True
 
@@ -254,7 +254,7 @@ class History:
         for record, _ in found:
             if isinstance(record, Whole):
                 self._behind, self._document = record.lineages, record.document
-            elif isinstance(record, Step):
+            elif isinstance(record, HistoryStep):
                 self._behind, self._document = _after(self._behind, record.position, record.change), b""
         if not found:
             return

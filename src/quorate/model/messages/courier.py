@@ -66,7 +66,7 @@ class Examine(msgspec.Struct, frozen=True, kw_only=True, tag="examine"):
     """What `quorate doctor` wants to know of the node itself. Answer: `Examined`."""
 
 
-class Problem(msgspec.Struct, frozen=True, kw_only=True):
+class MachineProblem(msgspec.Struct, frozen=True, kw_only=True):
     """What `quorate check` finds on a machine. `said`: what is wrong and the remedy, to be taken apart with `halves`. `lines`: the
     commands to run, or the lines to write. `fatal`: the node cannot run. `is_refused`: who asked may not look there. `code`: as the
     doctor has it. `text`: all of it in English, which is what nodes of earlier releases send and read."""
@@ -101,7 +101,7 @@ class Problem(msgspec.Struct, frozen=True, kw_only=True):
     def __str__(self) -> str:
         return f"{self.severity}: {in_words(self.place)}: {in_words(self.whole)}"
 
-    def for_any_release(self) -> Problem:
+    def for_any_release(self) -> MachineProblem:
         """The problem as it is sent to another node: with English texts, which any release can read."""
         return msgspec.structs.replace(self, place=in_words(self.place), text=in_words(self.whole))
 
@@ -115,7 +115,7 @@ class Examined(msgspec.Struct, frozen=True, kw_only=True):
     digest: str
     wall_ms: int
     took_ms: int = 0
-    problems: tuple[Problem, ...] = ()
+    problems: tuple[MachineProblem, ...] = ()
     tried: dict[str, Tried] = {}
     zone: str = ""
     offsets: tuple[int, ...] = ()

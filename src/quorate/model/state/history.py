@@ -122,7 +122,7 @@ class Whole(msgspec.Struct, frozen=True, kw_only=True, tag="whole"):
     fork: str = ""
 
 
-class Step(msgspec.Struct, frozen=True, kw_only=True, tag="step"):
+class HistoryStep(msgspec.Struct, frozen=True, kw_only=True, tag="step"):
     """One change of what stands before it: an encoded `entries.Change`."""
 
     position: Position
@@ -135,7 +135,7 @@ class Unreadable(msgspec.Struct, frozen=True):
     why: Sentence
 
 
-Record = Union[Whole, Step]
+Record = Union[Whole, HistoryStep]
 
 _encoder = msgspec.msgpack.Encoder()
 _decoder: msgspec.msgpack.Decoder[Record] = msgspec.msgpack.Decoder(Record)

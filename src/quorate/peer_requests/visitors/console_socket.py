@@ -97,7 +97,7 @@ def _exceeds(document: bytes, patch: bytes, now: int) -> tuple[int, str]:
     request = protocol.CibChange(serial=0, request="", kind="patch", xml=patch)
     entry = entries.Change(request="", origin="", client="console", user=_WHO, kind="patch", xml=patch, at=now)
     found = changes.refusal(cib, request, _WHO, (), now) or changes.settled(cib, entry)
-    if isinstance(found, changes.Refusal) and found.rc:
+    if isinstance(found, changes.ChangeRefusal) and found.rc:
         return ExitCode.INSUFFICIENT_PRIV, "This changes more of the configuration than the scope operate permits"
     return 0, ""
 

@@ -17,7 +17,7 @@ from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.text import text_of
 
 from ..backends import open_backend
-from ..changes.cluster import Cluster
+from ..changes.cluster import ChangedCluster
 from ..changes.proposal import Wishes, confirmed, told
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation, from_process
@@ -30,7 +30,7 @@ from . import document, operator_state
 from .document import Document
 from .plan import Applying, Limits, Outage
 from .resources import is_the_clusters
-from .settings import Machine, plan_file, write_file
+from .settings import NodeSetup, plan_file, write_file
 
 # ---- the report ------------------------------------------------------------------------------------------------------
 # What `quorate apply` tells: one value, as JSON for programs and as lines for people.
@@ -55,7 +55,7 @@ class Report(msgspec.Struct, kw_only=True):
     ended: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
     errors: tuple[str, ...] = ()
-    machine: Machine | None = None
+    machine: NodeSetup | None = None
 
 
 def _plan_lines(report: Report) -> Iterator[str]:
@@ -154,7 +154,7 @@ def _read(call: Invocation, file: str) -> Document:
 
 def _export(call: Invocation) -> int:
     with closing(open_backend(call)) as backend:
-        click.echo(_document_of(Cluster(None).agreed if backend.live else None, backend.cib()).encode(), nl=False)
+        click.echo(_document_of(ChangedCluster(None).agreed if backend.live else None, backend.cib()).encode(), nl=False)
     return Exit.OK
 
 
@@ -239,7 +239,7 @@ class _Run:
             click.echo(one_line(line))
 
 
-def _next_steps(found: Machine) -> Iterator[str]:
+def _next_steps(found: NodeSetup) -> Iterator[str]:
     if found.has_joined or found.is_running:
         return
     if not found.has_key:

@@ -23,7 +23,7 @@ from quorate.model.words import in_words
 from quorate.model.zones import LocalTime
 
 from ..backends import Backend
-from ..changes.cluster import Cluster
+from ..changes.cluster import ChangedCluster
 from ..changes.proposal import examine
 from ..commands import resources as running
 from ..failure import CommandFailed, Exit
@@ -141,7 +141,7 @@ class ApplyPlan(msgspec.Struct, frozen=True, kw_only=True):
 
     agreed: Agreed | None
     settings: tuple[str, ...]
-    change: resources.Change
+    change: resources.ResourceChange
     outage: Outage
     kept: tuple[str, ...]
     ended: tuple[str, ...]
@@ -179,7 +179,7 @@ class Applying:
 
     def carry_out(self, plan: ApplyPlan) -> None:
         if plan.agreed is not None:
-            Cluster(None).change(plan.agreed, self._limits.force)
+            ChangedCluster(None).change(plan.agreed, self._limits.force)
             self.done.append("settings")
             plan = self._again(plan)
         for _ in range(ATTEMPTS):
@@ -251,7 +251,7 @@ class Applying:
         if document.cluster and name and name != document.cluster:
             problem = f"{document.source} is for the cluster {document.cluster}, and this is {name}"
             raise CommandFailed(Exit.CONFIG, f"{problem}; type the command on one of its nodes, or correct the name")
-        cluster = Cluster(None) if status is not None and document.settings is not None else None
+        cluster = ChangedCluster(None) if status is not None and document.settings is not None else None
         agreed = None
         warnings: list[str] = []
         if cluster is not None and document.settings is not None:
@@ -296,7 +296,7 @@ class Applying:
         return status
 
 
-def _examined(cluster: Cluster, agreed: Agreed, force: bool) -> list[str]:
+def _examined(cluster: ChangedCluster, agreed: Agreed, force: bool) -> list[str]:
     try:
         return examine(cluster, agreed, force=force)
     except CommandFailed as failure:  # whoever tells the failure says so once

@@ -21,7 +21,7 @@ from ..commands import resources
 from ..failure import CommandFailed, Exit
 from ..history import restore
 from ..invocation import Invocation
-from ..shell.configuration import Staged
+from ..shell.configuration import StagedCib
 from ..shell.language.ids import REFERENCES, taken_ids
 from ..shell.language.kinds import CONTAINERS, RESOURCE_TAGS, Element, Object, members, objects
 from ..shell.language.lexer import LanguageError
@@ -42,7 +42,7 @@ _PEOPLE = ("user", "acl_target", "acl_group")
 _LINE = re.compile(r"line (\d+): (.*)", re.DOTALL)
 
 
-class Change(msgspec.Struct, frozen=True, kw_only=True):
+class ResourceChange(msgspec.Struct, frozen=True, kw_only=True):
     """A change of the CIB that a document asks for. `patch`: b"" for none. `result`: the document afterwards. `cleared`: (node, attribute)
     that hold until a reboot, and are to go."""
 
@@ -71,7 +71,7 @@ class _ApplySession(Session):
         """The difference shows what else has changed."""
 
 
-def change(call: Invocation, document: Document, present: Cib, nodes: Mapping[str, int], *, force: bool) -> Change:
+def change(call: Invocation, document: Document, present: Cib, nodes: Mapping[str, int], *, force: bool) -> ResourceChange:
     """Work out the change of the CIB that a document asks for. `nodes`: the ids of those that the cluster will have; some may not be in the
     configuration yet. Raises CommandFailed."""
     session = _ApplySession(call, present)
@@ -97,10 +97,16 @@ def change(call: Invocation, document: Document, present: Cib, nodes: Mapping[st
             detached(pair)
     result.touch()
     warnings += _running_and_removed(staged, int(call.now()), force)
-    return Change(result=result, patch=b"" if found is None else found.patch, lines=tuple(lines), cleared=cleared, warnings=tuple(warnings))
+    return ResourceChange(
+        result=result,
+        patch=b"" if found is None else found.patch,
+        lines=tuple(lines),
+        cleared=cleared,
+        warnings=tuple(warnings),
+    )
 
 
-def _add_nodes(staged: Staged, nodes: Mapping[str, int]) -> list[Element]:
+def _add_nodes(staged: StagedCib, nodes: Mapping[str, int]) -> list[Element]:
     """Add the elements of new nodes, so that lines may name them. Otherwise a new node gets its element when it joins."""
     known, holder = staged.node_names(), section(staged.configuration, "nodes")
     added = [etree.SubElement(holder, "node", id=str(id), uname=name) for name, id in nodes.items() if name not in known]
@@ -159,19 +165,19 @@ def _stage(session: _ApplySession, wanted: Resources) -> tuple[tuple[str, str], 
     return cleared
 
 
-def _parsed(staged: Staged, line: LoadedLine) -> Element:
+def _parsed(staged: StagedCib, line: LoadedLine) -> Element:
     try:
         return parse(line.words, staged.context())
     except LanguageError as error:
         raise LanguageError(f"line {line.number}: {error}") from None
 
 
-def _inside_xml(staged: Staged, line: LoadedLine) -> list[Element]:
+def _inside_xml(staged: StagedCib, line: LoadedLine) -> list[Element]:
     """A group that is written as XML brings its members along."""
     return list(_parsed(staged, line).iterdescendants(*RESOURCE_TAGS)) if line.words[0] == "xml" else []
 
 
-def _remove(staged: Staged, wanted: Resources, named: set[tuple[str, str]]) -> None:
+def _remove(staged: StagedCib, wanted: Resources, named: set[tuple[str, str]]) -> None:
     """What a group or a clone holds goes with it, unless the document defines it."""
     there = [each for each in objects(staged.configuration) if each.keyword != "node"]
     if node := next((name for name in staged.node_names() if name in wanted.absent and all(each.id != name for each in there)), None):
@@ -191,7 +197,7 @@ def _goes(found: Object, wanted: Resources) -> bool:
     return wanted.prune and found.keyword not in _OPTIONS and not operator_state.is_move(found)
 
 
-def _release_members(staged: Staged, lines: list[LoadedLine], named: set[str]) -> None:
+def _release_members(staged: StagedCib, lines: list[LoadedLine], named: set[str]) -> None:
     """Take members out of their former groups and clones. A member may go from one group of the document to another one, in whichever order
     their lines stand."""
     for line in (each for each in lines if each.keyword in _HOLDERS):
@@ -207,7 +213,7 @@ def _release_members(staged: Staged, lines: list[LoadedLine], named: set[str]) -
     staged.cib.touch()
 
 
-def _prune_options(staged: Staged, lines: list[LoadedLine]) -> None:
+def _prune_options(staged: StagedCib, lines: list[LoadedLine]) -> None:
     """What no line names gets its default again. Agents keep their own data in other sets of properties, so these stay."""
     named: dict[str, set[str | None]] = {PROPERTY_SET: set()}
     for line in (each for each in lines if each.keyword in _OPTIONS):
@@ -309,13 +315,13 @@ def _checked(session: _ApplySession, document: Document, force: bool) -> list[st
     return warnings
 
 
-def _is_new(staged: Staged, name: str, text: str) -> bool:
+def _is_new(staged: StagedCib, name: str, text: str) -> bool:
     """What somebody has accepted before does not stop each later change of the same object."""
     known = find(staged.original.configuration, name)
     return known is None or not any(f"'{pair.get('name')}'" in text for pair in known.element.iter("nvpair"))
 
 
-def _running_and_removed(staged: Staged, now: int, force: bool) -> Iterator[str]:
+def _running_and_removed(staged: StagedCib, now: int, force: bool) -> Iterator[str]:
     """Refuse to remove a running resource, or with `force` warn of it. Without its definition a resource is stopped in any order, and in
     maintenance not at all."""
     removed = staged.removed_resources()

@@ -92,7 +92,7 @@ def _not_by_a_document(present: Agreed, agreed: Agreed) -> Iterator[str]:
 _OF_CLUSTER = (*SHARED, "quorum", "nodes", "links", "arbiters")
 
 
-class Machine(msgspec.Struct, frozen=True, kw_only=True):
+class NodeSetup(msgspec.Struct, frozen=True, kw_only=True):
     """What a program needs to know to set up a node. `has_joined`: it has been a member of a cluster with quorum."""
 
     node: str
@@ -107,7 +107,7 @@ class Machine(msgspec.Struct, frozen=True, kw_only=True):
 class FilePlan(msgspec.Struct, frozen=True, kw_only=True):
     """The planned change of this machine's quorate.toml. `lines`: the difference; none: the file stays."""
 
-    machine: Machine
+    machine: NodeSetup
     text: str
     lines: tuple[str, ...]
     warnings: tuple[str, ...]
@@ -132,7 +132,7 @@ def plan_file(call: Invocation, document: Document, node: str | None, *, force: 
     if present is not None and _has_run(present) and (settings.state_dir, settings.key_file) != (present.state_dir, present.key_file):
         raise CommandFailed(Exit.CONFIG, f"state_dir or key_file is not as in {path}; stop the node, move the files, and edit it there")
     is_same = present is not None and values_of(old) == values_of(text)
-    machine = Machine(
+    machine = NodeSetup(
         node=settings.node, nodes=tuple(each.name for each in document.settings.nodes), file=str(path), key_file=settings.key_file,
         has_key=os.path.lexists(settings.key_file), has_joined=_has_joined(settings), is_running=is_running(present or settings),
     )  # fmt: skip

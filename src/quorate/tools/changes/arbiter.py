@@ -10,7 +10,7 @@ from quorate.model.arbiters import NATURES
 from quorate.model.settings import changes as change
 
 from ..failure import Exit
-from .cluster import Cluster
+from .cluster import ChangedCluster
 from .link import pairs_of
 from .proposal import Wishes, changing, propose
 
@@ -25,7 +25,7 @@ def arbiter() -> None:
 @click.argument("kind", type=click.Choice(list(NATURES)))
 @click.argument("values", metavar="[KEY=VALUE...]", nargs=-1)
 @changing
-def add(cluster: Cluster, wishes: Wishes, name: str, kind: str, values: Sequence[str]) -> int:
+def add(cluster: ChangedCluster, wishes: Wishes, name: str, kind: str, values: Sequence[str]) -> int:
     """Add the arbiter NAME. If it votes, the same change removes two_node."""
     propose(cluster, wishes, change.arbiter_added(cluster.agreed, name, kind, pairs_of(values)))
     return Exit.OK
@@ -35,7 +35,7 @@ def add(cluster: Cluster, wishes: Wishes, name: str, kind: str, values: Sequence
 @click.argument("name")
 @click.argument("values", metavar="KEY=VALUE...", nargs=-1, required=True)
 @changing
-def change_arbiter(cluster: Cluster, wishes: Wishes, name: str, values: Sequence[str]) -> int:
+def change_arbiter(cluster: ChangedCluster, wishes: Wishes, name: str, values: Sequence[str]) -> int:
     """Change options of the arbiter NAME.
 
     An example is the new address of a lock service. KEY= without a value removes an option."""
@@ -46,7 +46,7 @@ def change_arbiter(cluster: Cluster, wishes: Wishes, name: str, values: Sequence
 @arbiter.command()
 @click.argument("name")
 @changing
-def remove(cluster: Cluster, wishes: Wishes, name: str) -> int:
+def remove(cluster: ChangedCluster, wishes: Wishes, name: str) -> int:
     """Remove the arbiter NAME. If two nodes then have no arbiter that votes, the same change sets two_node."""
     propose(cluster, wishes, change.arbiter_removed(cluster.agreed, name))
     return Exit.OK

@@ -17,7 +17,7 @@ from quorate.model.settings.agreed import Agreed
 
 from ..client import Connection, request_id
 from ..failure import CommandFailed, Exit
-from ..peer_requests import run_errand
+from ..peer_requests import ask_peers
 from ..setup.files import LEAVING_SECONDS, config_path, read_settings, who_stays
 from .fitness import environment_of
 
@@ -40,7 +40,7 @@ class Answers(msgspec.Struct, frozen=True, kw_only=True):
     ended: float
 
 
-class Cluster:
+class ChangedCluster:
     """Every method raises CommandFailed; to make one, SettingsError as well."""
 
     def __init__(self, config: str | None) -> None:
@@ -133,7 +133,7 @@ def ask_all(environ: Mapping[str, str], work: Fit | Follow, nodes: tuple[str, ..
     while True:
         is_late = time.clock_gettime(time.CLOCK_BOOTTIME) > until
         try:
-            outcome = run_errand(environ, work, nodes, seconds=ASKING_SECONDS)
+            outcome = ask_peers(environ, work, nodes, seconds=ASKING_SECONDS)
             if is_late or not any(answer.reason in _PASSING for answer in outcome.answers.values()):
                 return outcome
         except CommandFailed as failure:
@@ -152,7 +152,7 @@ Row = Mapping[str, object]
 def known_settings(config: str | None) -> tuple[Agreed, protocol.StatusReply | None]:
     """What was agreed, else what the file says, then with a word about it. Raises SettingsError, CommandFailed."""
     try:
-        cluster = Cluster(config)
+        cluster = ChangedCluster(config)
         return cluster.agreed, cluster.status()
     except CommandFailed as failure:
         if failure.code not in (Exit.DISCONNECT, Exit.TEMPFAIL):

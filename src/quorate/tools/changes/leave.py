@@ -24,9 +24,9 @@ from quorate.model.settings.raw import ChangeError
 from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit
-from ..peer_requests import run_errand
+from ..peer_requests import ask_peers
 from ..setup.files import LEAVING_SECONDS, has_left, who_stays
-from .cluster import Cluster
+from .cluster import ChangedCluster
 from .fitness import environment_of
 from .proposal import Wishes, changing, check_removable, confirmed, propose
 
@@ -36,7 +36,7 @@ _LEFT = ".left"
 @click.command()
 @click.option("--forget", is_flag=True, help="Required: it confirms that the node leaves for good.")
 @changing
-def leave(cluster: Cluster, wishes: Wishes, forget: bool) -> int:
+def leave(cluster: ChangedCluster, wishes: Wishes, forget: bool) -> int:
     """Remove this node from the cluster for good.
 
     Its services move to other nodes, quorate stops here, and the other nodes delete this node from their list."""
@@ -60,7 +60,7 @@ def leave(cluster: Cluster, wishes: Wishes, forget: bool) -> int:
     return Exit.OK
 
 
-def _tell_cost(cluster: Cluster, own: str, forced: bool) -> None:
+def _tell_cost(cluster: ChangedCluster, own: str, forced: bool) -> None:
     """Warn of what the node's leaving costs. Raises CommandFailed where it is too much without --force."""
     status = cluster.status()
     cib = Cib.parse(status.cib or b"")
@@ -74,11 +74,11 @@ def _tell_cost(cluster: Cluster, own: str, forced: bool) -> None:
             click.echo(f"warning: {in_words(each.what)} {each.id} still names {own}", err=True)
 
 
-def _be_seen_out(cluster: Cluster, work: SeeOut, other: str) -> None:
+def _be_seen_out(cluster: ChangedCluster, work: SeeOut, other: str) -> None:
     """Ask another node to remove this one, and wait until nothing of the cluster runs here. Raises CommandFailed with what the other node
     has against it."""
     try:
-        outcome = run_errand(environment_of(cluster.settings), work, (other,), seconds=LEAVING_SECONDS)
+        outcome = ask_peers(environment_of(cluster.settings), work, (other,), seconds=LEAVING_SECONDS)
     except CommandFailed as failure:
         if failure.code in (Exit.INSUFFICIENT_PRIV, Exit.UNAVAILABLE):
             raise
@@ -97,7 +97,7 @@ def _be_seen_out(cluster: Cluster, work: SeeOut, other: str) -> None:
 def see_out(config: Path, name: str, force: bool = False) -> str:
     """Remove a leaving node, on the node that it has asked. Returns what is against it, "" when it is done."""
     try:
-        cluster = Cluster(str(config))
+        cluster = ChangedCluster(str(config))
         agreed = change.node_removed(cluster.agreed, name)
         if name in cluster.here:
             check_removable(cluster, name)

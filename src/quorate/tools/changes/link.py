@@ -11,7 +11,7 @@ from quorate.model.settings import changes as change
 from quorate.model.settings.raw import ChangeError
 
 from ..failure import Exit
-from .cluster import Cluster, end_of, known_settings, show_table
+from .cluster import ChangedCluster, end_of, known_settings, show_table
 from .proposal import Wishes, changing, propose, told
 
 _KEYS = ("kind", "port", "group", "ttl", "broadcast", "baud")
@@ -47,7 +47,7 @@ def _rows(config: str | None) -> list[dict[str, object]]:
 @click.argument("name")
 @click.argument("ends", metavar="NODE=ADDRESS... [port=NUMBER ...]", nargs=-1, required=True)
 @changing
-def add(cluster: Cluster, wishes: Wishes, name: str, ends: Sequence[str]) -> int:
+def add(cluster: ChangedCluster, wishes: Wishes, name: str, ends: Sequence[str]) -> int:
     """Add the link NAME.
 
     Give an address (or a serial device) for each node. You can also set port=, kind=, group=, ttl= and baud=."""
@@ -59,7 +59,7 @@ def add(cluster: Cluster, wishes: Wishes, name: str, ends: Sequence[str]) -> int
 @click.argument("name")
 @click.argument("ends", metavar="NODE=ADDRESS... [port=NUMBER ...]", nargs=-1, required=True)
 @changing
-def change_link(cluster: Cluster, wishes: Wishes, name: str, ends: Sequence[str]) -> int:
+def change_link(cluster: ChangedCluster, wishes: Wishes, name: str, ends: Sequence[str]) -> int:
     """Change the addresses or the port of the link NAME."""
     propose(cluster, wishes, change.link_changed(cluster.agreed, name, *_parted(ends)))
     return Exit.OK
@@ -68,7 +68,7 @@ def change_link(cluster: Cluster, wishes: Wishes, name: str, ends: Sequence[str]
 @link.command()
 @click.argument("name")
 @changing
-def remove(cluster: Cluster, wishes: Wishes, name: str) -> int:
+def remove(cluster: ChangedCluster, wishes: Wishes, name: str) -> int:
     """Remove the link NAME."""
     propose(cluster, wishes, change.link_removed(cluster.agreed, name))
     return Exit.OK

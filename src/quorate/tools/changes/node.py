@@ -19,7 +19,7 @@ from quorate.model.words import in_words
 from ..enrolment.invite import hold
 from ..failure import CommandFailed, Exit
 from ..overview import node_state
-from .cluster import Cluster, end_of, known_settings, show_table
+from .cluster import ChangedCluster, end_of, known_settings, show_table
 from .proposal import Wishes, changing, check_removable, confirmed, propose, told
 
 _INVITED_MINUTES = 10
@@ -63,7 +63,7 @@ def _rows(config: str | None) -> list[dict[str, object]]:
 @click.option("--votes", type=int, default=1, show_default=True, help="How many votes the node has.")
 @_inviting
 @changing
-def add(cluster: Cluster, wishes: Wishes, name: str, addresses: str, votes: int, invite: bool) -> int:
+def add(cluster: ChangedCluster, wishes: Wishes, name: str, addresses: str, votes: int, invite: bool) -> int:
     """Add the node NAME.
 
     Give its address on each link. The command prints what to type on the new node."""
@@ -73,7 +73,7 @@ def add(cluster: Cluster, wishes: Wishes, name: str, addresses: str, votes: int,
     return Exit.OK
 
 
-def _unfenced(cluster: Cluster, agreed: Agreed, name: str) -> Iterator[str]:
+def _unfenced(cluster: ChangedCluster, agreed: Agreed, name: str) -> Iterator[str]:
     """The warning that no fence device knows the new node, with the command that mends it."""
     cib = _cib(cluster)
     nodes = cib.section("nodes")
@@ -88,11 +88,11 @@ def _unfenced(cluster: Cluster, agreed: Agreed, name: str) -> Iterator[str]:
             yield f"{name} cannot be fenced yet: {in_words(found.why)}; {in_words(found.remedy)}: {' ; '.join(found.lines)}"
 
 
-def _cib(cluster: Cluster) -> Cib:
+def _cib(cluster: ChangedCluster) -> Cib:
     return Cib.parse(cluster.status().cib or b"")
 
 
-def _welcome(cluster: Cluster, agreed: Agreed, name: str, invite: bool) -> None:
+def _welcome(cluster: ChangedCluster, agreed: Agreed, name: str, invite: bool) -> None:
     if not invite:
         click.echo(f"Next: `quorate invite {name}` prints the line for the new machine.")
     else:
@@ -105,7 +105,7 @@ def _welcome(cluster: Cluster, agreed: Agreed, name: str, invite: bool) -> None:
 @click.argument("addresses", metavar="[ADDRESS[,ADDRESS...]]", required=False)
 @_inviting
 @changing
-def replace(cluster: Cluster, wishes: Wishes, name: str, addresses: str | None, invite: bool) -> int:
+def replace(cluster: ChangedCluster, wishes: Wishes, name: str, addresses: str | None, invite: bool) -> int:
     """Replace the machine of the node NAME by a new one with an empty disk."""
     agreed = cluster.agreed
     _require(agreed, name)
@@ -138,7 +138,7 @@ def _require(agreed: Agreed, name: str) -> None:
 @click.argument("name")
 @click.option("--stop", is_flag=True, help="If the node runs, move its services away and stop it first.")
 @changing
-def remove(cluster: Cluster, wishes: Wishes, name: str, stop: bool) -> int:
+def remove(cluster: ChangedCluster, wishes: Wishes, name: str, stop: bool) -> int:
     """Remove the node NAME from the cluster for good."""
     agreed = change.node_removed(cluster.agreed, name)
     if name == cluster.settings.node:
@@ -161,7 +161,7 @@ def remove(cluster: Cluster, wishes: Wishes, name: str, stop: bool) -> int:
     return Exit.OK
 
 
-def _stop(cluster: Cluster, name: str) -> None:
+def _stop(cluster: ChangedCluster, name: str) -> None:
     click.echo(f"Emptying and stopping {name} ...")
     cluster.stop(name)
 
@@ -170,7 +170,7 @@ def _stop(cluster: Cluster, name: str) -> None:
 @click.argument("former", metavar="OLD")
 @click.argument("name", metavar="NEW")
 @changing
-def rename(cluster: Cluster, wishes: Wishes, former: str, name: str) -> int:
+def rename(cluster: ChangedCluster, wishes: Wishes, former: str, name: str) -> int:
     """Rename the node OLD to NEW. The node must be stopped."""
     agreed = change.node_renamed(cluster.agreed, former, name)
     if former in cluster.here:

@@ -11,7 +11,7 @@ from quorate.model.settings.options import SETTABLE
 
 from ..failure import CommandFailed, Exit
 from ..setup import corosync
-from .cluster import Cluster
+from .cluster import ChangedCluster
 from .link import pairs_of
 from .proposal import Wishes, changing, propose
 
@@ -19,7 +19,7 @@ from .proposal import Wishes, changing, propose
 @click.command("set", help=f"Set {', '.join(SETTABLE)}, votes.NODE, or an option of [quorum] on all nodes.")
 @click.argument("values", metavar="NAME=VALUE...", nargs=-1, required=True)
 @changing
-def set_options(cluster: Cluster, wishes: Wishes, values: Sequence[str]) -> int:
+def set_options(cluster: ChangedCluster, wishes: Wishes, values: Sequence[str]) -> int:
     propose(cluster, wishes, change.options_set(cluster.agreed, pairs_of(values)))
     return Exit.OK
 
@@ -28,7 +28,7 @@ def set_options(cluster: Cluster, wishes: Wishes, values: Sequence[str]) -> int:
 @click.argument("name", type=click.Choice(["heartbeat", "corosync"]))
 @click.option("--files", is_flag=True, help="Only write corosync.conf and a key on this node. You copy them to the other nodes.")
 @changing
-def engine(cluster: Cluster, wishes: Wishes, name: str, files: bool) -> int:
+def engine(cluster: ChangedCluster, wishes: Wishes, name: str, files: bool) -> int:
     """Change between quorate's own heartbeats and Corosync on all nodes, while services run."""
     following = change.engine_changed(cluster.agreed, name)
     if files:

@@ -23,7 +23,7 @@ from quorate.model.words import in_words
 
 from ..clocks import CLOCK_MS_MAX, CLOCK_MS_WISE, time_words
 from ..failure import CommandFailed, Exit
-from .cluster import Answers, Cluster
+from .cluster import Answers, ChangedCluster
 
 _P = ParamSpec("_P")
 
@@ -36,7 +36,7 @@ class Wishes(msgspec.Struct, frozen=True, kw_only=True):
     force: bool = False
 
 
-def changing(command: Callable[Concatenate[Cluster, Wishes, _P], int]) -> Callable[..., int]:
+def changing(command: Callable[Concatenate[ChangedCluster, Wishes, _P], int]) -> Callable[..., int]:
     """Gives a command the options of every change, and its failures their exit code."""
 
     @click.option("-y", "--yes", is_flag=True, help="Do not ask.")
@@ -45,7 +45,7 @@ def changing(command: Callable[Concatenate[Cluster, Wishes, _P], int]) -> Callab
     @click.option("--config", metavar="PATH", help="This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate.")
     @functools.wraps(command)
     def run(*arguments: Any, yes: bool, dry_run: bool, force: bool, config: str | None, **given: Any) -> int:  # noqa: ANN401
-        return told(lambda: command(Cluster(config), Wishes(yes=yes, dry_run=dry_run, force=force), *arguments, **given))
+        return told(lambda: command(ChangedCluster(config), Wishes(yes=yes, dry_run=dry_run, force=force), *arguments, **given))
 
     return run
 
@@ -76,7 +76,7 @@ def confirmed(wishes: Wishes, question: str) -> bool:
 
 
 def propose(
-    cluster: Cluster,
+    cluster: ChangedCluster,
     wishes: Wishes,
     agreed: Agreed,
     *,
@@ -104,7 +104,7 @@ def propose(
     return True
 
 
-def examine(cluster: Cluster, agreed: Agreed, *, force: bool, ignore_files: bool = False) -> list[str]:
+def examine(cluster: ChangedCluster, agreed: Agreed, *, force: bool, ignore_files: bool = False) -> list[str]:
     """Asks all nodes about the next settings, and gives the warnings. Raises CommandFailed with what is against them."""
     present = cluster.agreed
     if agreed.engine != present.engine and (away := [name for name in present.names if name not in cluster.here]):
@@ -120,7 +120,7 @@ def examine(cluster: Cluster, agreed: Agreed, *, force: bool, ignore_files: bool
     return [*_unwise(cluster.settings, present, agreed), *_warnings(answers)]
 
 
-def check_removable(cluster: Cluster, name: str) -> None:
+def check_removable(cluster: ChangedCluster, name: str) -> None:
     """A node that runs is stopped before it is removed, and only a side with quorum can remove it. Raises CommandFailed where the others
     would have none."""
     lost = quorum_lost(cluster.agreed, [each for each in cluster.here if each != name])

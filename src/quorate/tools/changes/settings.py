@@ -10,7 +10,7 @@ from quorate.model.settings.text import text_of
 from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit
-from .cluster import Cluster
+from .cluster import ChangedCluster
 from .proposal import Wishes, changing, confirmed, propose, told
 
 _config = click.option(
@@ -36,7 +36,7 @@ def show(config: str | None) -> int:
 
 
 def _show(config: str | None) -> int:
-    agreed = Cluster(config).agreed
+    agreed = ChangedCluster(config).agreed
     click.echo(f"# agreed by all nodes, change number {agreed.epoch}")
     click.echo(text_of(agreed), nl=False)
     return Exit.OK
@@ -50,7 +50,7 @@ def diff(config: str | None) -> int:
 
 
 def _diff(config: str | None) -> int:
-    cluster = Cluster(config)
+    cluster = ChangedCluster(config)
     answers = cluster.answers(cluster.agreed)
     differ = False
     for name, each in answers.found.items():
@@ -68,7 +68,7 @@ def _diff(config: str | None) -> int:
 @settings.command()
 @click.argument("node", required=False)
 @changing
-def adopt(cluster: Cluster, wishes: Wishes, node: str | None) -> int:
+def adopt(cluster: ChangedCluster, wishes: Wishes, node: str | None) -> int:
     """Use the quorate.toml of NODE (default: this node) as the settings of all nodes."""
     name = node or cluster.settings.node
     answers = cluster.answers(cluster.agreed)
@@ -87,7 +87,7 @@ def adopt(cluster: Cluster, wishes: Wishes, node: str | None) -> int:
 
 @settings.command()
 @changing
-def discard(cluster: Cluster, wishes: Wishes) -> int:
+def discard(cluster: ChangedCluster, wishes: Wishes) -> int:
     """Write the shared settings into quorate.toml on all nodes that run. The old file is kept as *.old."""
     code = _diff(str(cluster.path))
     if code == Exit.OK:

@@ -7,12 +7,12 @@ from ..commands import attributes
 from ..commands.attributes import Selection
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, Parsed, Table, begin, opt
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
 from .output import Output, run_with_output
 from .times import given_ms
 
 _COMMAND, _MORE = "Command", "Additional Options"
-TABLE = Table(
+TABLE = OptionTable(
     "attrd_updater",
     "query and update Pacemaker node attributes",
     (

@@ -21,7 +21,7 @@ from ..commands import cib
 from ..failure import CommandFailed, Exit, errno_text
 from ..invocation import Invocation
 from ..migration.schema import upgrade
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, Parsed, Table, begin, opt
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
 from .output import Output, run_with_output
 from .times import check_times
 
@@ -98,7 +98,7 @@ def _in_namespaces(element: etree._Element, permissions: Permissions, above: str
 
 
 _COMMAND, _DATA, _MORE = "Commands", "Data", "Additional Options"
-TABLE = Table(
+TABLE = OptionTable(
     "cibadmin",
     "cibadmin - query and edit the Pacemaker configuration",
     (

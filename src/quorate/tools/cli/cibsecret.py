@@ -20,10 +20,10 @@ from ..backends import Backend, open_backend
 from ..commands import parameters, resources
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, Table, begin, opt
-from ..peer_requests import keep_secret, run_errand
+from ..options import APPLICATION_OPTIONS, OptionTable, begin, opt
+from ..peer_requests import ask_peers, keep_secret
 
-TABLE = Table(
+TABLE = OptionTable(
     "cibsecret",
     "manage sensitive information in the CIB",
     (opt("C", "Don't read or write the CIB"), *APPLICATION_OPTIONS),
@@ -188,7 +188,7 @@ def _sync(call: Invocation) -> int:
 def _ask(call: Invocation, work: courier.Work, nodes: tuple[str, ...] | None) -> courier.PeerAnswers:
     """Ask nodes for some work. Without a cluster, the exit code is that of Pacemaker's cibsecret."""
     try:
-        return run_errand(call.environ, work, nodes)
+        return ask_peers(call.environ, work, nodes)
     except CommandFailed as failure:
         if failure.code == Exit.DISCONNECT:
             raise CommandFailed(Exit.UNAVAILABLE, failure.message) from None

@@ -7,11 +7,11 @@ from ..commands import attributes
 from ..commands.attributes import FoundAttribute, Selection
 from ..failure import CommandFailed, Exit, NoSuchNode, errno_text
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, Parsed, Table, begin, opt
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
 from .output import Output, run_with_output
 
 _SELECT, _COMMAND, _MORE = "Selecting attributes", "Commands", "Additional options"
-TABLE = Table(
+TABLE = OptionTable(
     "crm_attribute",
     "crm_attribute - query and update Pacemaker cluster options and node attributes",
     (

@@ -6,10 +6,10 @@ from quorate.model.cib import Cib, CibError, diff, parse_fragment, patch
 
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, Parsed, Table, begin, opt
+from ..options import APPLICATION_OPTIONS, OptionTable, Parsed, begin, opt
 from .output import serialize
 
-TABLE = Table(
+TABLE = OptionTable(
     "crm_diff",
     "Compare two Pacemaker configurations (in XML format) to produce a custom diff-like output, or apply "
     "such an output as a patch",

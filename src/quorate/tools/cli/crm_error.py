@@ -14,10 +14,10 @@ from quorate.model.reports import EXIT_DESCRIPTIONS, exit_name
 
 from ..failure import CommandFailed, Exit, exit_description
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, Parsed, Table, begin, opt
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
 from .output import Output, run_with_output
 
-TABLE = Table(
+TABLE = OptionTable(
     "crm_error",
     "crm_error - display name or description of a Pacemaker error code",
     (

@@ -10,11 +10,11 @@ from ..commands import attributes
 from ..commands.attributes import Selection
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, Parsed, Table, begin, opt
+from ..options import APPLICATION_OPTIONS, OptionTable, Parsed, begin, opt
 from . import crm_resource
 
 INFINITY = 1_000_000
-TABLE = Table(
+TABLE = OptionTable(
     "crm_failcount",
     "Query or delete resource fail counts",
     (

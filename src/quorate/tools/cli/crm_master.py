@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, Table, begin, opt
+from ..options import APPLICATION_OPTIONS, OptionTable, begin, opt
 from . import crm_attribute
 
-TABLE = Table(
+TABLE = OptionTable(
     "crm_master",
     "Query, update, or delete a resource's promotion score. This command is deprecated: use "
     "crm_attribute with the --promotion option instead.",

@@ -18,9 +18,9 @@ from ..backends import is_offline, open_backend
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..monitor import html, json, options, text, xml
-from ..monitor.options import TEXT_DEFAULT, XML_DEFAULT, Shown, choose
+from ..monitor.options import TEXT_DEFAULT, XML_DEFAULT, ShownParts, choose
 from ..monitor.status import ClusterStatus, build
-from ..options import APPLICATION_OPTIONS, VERSION, Parsed, Table, begin, opt
+from ..options import APPLICATION_OPTIONS, VERSION, OptionTable, Parsed, begin, opt
 from ..terminal import ALARM, BOLD, GREEN, RED, YELLOW, paint, rule
 from .output import Redirected, finish_result, new_result, serialize
 from .times import check_times
@@ -58,7 +58,7 @@ _COLOUR_RULES = (
 
 
 _OUTPUT, _DISPLAY, _MORE, _OLD = "Output Options", "Display Options", "Additional Options", "Deprecated Options"
-TABLE = Table(
+TABLE = OptionTable(
     "crm_mon",
     "Provides a summary of cluster's current state.\n\nOutputs varying levels of detail in a number "
     "of different formats.",
@@ -191,10 +191,10 @@ def _format(parsed: Parsed) -> str:
     return wanted
 
 
-def _shown(parsed: Parsed, shape: str) -> Shown:
+def _shown(parsed: Parsed, shape: str) -> ShownParts:
     rich = shape in ("xml", "old-xml", "json")
     default = XML_DEFAULT if rich else TEXT_DEFAULT
-    shown = Shown(sections=set(default), inactive=rich, timing=rich, fence_level=3 if rich else 1)
+    shown = ShownParts(sections=set(default), inactive=rich, timing=rich, fence_level=3 if rich else 1)
     simple = {
         "failcounts": "failcounts",
         "operations": "operations",
@@ -239,7 +239,7 @@ def _fence_level(value: str) -> int:
     return int(value)
 
 
-def _look(call: Invocation, shown: Shown) -> ClusterStatus:
+def _look(call: Invocation, shown: ShownParts) -> ClusterStatus:
     """One consistent look at the cluster or the offline CIB."""
     backend = open_backend(call)
     try:
@@ -280,7 +280,7 @@ def _render(call: Invocation, parsed: Parsed, shape: str, status: ClusterStatus)
     return text.render(status)
 
 
-def _once(call: Invocation, parsed: Parsed, shape: str, shown: Shown) -> int:
+def _once(call: Invocation, parsed: Parsed, shape: str, shown: ShownParts) -> int:
     try:
         status = _look(call, shown)
     except CommandFailed as failure:
@@ -342,7 +342,7 @@ def _painted(call: Invocation, output: str, shape: str) -> str:
     return paint(output, _COLOUR_RULES) if call.wants_colours and shape in ("console", "text") else output
 
 
-def _again(call: Invocation, parsed: Parsed, shape: str, shown: Shown) -> int:
+def _again(call: Invocation, parsed: Parsed, shape: str, shown: ShownParts) -> int:
     """Refresh until interrupted, or until somebody presses q at the terminal."""
     seconds = _interval_ms(parsed) / 1000
     to_file = parsed.get("output-to") or parsed.get("as-html")
@@ -367,7 +367,7 @@ def _again(call: Invocation, parsed: Parsed, shape: str, shown: Shown) -> int:
         time.sleep(seconds)
 
 
-def _at_terminal(page: Callable[[], str], shown: Shown, seconds: float) -> int:
+def _at_terminal(page: Callable[[], str], shown: ShownParts, seconds: float) -> int:
     from ..monitor.screen import GONE, Screen  # no other command needs the terminal's modules
 
     is_helping = False

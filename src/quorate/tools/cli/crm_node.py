@@ -8,12 +8,12 @@ from ..backends import Backend, open_backend
 from ..commands import nodes
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, Parsed, Table, begin, opt
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
 from .output import Output, run_with_output
 
 API_VERSION = "2.32"  # of the output schema: the first that knows this command
 _COMMAND, _MORE = "Commands", "Additional Options"
-TABLE = Table(
+TABLE = OptionTable(
     "crm_node",
     "crm_node - Tool for displaying low-level node information",
     (

@@ -22,8 +22,8 @@ from quorate.model.messages import courier
 
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, Parsed, Table, begin, opt
-from ..peer_requests import run_errand
+from ..options import APPLICATION_OPTIONS, OptionTable, Parsed, begin, opt
+from ..peer_requests import ask_peers
 from ..report import material
 from ..report.masks import MaskError
 from ..report.material import MASKED_NAMES, masked_names, timeline
@@ -133,7 +133,7 @@ def write_archive(path: str, files: Files, at: int) -> None:
 
 
 SECONDS = 120.0
-TABLE = Table(
+TABLE = OptionTable(
     "crm_report",
     "Create archive of everything needed when reporting cluster problems",
     (
@@ -242,7 +242,7 @@ def _gather(
     if "single-node" in parsed or "sos-mode" in parsed:
         return *_alone(call, asked), _own_name(call)
     try:
-        outcome = run_errand(call.environ, asked, wanted, seconds=SECONDS)
+        outcome = ask_peers(call.environ, asked, wanted, seconds=SECONDS)
     except CommandFailed as failure:
         if failure.code not in (Exit.DISCONNECT, Exit.UNAVAILABLE) or wanted is not None:
             raise

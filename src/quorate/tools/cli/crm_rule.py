@@ -13,10 +13,10 @@ from quorate.model.zones import LocalTime
 from ..backends import open_backend
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, Parsed, Table, begin, opt
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
 from .output import Output, run_with_output
 
-TABLE = Table(
+TABLE = OptionTable(
     "crm_rule",
     "evaluate rules from the Pacemaker configuration",
     (

@@ -20,11 +20,11 @@ from ..backends import Backend, open_backend, shadow_path, write_private
 from ..commands import cib as cib_commands
 from ..failure import CommandFailed, Exit, errno_text
 from ..invocation import Invocation, bounded
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, Parsed, Table, begin, opt
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
 from .output import Output, run_with_output, serialize
 
 _QUERY, _COMMAND, _MORE = "Queries", "Commands", "Additional Options"
-TABLE = Table(
+TABLE = OptionTable(
     "crm_shadow",
     "perform Pacemaker configuration changes in a sandbox\n\nThis command sets up an environment in which "
     "configuration tools (cibadmin,\ncrm_resource, etc.) work offline instead of against a live cluster, allowing\n"

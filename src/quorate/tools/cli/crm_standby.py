@@ -11,10 +11,10 @@ from ..backends import open_backend
 from ..commands.standby_effects import is_standby_wanted
 from ..failure import CommandFailed, Exit, NoSuchNode
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, Table, begin, opt
+from ..options import APPLICATION_OPTIONS, OptionTable, begin, opt
 from . import crm_attribute
 
-TABLE = Table(
+TABLE = OptionTable(
     "crm_standby",
     "Query, enable, or disable standby mode for a node. Nodes in standby mode may not host cluster resources.",
     (

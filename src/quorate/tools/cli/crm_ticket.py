@@ -17,11 +17,11 @@ from ..failure import CommandFailed, Exit, NotFound, errno_text
 from ..invocation import Invocation
 from ..monitor.status import tickets as monitored_tickets
 from ..monitor.words import calendar
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, Parsed, Table, begin, opt
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
 from .output import Output, run_with_output, serialize
 
 _QUERY, _COMMAND, _ADVANCED, _MORE = "Queries", "Commands", "Advanced Options", "Additional Options"
-TABLE = Table(
+TABLE = OptionTable(
     "crm_ticket",
     "Perform tasks related to cluster tickets\n\nAllows ticket attributes to be queried, modified and deleted.",
     (

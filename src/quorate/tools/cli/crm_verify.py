@@ -20,14 +20,14 @@ from ..backends import open_backend
 from ..commands.retired import retired
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, Parsed, Table, begin, opt
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
 from .output import Output, run_with_output
 
 # what the scheduler says of the moment, not of the configuration
 _OF_NOW = frozenset(("cannot-fence", "no-integrity", "no-quorum-fencing", "shutdown-blocked", "unplaced-action", "node-state"))
 _NOTICES = frozenset(("constraint-node",))  # the node may come yet
 _DATA, _MORE = "Data sources", "Additional options"
-TABLE = Table(
+TABLE = OptionTable(
     "crm_verify",
     "Check a Pacemaker configuration for errors\n\nCheck the well-formedness of a complete Pacemaker "
     "XML configuration,\nits conformance to the configured schema, and the presence of common\n"

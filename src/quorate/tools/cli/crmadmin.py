@@ -9,13 +9,13 @@ from ..commands import nodes, resources
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..monitor.words import iso
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, Parsed, Table, begin, opt
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
 from .output import Output, run_with_output
 from .times import check_times
 
 LOOK_MS = 300  # the DC's word that it is idle comes within that
 _COMMAND, _MORE = "Command Options", "Additional Options"
-TABLE = Table(
+TABLE = OptionTable(
     "crmadmin",
     "query and manage the Pacemaker controller",
     (

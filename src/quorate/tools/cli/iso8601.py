@@ -13,13 +13,13 @@ from quorate.model.zones import UTC, Zone
 
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, Parsed, Table, begin, opt
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
 from .output import Output, run_with_output
 
 YEAR_ZERO = 62_135_596_800  # seconds from the first day of year 1 to 1970, as the peer counts them
 ERROR_INVALID = 2
 
-TABLE = Table(
+TABLE = OptionTable(
     "iso8601",
     "Display and parse ISO 8601 dates and times",
     (

@@ -15,7 +15,7 @@ from ..backends import Backend
 from ..commands import constraints, resources
 from ..commands.constraints import ColocationLink, Tree
 from ..failure import NotFound
-from ..monitor.options import Shown
+from ..monitor.options import ShownParts
 from ..monitor.resource_text import ResourceText
 from ..monitor.resources import (
     all_managed,
@@ -34,7 +34,7 @@ from .output import Output, serialize
 
 
 def _status(ws: WorkingSet) -> ClusterStatus:
-    return ClusterStatus(ws=ws, now=ws.now, shown=Shown(inactive=True))
+    return ClusterStatus(ws=ws, now=ws.now, shown=ShownParts(inactive=True))
 
 
 def show_all(output: Output, ws: WorkingSet) -> int:
@@ -42,7 +42,7 @@ def show_all(output: Output, ws: WorkingSet) -> int:
         fill_resources(output.root, _status(ws))
         return 0
     lines = Lines()
-    ResourceText(ws, lines, Shown(inactive=True), with_nodes=False).write_list()
+    ResourceText(ws, lines, ShownParts(inactive=True), with_nodes=False).write_list()
     output.call.out.write(lines.text)
     return 0
 
@@ -184,7 +184,7 @@ def show_xml(output: Output, ws: WorkingSet, backend: Backend, name: str, *, raw
         xml.text = etree.CDATA(text)
         return 0
     lines = Lines()
-    writer = ResourceText(ws, lines, Shown(inactive=False))
+    writer = ResourceText(ws, lines, ShownParts(inactive=False))
     writer.write(rsc, None)
     for line in lines.lines:
         if not line.endswith(":"):  # the heads of collectives are left out

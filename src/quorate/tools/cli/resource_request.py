@@ -11,11 +11,11 @@ from ..backends import Backend
 from ..commands import resources
 from ..commands.resources import ELEMENT, INSTANCE, META, UTILIZATION
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, Parsed, Table, opt
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt
 from .output import Output
 
 _QUERY, _COMMAND, _PLACE, _ADVANCED, _MORE = "Queries", "Commands", "Locations", "Advanced", "Additional Options"
-TABLE = Table(
+TABLE = OptionTable(
     "crm_resource",
     "crm_resource - perform tasks related to Pacemaker cluster resources",
     (

@@ -12,12 +12,12 @@ from ..failure import CommandFailed, Exit, errno_text
 from ..invocation import Invocation
 from ..monitor.words import iso, plural
 from ..monitor.xml import fence_element
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, Parsed, Table, begin, opt
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
 from .output import Output, run_with_output
 from .times import check_times, given_ms
 
 _DEVICE, _QUERY, _FENCE, _MORE = "Device Definition Commands", "Queries", "Fencing Commands", "Additional Options"
-TABLE = Table(
+TABLE = OptionTable(
     "stonith_admin",
     "stonith_admin - Access the Pacemaker fencing API",
     (

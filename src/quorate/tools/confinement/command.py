@@ -52,7 +52,7 @@ def on() -> int:
 
     def act() -> None:
         if not (done := policy.install()):
-            raise policy.Refused("this machine has neither AppArmor 3 or later nor an SELinux policy; install one of them")
+            raise policy.PolicyError("this machine has neither AppArmor 3 or later nor an SELinux policy; install one of them")
         Path(OFF_FILE).unlink(missing_ok=True)
         click.echo(f"The policy for {' and '.join(done)} is installed. To confine processes that run unconfined: {_AGAIN}.")
 
@@ -94,6 +94,6 @@ def _as_root(act: Callable[[], object]) -> int:
         return fail(Exit.INSUFFICIENT_PRIV, "only root can change the confinement, and nothing was changed; run it as root")
     try:
         act()
-    except (policy.Refused, OSError) as error:
+    except (policy.PolicyError, OSError) as error:
         return fail(Exit.ERROR, str(error))
     return Exit.OK

@@ -26,12 +26,12 @@ _PERMISSIVE = "quorate-permissive"
 _LABELLED = ("/run/quorate*", "/run/private/quorate-*", "/var/lib/quorate*", "/var/lib/private/quorate-*")
 
 
-class Refused(Exception):
+class PolicyError(Exception):
     """One sentence."""
 
 
 def install() -> list[str]:
-    """Install the policies for AppArmor and SELinux. Returns for which of the two it was done. Raises Refused, OSError."""
+    """Install the policies for AppArmor and SELinux. Returns for which of the two it was done. Raises PolicyError, OSError."""
     done = []
     if _has_apparmor():
         for source, place in (("apparmor-abstraction", "abstractions/quorate"), ("apparmor", "quorate")):
@@ -47,12 +47,12 @@ def install() -> list[str]:
 
 
 def is_installed() -> bool:
-    """Whether somebody has installed the policy on this machine. Raises Refused, OSError."""
+    """Whether somebody has installed the policy on this machine. Raises PolicyError, OSError."""
     return (PROFILES / "quorate").exists() or (_has_selinux() and "quorate" in _modules())
 
 
 def release() -> None:
-    """Processes that are confined are denied nothing from now on. Raises Refused, OSError."""
+    """Processes that are confined are denied nothing from now on. Raises PolicyError, OSError."""
     if _has_apparmor():
         _remove_profiles()
     if _has_selinux() and "quorate" in _modules():
@@ -61,7 +61,7 @@ def release() -> None:
 
 def remove() -> bool:
     """Whether all is gone. SELinux denies everything to a process whose domain is removed, so a domain that is in use is only
-    released. Raises Refused, OSError."""
+    released. Raises PolicyError, OSError."""
     if _is_live(SELINUX) and any(each.is_confined for each in problems.running_processes(SELINUX)):
         release()
         return False
@@ -120,9 +120,9 @@ def _relabel() -> None:
 
 
 def _run(program: str, *words: str, given: str = "") -> str:
-    """Run a program, and return its output. Raises Refused."""
+    """Run a program, and return its output. Raises PolicyError."""
     argv = [shutil.which(program, path=PROGRAMS) or program, *words]
     done = subprocess.run(argv, input=given, capture_output=True, text=True, check=False)
     if done.returncode:
-        raise Refused(f"{program} has failed: {' '.join((done.stderr or done.stdout).split())}")
+        raise PolicyError(f"{program} has failed: {' '.join((done.stderr or done.stdout).split())}")
     return done.stdout

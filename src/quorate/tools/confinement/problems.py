@@ -12,7 +12,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.core.doctor import Problem
+from quorate.core.doctor import MachineProblem
 from quorate.model import confinement
 from quorate.model.confinement import APPARMOR, Need, Unconfined
 from quorate.model.sentences import Said, say, with_remedy
@@ -26,7 +26,7 @@ _NOTE_BYTES_MAX = 16 * 1024
 _ROLES = {f"quorate-{role}": role for role in confinement.ROLES}
 
 
-class Process(msgspec.Struct, frozen=True, kw_only=True):
+class ConfinedProcess(msgspec.Struct, frozen=True, kw_only=True):
     """A running process and its confinement. `began`: wall seconds. `is_enforced`: denials are not only logged. `outside`: why it is not
     confined; None: it does not say."""
 
@@ -51,14 +51,14 @@ def active_module(root: Path = ROOT) -> str:
     return confinement.active(lambda path: text_of(path, root))
 
 
-def running_processes(active: str, root: Path = ROOT) -> list[Process]:
+def running_processes(active: str, root: Path = ROOT) -> list[ConfinedProcess]:
     """The running processes, of each role the oldest: the console has forks. Not those of containers and test clusters."""
     found = (_process(active, int(name), root) for name in os.listdir(root / "proc") if name.isdecimal())
     oldest = {each.role: each for each in sorted(filter(None, found), key=lambda each: (-each.began, -each.id))}
     return [oldest[role] for role in confinement.ROLES if role in oldest]
 
 
-def _process(active: str, number: int, root: Path) -> Process | None:
+def _process(active: str, number: int, root: Path) -> ConfinedProcess | None:
     role = _ROLES.get(text_of(f"/proc/{number}/comm", root).strip())
     if role is None:
         return None
@@ -74,7 +74,7 @@ def _process(active: str, number: int, root: Path) -> Process | None:
     if not label:
         return None  # it has ended, or this user may not look
     is_enforced = "(complain)" not in label if active == APPARMOR else text_of(confinement.SELINUX_ENFORCE, root).strip() == "1"
-    return Process(
+    return ConfinedProcess(
         role=role, id=number, began=time.time() - age, label=label, is_confined=confinement.name_of(active, role) in label,
         is_enforced=is_enforced, outside=_note(root / f"proc/{number}/fd"),
     )  # fmt: skip
@@ -183,14 +183,14 @@ _SHOW = {
 }
 
 
-def problems() -> list[Problem]:
+def problems() -> list[MachineProblem]:
     """The problems with confinement on this machine. There are none where its kernel has neither SELinux nor AppArmor."""
     module = active_module()
     running = running_processes(module) if module else []
     return list(judged(module, running, _recent_denials() if any(each.is_confined for each in running) else ()))
 
 
-def judged(module: str, running: Sequence[Process], denied: Sequence[Denial]) -> Iterator[Problem]:
+def judged(module: str, running: Sequence[ConfinedProcess], denied: Sequence[Denial]) -> Iterator[MachineProblem]:
     """The problems of processes that are not confined, or were denied something. A denial counts for a day, or until the process is
     replaced."""
     alike: dict[tuple[Said, Said, tuple[str, ...]], list[str]] = {}
@@ -200,20 +200,20 @@ def judged(module: str, running: Sequence[Process], denied: Sequence[Denial]) ->
     for (why, remedy, lines), roles in alike.items():
         what = say("confinement.outside", module=module, names=tuple(f"quorate-{role}" for role in roles), why=why)
         again = dict.fromkeys(_again(role) for role in roles)
-        yield Problem(code=UNCONFINED, place=module, said=with_remedy(what, remedy), lines=(*lines, *again), fatal=False)
+        yield MachineProblem(code=UNCONFINED, place=module, said=with_remedy(what, remedy), lines=(*lines, *again), fatal=False)
     for process in running:
         since = max(process.began, time.time() - DENIALS_SECONDS)
         if own := [each for each in denied if each.role == process.role and each.at >= since]:
             what = say("confinement.denied", module=module, name=f"quorate-{process.role}", access=own[-1].what)
             said = with_remedy(what, say("confinement.see-denials"))
-            yield Problem(code=DENIED, place=module, said=said, lines=(_SHOW[module],), fatal=False)
+            yield MachineProblem(code=DENIED, place=module, said=said, lines=(_SHOW[module],), fatal=False)
 
 
 def _again(role: str) -> str:
     return f"systemctl restart quorate-{role}" if role in ("arbiter", "witness") else "quorate reload"
 
 
-def _outside(module: str, process: Process) -> tuple[Said, Said, tuple[str, ...]] | None:
+def _outside(module: str, process: ConfinedProcess) -> tuple[Said, Said, tuple[str, ...]] | None:
     """Why, the remedy, and its commands."""
     outside = process.outside
     if outside is not None and outside.why == "container":

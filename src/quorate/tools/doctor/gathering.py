@@ -13,7 +13,7 @@ from pathlib import Path
 import msgspec
 
 from quorate import __version__
-from quorate.core.doctor import Facts, Machine, Peer, Running, problem_of_room
+from quorate.core.doctor import Facts, MachineFacts, Peer, Running, problem_of_room
 from quorate.model.cib import Cib, CibError
 from quorate.model.messages import courier, protocol
 from quorate.model.sentences import say
@@ -29,7 +29,7 @@ from ..client import Connection
 from ..confinement import problems as confinement
 from ..drills import read as read_drills
 from ..failure import CommandFailed
-from ..peer_requests import run_errand
+from ..peer_requests import ask_peers
 from ..setup.check import examine_machine
 from ..setup.files import is_running, read_settings
 from . import machine, storage_files
@@ -67,7 +67,7 @@ def gather(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> Gathere
         settings=settings,
         cib=cib,
         now=int(time.time()),
-        machine=Machine(problems=problems, cards=cards, **own_zone(None)),
+        machine=MachineFacts(problems=problems, cards=cards, **own_zone(None)),
         tried=_own_record(settings, unseen),
         drills=_drills(settings),
         took=durations_file.read(Path(settings.state_dir)),
@@ -95,7 +95,7 @@ def _of_disk(facts: Facts, unseen: list[str]) -> tuple[Facts, str]:
     return msgspec.structs.replace(facts, cib=cib), f"quorate.toml, this machine and the stored configuration; {stopped}"
 
 
-def _room(settings: Settings) -> Iterator[courier.Problem]:
+def _room(settings: Settings) -> Iterator[courier.MachineProblem]:
     """The problem of too little room on the disk that holds the state. The state's directory may not exist yet."""
     place = next((path for path in (Path(settings.state_dir), *Path(settings.state_dir).parents) if path.exists()), Path("/"))
     found = os.statvfs(place)
@@ -104,7 +104,7 @@ def _room(settings: Settings) -> Iterator[courier.Problem]:
         yield problem
 
 
-def _is_refused(problem: courier.Problem) -> bool:
+def _is_refused(problem: courier.MachineProblem) -> bool:
     """Whether a problem is only a lack of rights. Then it says nothing of the node, but of who has looked: monitoring as a rule, and not
     root."""
     return os.geteuid() != 0 and problem.is_refused
@@ -178,7 +178,7 @@ def _peers(
         return {}, []
     began = time.time()
     try:
-        outcome = run_errand(
+        outcome = ask_peers(
             {**environ, "QUORATE_RUN": settings.run_dir}, courier.Examine(), names, seconds=NODES_SECONDS
         )
     except CommandFailed as failure:
@@ -223,7 +223,7 @@ def examined(config: Path) -> courier.Examined:
             found += storage_files.problems()
     except SettingsError as error:  # it was changed since the node was started
         found = [
-            courier.Problem(
+            courier.MachineProblem(
                 place=say("flaws.in-file", file=each.source, place=each.key) if each.key else each.source, said=each.advice, fatal=True
             )
             for each in error.mistakes

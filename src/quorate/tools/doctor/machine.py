@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any, TypedDict
 
 from quorate.core.doctor import Card
-from quorate.model.messages.courier import Problem
+from quorate.model.messages.courier import MachineProblem
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Said, say, with_remedy
 from quorate.model.settings import Settings
@@ -109,7 +109,7 @@ CGROUPS_CODE = "no-service-groups"
 _MOUNTS = Path("/proc/self/mountinfo")
 
 
-def cgroup_problems(mounts: Path = _MOUNTS) -> Iterator[Problem]:
+def cgroup_problems(mounts: Path = _MOUNTS) -> Iterator[MachineProblem]:
     """The problem of a running node that has no cgroups to write to. What cannot be read says nothing."""
     try:
         lines = mounts.read_text(errors="replace").splitlines()
@@ -119,7 +119,7 @@ def cgroup_problems(mounts: Path = _MOUNTS) -> Iterator[Problem]:
     if any(_is_writable(before, behind) for before, _, behind in found):
         return
     what = say("machine.groups-read-only") if found else say("machine.no-groups")
-    yield Problem(code=CGROUPS_CODE, place="/sys/fs/cgroup", said=with_remedy(what, say("machine.mount-groups")), fatal=False)
+    yield MachineProblem(code=CGROUPS_CODE, place="/sys/fs/cgroup", said=with_remedy(what, say("machine.mount-groups")), fatal=False)
 
 
 def _is_writable(before: str, behind: str) -> bool:
@@ -145,12 +145,12 @@ _UNITS = {"": 1, "s": 1, "sec": 1, "m": 60, "min": 60, "minutes": 60, "h": 3600,
 _BYTES_MAX = 256 * 1024
 
 
-def patching_problems() -> Iterator[Problem]:
+def patching_problems() -> Iterator[MachineProblem]:
     if (ROOT / "usr/sbin/needrestart").exists() and not os.access(ROOT / "etc/needrestart/restart.d/quorate.service", os.X_OK):
         said = with_remedy(say("machine.needrestart-restarts"), say("machine.let-it-reload"))
-        yield Problem(fatal=False, place="needrestart", said=said, lines=("quorate setup",))
+        yield MachineProblem(fatal=False, place="needrestart", said=said, lines=("quorate setup",))
     if _DNF_REBOOTS.search(_text(ROOT / "etc/dnf/automatic.conf")):
-        yield Problem(fatal=False, place="dnf-automatic", said=with_remedy(say("machine.dnf-reboots"), say("machine.reboot-never")))
+        yield MachineProblem(fatal=False, place="dnf-automatic", said=with_remedy(say("machine.dnf-reboots"), say("machine.reboot-never")))
     if not _reboots_by_itself():
         return
     if (seconds := _delay_seconds()) < DELAY_SECONDS_MIN:
@@ -160,10 +160,10 @@ def patching_problems() -> Iterator[Problem]:
             "systemctl kill --signal=HUP systemd-logind",
         )
         said = with_remedy(say("machine.reboots-at-once", seconds=seconds), say("machine.let-reboots-wait"))
-        yield Problem(fatal=False, place="unattended-upgrades", said=said, lines=lines)
+        yield MachineProblem(fatal=False, place="unattended-upgrades", said=said, lines=lines)
     if (ROOT / "run/systemd/system").is_dir() and not (ROOT / "run/systemd/units/invocation:quorate-updater.service").is_symlink():
         said = with_remedy(say("machine.no-updater"), say("machine.let-reboots-wait"))
-        yield Problem(fatal=False, place="unattended-upgrades", said=said, lines=("systemctl start quorate-updater",))
+        yield MachineProblem(fatal=False, place="unattended-upgrades", said=said, lines=("systemctl start quorate-updater",))
 
 
 def _reboots_by_itself() -> bool:
@@ -199,7 +199,7 @@ RETRY_SECONDS_MIN = 5  # `quorate reload` takes the node out of the store's grou
 PASSING = ("", "not-off", "no-right", "meeting", "starting", "leaving", "slow", "too-many")  # the cluster's own state says more of these
 
 
-def store_problems(settings: Settings) -> Iterator[Problem]:
+def store_problems(settings: Settings) -> Iterator[MachineProblem]:
     """The problems with the store of a node that runs."""
     if settings.node not in settings.store.nodes:
         return
@@ -221,5 +221,5 @@ def store_problems(settings: Settings) -> Iterator[Problem]:
             yield _store_problem(with_remedy(what, say("store.be-patient", seconds=RETRY_SECONDS_MIN)), "store-impatient")
 
 
-def _store_problem(said: Said, code: str = STORE_CODE) -> Problem:
-    return Problem(code=code, place="[store]", said=said, fatal=False)
+def _store_problem(said: Said, code: str = STORE_CODE) -> MachineProblem:
+    return MachineProblem(code=code, place="[store]", said=said, fatal=False)

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from quorate.core.doctor import Problem
+from quorate.core.doctor import MachineProblem
 from quorate.model.patterns import lazy_pattern
 from quorate.model.posix import PatternError, compiled
 from quorate.model.sentences import Said, say, with_remedy
@@ -24,7 +24,7 @@ _MDADM = ("etc/mdadm/mdadm.conf", "etc/mdadm.conf")
 _ASSEMBLY = "64-md-raid-assembly.rules"
 
 
-def problems(root: Path = Path("/")) -> Iterator[Problem]:
+def problems(root: Path = Path("/")) -> Iterator[MachineProblem]:
     looks = {
         "storage-lvm-filter": _lvm,
         "storage-udev-rules": _udev,
@@ -46,9 +46,9 @@ def has_sets(state: Path) -> bool:
         return False  # nothing was ever started here
 
 
-def _problem(code: str, place: str, what: Said, remedy: Said, *lines: str) -> Problem:
+def _problem(code: str, place: str, what: Said, remedy: Said, *lines: str) -> MachineProblem:
     """A problem that is not fatal, with its remedy. `lines`: to write or to type, as they are."""
-    return Problem(code=code, place=place, said=with_remedy(what, remedy), fatal=False, lines=lines)
+    return MachineProblem(code=code, place=place, said=with_remedy(what, remedy), fatal=False, lines=lines)
 
 
 def _text(path: Path) -> str | None:
@@ -63,7 +63,7 @@ def _text(path: Path) -> str | None:
 # ---- LVM ------------------------------------------------------------------------------------------------------------
 
 
-def _lvm(root: Path) -> Iterator[Problem]:
+def _lvm(root: Path) -> Iterator[MachineProblem]:
     texts = [text for name in _LVM if (text := _text(root / name)) is not None]
     if not texts:
         return
@@ -105,7 +105,7 @@ def _has_fronts(root: Path) -> bool:
     return any((_text(name) or "").startswith("front-") for name in names)
 
 
-def _udev(root: Path) -> Iterator[Problem]:
+def _udev(root: Path) -> Iterator[MachineProblem]:
     """Behind the rules of the device mapper, before those that read a disk: 10 and 13 as LVM numbers them, 55 and 60 in Debian."""
     if not _has_fronts(root):
         return
@@ -124,7 +124,7 @@ def _udev(root: Path) -> Iterator[Problem]:
         )
 
 
-def _assembly(root: Path) -> Iterator[Problem]:
+def _assembly(root: Path) -> Iterator[MachineProblem]:
     rules = [root / name / _ASSEMBLY for name in _RULES if (root / name / _ASSEMBLY).exists()]
     if not rules or rules[0].resolve() == Path("/dev/null"):
         return
@@ -143,7 +143,7 @@ def _assembly(root: Path) -> Iterator[Problem]:
 # ---- LIO ------------------------------------------------------------------------------------------------------------
 
 
-def _reservations(root: Path) -> Iterator[Problem]:
+def _reservations(root: Path) -> Iterator[MachineProblem]:
     if not _has_fronts(root):
         return
     told = _text(root / "sys/kernel/config/target/dbroot")

@@ -27,8 +27,8 @@ from quorate.model.state.history import (
     FORKS,
     NOTE_SUFFIX,
     Fork,
+    HistoryStep,
     LossNote,
-    Step,
     TakeFork,
     Unreadable,
     Whole,
@@ -86,7 +86,7 @@ def _packed(cib: Cib) -> bytes:
     return zlib.compress(cib.serialize(), 1)
 
 
-class Book:
+class ConfigurationHistory:
     """The history of the configuration, as this node's files have it. `entries`: the oldest first, as far as it has been read."""
 
     def __init__(self, directory: Path) -> None:
@@ -169,7 +169,7 @@ def _entries(found: Iterator[history.Record | Unreadable]) -> Iterator[Entry]:
             cib, why, was_lost = None, f"a change before it {in_words(record.why)}", True
             yield Entry(at=last_at, note="unreadable", problem=f"this record {in_words(record.why)}")
             continue
-        entry = _of_step(record) if isinstance(record, Step) else _of_whole(record)
+        entry = _of_step(record) if isinstance(record, HistoryStep) else _of_whole(record)
         if isinstance(record, Whole):
             cib, why = _parsed(record.document), "its document is damaged"
         elif cib is not None and (refused := _taken(cib, record)):
@@ -192,7 +192,7 @@ def _epoch(cib: Cib) -> str:
     return f"{version.admin_epoch}.{version.epoch}" if version.admin_epoch else str(version.epoch)
 
 
-def _taken(cib: Cib, step: Step) -> str:
+def _taken(cib: Cib, step: HistoryStep) -> str:
     try:
         return carry_out(cib, entries.decode_change(step.change))
     except msgspec.MsgspecError:
@@ -206,7 +206,7 @@ def _parsed(document: bytes) -> Cib | None:
         return None
 
 
-def _of_step(step: Step) -> Entry:
+def _of_step(step: HistoryStep) -> Entry:
     return _authored(step.change, step.position, 0)
 
 
@@ -325,7 +325,7 @@ def take_fork(state: Path, wanted: TakeFork) -> Fork | None:
 
 
 def _base(history: Path, note: LossNote | None) -> Entry | None:
-    return Book(history).at_position(note.base) if note is not None and note.base is not None else None
+    return ConfigurationHistory(history).at_position(note.base) if note is not None and note.base is not None else None
 
 
 def _note(path: Path) -> LossNote | None:

@@ -21,13 +21,13 @@ from ..backends import open_backend
 from ..drills import read as read_drills
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation, from_process
-from ..peer_requests import run_errand
+from ..peer_requests import ask_peers
 from ..setup.files import config_path, read_settings
 from ..staging import document, echo, is_agreed, show_change
 from ..when import parse_time
 from . import restore as restoring
 from . import text
-from .book import Book, Entry, forks_here, take_fork
+from .book import ConfigurationHistory, Entry, forks_here, take_fork
 from .difference import difference
 
 SHOWN_DEFAULT = 20
@@ -49,7 +49,7 @@ class HistorySource:
         self.call.environ = {**self.call.environ, "QUORATE_RUN": settings.run_dir}
         self.node = settings.node
         self.state = Path(settings.state_dir)
-        self.book = Book(self.state / DIRECTORY)
+        self.book = ConfigurationHistory(self.state / DIRECTORY)
 
     def present(self) -> Cib:
         """The CIB of the running cluster; without one the last that this node has had."""
@@ -99,7 +99,7 @@ class HistorySource:
         problem = ""
         if others or found is None:
             try:
-                outcome = run_errand(self.call.environ, wanted, others or None, seconds=ERRAND_SECONDS)
+                outcome = ask_peers(self.call.environ, wanted, others or None, seconds=ERRAND_SECONDS)
             except CommandFailed as failure:
                 problem = f"; the other nodes cannot be asked: {failure.message}"
             else:

@@ -10,7 +10,7 @@ from quorate.model.time import in_calendar
 from quorate.model.update import UpdateRun
 from quorate.model.words import in_words, readable
 
-from .book import ITSELF, Book, Entry, Kept, unpacked
+from .book import ITSELF, ConfigurationHistory, Entry, Kept, unpacked
 from .difference import difference
 
 BRIEF_LINES = 6  # of a difference, in the list
@@ -88,7 +88,7 @@ def timeline(entries: Sequence[Entry], forks: Sequence[Kept]) -> list[str]:
     return [*lines, *map(of_fork, left)]
 
 
-def between(book: Book, since: int, until: int) -> list[str]:
+def between(book: ConfigurationHistory, since: int, until: int) -> list[str]:
     """The entries of that time, as the list shows them."""
     while (not book.entries or book.entries[0].at >= since) and book.read_back():
         pass

@@ -16,26 +16,26 @@ from ..failure import Exit, fail
 from ..setup.files import write_whole
 from . import prefix
 from .accounts import make, missing
-from .places import MARK, OWN_COMMANDS, UNITS, UNITS_OF_PACKAGES, Link, Unit, inside, links, units
+from .places import MARK, OWN_COMMANDS, UNITS, UNITS_OF_PACKAGES, Symlink, Unit, inside, links, units
 
 # ---- links and units -------------------------------------------------------------------------------------------------
 # Puts links and units in place, and takes them away. What is not quorate's own is never touched.
 
 
-class Done(msgspec.Struct):
-    """Places by what became of them; with `dry` in `Work`: what would."""
+class SetupResult(msgspec.Struct):
+    """Places by what became of them; with `dry` in `SetupWork`: what would."""
 
     changed: list[Path] = msgspec.field(default_factory=list)
     kept: int = 0  # were as they should be
     foreign: list[Path] = msgspec.field(default_factory=list)  # something else has this name
 
 
-class Work(msgspec.Struct, frozen=True):
+class SetupWork(msgspec.Struct, frozen=True):
     root: Path = Path("/")
     dry: bool = False
 
-    def place(self, links: Iterable[Link], units: Iterable[Unit]) -> Done:
-        done = Done()
+    def place(self, links: Iterable[Symlink], units: Iterable[Unit]) -> SetupResult:
+        done = SetupResult()
         for link in links:
             at = inside(self.root, link.place)
             if _leads_to(at, link.target):
@@ -55,7 +55,7 @@ class Work(msgspec.Struct, frozen=True):
             at.unlink(missing_ok=True)
             at.symlink_to(target)
 
-    def _place_unit(self, unit: Unit, done: Done) -> None:
+    def _place_unit(self, unit: Unit, done: SetupResult) -> None:
         at = inside(self.root, unit.place)
         if at.exists() and (present := at.read_text(errors="replace")) != unit.text and not present.startswith(MARK):
             done.foreign.append(unit.place)
@@ -72,8 +72,8 @@ class Work(msgspec.Struct, frozen=True):
         places = (directory / unit.place.name for directory in UNITS_OF_PACKAGES)
         return next((place for place in places if inside(self.root, place).exists()), None)
 
-    def remove(self, links: Iterable[Link], units: Iterable[Unit]) -> Done:
-        done = Done()
+    def remove(self, links: Iterable[Symlink], units: Iterable[Unit]) -> SetupResult:
+        done = SetupResult()
         for place, is_own in (
             *((link.place, _leads_to(inside(self.root, link.place), link.target)) for link in links),
             *((unit.place, _is_written(inside(self.root, unit.place))) for unit in units),
@@ -124,7 +124,7 @@ def setup(dry_run: bool, remove: bool, quiet: bool, root: Path) -> int:
         wanted, services = links(installed, root), units(installed, root)
         if remove and not dry_run and (running := _running(services, root)):
             return fail(Exit.ERROR, f"{running} runs, and nothing was removed: stop it first, with `systemctl stop {running}`")
-        work = Work(root=root.absolute(), dry=dry_run)
+        work = SetupWork(root=root.absolute(), dry=dry_run)
         if not dry_run and _is_read_only(root, wanted, remove):
             return fail(Exit.ERROR, READ_ONLY.format(program=installed / "bin/quorate"))
         done = work.remove(wanted, services) if remove else work.place(wanted, services)
@@ -152,17 +152,17 @@ def setup(dry_run: bool, remove: bool, quiet: bool, root: Path) -> int:
     return Exit.OK
 
 
-def _is_read_only(root: Path, wanted: list[Link], remove: bool) -> bool:
+def _is_read_only(root: Path, wanted: list[Symlink], remove: bool) -> bool:
     """Whether there is something to do in /usr, and it cannot be done."""
     usr = root.absolute() / "usr"
     if not usr.is_dir() or not os.statvfs(usr).f_flag & os.ST_RDONLY:
         return False
-    plan = Work(root=root.absolute(), dry=True)
+    plan = SetupWork(root=root.absolute(), dry=True)
     done = plan.remove(wanted, []) if remove else plan.place(wanted, [])
     return any(place.is_relative_to("/usr") for place in done.changed)
 
 
-def _tell(done: Done, installed: Path, dry_run: bool, remove: bool) -> None:
+def _tell(done: SetupResult, installed: Path, dry_run: bool, remove: bool) -> None:
     verb = ("would remove" if remove else "would make") if dry_run else ("removed" if remove else "made")
     by_directory: dict[Path, list[str]] = {}
     for place in done.changed:
@@ -175,7 +175,7 @@ def _tell(done: Done, installed: Path, dry_run: bool, remove: bool) -> None:
         click.echo("Nothing was started. Next: `quorate init` writes a first configuration, `quorate doctor` says what is missing.")
 
 
-def _tell_foreign(done: Done, installed: Path, root: Path) -> None:
+def _tell_foreign(done: SetupResult, installed: Path, root: Path) -> None:
     """Tell of the files of others that stand in quorate's places, by the package that has them, where dpkg or rpm knows."""
     owners: dict[str, list[str]] = {}
     for place, owner in _owners(done.foreign, root).items():

@@ -32,7 +32,7 @@ _OF_TESTS = frozenset({"fence_laboratory"})
 _PROGRAM = re.compile(r"^(Exec\w+=)/usr/sbin/", re.MULTILINE)
 
 
-class Link(msgspec.Struct, frozen=True):
+class Symlink(msgspec.Struct, frozen=True):
     """A symbolic link that the installation makes. `command`: which one it belongs to. Other packages have files of the same names for
     Pacemaker's and Corosync's, and for agents of their providers."""
 
@@ -56,62 +56,62 @@ def inside(root: Path, path: Path) -> Path:
     return root / path.relative_to("/")
 
 
-def links(installed: Path, root: Path = Path("/")) -> list[Link]:
+def links(installed: Path, root: Path = Path("/")) -> list[Symlink]:
     """The links that an installation needs, without those to files that lie in their place by themselves, as pip puts them for the system's
     own Python."""
     found = (link for part in (_commands, _daemons, _shared, _agents, _restarts, _alias) for link in part(installed, root))
     return [link for link in found if link.place != link.target]
 
 
-def _commands(installed: Path, root: Path) -> Iterator[Link]:
+def _commands(installed: Path, root: Path) -> Iterator[Symlink]:
     for name in (*OWN_COMMANDS, *COMMANDS):
         if inside(root, installed / "bin" / name).exists():
-            yield Link(SBIN / name, installed / "bin" / name, name)
+            yield Symlink(SBIN / name, installed / "bin" / name, name)
 
 
-def _daemons(installed: Path, root: Path) -> Iterator[Link]:
+def _daemons(installed: Path, root: Path) -> Iterator[Symlink]:
     """The links that stand for Pacemaker's daemons. The file of the short commands goes by the name under which it is called."""
     program = installed / "bin" / "crm_attribute"
     if inside(root, program).exists():
         directory = DAEMONS_OF_DEBIAN if _is_debian(root) else DAEMONS_ELSEWHERE
         for name in DAEMONS:
-            yield Link(directory / name, program, name)
+            yield Symlink(directory / name, program, name)
 
 
 def _is_debian(root: Path) -> bool:
     return inside(root, Path("/etc/debian_version")).exists()
 
 
-def _shared(installed: Path, root: Path) -> Iterator[Link]:
+def _shared(installed: Path, root: Path) -> Iterator[Symlink]:
     zsh = ZSH_OF_DEBIAN if _is_debian(root) else ZSH
     for source, place in (*((each, each) for each in SHARED), (ZSH, zsh)):
         for name in _names(inside(root, installed / source)):
-            yield Link(Path("/usr") / place / name, installed / source / name, name.removesuffix(".gz").split(".")[0].lstrip("_"))
+            yield Symlink(Path("/usr") / place / name, installed / source / name, name.removesuffix(".gz").split(".")[0].lstrip("_"))
 
 
-def _agents(installed: Path, root: Path) -> Iterator[Link]:
+def _agents(installed: Path, root: Path) -> Iterator[Symlink]:
     own = installed / "share" / "quorate"
     for name in _names(inside(root, own / "fence")):
         if name.startswith("fence_") and name not in _OF_TESTS:
-            yield Link(SBIN / name, own / "fence" / name)
+            yield Symlink(SBIN / name, own / "fence" / name)
     for provider in _names(inside(root, own / "ocf/resource.d")):
         directory = own / "ocf/resource.d" / provider
         for name in _names(inside(root, directory)):
             if os.access(inside(root, directory / name), os.X_OK):
-                yield Link(AGENTS / provider / name, directory / name)
+                yield Symlink(AGENTS / provider / name, directory / name)
 
 
-def _restarts(installed: Path, root: Path) -> Iterator[Link]:
+def _restarts(installed: Path, root: Path) -> Iterator[Symlink]:
     directory = installed / "share/quorate/needrestart"
     for name in _names(inside(root, directory)):
-        yield Link(RESTARTS / name, directory / name, name.removesuffix(".service"))
+        yield Symlink(RESTARTS / name, directory / name, name.removesuffix(".service"))
 
 
-def _alias(installed: Path, root: Path) -> Iterator[Link]:
+def _alias(installed: Path, root: Path) -> Iterator[Symlink]:
     """crmsh and articles ask systemd for pacemaker.service: whether it runs, and to start and stop it."""
     packaged = UNITS_OF_PACKAGES[-1]
     own = UNITS if (inside(root, installed) / "lib/systemd/system/quorate.service").exists() else packaged
-    yield Link(packaged / ALIAS, own / "quorate.service", ALIAS)
+    yield Symlink(packaged / ALIAS, own / "quorate.service", ALIAS)
 
 
 def _names(directory: Path) -> list[str]:

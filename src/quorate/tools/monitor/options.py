@@ -32,7 +32,7 @@ TEXT_DEFAULT = frozenset(
 XML_DEFAULT = frozenset(SECTIONS)
 
 
-class Shown(msgspec.Struct, kw_only=True):
+class ShownParts(msgspec.Struct, kw_only=True):
     """What `crm_mon` shows. `only_node`, `only_resource`: a name or tag. `fence_level`: 0 none, 1 failed and pending, 2 also successes, 3
     all."""
 
@@ -96,36 +96,36 @@ class Key(msgspec.Struct, frozen=True):
     """A key that switches a part of the display. `letter` is also the short option for the same part."""
 
     letter: str
-    is_on: Callable[[Shown], bool]
-    press: Callable[[Shown], None]
+    is_on: Callable[[ShownParts], bool]
+    press: Callable[[ShownParts], None]
 
 
 def _section(letter: str, name: str) -> Key:
-    def press(shown: Shown) -> None:
+    def press(shown: ShownParts) -> None:
         shown.sections ^= {name}
 
     return Key(letter, lambda shown: shown.has(name), press)
 
 
 def _switch(letter: str, field: str) -> Key:
-    def press(shown: Shown) -> None:
+    def press(shown: ShownParts) -> None:
         setattr(shown, field, not getattr(shown, field))
 
     return Key(letter, lambda shown: bool(getattr(shown, field)), press)
 
 
-def _operations(shown: Shown) -> None:
+def _operations(shown: ShownParts) -> None:
     shown.sections ^= {"operations"}
     shown.timing = shown.timing and shown.has("operations")
 
 
-def _timing(shown: Shown) -> None:
+def _timing(shown: ShownParts) -> None:
     shown.timing = not shown.timing
     if shown.timing:
         shown.sections.add("operations")
 
 
-def _headers(shown: Shown) -> None:
+def _headers(shown: ShownParts) -> None:
     """All or none."""
     if shown.sections & SUMMARY:
         shown.sections -= SUMMARY
@@ -133,7 +133,7 @@ def _headers(shown: Shown) -> None:
         shown.sections |= SUMMARY
 
 
-def _fencing(shown: Shown) -> None:
+def _fencing(shown: ShownParts) -> None:
     """One level more; after the last one none."""
     shown.fence_level = (shown.fence_level + 1) % _FENCE_LEVELS
     shown.sections |= FENCING
@@ -156,7 +156,7 @@ KEYS = (
 _BY_LETTER = {key.letter: key for key in KEYS}
 
 
-def press(shown: Shown, letter: str) -> bool:
+def press(shown: ShownParts, letter: str) -> bool:
     """Switch what a key switches. False for a key that switches nothing."""
     key = _BY_LETTER.get(letter)
     if key is not None:
@@ -164,7 +164,7 @@ def press(shown: Shown, letter: str) -> bool:
     return key is not None
 
 
-def help_page(shown: Shown, texts: dict[str, str]) -> str:
+def help_page(shown: ShownParts, texts: dict[str, str]) -> str:
     """The page that lists the keys. `texts`: what each short option is for."""
     lines = ["Display option change mode", ""]
     for key in KEYS:

@@ -9,7 +9,7 @@ from quorate.core.scheduler.working_set import BundleReplica, Node, Resource, Re
 from quorate.model.reports import exit_description
 
 from ..storage.state import SetState, Whereabouts, states
-from .options import Shown
+from .options import ShownParts
 from .resources import (
     all_managed,
     any_below,
@@ -40,7 +40,7 @@ class ResourceText:
         self,
         ws: WorkingSet,
         lines: Lines,
-        shown: Shown,
+        shown: ShownParts,
         *,
         only_nodes: Names = None,
         only_resources: Names = None,

@@ -27,7 +27,7 @@ from quorate.model.words import in_words
 from ..commands.fencing import newest_first
 from ..failure import NotFound
 from .headlines import first_lines, headlines
-from .options import Shown
+from .options import ShownParts
 from .resources import bundle_parts, display_id, masked_code
 
 COUNTS_BY_OPERATION = [3, 0, 13]  # feature set
@@ -41,7 +41,7 @@ class ClusterStatus(msgspec.Struct, kw_only=True):
     ws: WorkingSet
     now: int
     reply: protocol.StatusReply | None = None
-    shown: Shown
+    shown: ShownParts
     node_names: frozenset[str] | None = None
     resource_names: frozenset[str] | None = None
     frozen: frozenset[str] = frozenset()  # ids of what a lost ticket blocks; the summary counts what failures block
@@ -145,11 +145,11 @@ class Ban(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def build(
-    cib: etree._Element, now: int, *, reply: protocol.StatusReply | None = None, shown: Shown | None = None
+    cib: etree._Element, now: int, *, reply: protocol.StatusReply | None = None, shown: ShownParts | None = None
 ) -> ClusterStatus:
     """CommandFailed(105) when a filter names nothing known."""
     ws = unpack(cib, now)
-    shown = shown or Shown()
+    shown = shown or ShownParts()
     blocked = {rsc.id for rsc in ws.all_resources if rsc.blocked}
     if shown.has("tickets") or shown.has("bans"):  # what a lost ticket does to its resources is seen with the tickets
         for element in cib.iterfind("configuration/constraints/rsc_ticket"):

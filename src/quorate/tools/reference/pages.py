@@ -17,7 +17,7 @@ import msgspec
 from quorate.model.patterns import lazy_pattern
 from quorate.tools import simulate
 from quorate.tools.cli import COMMANDS
-from quorate.tools.options import CommandOption, Table
+from quorate.tools.options import CommandOption, OptionTable
 from quorate.tools.shell import levels
 
 SECTION = 8
@@ -55,7 +55,7 @@ def _page(name: str) -> Page:
         return _crm()
     module = simulate if name == "crm_simulate" else importlib.import_module(f"quorate.tools.cli.{COMMANDS[name]}")
     table = getattr(module, "TABLE", None)
-    if isinstance(table, Table):
+    if isinstance(table, OptionTable):
         shown = tuple(option for option in table.options if not option.hidden)
         return Page(name=name, summary=table.summary, usage=table.usage, options=(*shown, HELP), words={}, behind={}, notes=table.notes)
     return Page(name=name, summary="What the group layer knows, in Corosync's words", usage="[options]",

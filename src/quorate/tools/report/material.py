@@ -152,7 +152,7 @@ def _changes(node: _Node, asked: courier.Collect) -> str:
     from ..history import book, text
 
     try:
-        lines = text.between(book.Book(Path(node.state) / HISTORY), asked.since, asked.until)
+        lines = text.between(book.ConfigurationHistory(Path(node.state) / HISTORY), asked.since, asked.until)
     except CommandFailed as failure:
         return f"{failure.message}\n"
     return "".join(f"{line}\n" for line in lines)

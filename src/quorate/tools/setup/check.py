@@ -22,7 +22,7 @@ from quorate.model import python, watchdog_driver
 from quorate.model.alerts.answers import USER as ANSWERS
 from quorate.model.arbiters import Nature
 from quorate.model.files import authkey
-from quorate.model.messages.courier import Problem
+from quorate.model.messages.courier import MachineProblem
 from quorate.model.sentences import Said, halves, say, with_remedy
 from quorate.model.settings import BroadcastLink, Link, MulticastLink, SerialLink, Settings, SettingsError
 from quorate.model.state.console import USER as CONSOLE
@@ -69,14 +69,14 @@ def check(path: str | None, config: str | None) -> int:
     return Exit.OK
 
 
-def examine(settings: Settings) -> Iterator[Problem]:
+def examine(settings: Settings) -> Iterator[MachineProblem]:
     """Everything about this machine that does not fit the settings, worst first within each part."""
     yield from examine_machine(settings)
     for each in settings.advice():
-        yield Problem(fatal=False, place=settings.source, said=with_remedy(each.what, each.remedy), code=each.code)
+        yield MachineProblem(fatal=False, place=settings.source, said=with_remedy(each.what, each.remedy), code=each.code)
 
 
-def examine_machine(settings: Settings) -> Iterator[Problem]:
+def examine_machine(settings: Settings) -> Iterator[MachineProblem]:
     """The same without what follows from the file alone."""
     of_node = (_examine_rights, _examine_accounts, _examine_key, _examine_links, _examine_places, _examine_self_fence, _examine_watchdog)
     for part in (*of_node, _examine_arbiters, examine_console):
@@ -85,19 +85,19 @@ def examine_machine(settings: Settings) -> Iterator[Problem]:
     uname = os.uname().nodename
     if uname != settings.node:
         problem = with_remedy(say("machine.other-name", here=uname, node=settings.node), say("machine.make-equal"))
-        yield Problem(fatal=False, place=f"{settings.source}: node", said=problem)
+        yield MachineProblem(fatal=False, place=f"{settings.source}: node", said=problem)
 
 
-def _examine_rights(settings: Settings) -> Iterator[Problem]:
+def _examine_rights(settings: Settings) -> Iterator[MachineProblem]:
     """The file names commands that run as root, so whoever can change or replace it is root."""
     source = Path(settings.source).absolute()
     real = Path(os.path.realpath(source))
     for path in dict.fromkeys((real, real.parent, source.parent)):
         if who := open_to_others(path):
-            yield Problem(fatal=False, place=str(path), said=say("machine.names-commands", who=who), lines=_closing(path))
+            yield MachineProblem(fatal=False, place=str(path), said=say("machine.names-commands", who=who), lines=_closing(path))
 
 
-def _examine_accounts(settings: Settings) -> Iterator[Problem]:
+def _examine_accounts(settings: Settings) -> Iterator[MachineProblem]:
     """The problem of missing users and groups. Without them users cannot be given rights, and a process that faces a network has a user
     without a name."""
     needed = {accounts.GROUP, accounts.ADMINISTRATOR}
@@ -106,7 +106,7 @@ def _examine_accounts(settings: Settings) -> Iterator[Problem]:
     needed |= {ETCD} if settings.store.listen else set()
     if names := tuple(each.name for each in accounts.missing() if each.name in needed):
         problem = with_remedy(say("machine.no-accounts", names=names), say("machine.make-accounts"))
-        yield Problem(fatal=False, place="/etc/passwd, /etc/group", said=problem)
+        yield MachineProblem(fatal=False, place="/etc/passwd, /etc/group", said=problem)
 
 
 def _closing(path: Path) -> tuple[str, ...]:
@@ -138,7 +138,7 @@ def _name(look_up: Callable[[int], tuple[object, ...]], number: int) -> str:
         return str(number)
 
 
-def _examine_key(settings: Settings) -> Iterator[Problem]:
+def _examine_key(settings: Settings) -> Iterator[MachineProblem]:
     if settings.engine == "corosync":
         yield from corosync.examine(settings)
         return
@@ -146,20 +146,20 @@ def _examine_key(settings: Settings) -> Iterator[Problem]:
         found = read_keys(Path(settings.key_file))
     except authkey.AuthKeyError as error:
         is_refused = isinstance(error.__cause__, PermissionError)
-        yield Problem(fatal=True, place=error.place, said=error.problem, is_refused=is_refused)
+        yield MachineProblem(fatal=True, place=error.place, said=error.problem, is_refused=is_refused)
         return
     if len(found) > 1:
         problem = say("machine.key-changes", older=found[1].epoch, newer=found[0].epoch)
-        yield Problem(fatal=False, place=settings.key_file, said=with_remedy(problem, say("machine.finish-key")))
+        yield MachineProblem(fatal=False, place=settings.key_file, said=with_remedy(problem, say("machine.finish-key")))
 
 
-def _examine_links(settings: Settings) -> Iterator[Problem]:
+def _examine_links(settings: Settings) -> Iterator[MachineProblem]:
     running = is_running(settings) or (settings.engine == "corosync" and corosync.is_running())
     for link in settings.my_links:
         yield from examine_link(settings, link, lambda address, port: running)
 
 
-def examine_link(settings: Settings, link: Link, is_own: IsOwn) -> Iterator[Problem]:
+def examine_link(settings: Settings, link: Link, is_own: IsOwn) -> Iterator[MachineProblem]:
     """The problems of this node's end of a link. `is_own`: whether a port that is taken is taken by this very node."""
     place = f"{settings.source}: link {link.name}"
     if isinstance(link, SerialLink):
@@ -172,7 +172,7 @@ def examine_link(settings: Settings, link: Link, is_own: IsOwn) -> Iterator[Prob
         yield from _examine_group(place, link, settings.node)
 
 
-def examine_address(place: str, address: str, port: int, is_own: IsOwn) -> Iterator[Problem]:
+def examine_address(place: str, address: str, port: int, is_own: IsOwn) -> Iterator[MachineProblem]:
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
     for candidate in (0, port):
         with socket.socket(family, socket.SOCK_DGRAM) as probe:
@@ -182,7 +182,7 @@ def examine_address(place: str, address: str, port: int, is_own: IsOwn) -> Itera
                 if error.errno == errno.EADDRINUSE and is_own(address, port):
                     return
                 is_refused = isinstance(error, PermissionError)
-                yield Problem(fatal=True, place=place, said=_bind_trouble(error, address, port), is_refused=is_refused)
+                yield MachineProblem(fatal=True, place=place, said=_bind_trouble(error, address, port), is_refused=is_refused)
                 return
 
 
@@ -196,7 +196,7 @@ def _bind_trouble(error: OSError, address: str, port: int) -> Said:
     return say("machine.port-unusable", address=address, port=port, error=error.strerror or "")
 
 
-def _examine_broadcast(place: str, link: BroadcastLink) -> Iterator[Problem]:
+def _examine_broadcast(place: str, link: BroadcastLink) -> Iterator[MachineProblem]:
     """The problem of a link's broadcast address. Only a broadcast address of this machine's networks can be bound and sent to."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
@@ -204,10 +204,10 @@ def _examine_broadcast(place: str, link: BroadcastLink) -> Iterator[Problem]:
             probe.bind((link.broadcast, 0))
         except OSError:
             problem = with_remedy(say("machine.no-broadcast", address=link.broadcast), say("machine.correct-broadcast"))
-            yield Problem(fatal=True, place=place, said=problem)
+            yield MachineProblem(fatal=True, place=place, said=problem)
 
 
-def _examine_group(place: str, link: MulticastLink, node: str) -> Iterator[Problem]:
+def _examine_group(place: str, link: MulticastLink, node: str) -> Iterator[MachineProblem]:
     """Where the kernel finds no way to the group, sending would fail."""
     own = link.addresses[node]
     family = socket.AF_INET6 if ":" in own else socket.AF_INET
@@ -219,26 +219,26 @@ def _examine_group(place: str, link: MulticastLink, node: str) -> Iterator[Probl
             probe.connect((link.group, link.port))
         except OSError as error:
             problem = say("machine.group-unreachable", group=link.group, address=own, error=error.strerror or "")
-            yield Problem(fatal=True, place=place, said=with_remedy(problem, say("machine.switch-multicast-on")))
+            yield MachineProblem(fatal=True, place=place, said=with_remedy(problem, say("machine.switch-multicast-on")))
 
 
-def _examine_device(place: str, link: SerialLink, node: str) -> Iterator[Problem]:
+def _examine_device(place: str, link: SerialLink, node: str) -> Iterator[MachineProblem]:
     device = link.devices[node]
     try:
         facts = os.stat(device)
     except OSError as error:
         problem = with_remedy(say("flaws.at", place=device, problem=error.strerror or ""), say("machine.load-serial-driver"))
-        yield Problem(fatal=True, place=place, said=problem, is_refused=isinstance(error, PermissionError))
+        yield MachineProblem(fatal=True, place=place, said=problem, is_refused=isinstance(error, PermissionError))
         return
     if not stat.S_ISCHR(facts.st_mode):
         problem = with_remedy(say("machine.not-serial", device=device), say("machine.correct-devices"))
-        yield Problem(fatal=True, place=place, said=problem)
+        yield MachineProblem(fatal=True, place=place, said=problem)
     elif not os.access(device, os.R_OK | os.W_OK):
         problem = with_remedy(say("machine.device-refused", device=device), say("machine.be-root"))
-        yield Problem(fatal=True, place=place, said=problem, is_refused=True)
+        yield MachineProblem(fatal=True, place=place, said=problem, is_refused=True)
 
 
-def _examine_places(settings: Settings) -> Iterator[Problem]:
+def _examine_places(settings: Settings) -> Iterator[MachineProblem]:
     for key, name in (("state_dir", settings.state_dir), ("run_dir", settings.run_dir)):
         nearest = Path(name)
         while not nearest.exists() and nearest != nearest.parent:
@@ -246,38 +246,38 @@ def _examine_places(settings: Settings) -> Iterator[Problem]:
         place = f"{settings.source}: {key}"
         if not nearest.is_dir():
             problem = with_remedy(say("machine.no-directory", path=str(nearest)), say("machine.name-another"))
-            yield Problem(fatal=True, place=place, said=problem)
+            yield MachineProblem(fatal=True, place=place, said=problem)
         elif not os.access(nearest, os.W_OK | os.X_OK):
             problem = with_remedy(say("machine.directory-refused", path=str(nearest)), say("machine.be-root"))
-            yield Problem(fatal=True, place=place, said=problem, is_refused=True)
+            yield MachineProblem(fatal=True, place=place, said=problem, is_refused=True)
         elif nearest == Path(name) and (who := open_to_others(nearest)):
             problem = say("machine.state-open", path=str(nearest), who=who)
-            yield Problem(fatal=False, place=place, said=problem, lines=_closing(nearest))
+            yield MachineProblem(fatal=False, place=place, said=problem, lines=_closing(nearest))
     longest = os.path.join(settings.run_dir, "scheduler.sock")
     if len(os.fsencode(longest)) > SOCKET_PATH_MAX:
         problem = with_remedy(say("machine.path-long", most=SOCKET_PATH_MAX), say("machine.shorten-path"))
-        yield Problem(fatal=True, place=f"{settings.source}: run_dir", said=problem)
+        yield MachineProblem(fatal=True, place=f"{settings.source}: run_dir", said=problem)
     if settings.log_file and not Path(settings.log_file).parent.is_dir():
         problem = with_remedy(say("machine.no-directory", path=str(Path(settings.log_file).parent)), say("machine.make-or-name-another"))
-        yield Problem(fatal=True, place=f"{settings.source}: log_file", said=problem)
+        yield MachineProblem(fatal=True, place=f"{settings.source}: log_file", said=problem)
     if os.path.realpath(settings.state_dir) == os.path.realpath(settings.run_dir):
         problem = with_remedy(say("machine.same-directory"), say("machine.part-directories"))
-        yield Problem(fatal=True, place=f"{settings.source}: run_dir", said=problem)
+        yield MachineProblem(fatal=True, place=f"{settings.source}: run_dir", said=problem)
 
 
-def _examine_self_fence(settings: Settings) -> Iterator[Problem]:
+def _examine_self_fence(settings: Settings) -> Iterator[MachineProblem]:
     command = settings.self_fence_command
     place = f"{settings.source}: self_fence_command"
     program = shutil.which(command[0]) if command else None
     if command and program is None:
         problem = with_remedy(say("machine.no-program", program=command[0]), say("machine.install-program"))
-        yield Problem(fatal=True, place=place, said=problem)
+        yield MachineProblem(fatal=True, place=place, said=problem)
     elif program and (who := open_to_others(Path(program))):
         problem = with_remedy(say("machine.program-open", program=program, who=who), say("machine.correct-rights"))
-        yield Problem(fatal=False, place=place, said=problem)
+        yield MachineProblem(fatal=False, place=place, said=problem)
 
 
-def _examine_watchdog(settings: Settings) -> Iterator[Problem]:
+def _examine_watchdog(settings: Settings) -> Iterator[MachineProblem]:
     """The problems of the watchdog device. It is not opened: that would arm it."""
     device = settings.watchdog.device
     if not device:
@@ -287,16 +287,16 @@ def _examine_watchdog(settings: Settings) -> Iterator[Problem]:
         found = os.stat(device)
     except OSError as error:
         problem = with_remedy(say("machine.no-watchdog", device=device, error=error.strerror or ""), say("machine.load-watchdog"))
-        yield Problem(fatal=False, place=place, said=problem, code="watchdog-missing", is_refused=isinstance(error, PermissionError))
+        yield MachineProblem(fatal=False, place=place, said=problem, code="watchdog-missing", is_refused=isinstance(error, PermissionError))
         return
     if not stat.S_ISCHR(found.st_mode) and not stat.S_ISSOCK(found.st_mode):
         problem = with_remedy(say("machine.not-watchdog", device=device), say("machine.correct-watchdog"))
-        yield Problem(fatal=False, place=place, said=problem, code="watchdog-missing")
+        yield MachineProblem(fatal=False, place=place, said=problem, code="watchdog-missing")
     elif stat.S_ISCHR(found.st_mode):
         yield from examine_driver(settings, Path(watchdog_driver.directory(os.major(found.st_rdev), os.minor(found.st_rdev))))
 
 
-def examine_driver(settings: Settings, directory: Path) -> Iterator[Problem]:
+def examine_driver(settings: Settings, directory: Path) -> Iterator[MachineProblem]:
     """The problems of the watchdog's driver. `directory`: where the kernel tells of the watchdog."""
     files = {}
     for name in watchdog_driver.FILES:
@@ -311,14 +311,14 @@ def examine_driver(settings: Settings, directory: Path) -> Iterator[Problem]:
         if problem:
             what, remedy = halves(problem)
             placed = with_remedy(say("flaws.at", place=f"{settings.watchdog.device}{known.shown}", problem=what), remedy)
-            yield Problem(fatal=False, place=f"{settings.source}: watchdog", said=placed, code=code)
+            yield MachineProblem(fatal=False, place=f"{settings.source}: watchdog", said=placed, code=code)
 
 
-def _examine_arbiters(settings: Settings) -> Iterator[Problem]:
+def _examine_arbiters(settings: Settings) -> Iterator[MachineProblem]:
     for name, problem in faulty_arbiters(settings).items():
         is_refused = isinstance(problem, str) and os.strerror(errno.EACCES) in problem  # it quotes the system
         place = f"{settings.source}: arbiter {name}"
-        yield Problem(fatal=False, place=place, said=problem, code="arbiter-faulty", is_refused=is_refused)
+        yield MachineProblem(fatal=False, place=place, said=problem, code="arbiter-faulty", is_refused=is_refused)
 
 
 def faulty_arbiters(settings: Settings) -> dict[str, Said]:
@@ -343,15 +343,15 @@ def faulty_arbiters(settings: Settings) -> dict[str, Said]:
 # Whether this machine fits the table [console]. A node runs without its console, so nothing here is fatal.
 
 
-def examine_console(settings: Settings) -> Iterator[Problem]:
+def examine_console(settings: Settings) -> Iterator[MachineProblem]:
     table = settings.console
     for key, place in (("listen", table.listen), ("metrics_listen", table.metrics)):
         if place is not None and (problem := _trouble(*place, is_own=is_running(settings))):
-            yield Problem(fatal=False, place=f"{settings.source}: console.{key}", said=problem)
+            yield MachineProblem(fatal=False, place=f"{settings.source}: console.{key}", said=problem)
     for key, path in (("certificate", table.certificate), ("certificate_key", table.certificate_key)):
         if path and not os.access(path, os.R_OK):
             problem = with_remedy(say("machine.certificate-unread", path=path), say("machine.correct-certificate"))
-            yield Problem(fatal=False, place=f"{settings.source}: console.{key}", said=problem)
+            yield MachineProblem(fatal=False, place=f"{settings.source}: console.{key}", said=problem)
 
 
 def _trouble(address: str, port: int, *, is_own: bool) -> Said:

@@ -13,7 +13,7 @@ from pathlib import Path
 import click
 
 from quorate import atomic_file
-from quorate.model.messages.courier import Problem
+from quorate.model.messages.courier import MachineProblem
 from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings
 from quorate.model.settings import corosync as corosync_conf
@@ -75,23 +75,23 @@ def is_example(text: str) -> bool:
         return False
 
 
-def examine(settings: Settings) -> Iterator[Problem]:
+def examine(settings: Settings) -> Iterator[MachineProblem]:
     """Everything about Corosync here that does not fit the settings."""
     if shutil.which("corosync", path=_PATH) is None:
         missing = say("machine.no-corosync")
-        yield Problem(fatal=True, place=f"{settings.source}: engine", said=missing, lines=("apt-get install corosync",))
+        yield MachineProblem(fatal=True, place=f"{settings.source}: engine", said=missing, lines=("apt-get install corosync",))
     path = conf_path()
     try:
         text = path.read_text(errors="replace")
     except FileNotFoundError:
-        yield Problem(fatal=True, place=str(path), said=with_remedy(say("machine.no-file"), say("machine.write-conf")))
+        yield MachineProblem(fatal=True, place=str(path), said=with_remedy(say("machine.no-file"), say("machine.write-conf")))
         return
     except OSError as error:
         yield _unread(path, error)
         return
     problems = corosync_conf.check(text, settings, str(path))
     for problem in problems:
-        yield Problem(fatal=problem.severity == "error", place=problem.place, said=problem.problem)
+        yield MachineProblem(fatal=problem.severity == "error", place=problem.place, said=problem.problem)
     try:
         key = Path(corosync_conf.key_file(text, str(path)))
     except corosync_conf.ConfError:
@@ -99,23 +99,23 @@ def examine(settings: Settings) -> Iterator[Problem]:
     yield from _examine_key(key)
 
 
-def _unread(path: Path, error: OSError) -> Problem:
+def _unread(path: Path, error: OSError) -> MachineProblem:
     problem = with_remedy(say("machine.unread", error=error.strerror or ""), say("machine.be-root"))
-    return Problem(fatal=True, place=str(path), said=problem, is_refused=isinstance(error, PermissionError))
+    return MachineProblem(fatal=True, place=str(path), said=problem, is_refused=isinstance(error, PermissionError))
 
 
-def _examine_key(key: Path) -> Iterator[Problem]:
+def _examine_key(key: Path) -> Iterator[MachineProblem]:
     try:
         facts = os.stat(key)
     except FileNotFoundError:
-        yield Problem(fatal=True, place=str(key), said=with_remedy(say("machine.no-corosync-key"), say("machine.make-corosync-key")))
+        yield MachineProblem(fatal=True, place=str(key), said=with_remedy(say("machine.no-corosync-key"), say("machine.make-corosync-key")))
         return
     except OSError as error:
         yield _unread(key, error)
         return
     problem = corosync_conf.key_problem(facts.st_size, stat.S_IMODE(facts.st_mode), facts.st_uid)
     if problem:
-        yield Problem(fatal=True, place=str(key), said=problem)
+        yield MachineProblem(fatal=True, place=str(key), said=problem)
 
 
 def is_running() -> bool:

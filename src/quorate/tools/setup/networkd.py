@@ -10,7 +10,7 @@ import shlex
 from collections.abc import Iterator
 from pathlib import Path
 
-from quorate.model.messages.courier import Problem
+from quorate.model.messages.courier import MachineProblem
 from quorate.model.sentences import say, with_remedy
 from quorate.model.values import is_true
 
@@ -20,7 +20,7 @@ _DIRECTORIES = tuple(f"{top}/systemd/network" for top in ("etc", "run", "usr/loc
 _BYTES_MAX = 64 * 1024
 
 
-def examine() -> Iterator[Problem]:
+def examine() -> Iterator[MachineProblem]:
     """A finding for each file of an interface that may carry such addresses."""
     names = sorted({name for link in _children(ROOT / _LINKS) if (name := _file_of(link)) and not _keeps(name)})
     for name in names:
@@ -30,7 +30,7 @@ def examine() -> Iterator[Problem]:
             f"mkdir -p {shlex.quote(str(Path(drop_in).parent))}",
             f"printf '[Network]\\nKeepConfiguration=static\\n' >{shlex.quote(drop_in)}",
         )
-        yield Problem(fatal=False, place="systemd-networkd", said=told, lines=lines)
+        yield MachineProblem(fatal=False, place="systemd-networkd", said=told, lines=lines)
 
 
 def _file_of(link: Path) -> str:

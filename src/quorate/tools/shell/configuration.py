@@ -50,7 +50,7 @@ def is_hidden(name: str, patterns: tuple[str, ...]) -> bool:
     return any(names_a_secret(name) if each == SECRETS else fnmatch.fnmatch(name, each) for each in patterns)
 
 
-class Staged:
+class StagedCib:
     def __init__(self, session: Session) -> None:
         self._session = session
         self.book = AgentBook(session.call.environ, is_silent=not session.call.asks_agents)

@@ -23,7 +23,7 @@ from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 
 if TYPE_CHECKING:
-    from .configuration import Staged
+    from .configuration import StagedCib
 
 DISPLAYS = ("plain", "color", "uppercase", "color,uppercase")
 
@@ -53,7 +53,7 @@ class Session:
         self.ask: Callable[[str], str] | None = None  # set by the interactive shell
         self._home = dict(call.environ)  # the environment without a shadow configuration in use
         self._backend: Backend | None = None
-        self._staged: Staged | None = None
+        self._staged: StagedCib | None = None
 
     # ---- where it works -----------------------------------------------------------------------------------------
 
@@ -93,12 +93,12 @@ class Session:
         self.reopen()
 
     @property
-    def staged(self) -> Staged:
+    def staged(self) -> StagedCib:
         """The configuration level's work: what is there with the changes that are not committed yet."""
         if self._staged is None:
-            from .configuration import Staged
+            from .configuration import StagedCib
 
-            self._staged = Staged(self)
+            self._staged = StagedCib(self)
         return self._staged
 
     def drop_staged(self) -> None:

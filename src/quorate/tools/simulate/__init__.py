@@ -25,7 +25,7 @@ from quorate.tools.cib_text import root_of
 from quorate.tools.cli.output import Output, run_with_output
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import Invocation
-from quorate.tools.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, Parsed, Table, begin, opt
+from quorate.tools.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
 
 from . import summary as simulate_summary
 from . import xml as simulate_xml
@@ -33,7 +33,7 @@ from .execution import Execution
 from .injection import inject, parse_failure
 
 _RUN, _FORCE, _SHOW, _DATA = "Operations", "Synthetic cluster events", "Artifact options", "Data sources"
-TABLE = Table("crm_simulate", "Simulate a Pacemaker cluster's response to events", (
+TABLE = OptionTable("crm_simulate", "Simulate a Pacemaker cluster's response to events", (
     *OUTPUT_OPTIONS,
     opt("R run", "Process the supplied input and show what actions the cluster will take in response", group=_RUN),
     opt("S simulate", "Like --run, but also simulate taking those actions and show the resulting new status", group=_RUN),

@@ -8,14 +8,14 @@ from lxml import etree
 
 from quorate.core.scheduler.working_set import Resource, ResourceVariant, Role, WorkingSet
 from quorate.tools.monitor import xml as monitor_xml
-from quorate.tools.monitor.options import Shown
+from quorate.tools.monitor.options import ShownParts
 from quorate.tools.monitor.status import ClusterStatus
 from quorate.tools.monitor.text import _attributes, _histories, _nodes, _resources
 from quorate.tools.monitor.words import Lines
 
 
-def _shown(sections: set[str]) -> Shown:
-    return Shown(sections=sections, inactive=True, fence_level=0)
+def _shown(sections: set[str]) -> ShownParts:
+    return ShownParts(sections=sections, inactive=True, fence_level=0)
 
 
 def add_elements(root: etree._Element, ws: WorkingSet, now: int, sections: set[str], tag: str) -> None:

@@ -15,7 +15,7 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
 
 
-class Change(msgspec.Struct, frozen=True, kw_only=True):
+class SummaryLine(msgspec.Struct, frozen=True, kw_only=True):
     """One line: what happens to a resource, where, and why."""
 
     verb: str
@@ -45,8 +45,8 @@ def node_changes(ws: WorkingSet) -> list[Sentence]:
     return found
 
 
-def resource_changes(ws: WorkingSet) -> list[Change]:
-    found: list[Change] = []
+def resource_changes(ws: WorkingSet) -> list[SummaryLine]:
+    found: list[SummaryLine] = []
     for rsc in ws.resources:
         _walk(rsc, found)
     return found
@@ -66,7 +66,7 @@ def lines(ws: WorkingSet) -> list[str]:
     ]
 
 
-def _walk(rsc: Resource, found: list[Change]) -> None:
+def _walk(rsc: Resource, found: list[SummaryLine]) -> None:
     if rsc.kind is ResourceVariant.PRIMITIVE:
         _primitive(rsc, found)
         return
@@ -97,7 +97,7 @@ def _runnable(action: Action | None) -> bool:
 
 
 def _item(
-    found: list[Change], verb: str, rsc: Resource, origin: Node | None, destination: Node | None, action: Action | None,
+    found: list[SummaryLine], verb: str, rsc: Resource, origin: Node | None, destination: Node | None, action: Action | None,
     source: Action | None,
 ) -> None:
     if action is None:
@@ -138,10 +138,10 @@ def _item(
         reason = "  blocked"
     else:
         reason = ""
-    found.append(Change(verb=verb, resource=rsc.id, details=details, reason=reason))
+    found.append(SummaryLine(verb=verb, resource=rsc.id, details=details, reason=reason))
 
 
-def _primitive(rsc: Resource, found: list[Change]) -> None:
+def _primitive(rsc: Resource, found: list[SummaryLine]) -> None:
     following = rsc.assigned
     current = active_node(rsc)[0]
     if not rsc.managed or (current is None and following is None):

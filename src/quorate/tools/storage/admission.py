@@ -20,8 +20,8 @@ from ..failure import CommandFailed, Exit
 from ..history.difference import difference
 from ..history.restore import foreseen
 from ..invocation import Invocation
-from ..peer_requests import keep_secret, run_errand
-from ..shell.configuration import Staged
+from ..peer_requests import ask_peers, keep_secret
+from ..shell.configuration import StagedCib
 from ..shell.session import Session
 from ..staging import echo, is_agreed, show_change
 from .given import give
@@ -65,8 +65,8 @@ def let_in(call: Invocation, state: SetState, chosen: Sequence[str], *, dry_run:
     return _change(call, _all(fronts, "clients", names), _back(name, former), dry_run=dry_run, yes=yes)
 
 
-def _all(resources: Sequence[str], name: str, value: str) -> Callable[[Staged], None]:
-    def change(staged: Staged) -> None:
+def _all(resources: Sequence[str], name: str, value: str) -> Callable[[StagedCib], None]:
+    def change(staged: StagedCib) -> None:
         for resource in resources:
             give(staged, resource, name, value)
 
@@ -102,7 +102,7 @@ def ask_for_password(call: Invocation, state: SetState, user: str, *, dry_run: b
         raise refused(f"{user!r} cannot be the name for CHAP: letters, digits and signs without blanks")
     value = _typed(call) if user and not dry_run else ""
 
-    def change(staged: Staged) -> None:
+    def change(staged: StagedCib) -> None:
         for front in fronts:
             give(staged, front, "user", user)
             give(staged, front, "password", MARK if user else "")
@@ -140,13 +140,13 @@ def _keep(call: Invocation, secret: Secret) -> None:
         click.echo(f"warning: {node} has no password yet, and gets it when it comes back: {failed[node]}", err=True)
 
 
-def copy_password(call: Invocation, staged: Staged, front: str, new: str) -> None:
+def copy_password(call: Invocation, staged: StagedCib, front: str, new: str) -> None:
     """For a volume that is added beside another one."""
     beside = staged.cib.find_id(front)
     if beside is None or written_parameters(beside).get("password") != MARK:
         return
-    node = run_errand(call.environ, courier.AllSecrets(), ()).node
-    answer = run_errand(call.environ, courier.ReadSecret(resource=front, parameter="password"), (node,)).answers[node]
+    node = ask_peers(call.environ, courier.AllSecrets(), ()).node
+    answer = ask_peers(call.environ, courier.ReadSecret(resource=front, parameter="password"), (node,)).answers[node]
     if answer.problem:
         raise CommandFailed(Exit.NOSUCH, f"{answer.problem}; set it anew: quorate storage password NAME")
     value = msgspec.msgpack.decode(answer.data, type=str)
@@ -154,7 +154,7 @@ def copy_password(call: Invocation, staged: Staged, front: str, new: str) -> Non
 
 
 def _change(
-    call: Invocation, change: Callable[[Staged], None], after: Sequence[str], *, dry_run: bool, yes: bool,
+    call: Invocation, change: Callable[[StagedCib], None], after: Sequence[str], *, dry_run: bool, yes: bool,
     first: Callable[[], None] | None = None,
 ) -> int:  # fmt: skip
     """`first`: what must be there before the configuration says so."""

@@ -17,7 +17,7 @@ from ..failure import CommandFailed, Exit
 from ..history.difference import difference
 from ..history.restore import foreseen
 from ..invocation import Invocation
-from ..shell.configuration import Staged
+from ..shell.configuration import StagedCib
 from ..shell.session import Session
 from ..shell.structure import delete
 from ..staging import echo, is_agreed, show_change
@@ -44,11 +44,12 @@ def _primitives(root: Element, names: Sequence[str]) -> list[str]:
 
 
 def end(
-    call: Invocation, names: Sequence[str], after: Sequence[str], *, dry_run: bool, yes: bool, also: Callable[[Staged], None] | None = None
+    call: Invocation, names: Sequence[str], after: Sequence[str], *, dry_run: bool, yes: bool,
+    also: Callable[[StagedCib], None] | None = None
 ) -> int:
     """`names`: resources, of which the last ones are stopped last. `after`: what people should know then. `also`: what else changes."""
 
-    def change(staged: Staged) -> None:
+    def change(staged: StagedCib) -> None:
         delete(staged.configuration, _primitives(staged.cib.root, names))
         if also is not None:
             also(staged)

@@ -6,12 +6,12 @@ from lxml import etree
 
 from quorate.model.cib.nvpairs import find_pairs, resource_place, sanitize_id
 
-from ..shell.configuration import Staged
+from ..shell.configuration import StagedCib
 
 _PARAMETERS = "instance_attributes"
 
 
-def give(staged: Staged, resource: str, name: str, value: str) -> None:
+def give(staged: StagedCib, resource: str, name: str, value: str) -> None:
     """ "": without it. Where several sets of parameters have it, which rules choose among, each has it then."""
     cib = staged.cib
     place = resource_place(cib, resource, _PARAMETERS)

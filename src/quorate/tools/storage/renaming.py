@@ -20,7 +20,7 @@ from ..history.difference import difference
 from ..history.restore import foreseen
 from ..invocation import Invocation
 from ..shell import structure
-from ..shell.configuration import Staged
+from ..shell.configuration import StagedCib
 from ..shell.language.lexer import LanguageError
 from ..shell.session import Session
 from ..staging import echo, is_agreed, show_change
@@ -79,7 +79,7 @@ def _check(state: SetState, new: str, devices: Devices) -> None:
 # ---- the configuration ------------------------------------------------------------------------------------------------
 
 
-def _stage(staged: Staged, old: str, new: str) -> None:
+def _stage(staged: StagedCib, old: str, new: str) -> None:
     each = storage_of(staged.cib.root).named(old)
     if each is None:
         raise refused(f"{old} is not in the configuration any more", Exit.NOSUCH)
@@ -97,7 +97,7 @@ def _stage(staged: Staged, old: str, new: str) -> None:
     staged.cib.touch()
 
 
-def _follow_group(staged: Staged, old: str, new: str) -> None:
+def _follow_group(staged: StagedCib, old: str, new: str) -> None:
     """Whoever uses a volume of the group, also resources of other people."""
     for pair in staged.configuration.iterfind("resources//instance_attributes/nvpair"):
         value = pair.get("value") or ""
@@ -108,7 +108,7 @@ def _follow_group(staged: Staged, old: str, new: str) -> None:
                 pair.set("value", begin.format(new) + value.removeprefix(begin.format(old)))
 
 
-def _new_ids(staged: Staged, each: StorageSet, new: str) -> dict[str, str]:
+def _new_ids(staged: StagedCib, each: StorageSet, new: str) -> dict[str, str]:
     """Of the set's resources, and of their constraints, as far as its name is in them."""
     own = [each.resource, *(id for volume in each.volumes for id in (volume.front, volume.clone))]
     own += [id for share in each.shares for id in (share.mount, share.export, share.group, share.keeper, *share.addresses)]
@@ -130,7 +130,7 @@ def _new_id(id: str, old: str, new: str) -> str:
     return "-".join(parts)
 
 
-def _take_back(staged: Staged, changes: Sequence[ParameterChange]) -> None:
+def _take_back(staged: StagedCib, changes: Sequence[ParameterChange]) -> None:
     """What has stopped the set: it starts with the commit."""
     for change in changes:
         pair = staged.cib.find_id(change.id)

@@ -9,7 +9,7 @@ from quorate.model.cib.nvpairs import written_parameters
 from quorate.model.storage_sets import Share
 
 from ..failure import Exit
-from ..shell.configuration import Staged
+from ..shell.configuration import StagedCib
 from ..shell.structure import group_add
 from . import layout
 from .create import free_fsid
@@ -28,11 +28,11 @@ def prepared(state: SetState, volume: Volume, kind: str) -> list[Work]:
     return [Work(step, may_stay=True) for step in steps]
 
 
-def kind_of(staged: Staged, share: Share) -> str:
+def kind_of(staged: StagedCib, share: Share) -> str:
     return _given(staged, share.mount).get("fstype") or "ext4"
 
 
-def stage(staged: Staged, state: SetState, volume: Volume) -> None:
+def stage(staged: StagedCib, state: SetState, volume: Volume) -> None:
     """As the file systems beside it."""
     name, beside = state.each.name, state.each.shares[-1]
     exported, number = _given(staged, beside.export), free_fsid(staged.configuration)
@@ -45,14 +45,14 @@ def stage(staged: Staged, state: SetState, volume: Volume) -> None:
     _tell_keeper(staged, beside, lambda places: [*places, layout.directory(name, volume.name)])
 
 
-def removal(state: SetState, share: Share) -> tuple[list[str], Callable[[Staged], None]]:
+def removal(state: SetState, share: Share) -> tuple[list[str], Callable[[StagedCib], None]]:
     """What is stopped, and what changes beside it."""
     if len(state.each.shares) == 1:
         name = state.each.name
         raise refused(f"{share.name} is the last volume of {name}: remove the set, quorate storage delete {name}")
     check_can_stop(state)
 
-    def change(staged: Staged) -> None:
+    def change(staged: StagedCib) -> None:
         _tell_keeper(staged, share, lambda places: [place for place in places if place != share.directory])
 
     return [share.export, share.mount], change
@@ -65,14 +65,14 @@ def check_can_stop(state: SetState) -> None:
         raise refused(f"{why}. `quorate doctor` shows the two commands that change this; type them first", Exit.UNSAFE)
 
 
-def _tell_keeper(staged: Staged, share: Share, change: Callable[[Sequence[str]], Collection[str]]) -> None:
+def _tell_keeper(staged: StagedCib, share: Share, change: Callable[[Sequence[str]], Collection[str]]) -> None:
     """It must know all directories."""
     if share.keeper:
         places = change(_given(staged, share.keeper).get("directories", "").split())
         give(staged, share.keeper, "directories", " ".join(places))
 
 
-def _given(staged: Staged, resource: str) -> dict[str, str]:
+def _given(staged: StagedCib, resource: str) -> dict[str, str]:
     found: Element | None = staged.cib.find_id(resource)
     if found is None:
         raise refused(f"{resource} is not in the configuration any more", Exit.NOSUCH)

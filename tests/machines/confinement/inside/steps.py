@@ -147,7 +147,7 @@ def denied() -> list[problems.Denial]:
     return list(problems.parse_denials(subprocess.check_output(["dmesg", "--syslog"], text=True, errors="replace").splitlines()))
 
 
-def running() -> list[problems.Process]:
+def running() -> list[problems.ConfinedProcess]:
     return problems.running_processes(problems.active_module())
 
 

@@ -69,7 +69,7 @@ class Logged:
         """Give an entry to the log in the form that fits the present state, or answer the request where there is nothing to log."""
         if isinstance(entry, entries.Change):
             settled = changes.settled(self._cluster.state.cib, entry)
-            if isinstance(settled, changes.Refusal):
+            if isinstance(settled, changes.ChangeRefusal):
                 return self._open.close(key, rc=settled.rc, message=settled.message)
             waiting.entry = entry = settled
         waiting.logged = True

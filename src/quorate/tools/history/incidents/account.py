@@ -20,20 +20,20 @@ from quorate.model.ids import SECOND
 
 from ...monitor.words import RC_TEXT
 from .configured import plain
-from .entries import RUNS, RUNS_NOT, RUNS_PROMOTED, Fact, Kind, is_order
+from .entries import RUNS, RUNS_NOT, RUNS_PROMOTED, EntryKind, Fact, is_order
 from .serving import Gap, Interruption, Serving, in_order
 
 # ---- the first cause -------------------------------------------------------------------------------------------------
 
 
 SAME_NS = 3 * SECOND  # one command may change several things
-TROUBLES = frozenset({Kind.FAILED, Kind.LOST, Kind.FENCING, Kind.LAPSED, Kind.TWICE, Kind.UNRECORDED})
-SETTLED = frozenset({Kind.FENCED, Kind.CONFIRMED, Kind.LAPSED, Kind.BACK})  # what ends the loss of a node
-_OF_A_LOSS = frozenset({Kind.LOST, Kind.LAPSED, Kind.FENCING})
+TROUBLES = frozenset({EntryKind.FAILED, EntryKind.LOST, EntryKind.FENCING, EntryKind.LAPSED, EntryKind.TWICE, EntryKind.UNRECORDED})
+SETTLED = frozenset({EntryKind.FENCED, EntryKind.CONFIRMED, EntryKind.LAPSED, EntryKind.BACK})  # what ends the loss of a node
+_OF_A_LOSS = frozenset({EntryKind.LOST, EntryKind.LAPSED, EntryKind.FENCING})
 _LEAVES = frozenset({"stop", "demote", "migrate_to"})
 
 
-class Cause(enum.Enum):
+class IncidentCause(enum.Enum):
     SERVICE = "service-failed"  # by itself: its monitor has noticed it
     TWICE = "found-twice"
     NODE = "node-lost"
@@ -48,21 +48,25 @@ class Cause(enum.Enum):
 
 def _comes_by_itself(fact: Fact) -> bool:
     """A node falls silent, or a monitor finds that its service has ended."""
-    return fact.kind is Kind.UNHEARD or (fact.kind is Kind.LOST and not fact.is_alive) or (fact.kind is Kind.FAILED and bool(fact.interval))
+    return (
+        fact.kind is EntryKind.UNHEARD
+        or (fact.kind is EntryKind.LOST and not fact.is_alive)
+        or (fact.kind is EntryKind.FAILED and bool(fact.interval))
+    )
 
 
 def _is_wish(fact: Fact) -> bool:
     """What makes a healthy cluster act."""
-    return fact.kind in (Kind.BACK, Kind.LEAVES, Kind.COMMAND, Kind.ATTRIBUTE, Kind.UNHEARD)
+    return fact.kind in (EntryKind.BACK, EntryKind.LEAVES, EntryKind.COMMAND, EntryKind.ATTRIBUTE, EntryKind.UNHEARD)
 
 
-def _first_cause(facts: Sequence[Fact]) -> tuple[int, Cause]:
+def _first_cause(facts: Sequence[Fact]) -> tuple[int, IncidentCause]:
     """What comes by itself is a cause: a service that fails, a node that is lost. What else goes wrong, or moves, follows from the last
     wish before it: of a person, else of a node that came back, else an attribute."""
     place = next((at for at, fact in enumerate(facts) if is_trouble(fact) or _leaves(fact)), 0)
     first = facts[place]
     if first.kind in _OF_A_LOSS and (noticed := _noticed(facts[: place + 1], first.node)) is not None:
-        return noticed, Cause.NODE
+        return noticed, IncidentCause.NODE
     if (cause := _by_itself(first)) is not None:
         return place, cause
     for is_cause, cause in _WISHES:
@@ -70,45 +74,52 @@ def _first_cause(facts: Sequence[Fact]) -> tuple[int, Cause]:
             while len(wishes) > 1 and _is_same(facts[wishes[-2]], facts[wishes[-1]]):
                 wishes.pop()
             return wishes[-1], cause
-    return place, Cause.ACTION if first.kind is Kind.FAILED else Cause.FENCING if first.kind is Kind.FENCING else Cause.UNKNOWN
+    return (
+        place,
+        IncidentCause.ACTION
+        if first.kind is EntryKind.FAILED
+        else IncidentCause.FENCING
+        if first.kind is EntryKind.FENCING
+        else IncidentCause.UNKNOWN,
+    )
 
 
 _WISHES = (
-    (is_order, Cause.ORDER),
-    (lambda fact: fact.kind is Kind.BACK, Cause.RETURN),
-    (lambda fact: fact.kind is Kind.ATTRIBUTE, Cause.ATTRIBUTE),
+    (is_order, IncidentCause.ORDER),
+    (lambda fact: fact.kind is EntryKind.BACK, IncidentCause.RETURN),
+    (lambda fact: fact.kind is EntryKind.ATTRIBUTE, IncidentCause.ATTRIBUTE),
 )
 
 
 def is_trouble(fact: Fact) -> bool:
     """A node whose processes are started again at once, as by `quorate reload`, is none."""
-    return fact.kind in TROUBLES and not (fact.kind is Kind.LOST and fact.is_alive)
+    return fact.kind in TROUBLES and not (fact.kind is EntryKind.LOST and fact.is_alive)
 
 
 def _noticed(facts: Sequence[Fact], node: str) -> int | None:
     """Where the loss of the node began, if it was lost."""
-    of_node = [at for at, fact in enumerate(facts) if fact.node == node and fact.kind in (Kind.LOST, Kind.UNHEARD)]
-    return of_node[0] if any(facts[at].kind is Kind.LOST for at in of_node) else None
+    of_node = [at for at, fact in enumerate(facts) if fact.node == node and fact.kind in (EntryKind.LOST, EntryKind.UNHEARD)]
+    return of_node[0] if any(facts[at].kind is EntryKind.LOST for at in of_node) else None
 
 
-def _by_itself(fact: Fact) -> Cause | None:
+def _by_itself(fact: Fact) -> IncidentCause | None:
     match fact.kind:
-        case Kind.LOST | Kind.LAPSED:
-            return Cause.NODE
-        case Kind.TWICE:
-            return Cause.TWICE
-        case Kind.UNRECORDED:
-            return Cause.UNRECORDED
-        case Kind.FAILED if fact.interval or fact.operation == "monitor":
-            return Cause.SERVICE
-        case Kind.FENCING if is_asked(fact.reason):
-            return Cause.ORDER
+        case EntryKind.LOST | EntryKind.LAPSED:
+            return IncidentCause.NODE
+        case EntryKind.TWICE:
+            return IncidentCause.TWICE
+        case EntryKind.UNRECORDED:
+            return IncidentCause.UNRECORDED
+        case EntryKind.FAILED if fact.interval or fact.operation == "monitor":
+            return IncidentCause.SERVICE
+        case EntryKind.FENCING if is_asked(fact.reason):
+            return IncidentCause.ORDER
         case _:
             return None
 
 
 def _leaves(fact: Fact) -> bool:
-    return fact.kind is Kind.BEGUN and fact.operation in _LEAVES and not fact.is_device
+    return fact.kind is EntryKind.BEGUN and fact.operation in _LEAVES and not fact.is_device
 
 
 def _is_same(one: Fact, other: Fact) -> bool:
@@ -120,10 +131,21 @@ def _is_same(one: Fact, other: Fact) -> bool:
 
 QUIET_NS = 15 * SECOND  # after so long without anything new the next thing has a cause of its own
 LONGEST_NS = 600 * SECOND  # that an action is waited for: its result may have been lost
-_ORIGINS = frozenset({Kind.LOST, Kind.TWICE, Kind.UNRECORDED, Kind.COMMAND, Kind.LEAVES, Kind.BACK, Kind.ATTRIBUTE, Kind.UNHEARD})
-_QUIET = frozenset({Kind.ATTRIBUTE, Kind.CONFIGURED, Kind.SEEN, Kind.UNHEARD})  # no news: they may come at any time
+_ORIGINS = frozenset(
+    {
+        EntryKind.LOST,
+        EntryKind.TWICE,
+        EntryKind.UNRECORDED,
+        EntryKind.COMMAND,
+        EntryKind.LEAVES,
+        EntryKind.BACK,
+        EntryKind.ATTRIBUTE,
+        EntryKind.UNHEARD,
+    }
+)
+_QUIET = frozenset({EntryKind.ATTRIBUTE, EntryKind.CONFIGURED, EntryKind.SEEN, EntryKind.UNHEARD})  # no news: they may come at any time
 _COMES = frozenset({"start", "promote", "migrate_from"})
-_SILENCE = frozenset({Kind.LOST, Kind.UNRECORDED})  # that has begun before it is told
+_SILENCE = frozenset({EntryKind.LOST, EntryKind.UNRECORDED})  # that has begun before it is told
 _FENCING = "fencing"
 
 
@@ -132,7 +154,7 @@ class Incident(msgspec.Struct, frozen=True, kw_only=True):
     None while it is not over; then `down`, `owed` and `works` say why: services, lost nodes, and whether something is under way. `is_cut`:
     the node that tells of it was off before it was over."""
 
-    cause: Cause
+    cause: IncidentCause
     facts: tuple[Fact, ...]
     begins: int
     ends: int | None
@@ -148,7 +170,7 @@ class Incident(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def first(self) -> Fact:
         """What tells of the cause."""
-        return next((fact for fact in self.facts if fact.kind is not Kind.UNHEARD), self.facts[0])
+        return next((fact for fact in self.facts if fact.kind is not EntryKind.UNHEARD), self.facts[0])
 
     @property
     def last_at(self) -> int:
@@ -202,25 +224,25 @@ class _Story:
         if fact.kind not in _QUIET:
             self.news_at = fact.at
         match fact.kind:
-            case Kind.BEGUN:
+            case EntryKind.BEGUN:
                 self.works[plain(fact.resource), fact.node, fact.operation] = fact.at
-            case Kind.DONE | Kind.FAILED:
+            case EntryKind.DONE | EntryKind.FAILED:
                 self.works.pop((plain(fact.resource), fact.node, fact.operation), None)
-            case Kind.FENCING:
+            case EntryKind.FENCING:
                 self.works["", fact.node, _FENCING] = fact.at
-            case Kind.NOT_FENCED:
+            case EntryKind.NOT_FENCED:
                 self.works.pop(("", fact.node, _FENCING), None)
-            case Kind.LOST if fact.node not in self.off:
+            case EntryKind.LOST if fact.node not in self.off:
                 self.lost.add(fact.node)
-            case _ if fact.kind in SETTLED and not (fact.kind is Kind.LAPSED and fact.is_alive):
+            case _ if fact.kind in SETTLED and not (fact.kind is EntryKind.LAPSED and fact.is_alive):
                 self.lost.discard(fact.node)
-                (self.off.discard if fact.kind is Kind.BACK else self.off.add)(fact.node)
-        is_gone = fact.kind is Kind.LOST and not fact.is_alive
-        if is_gone or fact.kind in (Kind.FENCED, Kind.CONFIRMED):  # nothing answers from there
+                (self.off.discard if fact.kind is EntryKind.BACK else self.off.add)(fact.node)
+        is_gone = fact.kind is EntryKind.LOST and not fact.is_alive
+        if is_gone or fact.kind in (EntryKind.FENCED, EntryKind.CONFIRMED):  # nothing answers from there
             self.works = {key: at for key, at in self.works.items() if key[1] != fact.node or (is_gone and key[2] == _FENCING)}
-        if fact.is_device and fact.kind is Kind.FAILED:
+        if fact.is_device and fact.kind is EntryKind.FAILED:
             self.broken.add(fact.resource)
-        elif fact.is_device and fact.kind is Kind.DONE:
+        elif fact.is_device and fact.kind is EntryKind.DONE:
             self.broken.discard(fact.resource)
 
     def is_at_work(self, now: int) -> bool:
@@ -259,18 +281,18 @@ class _Teller:
 
     def hear(self, fact: Fact) -> None:
         self._now = max(self._now, fact.at)
-        if fact.kind is Kind.UNRECORDED:
+        if fact.kind is EntryKind.UNRECORDED:
             self._finish(lambda story: True, is_cut=True)
             self._serving = Serving()
         else:
             self._finish(lambda story: story.is_over(fact.at) and not story.is_fresh(fact.at))
-        if fact.kind is Kind.SEEN and fact.rc in (RUNS, RUNS_PROMOTED) and (others := self._serving.others(fact)):
+        if fact.kind is EntryKind.SEEN and fact.rc in (RUNS, RUNS_PROMOTED) and (others := self._serving.others(fact)):
             nodes = tuple(sorted((*others, fact.node)))
-            fact = msgspec.structs.replace(fact, kind=Kind.TWICE, why=_both(nodes), nodes=nodes)
+            fact = msgspec.structs.replace(fact, kind=EntryKind.TWICE, why=_both(nodes), nodes=nodes)
         gaps = self._serving.heard(fact)
-        if fact.kind is Kind.SEEN and gaps:  # it has ended while nobody watched it
-            fact = msgspec.structs.replace(fact, kind=Kind.FAILED, why=RC_TEXT[RUNS_NOT])
-        if fact.kind not in (Kind.CONFIGURED, Kind.SEEN):
+        if fact.kind is EntryKind.SEEN and gaps:  # it has ended while nobody watched it
+            fact = msgspec.structs.replace(fact, kind=EntryKind.FAILED, why=RC_TEXT[RUNS_NOT])
+        if fact.kind not in (EntryKind.CONFIGURED, EntryKind.SEEN):
             self._home(fact).add(fact, gaps)
 
     def all(self) -> list[Incident]:
@@ -310,7 +332,7 @@ def _both(nodes: Sequence[str]) -> str:
 
 def _is_origin(fact: Fact) -> bool:
     """Whether a fact comes by itself, and from nothing that the cluster does."""
-    return fact.kind in _ORIGINS or (fact.kind is Kind.FAILED and bool(fact.interval))
+    return fact.kind in _ORIGINS or (fact.kind is EntryKind.FAILED and bool(fact.interval))
 
 
 # ---- an incident of a story ------------------------------------------------------------------------------------------
@@ -336,7 +358,7 @@ def _told(story: _Story, now: int) -> Incident | None:
 
 
 def _has_moved(facts: Sequence[Fact]) -> bool:
-    done = [fact for fact in facts if fact.kind is Kind.DONE]
+    done = [fact for fact in facts if fact.kind is EntryKind.DONE]
     left = {(fact.resource, fact.node) for fact in done if fact.operation in ("stop", "migrate_to")}
     came = [(fact.resource, fact.node) for fact in done if fact.operation in _COMES]
     return any(name == resource and at != node for name, at in came for resource, node in left)
@@ -346,7 +368,7 @@ def _ends(facts: Sequence[Fact], interruptions: Iterable[Interruption]) -> int:
     """The time at which an incident ends: when the last thing was done. What a node gets that has booted since is no part of it."""
     ends, booted, off = facts[0].at, set(), set()
     for fact in facts:
-        if fact.kind is Kind.BACK:
+        if fact.kind is EntryKind.BACK:
             is_news = fact.node not in off
             off.discard(fact.node)
             if fact.is_booted:
@@ -354,9 +376,9 @@ def _ends(facts: Sequence[Fact], interruptions: Iterable[Interruption]) -> int:
         elif fact.kind in SETTLED:
             is_news = True
             off.add(fact.node)
-        elif fact.kind is Kind.DONE:
+        elif fact.kind is EntryKind.DONE:
             is_news = not fact.is_device and fact.node not in booted
         else:
-            is_news = fact.kind in TROUBLES and not (fact.kind is Kind.LOST and fact.node in off)
+            is_news = fact.kind in TROUBLES and not (fact.kind is EntryKind.LOST and fact.node in off)
         ends = fact.at if is_news else ends
     return max([ends, *(each.until for each in interruptions if each.until is not None)])

@@ -33,7 +33,7 @@ _ATTRIBUTES = frozenset({
 })  # fmt: skip
 
 
-class Kind(enum.Enum):
+class EntryKind(enum.Enum):
     FAILED = "failed"  # an action of an agent
     DONE = "done"
     BEGUN = "begun"
@@ -61,7 +61,7 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True):
     for the last time; 0: not known."""
 
     at: int
-    kind: Kind
+    kind: EntryKind
     node: str = ""
     resource: str = ""
     operation: str = ""
@@ -93,28 +93,28 @@ def facts_of(at: int, message: entries.Message, names: Mapping[str, str] | None 
     match message:
         case entries.ActionRequest():
             if not message.interval_ms and message.operation in CHANGES:
-                yield _of_action(at, message, Kind.BEGUN)
+                yield _of_action(at, message, EntryKind.BEGUN)
         case entries.ActionResult():
             yield from _of_result(at, message)
         case entries.FenceRequest(action="off" | "reboot"):
-            yield Fact(at=at, kind=Kind.FENCING, node=message.target, by=message.executor, operation=message.action, why=message.cause,
+            yield Fact(at=at, kind=EntryKind.FENCING, node=message.target, by=message.executor, operation=message.action, why=message.cause,
                        told=message.why, key=message.id, delay=message.delay_ms * MILLISECOND)  # fmt: skip
         case entries.FenceResult(action="off" | "reboot"):
-            kind = Kind.CONFIRMED if message.by_hand else Kind.FENCED if message.confirmed else Kind.NOT_FENCED
+            kind = EntryKind.CONFIRMED if message.by_hand else EntryKind.FENCED if message.confirmed else EntryKind.NOT_FENCED
             yield Fact(at=at, kind=kind, node=message.target, by=message.device, operation=message.action, why=message.reason,
                        told=message.why, key=message.id)  # fmt: skip
         case entries.ManagerLapsed():
-            yield Fact(at=at, kind=Kind.LAPSED, node=message.node, why="its manager did not come back in time", is_alive=True)
+            yield Fact(at=at, kind=EntryKind.LAPSED, node=message.node, why="its manager did not come back in time", is_alive=True)
         case entries.PeerLapsed():
-            yield Fact(at=at, kind=Kind.LAPSED, node=message.node, why=message.cause)
+            yield Fact(at=at, kind=EntryKind.LAPSED, node=message.node, why=message.cause)
         case entries.TakeoverWord():
-            yield Fact(at=at, kind=Kind.WORD, node=message.node, by=message.user, why=message.word)
+            yield Fact(at=at, kind=EntryKind.WORD, node=message.node, by=message.user, why=message.word)
         case entries.ShutdownAsked():
-            yield Fact(at=at, kind=Kind.LEAVES, node=message.node)
+            yield Fact(at=at, kind=EntryKind.LEAVES, node=message.node)
         case entries.Change() if not message.is_of_status and (message.command or message.user):
             yield from _of_change(at, message, names or {})
         case entries.AttributeUpdate() if not message.name.startswith(_OF_THE_CLUSTER):
-            yield Fact(at=at, kind=Kind.ATTRIBUTE, node=message.node, why=_told(message.name, message.value), by=message.user,
+            yield Fact(at=at, kind=EntryKind.ATTRIBUTE, node=message.node, why=_told(message.name, message.value), by=message.user,
                        operation=message.name, change=message)  # fmt: skip
         case _:
             return
@@ -122,7 +122,7 @@ def facts_of(at: int, message: entries.Message, names: Mapping[str, str] | None 
 
 def is_order(fact: Fact) -> bool:
     """Whether a person has told the cluster to do something. Agents write attributes too, and nobody knows whose they are."""
-    return fact.kind in (Kind.COMMAND, Kind.LEAVES) or (fact.kind is Kind.ATTRIBUTE and fact.operation in _OF_PEOPLE)
+    return fact.kind in (EntryKind.COMMAND, EntryKind.LEAVES) or (fact.kind is EntryKind.ATTRIBUTE and fact.operation in _OF_PEOPLE)
 
 
 def _told(name: str, value: str | None) -> str:
@@ -132,7 +132,7 @@ def _told(name: str, value: str | None) -> str:
 # ---- actions ------------------------------------------------------------------------------------------------------------
 
 
-def _of_action(at: int, message: entries.ActionRequest | entries.ActionResult, kind: Kind) -> Fact:
+def _of_action(at: int, message: entries.ActionRequest | entries.ActionResult, kind: EntryKind) -> Fact:
     return Fact(at=at, kind=kind, node=message.node, resource=message.resource, operation=message.operation, key=message.key,
                 is_device=message.agent_class == "stonith", interval=message.interval_ms * MILLISECOND)  # fmt: skip
 
@@ -143,17 +143,18 @@ def _of_result(at: int, message: entries.ActionResult) -> Iterator[Fact]:
     is_told = message.status == COMPLETE and rc in (RUNS, RUNS_NOT, RUNS_PROMOTED)
     is_failure = has_failed(rc, message.status, message.key)
     if message.operation == "monitor" and is_told and not (is_failure and (message.interval_ms or rc == RUNS_NOT)):
-        yield msgspec.structs.replace(_of_action(at, message, Kind.SEEN), rc=rc, took=took)  # a probe that finds something has not failed
+        # a probe that finds something has not failed
+        yield msgspec.structs.replace(_of_action(at, message, EntryKind.SEEN), rc=rc, took=took)
     elif is_failure:
         began = at - took - message.queue_ms * MILLISECOND
         yield msgspec.structs.replace(
-            _of_action(at, message, Kind.FAILED), took=took, rc=rc, is_cut_off=message.status == TIMEOUT, said=message.output,
+            _of_action(at, message, EntryKind.FAILED), took=took, rc=rc, is_cut_off=message.status == TIMEOUT, said=message.output,
             why=message.reason or f"{RC_TEXT.get(message.rc, 'an unknown code')} (exit code {message.rc})",
             told=_why(message),
             well_at=began - message.interval_ms * MILLISECOND if message.interval_ms else 0,
         )  # fmt: skip
     elif message.operation in CHANGES:
-        yield msgspec.structs.replace(_of_action(at, message, Kind.DONE), took=took)
+        yield msgspec.structs.replace(_of_action(at, message, EntryKind.DONE), took=took)
 
 
 def _why(message: entries.ActionResult) -> Said:
@@ -169,11 +170,11 @@ def _of_change(at: int, message: entries.Change, names: Mapping[str, str]) -> It
     noted = _noted(message.xml)
     if noted is None:
         if message.command:
-            yield Fact(at=at, kind=Kind.COMMAND, by=f"{message.user or 'root'}@{message.origin}", why=message.command, change=message)
+            yield Fact(at=at, kind=EntryKind.COMMAND, by=f"{message.user or 'root'}@{message.origin}", why=message.command, change=message)
         return
     for number, (node, name, value) in enumerate(noted):
         change = None if number else message
-        yield Fact(at=at, kind=Kind.ATTRIBUTE, node=names.get(node, node), operation=name, why=_told(name, value), change=change)
+        yield Fact(at=at, kind=EntryKind.ATTRIBUTE, node=names.get(node, node), operation=name, why=_told(name, value), change=change)
 
 
 def may_be_of_an_agent(change: entries.Change) -> bool:

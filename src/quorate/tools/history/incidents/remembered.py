@@ -23,11 +23,12 @@ from quorate.model.state.fencings import MANUAL
 
 from .account import SETTLED
 from .configured import Placement, configured
-from .entries import CHANGES, Fact, Kind, facts_of
+from .entries import CHANGES, EntryKind, Fact, facts_of
 
 TAKEOVER_NS = 120 * SECOND  # what is started elsewhere so soon after the loss of a node belongs to the takeover
 _LEAVES = frozenset({"stop", "demote", "monitor"})
-_ORDER = (Kind.LOST, Kind.FENCING, Kind.BACK, Kind.TWICE, Kind.FAILED, Kind.BEGUN, Kind.DONE)  # of what has the same time
+# of what has the same time
+_ORDER = (EntryKind.LOST, EntryKind.FENCING, EntryKind.BACK, EntryKind.TWICE, EntryKind.FAILED, EntryKind.BEGUN, EntryKind.DONE)
 
 
 def facts(reply: StatusReply, ws: WorkingSet) -> list[Fact]:
@@ -37,11 +38,11 @@ def facts(reply: StatusReply, ws: WorkingSet) -> list[Fact]:
     latest = max((fact.at for fact in found), default=0)
     found = [fact if fact.at else msgspec.structs.replace(fact, at=latest) for fact in found]
     settled = {fact.at // SECOND for fact in found if fact.kind in SETTLED}
-    lost = {fact.at // SECOND for fact in found if fact.kind is Kind.LOST} - settled
+    lost = {fact.at // SECOND for fact in found if fact.kind is EntryKind.LOST} - settled
     found.sort(key=lambda fact: _order(fact, lost))
     known = configured(ws, with_places=False)
     before = msgspec.structs.replace(known, lonely=frozenset(), runs=frozenset(_before(found, known.lonely)))
-    return [Fact(at=min((fact.at for fact in found), default=0), kind=Kind.CONFIGURED, configured=before), *found]
+    return [Fact(at=min((fact.at for fact in found), default=0), kind=EntryKind.CONFIGURED, configured=before), *found]
 
 
 def _order(fact: Fact, lost: set[int]) -> tuple[int, bool, int, int]:
@@ -70,7 +71,7 @@ def _of_actions(cib: etree._Element) -> Iterator[Fact]:
 
 
 def _of_action(began: int, result: entries.ActionResult) -> Iterator[Fact]:
-    first = Fact(at=began, kind=Kind.BEGUN, node=result.node, resource=result.resource, operation=result.operation, key=result.key,
+    first = Fact(at=began, kind=EntryKind.BEGUN, node=result.node, resource=result.resource, operation=result.operation, key=result.key,
                  is_device=result.agent_class == "stonith")  # fmt: skip
     if result.operation in CHANGES and not result.interval_ms:
         yield first
@@ -98,7 +99,7 @@ def _number(record: etree._Element, name: str) -> int:
 def _of_copies(cib: etree._Element) -> Iterator[Fact]:
     for found in copies(cib):
         at = found.at * SECOND
-        yield Fact(at=at, kind=Kind.TWICE, node=found.holders[0], resource=found.resource, operation="monitor", nodes=found.nodes)
+        yield Fact(at=at, kind=EntryKind.TWICE, node=found.holders[0], resource=found.resource, operation="monitor", nodes=found.nodes)
 
 
 # ---- nodes --------------------------------------------------------------------------------------------------------------
@@ -145,11 +146,11 @@ def _returns(reply: StatusReply, actions: list[Fact]) -> Iterator[Fact]:
             off_at = fence.ended_at * SECOND
             back = min((fact.at for fact in actions if fact.node == fence.target and fact.at > off_at), default=None)
             if back is not None:
-                yield Fact(at=back, kind=Kind.BACK, node=fence.target, is_booted=True, well_at=off_at)
+                yield Fact(at=back, kind=EntryKind.BACK, node=fence.target, is_booted=True, well_at=off_at)
 
 
 def _lost(node: str, boot_id: str, at: int) -> Fact:
-    return Fact(at=at * SECOND, kind=Kind.LOST, node=node, key=boot_id)
+    return Fact(at=at * SECOND, kind=EntryKind.LOST, node=node, key=boot_id)
 
 
 def _of_loss(loss: Loss, *, is_booted: bool) -> Iterator[Fact]:
@@ -160,7 +161,7 @@ def _of_loss(loss: Loss, *, is_booted: bool) -> Iterator[Fact]:
     if loss.lapsed_at:
         yield from facts_of(loss.lapsed_at * SECOND, entries.PeerLapsed(node=loss.node, boot_id=loss.boot_id, cause=""))
     if loss.back_at:
-        yield Fact(at=loss.back_at * SECOND, kind=Kind.BACK, node=loss.node, is_booted=is_booted, well_at=loss.lost_at * SECOND)
+        yield Fact(at=loss.back_at * SECOND, kind=EntryKind.BACK, node=loss.node, is_booted=is_booted, well_at=loss.lost_at * SECOND)
 
 
 # ---- what ran before ----------------------------------------------------------------------------------------------------
@@ -173,10 +174,10 @@ def _before(found: list[Fact], lonely: frozenset[str]) -> Iterator[Placement]:
     for fact in found:
         if fact.resource and not fact.is_device:
             first.setdefault((fact.resource, fact.node), fact)
-    held = {place for place, fact in first.items() if fact.operation in _LEAVES and fact.kind in (Kind.BEGUN, Kind.FAILED)}
+    held = {place for place, fact in first.items() if fact.operation in _LEAVES and fact.kind in (EntryKind.BEGUN, EntryKind.FAILED)}
     yield from (Placement(resource, node) for resource, node in held)
-    gone = [fact for fact in found if fact.kind in (Kind.LOST, Kind.FENCED)]
-    starts = [fact for fact in found if fact.kind is Kind.DONE and fact.operation == "start" and fact.resource in lonely]
+    gone = [fact for fact in found if fact.kind in (EntryKind.LOST, EntryKind.FENCED)]
+    starts = [fact for fact in found if fact.kind is EntryKind.DONE and fact.operation == "start" and fact.resource in lonely]
     for start in starts:
         off = next((fact for fact in reversed(gone) if fact.node != start.node and 0 <= start.at - fact.at <= TAKEOVER_NS), None)
         if off is not None and not any(resource == start.resource for resource, _ in held) and (start.resource, off.node) not in first:

@@ -13,7 +13,7 @@ from collections.abc import Iterable
 import msgspec
 
 from .configured import Configured, Placement, plain
-from .entries import RUNS, RUNS_NOT, RUNS_PROMOTED, Fact, Kind
+from .entries import RUNS, RUNS_NOT, RUNS_PROMOTED, EntryKind, Fact
 
 Service = tuple[str, bool]
 """A primitive, and whether its promoted role is meant."""
@@ -112,20 +112,20 @@ class Serving:
     def heard(self, fact: Fact) -> list[Gap]:
         self._opened = []
         match fact.kind:
-            case Kind.CONFIGURED if fact.configured is not None:
+            case EntryKind.CONFIGURED if fact.configured is not None:
                 self._configure(fact.configured, fact.at)
-            case Kind.LOST if not fact.is_alive:
+            case EntryKind.LOST if not fact.is_alive:
                 self._silent[fact.node] = self._on(fact.node)
                 silent_at = fact.well_at or fact.at
                 self._leave(self._silent[fact.node], silent_at, silent_at)
-            case Kind.FENCED | Kind.CONFIRMED:
+            case EntryKind.FENCED | EntryKind.CONFIRMED:
                 self._leave(self._on(fact.node), fact.at, fact.at)
                 self._silent.pop(fact.node, None)
-            case Kind.BACK:
+            case EntryKind.BACK:
                 self._back(fact)
-            case Kind.SEEN if not fact.is_device:
+            case EntryKind.SEEN if not fact.is_device:
                 self._seen(fact)
-            case Kind.BEGUN | Kind.DONE | Kind.FAILED if not fact.is_device:
+            case EntryKind.BEGUN | EntryKind.DONE | EntryKind.FAILED if not fact.is_device:
                 self._acted(fact)
             case _:
                 pass
@@ -179,27 +179,27 @@ class Serving:
     def _acted(self, fact: Fact) -> None:
         place, name = Placement(fact.resource, fact.node), plain(fact.resource)
         match fact.kind, fact.operation:
-            case Kind.BEGUN, "stop":
+            case EntryKind.BEGUN, "stop":
                 self._gone(fact, last=fact.at)
-            case Kind.BEGUN, "demote":
+            case EntryKind.BEGUN, "demote":
                 self._ends((name, True), place, fact.at, fact.at, fact.key)
-            case (Kind.DONE | Kind.FAILED), ("stop" | "demote"):
+            case (EntryKind.DONE | EntryKind.FAILED), ("stop" | "demote"):
                 for service in _services(fact.resource, is_promoted=True):
                     self._correct(service, fact)
-            case Kind.DONE, "start":
+            case EntryKind.DONE, "start":
                 self._serves((name, False), place, fact.at)
-            case Kind.DONE, "promote":
+            case EntryKind.DONE, "promote":
                 self._serves((name, True), place, fact.at)
-            case Kind.DONE, "migrate_to":
+            case EntryKind.DONE, "migrate_to":
                 self._migrates[fact.resource] = fact.at
-            case Kind.DONE, "migrate_from":
+            case EntryKind.DONE, "migrate_from":
                 self._serves((name, False), place, fact.at)
                 self._arrived(fact)
-            case Kind.FAILED, "migrate_from":
+            case EntryKind.FAILED, "migrate_from":
                 self._arrived(fact)
-            case Kind.FAILED, "start" if not self._runs.get((name, False)):
+            case EntryKind.FAILED, "start" if not self._runs.get((name, False)):
                 self._opens((name, False), fact.at - fact.took, fact.at)
-            case Kind.FAILED, "monitor" if fact.interval and not self.is_ignored(fact):
+            case EntryKind.FAILED, "monitor" if fact.interval and not self.is_ignored(fact):
                 if fact.rc == RUNS:  # it was to be promoted
                     self._ends((name, True), place, fact.well_at, fact.at)
                 else:

@@ -12,7 +12,7 @@ import msgspec
 from lxml import etree
 
 from .. import completions
-from ..configuration import HIDDEN_DEFAULT, Staged, is_hidden
+from ..configuration import HIDDEN_DEFAULT, StagedCib, is_hidden
 from ..language.kinds import CONTAINERS, RESOURCE_TAGS, Object, members
 from ..language.lexer import LanguageError, split
 from ..language.render import HIDDEN_VALUE, agent_name
@@ -35,7 +35,7 @@ class Selection(msgspec.Struct, frozen=True, kw_only=True):
     everything: bool
 
 
-def _select(staged: Staged, words: list[str], *, hide: tuple[str, ...] = HIDDEN_DEFAULT) -> Selection:
+def _select(staged: StagedCib, words: list[str], *, hide: tuple[str, ...] = HIDDEN_DEFAULT) -> Selection:
     """The objects that a command's words select. The word `xml` may stand first or behind `obscure:`, which adds to what is hidden
     anyway."""
     xml = False
@@ -71,7 +71,7 @@ def _may_be_empty(term: str) -> bool:
     return term == "changed" or term.partition(":")[0] in ("type", "tag", "related")
 
 
-def _term(staged: Staged, everything: list[Object], term: str) -> list[Object]:
+def _term(staged: StagedCib, everything: list[Object], term: str) -> list[Object]:
     word, colon, rest = term.partition(":")
     if term == "changed":
         changed = {(each.keyword, each.id) for each in staged.changed_objects()}
@@ -118,7 +118,7 @@ def _agent_names(found: Object) -> tuple[str, ...]:
     return (element.get("type") or "", agent_name(element), full)
 
 
-def _require_all(staged: Staged, selection: Selection) -> None:
+def _require_all(staged: StagedCib, selection: Selection) -> None:
     """LanguageError for the first name without an object."""
     for name in selection.missing:
         raise LanguageError(f"there is no object {name}{suggestion(staged.configuration, name)}")
