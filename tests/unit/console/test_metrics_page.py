@@ -311,14 +311,15 @@ def test_only_reading_is_possible() -> None:
 
 
 def test_drbd_is_asked_where_it_is_installed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(routes, "PROGRAM_PLACES", str(tmp_path))
-    assert asyncio.run(routes.read_drbd()) is None
+    module = sys.modules["quorate.console.metrics.routes"]
+    monkeypatch.setattr(module, "PROGRAM_PLACES", str(tmp_path))
+    assert asyncio.run(module.read_drbd()) is None
     program = tmp_path / "drbdsetup"
     program.write_text(f"#!/bin/sh\n[ \"$*\" = 'status --json' ] && cat <<'END'\n{clusters.DRBD.decode()}\nEND\n")
     program.chmod(0o755)
-    monkeypatch.setattr(routes, "SPLIT_BRAINS", tmp_path)
+    monkeypatch.setattr(module, "SPLIT_BRAINS", tmp_path)
     (tmp_path / "drbd-split-brain-detected-my-data-0").touch()
-    found = asyncio.run(routes.read_drbd())
+    found = asyncio.run(module.read_drbd())
     assert (
         found is not None
         and found.resources
@@ -326,10 +327,10 @@ def test_drbd_is_asked_where_it_is_installed(tmp_path: Path, monkeypatch: pytest
         and found.split_brains == (("my-data", "0"),)
     )
     program.write_text("#!/bin/sh\nexit 10\n")
-    assert asyncio.run(routes.read_drbd()) == drbd.Drbd(split_brains=(("my-data", "0"),))
-    monkeypatch.setattr(routes, "PROGRAM_SECONDS", 0.05)
+    assert asyncio.run(module.read_drbd()) == drbd.Drbd(split_brains=(("my-data", "0"),))
+    monkeypatch.setattr(module, "PROGRAM_SECONDS", 0.05)
     program.write_text("#!/bin/sh\nexec sleep 60\n")
-    assert asyncio.run(routes.read_drbd()) == drbd.Drbd(split_brains=(("my-data", "0"),))
+    assert asyncio.run(module.read_drbd()) == drbd.Drbd(split_brains=(("my-data", "0"),))
 
 
 # ---- what names the metrics ---------------------------------------------------------------------------------------------------
