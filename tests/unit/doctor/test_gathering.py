@@ -41,7 +41,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setattr(accounts, "missing", lambda: [])  # whoever this machine has
     monkeypatch.setattr(gathering, "own_cards", dict)
     monkeypatch.setattr(gathering, "problem_of_room", lambda *_: None)
-    monkeypatch.setattr(gathering.service_groups, "problems", lambda: ())
+    monkeypatch.setattr(gathering.machine, "cgroup_problems", lambda: ())
     return tmp_path
 
 
