@@ -51,7 +51,7 @@ def manager_grace_until(gone_at: int, grace_ms: int) -> int:
     return gone_at + grace_ms * MILLISECOND
 
 
-# ---- engine restart (manager/returning) ------------------------------------------------------------------------------
+# ---- engine restart (manager/engine_restarts) ------------------------------------------------------------------------
 
 ENGINE_GRACE_MS = 5_000  # by then the node's manager, which is in no view, begins to stop what it runs
 SIGN_NS = 3 * SECOND  # so long a sign counts: a kernel may refuse only one packet in a second; then the new engine joins
@@ -76,7 +76,7 @@ def engine_restart_until(lost_at: int, grace_ns: int, spent_ns: int, sign_at: in
     return min(engine_restart_latest(lost_at, grace_ns, spent_ns), sign_at + SIGN_NS)
 
 
-# ---- engine change (manager/returning) -------------------------------------------------------------------------------
+# ---- engine change (manager/engine_restarts) -------------------------------------------------------------------------
 
 CHANGE_LEAD_NS = 1500 * MILLISECOND  # from the word to the change: everybody has heard of it by then; the supervisors look twice a second
 CHANGE_AWAY_NS = 15 * SECOND  # from the change on, a node may keep its services without a group: for the way there and back
@@ -129,7 +129,7 @@ def rejoin_until(planned_at: int, dc_deadtime_ms: int) -> int:
     return planned_at + dc_deadtime_ms * MILLISECOND
 
 
-# ---- late order (fencing/late) ---------------------------------------------------------------------------------------
+# ---- late order (fencing/late_orders) --------------------------------------------------------------------------------
 
 HANGS_MS, HANGS_TIMES = 15_000, 2  # an order hangs after the longer of: this time, and so many times what its device may need
 
@@ -140,7 +140,7 @@ def late_order_until(begun_at: int, device_ms: int, delay_ms: int) -> int:
     return begun_at + (max(HANGS_MS, HANGS_TIMES * device_ms) + max(0, delay_ms)) * MILLISECOND
 
 
-# ---- boot after a late order (fencing/late) --------------------------------------------------------------------------
+# ---- boot after a late order (fencing/late_orders) -------------------------------------------------------------------
 
 NOTICE_TOKENS, NOTICE_NS = 3, 2 * SECOND
 BOOT_RESERVE_NS = 5 * SECOND
@@ -156,7 +156,7 @@ def late_order_boot_until(begun_at: int, ended_at: int) -> int:
     return ended_at + (ended_at - begun_at) + BOOT_RESERVE_NS
 
 
-# ---- lapse (manager/judging) -----------------------------------------------------------------------------------------
+# ---- lapse (manager/arbitration_inputs) ------------------------------------------------------------------------------
 
 DETECTION_TOKENS = 4  # the other side has installed its view by then, or its engine stands still (then the watchdog counts)
 
