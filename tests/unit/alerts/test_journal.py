@@ -56,7 +56,7 @@ def test_after_a_boot_the_state_directory_has_it_all(disks: Disks):
     first.close()
     disks.boot()
     records = disks.open().load()
-    assert [type(record).__name__ for record in records] == ["Whole", "Told"]
+    assert [type(record).__name__ for record in records] == ["Whole", "LastTold"]
 
 
 @pytest.mark.parametrize("cut", [1, 5, 9, 20])
