@@ -18,7 +18,7 @@ from pathlib import Path
 import msgspec
 from quorate.host import clock, confinement as host
 from quorate.model import confinement as model
-from quorate.tools.confinement import processes
+from quorate.tools.confinement import problems
 
 folder, case = Path(sys.argv[1]), sys.argv[2]
 entered, real_open = [], os.open
@@ -45,7 +45,7 @@ clock.in_own_pid_namespace = lambda: case == "container"
 if case == "threads":
     threading.Thread(target=time.sleep, args=(600,), daemon=True).start()
 told = host.enter("engine", [model.Need(*each.split(":")) for each in sys.argv[3:]])
-sys.stdout.buffer.write(msgspec.json.encode((bool(entered), told, processes._note(Path("/proc/self/fd")))))
+sys.stdout.buffer.write(msgspec.json.encode((bool(entered), told, problems._note(Path("/proc/self/fd")))))
 """
 
 
