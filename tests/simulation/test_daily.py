@@ -49,6 +49,12 @@ def test_nothing_is_stopped_because_an_engine_is_started_again(seed: int) -> Non
     assert outcome.violation == "" and outcome.acts["restart-engine"]
 
 
+@pytest.mark.parametrize("fault", ["disk-full", "one-way-cut"])
+def test_an_administrator_works_during_a_fault_of_the_table(fault: str) -> None:
+    outcome = play(Day(1, crm, (fault, "move", "standby")))
+    assert outcome.violation == "" and outcome.acts[fault]
+
+
 def test_without_quorum_all_runs_on_where_the_policy_is_freeze(monkeypatch: pytest.MonkeyPatch) -> None:
     """Also what is ordered behind services of nodes that are lost."""
     monkeypatch.setattr(configuration, "POLICIES", ("freeze",))

@@ -664,6 +664,7 @@ class Campaign(enum.Flag):
 
     NONE = 0
     RANDOM = enum.auto()  # quorate simulate
+    DAILY = enum.auto()  # quorate simulate --daily; its clusters have neither Corosync nor an arbiter
 
 
 class Needs(enum.Enum):
@@ -684,7 +685,7 @@ class FaultRow(msgspec.Struct, frozen=True):
 FAULTS: dict[str, FaultRow] = {
     "power-cut": FaultRow(PowerCut, Campaign.RANDOM),
     "blackout": FaultRow(Blackout, Campaign.RANDOM),
-    "disk-full": FaultRow(DiskFull, Campaign.RANDOM),
+    "disk-full": FaultRow(DiskFull, Campaign.RANDOM | Campaign.DAILY),
     "slow-disk": FaultRow(SlowDisk, Campaign.RANDOM),
     "clock-ahead": FaultRow(ClockAhead, Campaign.NONE),
     "kill-manager": FaultRow(KillManager, Campaign.RANDOM),
@@ -692,7 +693,7 @@ FAULTS: dict[str, FaultRow] = {
     "kill-remote-daemon": FaultRow(KillRemoteDaemon, Campaign.NONE),
     "stop-process": FaultRow(StopProcess, Campaign.RANDOM),
     "partition": FaultRow(Partition, Campaign.RANDOM),
-    "one-way-cut": FaultRow(OneWayCut, Campaign.RANDOM),
+    "one-way-cut": FaultRow(OneWayCut, Campaign.RANDOM | Campaign.DAILY),
     "cut-link": FaultRow(CutLink, Campaign.RANDOM),
     "bad-wire": FaultRow(BadWire, Campaign.RANDOM),
     "slow-line": FaultRow(SlowLine, Campaign.NONE),

@@ -16,6 +16,7 @@ from typing import Any
 import msgspec
 
 from quorate.model.ids import SECOND
+from quorate.simulation.faults import FAULTS, Campaign
 
 from . import (
     backup_scenarios,
@@ -31,8 +32,10 @@ from . import (
 )
 from .run import Day, DayOutcome, Playbook, Shell
 
+FAULT_ACTS = {name: functools.partial(Day.suffer, kind=row.fault) for name, row in FAULTS.items() if Campaign.DAILY in row.drawn_by}
 NAMED = update_scenarios.ACTS | bundle_scenarios.ACTS
 ACTS = scenarios.ACTS | defences.ACTS | backup_scenarios.ACTS | strangers.STRANGERS | late_scenarios.ACTS | drill_scenarios.ACTS | NAMED
+ACTS |= FAULT_ACTS
 
 
 def _put_right(day: Day) -> None:
@@ -44,7 +47,7 @@ def _put_right(day: Day) -> None:
 
 
 HARMLESS = scenarios.HARMLESS | backup_scenarios.HARMLESS | strangers.HARMLESS
-BOOK = Playbook(acts=ACTS, harmless=HARMLESS, remote=remote_scenarios.REMOTE, named=NAMED, put_right=_put_right)
+BOOK = Playbook(acts=ACTS, harmless=HARMLESS, remote=remote_scenarios.REMOTE, named=NAMED, faults=FAULT_ACTS, put_right=_put_right)
 
 
 def play(day: Day) -> DayOutcome:

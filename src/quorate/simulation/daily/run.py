@@ -20,6 +20,7 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.containers import add_containers
+from quorate.simulation.faults import Fault
 from quorate.simulation.standstill import Standstill
 from quorate.simulation.world import Violation, World, violation_of
 
@@ -33,6 +34,7 @@ PAUSE_NS = 30 * SECOND
 PEACE_NS = 240 * SECOND
 LOOK_NS = 500 * MILLISECOND
 ANSWER_NS = 30 * SECOND
+WITH_FAULTS = 0.25  # the share of the days that also draw from the table of faults
 
 
 class Shell(Protocol):
@@ -56,13 +58,14 @@ class DayOutcome(msgspec.Struct):
 
 class Playbook(msgspec.Struct, frozen=True, kw_only=True):
     """What can happen. `harmless`: no service is touched by these. `remote`: these need a remote node. `named`: these are
-    drawn only when they are asked for by name.
+    drawn only when they are asked for by name. `faults`: these come from the table of faults, and only some days draw them.
     `put_right`: the administrator takes back what was meant to be for a time."""
 
     acts: Mapping[str, Callable[[Day], str]]
     harmless: Collection[str]
     remote: Collection[str] = ()
     named: Collection[str] = ()
+    faults: Collection[str] = ()
     put_right: Callable[[Day], None]
 
 
@@ -117,6 +120,7 @@ class Day:
         self.cluster.agents.times = _busy_machine(random.Random(f"{seed}/monitors"))
         self._shell = shell
         self._kinds = kinds
+        self._lasting: list[Fault] = []  # faults of the table that have not ended yet
         self.outcome = DayOutcome(seed=seed, nodes=size)
 
     # ---- for acts -----------------------------------------------------------------------------------------------
@@ -166,6 +170,28 @@ class Day:
             self.world.run_until(self.world.now + 10 * MILLISECOND)
         return bool(answers) and not getattr(answers[0], "rc", 1)
 
+    def suffer(self, kind: type[Fault]) -> str:
+        """Draws a fault of the table. It lasts while the next acts are done. Returns its text, or "" if it cannot happen."""
+        fault = kind.draw(self.cluster, self.luck)
+        if fault is None:
+            return ""
+        fault.begin(self.cluster)
+        self._excuse_for(fault)
+        if fault.ns is not None:
+            self._lasting.append(fault)
+            self.world.after(fault.ns, lambda: self._mend(fault))
+        return fault.text()
+
+    def _mend(self, fault: Fault) -> None:
+        if fault in self._lasting:
+            self._lasting.remove(fault)
+            fault.end(self.cluster)
+            self._excuse_for(fault)
+
+    def _excuse_for(self, fault: Fault) -> None:
+        if nodes := fault.hits(self.cluster):
+            self.health.excuse(*nodes)
+
     def wait(self, low_ms: int, high_ms: int) -> None:
         self.world.run_until(self.world.now + self.luck.randint(low_ms, high_ms) * MILLISECOND)
 
@@ -184,7 +210,7 @@ class Day:
 
     def is_whole(self) -> bool:
         """Nobody is away or has just been in trouble, and everything runs."""
-        everybody = all(node.machine.is_on and not node.departed for node in self.cluster.nodes.values())
+        everybody = not self._lasting and all(node.machine.is_on and not node.departed for node in self.cluster.nodes.values())
         everybody = everybody and all(far.machine.is_on and far.is_plugged for far in self.cluster.remotes.values())
         return everybody and self.health.is_settled and not self.cluster.network.has_cuts() and not idle.missing(self.cluster)
 
@@ -227,9 +253,11 @@ class Day:
             self.world.run_until(self.world.now + LOOK_NS)
 
     def _work(self, book: Playbook) -> None:
-        drawn = (each for each in book.acts if each not in book.named)
+        drawn = (each for each in book.acts if each not in book.named and each not in book.faults)
         kinds = self._kinds or tuple(each for each in drawn if self.cluster.remotes or each not in book.remote)
         chosen = self.luck.sample(kinds, min(len(kinds), 8))
+        if not self._kinds and random.Random(f"{self.seed}/faults").random() < WITH_FAULTS:  # its own stream: other days keep their runs
+            chosen += 2 * list(book.faults)
         for _ in range(self.luck.randint(3, 5)):
             is_calm = self.luck.random() < 0.6 and self.rests()
             if is_calm:
@@ -252,6 +280,8 @@ class Day:
     def _peace(self, book: Playbook) -> None:
         """Every trouble ends, and the administrator takes back what was meant to be for a time."""
         self.world.note("peace", "all troubles end")
+        for fault in tuple(self._lasting):
+            self._mend(fault)
         book.put_right(self)
         self.owners.may_be_two = False
         end, again = self.world.now + PEACE_NS, self.world.now + 40 * SECOND
