@@ -10,6 +10,7 @@ from functools import partial
 
 from .cases import begin, chosen, three, volume
 from .changes import Changes
+from .disks import Disks
 from .exports import Export
 from .files import Files
 from .install import archive, install
@@ -29,7 +30,8 @@ crm configure modgroup nas-{name} add clients-{name} before export-{name}-home
 crm_resource --wait
 chmod 777 /srv/{name}/home
 """
-_LOG = """set -e
+_LOG = """mdadm --wait /dev/{name}
+set -e
 crm resource stop {name}
 crm_resource --wait
 mdadm --assemble /dev/{name} --update=no-bbl {disks}
@@ -114,6 +116,7 @@ def _upgrade(stack: Stack, takeovers: Takeovers, controller: str) -> None:
 
 
 def _add_log(stack: Stack, export: Export) -> None:
+    Disks(stack, export).hurry()
     stack.machines.run(export.node, _LOG.format(name=export.name, disks=" ".join(export.disks)))
     until(f"{export.name} runs again", stack.is_back)
     stack.machines.run(export.node, f"grep -qx ppl /sys/block/{export.name}/md/consistency_policy")

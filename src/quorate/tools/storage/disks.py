@@ -65,7 +65,7 @@ def grown(state: SetState, new: Sequence[str], devices: Devices, environ: Mappin
     if is_growing and new:
         raise refused(f"{array} is still growing; let that end first: quorate storage grow {array}", Exit.UNSAFE)
     if not is_growing and (devices.missing(array) or devices.array(array, "sync_action") not in ("idle", "check")):
-        raise refused(f"{array} is not whole, or is being rebuilt: wait until `quorate storage status` shows no warning", Exit.UNSAFE)
+        raise refused(f"{array} lacks a disk, or md repairs it: wait until `cat /proc/mdstat` shows it whole and idle", Exit.UNSAFE)
     if not new:
         return list(_ending(path, adds_log=wants_log and policy != "ppl")), [f"{array} has the space of all its disks."]
     _check_new(state, new, devices, environ)

@@ -70,7 +70,7 @@ def _check(state: SetState, new: str, devices: Devices) -> None:
     if state.whereabouts is Whereabouts.AWAY:
         raise refused(f"{name} {state.sentence}: it would go home now. Do that first: quorate storage give-back {name}", Exit.UNSAFE)
     if devices.missing(name) or devices.array(name, "sync_action") not in _SETTLED:
-        raise refused(f"{name} lacks a disk, or copies data to one; `quorate storage status` shows when it is whole", Exit.UNSAFE)
+        raise refused(f"{name} lacks a disk, or md repairs it: wait until `cat /proc/mdstat` shows it whole and idle", Exit.UNSAFE)
     if devices.array(new, "array_state") not in ("", "clear"):
         raise refused(f"this controller has another array that is called {new}", Exit.EXISTS)
     shares.check_can_stop(state)
