@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 
-from block_devices import Array, Superblock, all_disks, kernel_name, kind, listing, superblock, user_of
+from block_devices import Array, Superblock, all_disks, device, kernel_name, kind, listing, superblock, user_of
 from controllers import Rights
 from ocf_contract import CONFIGURED, GENERIC, Failure, Marker, clock, resource_name, run, tell
 from scsi_reservations import Disk, DiskError, Silent, Unfit
@@ -130,6 +130,17 @@ def follow(array: Array, disks: dict[str, str], absent: list[str], taken: list[s
         run(*command)
     except Failure as failure:
         tell(f"{array.name} has other disks than disks= says, and they could not be written there: {failure}")
+
+
+def record_copying(array: Array) -> None:
+    """Let md write on a disk that another one is being copied to it. While clients write, md does so only after a sixteenth of the disk.
+    Until then, the next controller would take it for a spare, and the copying would end without a word."""
+    new = [name for name, words in array.members.items() if "replacement" in words]
+    try:
+        if any((block := superblock(device(name), name)) is not None and block.place is None for name in new):
+            array.count_up()
+    except (OSError, StopIteration) as error:  # the next monitor tries again
+        tell(f"the disks of {array.name} do not say yet that one of them is being copied: {error}")
 
 
 # ---- disks that nobody has named ------------------------------------------------------------------------------------------

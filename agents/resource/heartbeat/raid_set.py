@@ -324,6 +324,7 @@ class RaidSet:
         if group.has_volumes and not array.volumes:
             raise Failure(GENERIC, f"the volumes of {group.name} are not active")
         if not only_look:
+            members.record_copying(array)
             members.follow(array, self.disks, self.absent, self._marker.names, self._followed)
         worries = [*self._missing(array), *self._copying(array), *([] if only_look else self._choose_mode(array))]
         if worries:

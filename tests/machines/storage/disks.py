@@ -95,7 +95,11 @@ class Disks:
         stage = STAGES[(STAGES.index(self.stage()) + 1) % len(STAGES)]
         if stage == MISSING:
             self.mend()
-        {MISSING: self.fail, REBUILT: self.replace, REPLACED: self.hurry}[stage]()
+            self.fail()
+        elif stage == REBUILT:
+            self.replace()
+        else:
+            self.hurry()
         return stage
 
     def check(self, stage: str) -> None:

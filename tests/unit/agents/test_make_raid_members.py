@@ -103,6 +103,20 @@ def test_the_monitor_says_what_is_copied_though_no_disk_is_missing(storage: Stor
     assert storage(c1, "monitor")[1].startswith("md11 runs, but it grows")
 
 
+def test_a_disk_to_which_another_is_copied_does_not_stay_a_spare_in_its_superblock(storage: Storage) -> None:
+    """Else the copying ends when the controller loses its power."""
+    c1 = storage.c1
+    storage(c1, "start")
+    spare = md_superblock("md11", "u11", 2, (0, 1, 0xFFFF))
+    write(storage, 2, spare)
+    c1.md("dev-sdc/state").write_text("spare\n")
+    storage(c1, "monitor")
+    assert spare in storage.shelf.disks[2].path.read_bytes()
+    c1.md("dev-sdc/state").write_text("spare,replacement\n")
+    storage(c1, "monitor")
+    assert spare not in storage.shelf.disks[2].path.read_bytes()
+
+
 def test_an_array_on_disks_that_nobody_has_named_is_not_taken_but_told(storage: Storage) -> None:
     for number in (3, 4):
         write(storage, number, md_superblock("md11", "old", number - 3, (0, 1)))

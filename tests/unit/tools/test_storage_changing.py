@@ -99,6 +99,12 @@ def test_a_disk_that_works_is_in_use_until_its_data_is_copied(site: Site) -> Non
     assert site.done == [f"mdadm /dev/md11 --add {NEW}", f"mdadm /dev/md11 --replace {OLD} --with {NEW}"]
 
 
+def test_a_spare_of_the_set_can_take_the_place_of_a_disk_that_works(site: Site) -> None:
+    site.md("dev-sdd/state", "spare")
+    assert call("replace", "md11", OLD, NEW, "--yes").return_value == 0
+    assert site.done == [f"mdadm /dev/md11 --replace {OLD} --with {NEW}"]
+
+
 def test_a_failed_disk_is_replaced(site: Site) -> None:
     site.md("dev-sdb/state", "faulty")
     site.md("degraded", "1")

@@ -68,4 +68,4 @@ def test_a_name_that_cannot_be_changes_nothing(site: Site, new: str, sentence: s
 
 def test_a_set_that_is_not_whole_keeps_its_name(site: Site) -> None:  # noqa: F811
     site.md("sync_action", "reshape")
-    assert "lacks a disk, or copies data" in call("rename", "md11", "md12", "--yes").stderr
+    assert "lacks a disk, or md repairs it" in call("rename", "md11", "md12", "--yes").stderr

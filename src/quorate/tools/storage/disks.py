@@ -23,8 +23,10 @@ def replaced(state: SetState, old: str, new: str, devices: Devices, environ: Map
     if old not in state.each.disks:
         raise refused(f"{old} is no disk of {array}; it has {' '.join(state.each.disks)}", Exit.NOSUCH)
     words = devices.member(array, old)
-    _check_new(state, [new], devices, environ)
-    add = list(_adding(array, new, devices))
+    is_spare = "in_sync" in words and devices.member(array, new) == ["spare"] and not devices.missing(array)
+    if not is_spare:
+        _check_new(state, [new], devices, environ)
+    add = [] if is_spare else list(_adding(array, new, devices))
     if "in_sync" in words:
         then = [f"The data is copied to {new}. Until that is done, {old} stays in use: leave it in its place.", _SEE]
         return [*add, Work(("mdadm", path, "--replace", old, "--with", new))], then
