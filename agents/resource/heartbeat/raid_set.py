@@ -201,6 +201,7 @@ class RaidSet:
         """Clients wait for the volumes, and not for the group's system ID."""
         group, own = self._group(), system_id()
         if self.old_name and group.name == f"v{self.old_name}":
+            short_ways.free_name(f"v{self.name}")  # earlier releases left it behind
             run(*self._lvm("vgrename", group.name, f"v{self.name}", former="" if group.owner == own else group.owner))
             group = self._group()
         self._former.remove()

@@ -9,6 +9,7 @@ Assemble.c; LVM2, lib/activate/dev_manager.c.
 from __future__ import annotations
 
 import errno
+import contextlib
 import os
 import re
 import stat
@@ -177,9 +178,16 @@ def deactivate(names: list[str]) -> bool:
             for each in (node, f"{block_devices.DEV}/{group}/{volume}"):
                 if os.path.lexists(each):
                     os.unlink(each)
+            free_name(group)
     except OSError:
         return False
     return True
+
+
+def free_name(group: str) -> None:
+    """Remove the folder of a volume group from /dev if it is empty. While it is there, LVM gives no other group this name."""
+    with contextlib.suppress(OSError):  # other volumes are active, or it is gone
+        os.rmdir(f"{block_devices.DEV}/{group}")
 
 
 def _ask(command: int, name: str, *, identity: str = "", event: int = 0, table: list[tuple[int, int, str]] | None = None) -> int:

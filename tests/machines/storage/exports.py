@@ -83,10 +83,14 @@ class Export(abc.ABC):
 
     def make(self) -> None:
         """Unless a laboratory that was kept has it, by whatever name."""
-        found = [told for told in self._stack.sets().values() if self._is_it(told)]
+        sets = self._stack.sets().values()
+        found = [told for told in sets if self._is_it(told)]
         if found:
             self.name, self.disks = found[0]["set"], found[0]["disks"]
         else:
+            taken = {disk for told in sets for disk in told["disks"]}
+            self.disks = [disk for disk in dict.fromkeys((*self.disks, *SHELF)) if disk not in taken][: len(self.disks)]
+            self.wipe()
             self.make_array(is_zeros=True)
             self.create()
         self._stack.exports.append(self)

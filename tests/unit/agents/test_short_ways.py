@@ -117,6 +117,7 @@ def test_volumes_come_and_go_with_their_names(ways: ModuleType, machine: Path, m
     assert os.path.exists(machine / "vmd11/my-lun")
     assert ways.deactivate(["vmd11-my--lun"]) and kernel.calls[-1][0] & 0xFF == 4
     assert not os.path.lexists(machine / "vmd11/my-lun") and not (machine / "mapper/vmd11-my--lun").exists()
+    assert not (machine / "vmd11").exists()  # else LVM gives this name to no group: not to a new one, nor back after a rename
 
 
 @pytest.mark.parametrize("refused", [3, 9, 6])
