@@ -8,8 +8,8 @@ Assemble.c; LVM2, lib/activate/dev_manager.c.
 
 from __future__ import annotations
 
-import errno
 import contextlib
+import errno
 import os
 import re
 import stat

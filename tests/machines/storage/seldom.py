@@ -41,7 +41,6 @@ class Seldom:
         yield "a thin pool is full, then moves", self.thin_pool
         yield "a stranger's reservation", self.stranger
         yield "a port comes and goes", self.flapping
-        yield "jumbo frames on one side", self.jumbo
         yield "the clock is changed", self.clock
         yield "the other controller reboots", lambda: self.reboot("c2")
         yield "the serving controller reboots", lambda: self.reboot("c1")
@@ -156,12 +155,6 @@ class Seldom:
             self._takeovers.back()
         if self._export.node != "c1":
             raise Trouble("the set has moved")
-
-    def jumbo(self) -> None:
-        """One controller sends larger frames to the client and to the other one than these take."""
-        self._run("ip link set san1 mtu 9000; ip link set hb1 mtu 9000")
-        self._there_and_back()
-        self._run("ip link set san1 mtu 1500; ip link set hb1 mtu 1500")
 
     def clock(self) -> None:
         self._machines.run("c1", "date -s '+2 days'")

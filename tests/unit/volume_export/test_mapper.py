@@ -52,3 +52,10 @@ def test_the_first_target_is_told_as_dmsetup_does(monkeypatch: pytest.MonkeyPatc
 
     monkeypatch.setattr(fcntl, "ioctl", ioctl)
     assert mapper.table("a") == LINE
+
+
+def test_other_threads_run_while_device_mapper_is_asked(asked: list[tuple[int, bytes]]) -> None:
+    """Python lets them only for a buffer of 1024 bytes at most. Else one slow disk makes the keeper think that its node stood still."""
+    mapper.suspend("a")
+    mapper.load("a" * 127, LINE.replace("/dev/sdz", f"/dev/mapper/{'v' * 127}"))
+    assert [len(sent) <= 1024 for _, sent in asked] == [True, True]

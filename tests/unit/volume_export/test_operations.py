@@ -252,6 +252,8 @@ def test_good_copies_of_a_journal(tmp_path: Path, said: str, copies: int | None)
     assert journal.copies() == copies and not journal.is_write_back()
     system.write("/sys/block/md11/md/degraded", "1\n")
     assert journal.copies() == 1
+    system.write("/sys/block/md11/md/consistency_policy", "ppl\n")
+    assert journal.copies() is None  # md is not asked for the mode: the answer can take as long as its slowest disk
 
 
 def test_a_command_that_is_missing_or_fails_is_one_sentence() -> None:

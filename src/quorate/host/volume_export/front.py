@@ -63,7 +63,8 @@ class KeptFront:
     def looked(self, changes: int, flows: bool | None, client_lost: bool, borrower_silent: bool) -> None:
         """`changes`: as they were when the look began."""
         seen = flows if changes == self.changes and self._machine.step is None else None
-        copies = self._kernel.copies()
+        # An array that starts or stops gives no answer for as long as its slowest disk needs.
+        copies = self._kernel.copies() if self._machine.state is State.REAL else None
         self._tell(events.Looked(flows=seen, client_lost=client_lost, borrower_silent=borrower_silent, copies=copies))
 
     def _measure(self) -> None:

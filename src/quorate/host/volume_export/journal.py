@@ -21,6 +21,9 @@ class Journal:
         return link.resolve().name if link.is_symlink() else self._array
 
     def _mode(self) -> str:
+        """The journal's mode, "" without a journal. md tells the mode only when it has nothing else to do, so it is not asked in vain."""
+        if self._system.read(f"/sys/block/{self._block()}/md/consistency_policy") not in ("", "journal"):
+            return ""
         return self._system.read(f"/sys/block/{self._block()}/md/journal_mode")
 
     def is_write_back(self) -> bool:

@@ -18,7 +18,8 @@ DEV_SUSPEND, TABLE_LOAD, TABLE_CLEAR, TABLE_STATUS = 6, 9, 10, 12
 SUSPEND, STATUS_TABLE, SKIP_LOCKFS, NOFLUSH = 1 << 1, 1 << 4, 1 << 10, 1 << 11
 # What `--noudevrules` says to udev, in the upper half of the event's number.
 _LEFT_ALONE = (0x01 | 0x02 | 0x40) << 16
-_ANSWER_BYTES = 4096
+# With a larger buffer, Python lets no other thread run during the call. A suspend waits for the disks, and all fronts would stand still.
+_BUFFER_BYTES = 1024
 
 
 def suspend(name: str) -> None:
@@ -54,7 +55,7 @@ def status(name: str) -> str:
 
 def _ask(command: int, name: str, flags: int = 0, *, event: int = 0, targets: int = 0, data: bytes = b"") -> str:
     """The first target as dmsetup shows it, where the kernel tells one."""
-    size = _HEADER.size + max(len(data), _ANSWER_BYTES)
+    size = max(_HEADER.size + len(data), _BUFFER_BYTES)
     buffer = bytearray(size)
     _HEADER.pack_into(buffer, 0, *_VERSION, size, _HEADER.size, targets, 0, flags, event, 0, 0, name.encode(), b"")
     buffer[_HEADER.size : _HEADER.size + len(data)] = data

@@ -58,7 +58,7 @@ class Operations:
             session=session,
             session_works=works,
             best=self._export.best(),
-            write_back=self._journal.is_write_back(),
+            write_back=table is Table.REAL and self._journal.is_write_back(),
             is_sized=self._device.is_sized(table, self._borrowing.disk()),
         )
 
