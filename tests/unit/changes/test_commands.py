@@ -92,8 +92,8 @@ class Standing:
 def cluster(tmp_path, monkeypatch) -> Standing:
     made = Standing(tmp_path)
     for module in (proposal, tables):
-        monkeypatch.setattr(module, "Cluster", lambda config: made)
-    monkeypatch.setattr("quorate.tools.changes.settings.Cluster", lambda config: made)
+        monkeypatch.setattr(module, "ChangedCluster", lambda config: made)
+    monkeypatch.setattr("quorate.tools.changes.settings.ChangedCluster", lambda config: made)
     return made
 
 
