@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from quorate.host.alerts.journal import NAME, AlertJournal
-from quorate.host.alerts.receiver import BODY_BYTES_MAX, BadRequest, Exchange
+from quorate.host.alerts.receiver import BODY_BYTES_MAX, Exchange, Refused
 from quorate.host.alerts.runner import timestamp
 from quorate.model import alerts
 from quorate.model.alerts import answers
@@ -91,7 +91,7 @@ def test_any_bytes_are_a_request_or_are_refused(head: bytes, parts: list[bytes])
             if data and (request := exchange.received(data)) is not None:
                 assert len(request.body) <= BODY_BYTES_MAX and isinstance(request.token, str)
                 break
-    except BadRequest as refused:
+    except Refused as refused:
         assert refused.status in (400, 413, 431)
         assert exchange.answer(refused.status, {}, b"why").startswith(b"HTTP/1.1 4")
 

@@ -18,7 +18,7 @@ from click.testing import CliRunner
 from quorate import frames
 from quorate.core import effects, events
 from quorate.host.alerts import command
-from quorate.host.alerts.receiver import CONNECTIONS_MAX, BadRequest, Exchange, Receiver
+from quorate.host.alerts.receiver import CONNECTIONS_MAX, Exchange, Receiver, Refused
 from quorate.host.alerts.service import AlertService
 from quorate.host.log import Log
 from quorate.host.places import Places
@@ -316,7 +316,7 @@ def test_heads_are_read_strictly():
         b"GET / HTTP/1.1\r\n Folded: x",
         b"\xff / HTTP/1.1",
     ):
-        with pytest.raises(BadRequest):
+        with pytest.raises(Refused):
             Exchange().received(bad + b"\r\n\r\n")
 
 

@@ -19,7 +19,7 @@ from quorate.host.log import Log
 from quorate.host.web.access import token_hash
 from quorate.model.state.console import BOOK, Book, Scope, Token
 from quorate.peer_requests.visitors import sessions
-from quorate.peer_requests.visitors.judge import LEFT, LoginRefused
+from quorate.peer_requests.visitors.judge import LEFT, Refused
 from quorate.peer_requests.visitors.sessions import RevokedSessions
 from tests import build
 
@@ -204,13 +204,13 @@ def test_without_tls_a_session_ends_with_the_socket(tmp_path: Path) -> None:
     """While nobody had the port, anybody on the machine could have been sent the cookie."""
     courier = Courier(tmp_path, lambda: 1_000, is_plain=True)
     courier.say(Book(key="k" * 64))
-    with pytest.raises(LoginRefused, match="does not listen"):
+    with pytest.raises(Refused, match="does not listen"):
         courier.judge.enter(courier.judge.invite("anna", "read", "root"))
     name_place(tmp_path)
     proof = f"session {courier.judge.enter(courier.judge.invite('anna', 'read', 'root')).cookie}"
     assert asyncio.run(courier.judge.visitor(proof)).user == "anna"
     name_place(tmp_path)
-    with pytest.raises(LoginRefused, match="no session"):
+    with pytest.raises(Refused, match="no session"):
         asyncio.run(courier.judge.visitor(proof))
 
 

@@ -10,7 +10,7 @@ from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
-from quorate.host.alerts.answering import BadRequest
+from quorate.host.alerts.answering import Refused
 from quorate.host.alerts.receiver import Exchange
 from quorate.host.web.server import bind, make_server
 from tests.waiting import PATIENCE_SECONDS
@@ -80,6 +80,6 @@ def test_what_proxies_and_old_programs_send_is_answered() -> None:
 
 @pytest.mark.parametrize("raw", REFUSED.values(), ids=REFUSED.keys())
 def test_the_receiver_of_answers_refuses_them_too(raw: bytes) -> None:
-    with pytest.raises(BadRequest) as caught:
+    with pytest.raises(Refused) as caught:
         Exchange().received(raw)
     assert caught.value.status == 400

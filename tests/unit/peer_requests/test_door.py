@@ -21,7 +21,7 @@ from quorate.host.listening import forget_place, name_place
 from quorate.host.places import Places
 from quorate.model.state.console import AUTHORITY_FILE, BOOK, CERTIFICATE, Book
 from quorate.peer_requests.visitors import login_socket
-from quorate.peer_requests.visitors.judge import Authenticator, LoginRefused
+from quorate.peer_requests.visitors.judge import Authenticator, Refused
 from quorate.peer_requests.visitors.login_socket import LoginSocket
 from tests import build
 from tests.waiting import PATIENCE_SECONDS
@@ -107,7 +107,7 @@ def test_many_links_of_one_make_none_of_another_void(node: Path) -> None:
     for _ in range(300):
         judge.invite("rita", "read", "rita")
     assert judge.enter(code)
-    with pytest.raises(LoginRefused):
+    with pytest.raises(Refused):
         judge.look(code)  # it opens once
 
 

@@ -51,7 +51,7 @@ def routes(entry: Entry, cluster: Cluster, manager: Path) -> list[BaseRoute]:
             response = await answering.respond(manager, given, "console")
         except answering.Unheard as unheard:
             raise Refused(unheard.status, "no-manager", unheard.said, remedy="quorate answer") from None
-        except answering.BadRequest as refused:
+        except answering.Refused as refused:
             raise Refused(refused.status, "malformed", refused.said) from None
         if given.wants_json:
             return JSONResponse(response.for_programs(said(request, response.said)), response.status)

@@ -35,7 +35,7 @@ _SEND = "Send this answer"  # where nobody knows what it says
 _BUTTONS = {"now": "Take over now", "no": "Do not take over"}
 
 
-class BadRequest(Exception):
+class Refused(Exception):
     """A request that is not understood: status and one sentence."""
 
     def __init__(self, status: int, said: Said) -> None:
@@ -43,7 +43,7 @@ class BadRequest(Exception):
         self.status, self.said = status, said
 
 
-class Unheard(BadRequest):
+class Unheard(Refused):
     """An answer that is understood, but no manager has judged it."""
 
     def __init__(self, said: Said) -> None:
@@ -72,19 +72,19 @@ class HttpRequest(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def token(self) -> str:
-        """The answer's token, from the body (form or JSON) or from the address. Raises BadRequest."""
+        """The answer's token, from the body (form or JSON) or from the address. Raises Refused."""
         kind = self.headers.get("content-type", "").partition(";")[0].strip().lower()
         if self.body and kind == "application/json":
             try:
                 found = json.loads(self.body)
             except (ValueError, RecursionError):
-                raise BadRequest(400, "The body is not JSON.") from None
+                raise Refused(400, "The body is not JSON.") from None
             token = str(found.get("token", "")) if isinstance(found, dict) else ""
         else:
             form = fields(self.body.decode("ascii", "replace"))
             token = (form.get("t") or self.query.get("t") or [""])[0]
         if not answers.PATTERN.fullmatch(token):
-            raise BadRequest(400, say("entry.no-answer-token"))
+            raise Refused(400, say("entry.no-answer-token"))
         return token
 
     @property
@@ -93,15 +93,15 @@ class HttpRequest(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def fields(text: str) -> dict[str, list[str]]:
-    """The fields of a form or an address. Raises BadRequest."""
+    """The fields of a form or an address. Raises Refused."""
     try:
         return parse_qs(text, max_num_fields=QUERY_FIELDS_MAX)
     except ValueError:
-        raise BadRequest(400, "The fields of the request are malformed.") from None
+        raise Refused(400, "The fields of the request are malformed.") from None
 
 
 async def respond(manager: Path, request: HttpRequest, client: str) -> Response:
-    """The response to a GET, HEAD or POST. `manager`: its socket, `client`: who passes the answer on. Raises BadRequest or Unheard."""
+    """The response to a GET, HEAD or POST. `manager`: its socket, `client`: who passes the answer on. Raises Refused or Unheard."""
     token = request.token
     if request.method != "POST":
         return await _look(manager, token, client)

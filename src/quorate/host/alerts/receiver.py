@@ -37,7 +37,7 @@ from quorate.model.messages import protocol
 from quorate.model.words import in_words
 
 from .alert_links import PATH
-from .answering import MANAGER_SECONDS, SOCKET, BadRequest, HttpRequest, Response, fields, respond
+from .answering import MANAGER_SECONDS, SOCKET, HttpRequest, Refused, Response, fields, respond
 
 # ---- HTTP ------------------------------------------------------------------------------------------------------------
 # One HTTP request to the receiver of answers, and its answer: h11 reads and writes, nothing here touches a socket.
@@ -62,7 +62,7 @@ class Exchange:
         return self._head is not None and self._head.wants_json
 
     def received(self, data: bytes) -> HttpRequest | None:
-        """The request, once it is whole. Raises BadRequest."""
+        """The request, once it is whole. Raises Refused."""
         try:
             self._state.receive_data(data)
             while True:
@@ -73,15 +73,15 @@ class Exchange:
                     case h11.Data(data=part):
                         self._body += part
                         if len(self._body) > BODY_BYTES_MAX:
-                            raise BadRequest(413, "The body is too long.")
+                            raise Refused(413, "The body is too long.")
                     case h11.EndOfMessage() if self._head is not None:
                         return msgspec.structs.replace(self._head, body=bytes(self._body))
                     case _:
                         return None
         except h11.RemoteProtocolError as error:
             if error.error_status_hint == HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE:
-                raise BadRequest(431, "The head of the request is too long.") from None
-            raise BadRequest(400, f"This is not a request that is understood here: {error}") from None
+                raise Refused(431, "The head of the request is too long.") from None
+            raise Refused(400, f"This is not a request that is understood here: {error}") from None
 
     def go_on(self) -> bytes:
         """The response "100 Continue" for a client that asks first whether it may send the body; b"" for others."""
@@ -101,15 +101,15 @@ class Exchange:
 def _request(head: h11.Request) -> HttpRequest:
     headers = {name.decode("ascii"): value.decode("latin-1") for name, value in head.headers}
     if "transfer-encoding" in headers and "content-length" in headers:  # a proxy before us may have seen another end
-        raise BadRequest(400, "The request names two lengths.")
+        raise Refused(400, "The request names two lengths.")
     if int(headers.get("content-length", "0")) > BODY_BYTES_MAX:
-        raise BadRequest(413, "The body is too long.")
+        raise Refused(413, "The body is too long.")
     try:
         parts = urlsplit(head.target.decode("ascii"))
         if not parts.path.startswith("/"):
             raise ValueError(parts.path)
     except ValueError:
-        raise BadRequest(400, "The address is malformed.") from None
+        raise Refused(400, "The address is malformed.") from None
     return HttpRequest(method=head.method.decode("ascii"), path=parts.path, query=fields(parts.query), headers=headers)
 
 
@@ -154,7 +154,7 @@ class Receiver:
                 request = await _read(exchange, reader, writer)
             response = await self._answer(request)
             message = in_words(response.said)
-        except BadRequest as refused:
+        except Refused as refused:
             response, message = Response(refused.status, refused.said), str(refused)
         except (ConnectionError, TimeoutError, ssl.SSLError):
             raise  # of the reading: the manager's silence is no exception
@@ -165,11 +165,11 @@ class Receiver:
         await writer.drain()
 
     async def _answer(self, request: HttpRequest) -> Response:
-        """Answer one HTTP request. Raises BadRequest."""
+        """Answer one HTTP request. Raises Refused."""
         if request.path != PATH:
-            raise BadRequest(404, "Answers to alerts are received here, and nothing else.")
+            raise Refused(404, "Answers to alerts are received here, and nothing else.")
         if request.method not in ("GET", "HEAD", "POST"):
-            raise BadRequest(405, "Look at the link, or send the answer with POST.")
+            raise Refused(405, "Look at the link, or send the answer with POST.")
         return await respond(self._socket, request, "answers")
 
 

@@ -31,7 +31,7 @@ from quorate.model.values import is_true
 from quorate.model.words import in_words
 from quorate.tools.report.masks import Masks
 
-from .judge import Authenticator, LoginRefused
+from .judge import Authenticator, Refused
 
 # ---- scopes ----------------------------------------------------------------------------------------------------------
 # What a visitor of the console may ask the manager: no more than his session or token permits, whoever speaks for him.
@@ -192,7 +192,7 @@ class ConsoleSocket:
     async def _serve(self, request: visits.Request, writer: asyncio.StreamWriter) -> None:
         try:
             await self._answer(request, writer)
-        except LoginRefused as refused:
+        except Refused as refused:
             await _say(writer, _reply(request, refused.rc, str(refused), {"code": refused.code, "said": refused.said}))
         except (OSError, TimeoutError, asyncio.IncompleteReadError) as error:
             why = getattr(error, "strerror", None) or "no answer"
@@ -206,11 +206,11 @@ class ConsoleSocket:
 
     @contextlib.contextmanager
     def _place_of(self, user: str, request: protocol.Request) -> Iterator[None]:
-        """Count a request among those that a user has under way, for the time of the block. Raises LoginRefused when this user has no place
+        """Count a request among those that a user has under way, for the time of the block. Raises Refused when this user has no place
         left."""
         place = user, type(request)
         if self._under_way[place] >= REQUESTS_MAX:
-            raise LoginRefused("busy", BUSY, RC_BUSY)
+            raise Refused("busy", BUSY, RC_BUSY)
         self._under_way[place] += 1
         try:
             yield
@@ -271,7 +271,7 @@ class ConsoleSocket:
     async def _let_through(self, who: Judged, given: visits.For, writer: asyncio.StreamWriter) -> None:
         request = given.request
         if problem := _refuses(who, self._judge.node_of(given.proof), request):
-            raise LoginRefused("scope", problem)
+            raise Refused("scope", problem)
         if isinstance(request, protocol.CibChange) and who.scope != "configure":
             await self._check(request.xml or b"")
         if isinstance(request, protocol.TakeoverAsked):
@@ -280,18 +280,18 @@ class ConsoleSocket:
         await self._pass_on(named, writer)
 
     async def _check(self, patch: bytes) -> None:
-        """Check that a patch stays within the scope of a user who may only operate. Raises LoginRefused."""
+        """Check that a patch stays within the scope of a user who may only operate. Raises Refused."""
         answer = protocol.decode_answer(await self._asked(protocol.CibQuery(serial=1, user=OWN, client=CLIENT)))
         if not isinstance(answer, protocol.Reply) or answer.rc or not isinstance(answer.data, bytes):
-            raise LoginRefused("disconnect", "The manager does not tell the configuration", RC_SILENT)
+            raise Refused("disconnect", "The manager does not tell the configuration", RC_SILENT)
         rc, problem = await asyncio.to_thread(_exceeds, answer.data, patch, clock.wall())
         if rc:
-            raise LoginRefused("scope", problem, rc)
+            raise Refused("scope", problem, rc)
 
     async def _own(self, request: protocol.Request, writer: asyncio.StreamWriter) -> None:
         """What the console asks without a visitor."""
         if not isinstance(request, _OWN_REQUESTS):
-            raise LoginRefused("not-signed-in", "Only a visitor may ask for this, and none has proved who he is")
+            raise Refused("not-signed-in", "Only a visitor may ask for this, and none has proved who he is")
         request = msgspec.structs.replace(request, user=OWN, groups=(), client=CLIENT)
         if isinstance(request, protocol.StatusQuery) and request.cib:
             async with self._large:

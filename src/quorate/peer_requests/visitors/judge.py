@@ -106,7 +106,7 @@ _BOOK = msgspec.json.Decoder(Book)
 RC_PERMISSION, RC_UNAVAILABLE = 4, 102
 
 
-class LoginRefused(Exception):
+class Refused(Exception):
     """One sentence. `code`: as the console's API has it."""
 
     def __init__(self, code: str, said: Said, rc: int = RC_PERMISSION) -> None:
@@ -133,9 +133,9 @@ class Authenticator:
     # ---- who asks ---------------------------------------------------------------------------------------------------
 
     async def visitor(self, proof: str) -> Judged:
-        """Find out who a visitor is, from a token or a session. Raises LoginRefused."""
+        """Find out who a visitor is, from a token or a session. Raises Refused."""
         if not self.book().key:
-            raise LoginRefused("no-keys", say("entry.no-keys"), RC_UNAVAILABLE)
+            raise Refused("no-keys", say("entry.no-keys"), RC_UNAVAILABLE)
         kind, _, given = proof.partition(" ")
         return await (self._program(given) if kind == TOKEN else self._browser(proof))
 
@@ -143,18 +143,18 @@ class Authenticator:
         digest = token_hash(given)
         token = next((each for each in self.book().tokens if secrets.compare_digest(each.sha256, digest)), None)
         if token is None:
-            raise LoginRefused("unknown-token", "This token is not known here, or it was revoked.")
+            raise Refused("unknown-token", "This token is not known here, or it was revoked.")
         if token.ends_at <= self.now():
-            raise LoginRefused("old-token", f"The token {token.name} has expired. Create another one.")
+            raise Refused("old-token", f"The token {token.name} has expired. Create another one.")
         groups = await self._groups_of(token.user)
         return Judged(user=token.user, groups=groups, scope=token.scope, client=f"token {token.name}")
 
     async def _browser(self, proof: str) -> Judged:
         session = self._session(proof)
         if session is None:
-            raise LoginRefused("not-signed-in", say("entry.no-session"))
+            raise Refused("not-signed-in", say("entry.no-session"))
         if not self._is_open(session):
-            raise LoginRefused("session-ended", say("entry.session-ended"))
+            raise Refused("session-ended", say("entry.session-ended"))
         groups = await self._groups_of(session.user) if session.user else ()
         client = f"session {session.id}"
         return Judged(user=session.user, groups=groups, scope=session.scope, incident=session.incident, client=client)
@@ -168,9 +168,9 @@ class Authenticator:
         try:
             return await self._accounts.groups_of(user)
         except Gone:
-            raise LoginRefused("no-user", say("entry.no-user", user=user)) from None
+            raise Refused("no-user", say("entry.no-user", user=user)) from None
         except Silent:
-            raise LoginRefused("no-groups", say("entry.no-groups", user=user), RC_UNAVAILABLE) from None
+            raise Refused("no-groups", say("entry.no-groups", user=user), RC_UNAVAILABLE) from None
 
     def _session(self, proof: str) -> Session | None:
         place = self._place()
@@ -201,13 +201,13 @@ class Authenticator:
         return self._codes.make(user, scope, self.now(), by)
 
     def look(self, code: str) -> None:
-        """Check the code of a login link without using it up. Raises LoginRefused for one that opens nothing."""
+        """Check the code of a login link without using it up. Raises Refused for one that opens nothing."""
         self.book()
         if len(code) > CODE_CHARACTERS_MAX or self._codes.look(code, self.now()) is None:
             raise self._void(code)
 
     def enter(self, code: str) -> Entered:
-        """Use up the code of a login link, and begin a session. Raises LoginRefused."""
+        """Use up the code of a login link, and begin a session. Raises Refused."""
         self.look(code)
         invited = self._codes.spend(code, self.now())
         assert invited is not None
@@ -217,22 +217,22 @@ class Authenticator:
             Session(id=secrets.token_hex(16), user=invited.user, scope=invited.scope, began_at=began_at, ends_at=now + SESSION_SECONDS)
         )
 
-    def _void(self, code: str) -> LoginRefused:
+    def _void(self, code: str) -> Refused:
         if self._codes.is_used(code):
-            return LoginRefused("used-link", say("entry.used-link"))
-        return LoginRefused("old-link", say("entry.void-link"))
+            return Refused("used-link", say("entry.used-link"))
+        return Refused("old-link", say("entry.void-link"))
 
     def duty(self, link: str) -> Duty:
-        """What an alert was about that has this link. Raises LoginRefused."""
+        """What an alert was about that has this link. Raises Refused."""
         found = signed.read(link, Duty, self.book().key, DUTY)
         if found is None:
-            raise LoginRefused("forged-link", say("entry.forged-link"))
+            raise Refused("forged-link", say("entry.forged-link"))
         if found.until <= self.now():
-            raise LoginRefused("old-link", say("entry.old-link"))
+            raise Refused("old-link", say("entry.old-link"))
         return found
 
     def begin_duty(self, link: str, incident: str) -> Entered:
-        """Begin a session for somebody who may see one incident. Raises LoginRefused."""
+        """Begin a session for somebody who may see one incident. Raises Refused."""
         duty = self.duty(link)
         return self._begin(
             Session(
@@ -248,7 +248,7 @@ class Authenticator:
     def _begin(self, session: Session) -> Entered:
         place = self._place()
         if place is None:
-            raise LoginRefused("no-socket", say("entry.no-socket"), RC_UNAVAILABLE)
+            raise Refused("no-socket", say("entry.no-socket"), RC_UNAVAILABLE)
         return Entered(cookie=sessions.signed(session, self.key, place), seconds=session.ends_at - self.now())
 
     def _place(self) -> str | None:
