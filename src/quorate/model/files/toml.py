@@ -2,7 +2,7 @@
 
 Each mistake has its line, its key and what to do. For `read` the shape is a msgspec Struct; what must fit together in it says `examine`,
 which gives (path, what is wrong, remedy) for each mistake. `path` is as in ("nodes", 0, "address"). quorate.toml has a table of keys in
-place of a shape (`model/settings/reader.py`).
+place of a shape (`model/settings/parser.py`).
 """
 
 from __future__ import annotations

@@ -86,7 +86,7 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     @staticmethod
     def parse(text: str, source: str) -> Settings:
         """Read the text of quorate.toml. Raises SettingsError with every mistake in `text`. `source` is the file's name for messages."""
-        from .reader import SettingsReader  # most who know the settings never read the file: 20 ms of a start
+        from .parser import SettingsReader  # most who know the settings never read the file: 20 ms of a start
 
         return SettingsReader(text, source).settings(Settings)
 

@@ -20,7 +20,7 @@ from quorate.model.words import SaidError, said_by
 from . import Link, Mistake, Settings, SettingsError
 from .agreed import Agreed
 from .options import SHARED
-from .reader import SettingsReader
+from .parser import SettingsReader
 
 Raw = dict[str, Any]
 _WATCHDOG = "/dev/watchdog"  # stands for whichever a node has: only the time is agreed

@@ -18,8 +18,8 @@ from quorate.model.files.mistakes import Path
 from quorate.model.files.toml import NotToml, TooDeep, values_of
 from quorate.model.sentences import Said, say
 from quorate.model.settings import OPTIONS, TABLES, Mistake, Settings, SettingsError, text_of_file
+from quorate.model.settings.parser import SettingsReader
 from quorate.model.settings.raw import Raw
-from quorate.model.settings.reader import SettingsReader
 
 from ..shell.language.parse import keyword_of
 
