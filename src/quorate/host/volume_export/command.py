@@ -18,7 +18,11 @@ from quorate import directories
 from quorate.host import places
 from quorate.host.realtime import set_oom_score
 from quorate.host.services.groups import leave
-from quorate.model.settings import NetworkLink, SettingsError
+from quorate.model.settings import (
+    NetworkLink,
+    SettingsError,
+    parser,  # noqa: F401 - the guardian outlives upgrades, so its forks must load nothing from the installed files
+)
 
 from .keeper import Keeper
 from .operations import Operations
