@@ -18,6 +18,7 @@ from quorate.analysis.proof.proof import NO_FAULT, Proof, prove
 from quorate.analysis.proof.remedies import remedies
 from quorate.analysis.proof.text import remark, short
 from quorate.analysis.proof.verdicts import Verdict
+from quorate.core.recording.former_names import CLASSES
 from quorate.host import realtime
 from quorate.model.cib import Cib
 from quorate.model.sentences import Sentence, say
@@ -81,6 +82,14 @@ def _fault(each: Verdict, proof: Proof, remedy: tuple[str, ...] = ()) -> Fault:
     )
 
 
+class TaskUnpickler(pickle.Unpickler):
+    """Reads a task. Between an upgrade and the reload it comes from a console of the last release, with the former names of classes."""
+
+    def find_class(self, module: str, name: str) -> object:
+        module, _, name = CLASSES.get(f"{module}.{name}", f"{module}.{name}").rpartition(".")
+        return super().find_class(module, name)
+
+
 def _be_humble() -> None:
     realtime.end_with_parent(int(sys.argv[1]))
     realtime.set_oom_score(_WORST)
@@ -90,5 +99,5 @@ def _be_humble() -> None:
 
 if __name__ == "__main__":
     _be_humble()
-    task = pickle.load(sys.stdin.buffer)  # of the console, which runs as the same user
+    task = TaskUnpickler(sys.stdin.buffer).load()  # of the console, which runs as the same user
     sys.stdout.buffer.write(msgspec.json.encode(worked_out(task)))
