@@ -5,11 +5,17 @@ These must be found under their former names, and must fit the old modules that 
 
 from __future__ import annotations
 
+import io
+import os
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
+
+from quorate.console.proving.task import Task
+from quorate.console.proving.worker import TaskUnpickler
+from quorate.model.settings import Settings
 
 TOP = Path(__file__).resolve().parents[2]
 OLD = "4089d070"
@@ -49,17 +55,93 @@ for each in late:
         os._exit(0)
     os.wait()
 """
+KEEPER = """
+import sys
+old, new = sys.argv[1:]
+sys.path.insert(0, old)
+import quorate.command
+from quorate.host.fronts import command
+
+for name, module in list(sys.modules.items()):  # the upgrade
+    if name.partition(".")[0] == "quorate" and hasattr(module, "__path__"):
+        module.__path__[:] = [place.replace(old, new) for place in module.__path__]
+try:
+    print(command._heartbeat_addresses())
+except command.StepFailed as failure:
+    print(failure)
+"""
+CONSOLE = """
+import pickle, sys
+sys.path.insert(0, sys.argv[1])
+from quorate.console.proving.task import Settings, Task
+
+sys.stdout.buffer.write(pickle.dumps(Task(settings=Settings.parse(sys.argv[2], "quorate.toml"), cib=b"<cib/>")))
+"""
+TOML = """
+cluster = "pair"
+node = "n1"
+nodes = [{ name = "n1", id = 1 }, { name = "n2", id = 2 }]
+links = [
+    { name = "cable", kind = "serial", devices = { n1 = "/dev/ttyS0", n2 = "/dev/ttyS0" } },
+    { name = "first", kind = "udp", addresses = { n1 = "fd00:0::1", n2 = "fd00::2" } },
+    { name = "second", kind = "udp", addresses = { n1 = "10.0.0.1", n2 = "10.0.0.2" } },
+]
+arbiters = [{ name = "router", kind = "reference", options = { addresses = ["10.0.0.254"] } }]
+"""
 
 
-def test_a_supervisor_of_the_last_release_loads_from_the_new_files_what_it_needs_late(tmp_path: Path) -> None:
+@pytest.fixture(scope="module")
+def old(tmp_path_factory: pytest.TempPathFactory) -> str:
+    """The directory with the modules of the last release."""
     archive = subprocess.run(["git", "-C", str(TOP), "archive", OLD, "src"], capture_output=True, check=False)
     if archive.returncode:
         pytest.skip(f"the history of this checkout has no commit {OLD}: git fetch --unshallow")
-    subprocess.run(["tar", "-x", "-C", str(tmp_path)], input=archive.stdout, check=True)
-    words = [str(tmp_path / "src"), str(TOP / "src"), *(f"{name}:{wanted}" for name, wanted in LATE.items())]
+    place = tmp_path_factory.mktemp("old")
+    subprocess.run(["tar", "-x", "-C", str(place)], input=archive.stdout, check=True)
+    return str(place / "src")
+
+
+def output_of(script: str, *words: str, **variables: str) -> bytes:
+    done = subprocess.run([sys.executable, "-BPc", script, *words], env={**os.environ, **variables}, capture_output=True, check=False)
+    assert done.returncode == 0, done.stderr.decode()
+    return done.stdout
+
+
+def test_a_supervisor_of_the_last_release_loads_from_the_new_files_what_it_needs_late(old: str) -> None:
+    words = [old, str(TOP / "src"), *(f"{name}:{wanted}" for name, wanted in LATE.items())]
     done = subprocess.run([sys.executable, "-BPc", SUPERVISOR, *words], capture_output=True, text=True, check=False)
     assert done.stdout.split() == list(LATE), done.stderr
 
 
 def test_the_programs_that_the_last_release_starts_are_where_it_looks_for_them() -> None:
     assert [name for name in STARTED if not (TOP / "src/quorate" / name).is_file()] == []
+
+
+@pytest.mark.parametrize("text", [TOML, "links = 3", "links = [", TOML.replace("fd00::2", "far")], ids=["good", "shape", "cut", "address"])
+def test_a_keeper_of_the_last_release_finds_the_heartbeat_addresses(old: str, tmp_path: Path, text: str) -> None:
+    config = tmp_path / "quorate.toml"
+    config.write_text(text)
+    said = output_of(KEEPER, old, str(TOP / "src"), QUORATE_CONFIG=str(config))
+    if text == TOML:
+        assert said == output_of(KEEPER, old, old, QUORATE_CONFIG=str(config))
+        assert b"[fd00::1]:" in said
+    else:
+        assert said.startswith(b"the addresses between the controllers are not known") and bytes(config) in said
+
+
+def test_the_guardian_of_the_fronts_has_loaded_what_reads_the_settings(tmp_path: Path) -> None:
+    """It outlives the next upgrade too."""
+    script = """
+import sys
+from quorate.host.volume_export import command
+loaded = set(sys.modules)
+command._heartbeat_addresses()
+print([name for name in sys.modules if name.startswith("quorate") and name not in loaded])
+"""
+    (tmp_path / "quorate.toml").write_text(TOML)
+    assert output_of(script, QUORATE_CONFIG=str(tmp_path / "quorate.toml")) == b"[]\n"
+
+
+def test_a_proof_reads_the_task_of_a_console_of_the_last_release(old: str) -> None:
+    task = TaskUnpickler(io.BytesIO(output_of(CONSOLE, old, TOML))).load()
+    assert task == Task(settings=Settings.parse(TOML, "quorate.toml"), cib=b"<cib/>")

@@ -1,0 +1,57 @@
+"""The files of the last release are replaced under two running nodes. Their processes die, and the nodes are reloaded."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import shutil
+import signal
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from tests.contract.test_late_imports import OLD
+
+from .daily_cluster import told
+from .test_store_upgraded import NODES, TOP, Pair
+
+pytestmark = pytest.mark.namespaces
+
+
+def kill(pair: Pair, name: str) -> None:
+    """A child of the supervisor of n2. Returns when the next one runs."""
+    former = set(pair.lab.pids("n2", name))
+    assert former, name
+    for process in former:
+        with contextlib.suppress(ProcessLookupError):  # a fork of it has ended with it
+            os.kill(process, signal.SIGKILL)
+    pair.until(f"another {name}", lambda: set(pair.lab.pids("n2", name)) - former)
+
+
+def test_nodes_of_the_last_release_work_on_the_new_files_and_are_reloaded(tmp_path: Path) -> None:
+    archive = subprocess.run(["git", "-C", str(TOP), "archive", OLD, "src", "agents", "scripts"], capture_output=True, check=False)
+    if archive.returncode:
+        pytest.skip(f"the history of this checkout has no commit {OLD}: git fetch --unshallow")
+    subprocess.run(["tar", "-x", "-C", str(tmp_path)], input=archive.stdout, check=True)
+    pair = Pair(tmp_path)
+    with pair.lab, told(pair):
+        serving = pair.on("address")
+        shutil.copytree(TOP / "src", tmp_path / "new", ignore=shutil.ignore_patterns("__pycache__"))
+        (tmp_path / "src").rename(tmp_path / "former")
+        (tmp_path / "new").rename(tmp_path / "src")
+        for name in ("quorate-courier", "quorate-scheduler", "quorated"):
+            kill(pair, name)
+        pair.stack.all_online(pair.lab)
+        pair.crm("-w", "configure", "primitive", "late", "ocf:heartbeat:Dummy")
+        pair.until("the new service", lambda: pair.on("late"))
+        for node in NODES:
+            done = pair.lab.run(node, ["quorate", "reload"], check=False, timeout=900)
+            assert done.returncode == 0, done
+            pair.stack.all_online(pair.lab)
+            pair.idle()
+        assert pair.on("address") == pair.holders() == serving
+        assert pair.fenced() == []
+        for node in NODES:
+            log = pair.run("cat", "/var/log/boot-0.log", node=node)
+            assert "ImportError" not in log and "ModuleNotFoundError" not in log, log
