@@ -24,7 +24,7 @@ class Changes:
     def __init__(self, stack: Stack, export: Export) -> None:
         self._stack, self._machines, self._export = stack, stack.machines, export
         self._disks, self._takeovers = Disks(stack, export), Takeovers(stack)
-        self._second = f"{export.volume}2"
+        self._second = export.second
         self._is_open = True
 
     def all(self) -> Iterator[tuple[str, Event]]:
@@ -171,7 +171,6 @@ class Changes:
             export.wipe()
             export.disks = export.disks[:DISKS]
             export.make_array(is_zeros=True)
-            Writes(self._machines, self._second).forget()
         export.create()
         self._is_open = True
         self._settled()

@@ -45,7 +45,8 @@ def place_of(disk: str) -> str:
 
 
 class Export(abc.ABC):
-    """`node`: where it was seen last. `is_whole`: no disk was taken from it. `volume`: no other set has one of this name."""
+    """`node`: where it was seen last. `is_whole`: no disk was taken from it. `volume`: no other set has one of this name. `second`:
+    the name of a volume that is added for a time."""
 
     kind: str
 
@@ -53,7 +54,7 @@ class Export(abc.ABC):
         self._stack, self._machines = stack, stack.machines
         self.name, self.disks, self.volume, self._is_small = name, list(disks), volume, is_small
         self.node, self.is_whole, self.is_written = "c1", True, False
-        self.writes = Writes(stack.machines, volume)
+        self.writes, self.second = Writes(stack.machines, volume), f"{volume}2"
 
     @property
     def wanted(self) -> str:
@@ -103,7 +104,8 @@ class Export(abc.ABC):
     def make_array(self, *, is_zeros: bool) -> None:
         more = [*(["--assume-clean"] if is_zeros else []), *([SMALL] if self._is_small else [])]
         self._machines.run("c1", _ARRAY.format(wanted=self.wanted, more=" ".join(more)))
-        self.writes.forget()
+        for each in (self.volume, self.second):
+            Writes(self._machines, each).forget()
 
     def create(self) -> None:
         self._machines.run("c1", f"quorate storage create {self.wanted} --yes")
