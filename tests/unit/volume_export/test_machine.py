@@ -240,3 +240,12 @@ def test_a_volume_that_was_extended_is_put_anew_on_both_controllers() -> None:
         assert front.steps == [name] and front.front.facts.is_sized
         front.tell(events.Resized())
         assert front.steps == [name] * 2 and front.reports == []
+
+
+def test_a_session_in_which_no_disk_appears_is_made_anew() -> None:
+    front = Driven()
+    front.fails["Put remote"] = "no disk of it appears here"
+    assert front.ask("start", owner="n2") == 0
+    front.fails.clear()
+    front.wait(2)
+    assert front.steps[3:8] == ["Put remote", "Find", "LogOut", "LogIn", "Put remote"]

@@ -219,6 +219,8 @@ class Front:
         is_attaching = isinstance(step, _ATTACHING) or (isinstance(step, Put) and step.table is Table.REMOTE)
         if is_attaching:
             self.known.found = False
+            if isinstance(step, Put) and self.facts.table is not Table.REMOTE:  # the session has brought no disk
+                self._is_spent, self.facts = True, msgspec.structs.replace(self.facts, session_works=False)
         elif isinstance(step, Put) and step.table is Table.REAL:
             serves = self.state is State.REMOTE
             self.goal, self._former = Goal(Want.REMOTE, self.facts.session) if serves else Goal(Want.HOLD), None
