@@ -7,6 +7,7 @@ import os
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from .install import archive, archive_of, install
@@ -75,6 +76,15 @@ systemctl enable -q --now multipathd iscsid
 """
 _PATHS = """paths() { for state in /sys/class/iscsi_session/*/state; do read -r word < $state; [ "$word" = LOGGED_IN ] || return; done; }
 """
+# The server ends with quorate, so it is always of the installed release.
+_STATUS = f"""exec 2> /dev/null; [ -e /run/quorate ] || exit
+if ! exec 3< /dev/tcp/127.0.0.1/7001; then
+    cat > /run/status_server.py
+    systemd-run -q --collect --unit status-server -p PartOf=quorate.service /opt/quorate/bin/python3 -I /run/status_server.py 7001
+    {waiting(": < /dev/tcp/127.0.0.1/7001", 30)} && exec 3< /dev/tcp/127.0.0.1/7001 || exit
+fi
+read -rd '' -u 3 said; printf %s "$said"
+"""
 Told = dict[str, Any]
 
 
@@ -84,7 +94,7 @@ def until(what: str, is_so: Callable[[], bool], seconds: float = PATIENCE_SECOND
     while not is_so():
         if time.clock_gettime(time.CLOCK_BOOTTIME) - began > seconds:
             raise Trouble(f"not in {seconds:.0f} s: {what}")
-        time.sleep(2)
+        time.sleep(1)
     return time.clock_gettime(time.CLOCK_BOOTTIME) - began
 
 
@@ -112,8 +122,8 @@ class Stack:
     def sets(self, *asked: str) -> dict[str, Told]:
         """What `quorate storage status` says, by set, on the first of these controllers that says anything."""
         for each in asked or CONTROLLERS:
-            code, said = self.machines.ask(each, "quorate storage status --json 2> /dev/null")
-            if code == 0:
+            code, said = self.machines.ask(each, _STATUS, data=Path(__file__).with_name("status_server.py").read_bytes())
+            if code == 0 and said:
                 return {told["set"]: told for told in json.loads(said)["sets"]}
         return {}
 
