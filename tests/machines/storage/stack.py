@@ -29,7 +29,8 @@ for number in $(seq {OWN_DISKS} {OWN_DISKS + MORE_DISKS - 1}); do
     [ ! -e $core ] || continue
     truncate -s 1G /var/disk$number; losetup $loop /var/disk$number
     mkdir $core $lun; echo udev_path=$loop > $core/control; echo $loop > $core/udev_path; echo 1 > $core/enable
-    printf 5e1f000%x $number > $core/wwn/vpd_unit_serial; echo 1 > $core/attrib/emulate_model_alias; ln -s $core $lun/d$number
+    printf 5e1f000%x $number > $core/wwn/vpd_unit_serial; echo 1 > $core/attrib/emulate_model_alias
+    cat ${{core%/*}}/d0/attrib/optimal_sectors > $core/attrib/optimal_sectors; ln -s $core $lun/d$number
 done
 """
 # md copies slowly, so that a rebuild lasts through some takeovers. `Disks.hurry` ends that for one array.
