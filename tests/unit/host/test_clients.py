@@ -220,7 +220,7 @@ from quorate.host.scheduler import worker
 listener = socket.socket(socket.AF_UNIX); listener.bind(sys.argv[1]); listener.listen()
 print("ready", flush=True)
 connection, _ = listener.accept()
-connection.sendall(frames.frame(msgspec.msgpack.encode(worker.Hello(os.getpid()))))
+connection.sendall(frames.frame(msgspec.msgpack.encode(worker.WorkerHello(os.getpid()))))
 connection.recv(10)
 time.sleep(60) if sys.argv[2] == "hang" else os._exit(1)
 """
