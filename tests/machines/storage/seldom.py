@@ -169,8 +169,9 @@ class Seldom:
         before = self._machines.run(other, fencings)
         self._stack.was_off(controller)
         with self._takeovers.unfenced(other):
-            self._machines.ask(controller, "systemctl reboot")
+            self._machines.ask(controller, "systemctl poweroff")  # after `reboot`, these machines have no network
             self._stack.wait(other, f"{controller} has gone", f"! ping -c 1 -W 1 {controller} > /dev/null")
+            self._machines.order("off", controller)
             self._takeovers.back()
         if (found := self._machines.run(other, fencings)) != before:
             raise Trouble(f"{controller} was fenced: {found}")
