@@ -19,6 +19,7 @@ import msgspec
 from quorate.model.decoding import decoded
 from quorate.model.ids import ViewId
 from quorate.model.sentences import Said, Sentence
+from quorate.model.shared_settings import SHARED_KEYS
 from quorate.model.words import readable
 
 # ---- synchronisation --------------------------------------------------------------------------------------------
@@ -57,8 +58,7 @@ DRILLS = 8  # a courier answers whether its node could start a service
 UPDATES = 8  # an update of the nodes stands in a set of the cluster's own, and the scheduler knows its marks
 BUNDLES = 8  # the containers of bundles are guest nodes, and run what is inside
 FORMER_NAMES = 9  # a node that joins under the name that it had before it was renamed brings no history
-RULES = FORMER_NAMES  # the newest that this release knows
-SETTING_RULES = {"token_min_ms": REMOTE_NODES}  # what all members must know before a shared setting leaves its default
+RULES = max(FORMER_NAMES, *(key.rules for key in SHARED_KEYS.values()))  # the newest that this release knows; a shared setting is one, too
 
 
 class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):

@@ -15,6 +15,7 @@ import msgspec
 
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
+from quorate.model.shared_settings import SHARED_KEYS
 
 MARK = "lrm://"
 ALTERED = "secrets.altered"  # the value on a node is not what was set
@@ -37,7 +38,7 @@ _SECRET_NAME = lazy_pattern("|".join(fnmatch.translate(name) for name in SECRET_
 # codes at which lines of the log begin; and an error of Python.
 OPEN_NAMES = frozenset({
     "transition-key", "operation_key", "internal_operation_key", "notify_key_operation", "notify_key_type",
-    "token_ms", "token_min_ms", "token_retransmit", "token_retransmits_before_loss_const", "token_coefficient", "token_warning",
+    "token_ms", *SHARED_KEYS, "token_retransmit", "token_retransmits_before_loss_const", "token_coefficient", "token_warning",
     "keys-read", "keys-refused", "key-sends", "key-dropped", "key-waiting", "key-old", "wire-wrong-key", "wire-key-epoch", "KeyError",
 })  # fmt: skip
 _NEW_WORD = lazy_pattern(r"(?<=[a-z0-9])(?=[A-Z])")

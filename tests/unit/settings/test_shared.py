@@ -7,11 +7,13 @@ import pytest
 
 from quorate.core.quorum.agreement import counted_by
 from quorate.model import entries
+from quorate.model.secrets import names_a_secret
 from quorate.model.settings import OPTIONS, Settings, effect
 from quorate.model.settings.agreed import Agreed, differences
 from quorate.model.settings.changes import options_set
-from quorate.model.settings.options import OPTIONAL, SETTABLE, SHARED, SettingType
+from quorate.model.settings.options import SETTABLE, SettingType
 from quorate.model.settings.text import written
+from quorate.model.shared_settings import SHARED_KEYS
 from quorate.model.words import in_words
 
 FILE = """cluster = "demo"
@@ -29,21 +31,38 @@ def other_value(name: str) -> str:
         return str(not option.default).lower()
     if option.values:
         return str(next(each for each in option.values if each != option.default))
+    if option.kind is SettingType.TEXT:
+        return f"{option.default}-other"
     assert option.minimum is not None and option.maximum is not None, "a number has bounds"
     allowed = range(option.minimum, option.maximum + 1)
     return str(next(each for each in (500, option.maximum, option.minimum) if each != option.default and each in allowed))
 
 
 @pytest.mark.parametrize("kind", [Settings, Agreed])
-def test_each_has_a_field(kind: type[msgspec.Struct]) -> None:
-    defaults = {field.name: field.default for field in msgspec.structs.fields(kind)}
-    assert set(SHARED) <= set(defaults), f"add the field to {kind.__name__}"
-    assert {name: defaults[name] for name in OPTIONAL} == OPTIONAL, f"give the field of {kind.__name__} the default of the key"
+def test_the_declared_ones_are_the_last_fields(kind: type[msgspec.Struct]) -> None:
+    """Messages and the stored text have the fields in this order."""
+    assert kind.__struct_fields__[-len(SHARED_KEYS) :] == tuple(SHARED_KEYS)
 
 
-def test_each_says_which_releases_know_it() -> None:
-    assert set(entries.SETTING_RULES) == set(OPTIONAL), "add it to SETTING_RULES in src/quorate/model/entries.py"
-    assert max(entries.SETTING_RULES.values()) <= entries.RULES, "raise RULES"
+def test_each_has_a_number_of_rules_that_nothing_else_has() -> None:
+    """With the number of a rule that is released, a member would seem to know a setting that it does not know."""
+    of_log = {value for name, value in vars(entries).items() if name.isupper() and name != "RULES" and value in range(entries.RULES + 1)}
+    numbers = [key.rules for key in SHARED_KEYS.values()]
+    assert numbers[0] == entries.REMOTE_NODES, "token_min_ms came with these"
+    later = numbers[1:]
+    assert len(set(later) - of_log) == len(later), f"give the new setting or rule the number {entries.RULES + 1}"
+    assert of_log | set(later) == set(range(1, entries.RULES + 1)), "leave out no number"
+
+
+@pytest.mark.parametrize("name", SETTABLE)
+def test_reports_show_its_value(name: str) -> None:
+    assert not names_a_secret(name)
+
+
+@pytest.mark.parametrize(("new", "former", "meanwhile"), [(250, 400, 400), (400, 250, 400), (250, 0, 0), (0, 250, 0)])
+def test_during_a_change_the_declaration_says_which_value_counts(new: int, former: int, meanwhile: int) -> None:
+    one, other = (Agreed.of(Settings.parse(f"token_min_ms = {value}\n{FILE}", "")) for value in (new, former))
+    assert one.with_times_of(other).token_min_ms == meanwhile
 
 
 @pytest.mark.parametrize("name", SETTABLE)

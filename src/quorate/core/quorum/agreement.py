@@ -24,7 +24,7 @@ from quorate.model.entries import Hello
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.settings import ConfiguredNode, Quorum
 from quorate.model.settings.agreed import NAME, SET, Agreed, AgreedError, agreed_in, differences
-from quorate.model.settings.options import OPTIONAL
+from quorate.model.shared_settings import SHARED_DEFAULTS
 
 from .last_man import current
 from .rights import Electorate
@@ -180,7 +180,7 @@ Counts = tuple[tuple[str, str], ...]  # (node, what it counts by), sorted
 
 def counted_by(file: Agreed) -> str:
     """What of it decides who has rights; one line, the same for equal values."""
-    return msgspec.structs.replace(file.bare, links=(), engine="", token_ms=0, watchdog_ms=0, **OPTIONAL).text
+    return msgspec.structs.replace(file.bare, links=(), engine="", token_ms=0, watchdog_ms=0, **SHARED_DEFAULTS).text
 
 
 def gathered(hellos: Mapping[str, Hello]) -> Counts:

@@ -1,7 +1,7 @@
 """The settings of one node as quorate.toml gives them: the keys, their bounds, and what must be equal everywhere.
 
 Decided here: what the settings are as values, what must be equal on all nodes, and what is unwise though allowed. The keys
-with their bounds and defaults are in `options`, the rules between keys in `reader`; whether the
+with their bounds and defaults are in `options`, the rules between keys in `parser`; whether the
 machine fits the file (addresses that are not local, ports in use, devices, rights of files) is `quorate check`.
 
 `Settings.parse` finds every mistake at once and raises them together as `SettingsError`; each names its place and what
@@ -23,6 +23,7 @@ from quorate.model.files.mistakes import Mistake as Mistake
 from quorate.model.files.mistakes import SettingsError as SettingsError
 from quorate.model.node_names import NAME_PATTERN as NAME_PATTERN
 from quorate.model.sentences import say
+from quorate.model.shared_settings import SharedSettings, not_at_default
 
 from .advice import Advice, advice
 from .options import BAUD_RATES as BAUD_RATES
@@ -31,7 +32,6 @@ from .options import OPTIONS as OPTIONS
 from .options import TABLES as TABLES
 from .options import SettingsKey as SettingsKey
 from .options import SettingType as SettingType
-from .options import not_at_default
 from .parts import LINKS_MAX as LINKS_MAX
 from .parts import NODES_MAX as NODES_MAX
 from .parts import BroadcastLink as BroadcastLink
@@ -56,7 +56,7 @@ def text_of_file(data: bytes, source: str) -> str:
     return toml.text_of(data, source, say("mistakes.no-configuration"))
 
 
-class Settings(msgspec.Struct, frozen=True, kw_only=True):
+class Settings(SharedSettings, frozen=True):
     """A valid quorate.toml. Nodes are sorted by id, links stand in the order of the file. `accepted`: findings of the doctor
     that somebody lives with, and why."""
 
@@ -81,7 +81,6 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     store: StoreTable = msgspec.field(default_factory=StoreTable)
     accepted: Mapping[str, str] = msgspec.field(default_factory=dict)
     source: str = ""
-    token_min_ms: int = 0  # 0: the token does not adapt
 
     @staticmethod
     def parse(text: str, source: str) -> Settings:

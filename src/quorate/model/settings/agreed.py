@@ -15,6 +15,7 @@ import msgspec
 from quorate.model.arbiters import Arbiter
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
+from quorate.model.shared_settings import SHARED_KEYS, SharedSettings, longer_or_off
 
 from . import ConfiguredNode, Link, Quorum, SerialLink, Settings
 from .options import SHARED
@@ -32,12 +33,12 @@ class AgreedError(ValueError):
     """Text that is no settings: damaged, or from a newer release."""
 
 
-class Agreed(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Agreed(SharedSettings, frozen=True, omit_defaults=True):
     """The settings that all nodes hold alike. `epoch` grows with each change; 0: of a file, never agreed. `identity`: of the cluster,
     random, for life. `former`: of a change that is not over; both must give a majority, and of each time the longer counts. `awaited`:
     nodes that were added and have not been here yet: nothing has ever run on them.
 
-    The order of the fields is that of the stored text and of messages: a new field comes last, and has a default."""
+    The order of the fields is that of the stored text and of messages. The inherited ones come last, because only they are `kw_only`."""
 
     cluster: str
     nodes: tuple[ConfiguredNode, ...]  # sorted by id
@@ -51,7 +52,6 @@ class Agreed(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     identity: str = ""
     former: Agreed | None = None
     awaited: tuple[str, ...] = ()
-    token_min_ms: int = 0  # 0: the token does not adapt
 
     @classmethod
     def of(cls, chosen: Settings) -> Agreed:
@@ -93,8 +93,8 @@ class Agreed(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         return msgspec.structs.replace(
             self,
             token_ms=max(self.token_ms, former.token_ms),
-            token_min_ms=_longer_or_off(self.token_min_ms, former.token_min_ms),
-            watchdog_ms=_longer_or_off(self.watchdog_ms, former.watchdog_ms),
+            watchdog_ms=longer_or_off(self.watchdog_ms, former.watchdog_ms),
+            **{name: key.during_change(getattr(self, name), getattr(former, name)) for name, key in SHARED_KEYS.items()},
         )
 
     def name_of(self, node_id: int) -> str | None:
@@ -112,10 +112,6 @@ class Agreed(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     def over(self, local: Settings) -> Settings:
         """The settings of the node whose file `local` is, with what was agreed in place of the file's."""
         return msgspec.structs.replace(local, **{name: getattr(self, name) for name in _AS_IN_A_FILE})
-
-
-def _longer_or_off(one_ms: int, other_ms: int) -> int:
-    return max(one_ms, other_ms) if one_ms and other_ms else 0
 
 
 def differences(agreed: Agreed, other: Agreed) -> tuple[Sentence, ...]:

@@ -1,4 +1,7 @@
-"""The keys of quorate.toml, each declared once: from here come the checks and the reference page."""
+"""The keys of quorate.toml, each declared once: from here come the checks and the reference page.
+
+A new key that all nodes share is declared in `model/shared_settings.py` instead.
+"""
 
 from __future__ import annotations
 
@@ -8,6 +11,7 @@ from typing import Any
 import msgspec
 
 from quorate.model.arbiters import DRIFT_PPM_DEFAULT, LEASE_MS_DEFAULT, NATURES, TIMEOUT_MS_DEFAULT, Nature, kinds
+from quorate.model.shared_settings import SHARED_DEFAULTS, SHARED_KEYS
 
 TOKEN_MS_MIN = 200
 NODE_ID_MAX = 2**31 - 1
@@ -32,7 +36,7 @@ class SettingType(enum.Enum):
 
 class SettingsKey(msgspec.Struct, frozen=True, kw_only=True):
     """The declaration of a key of quorate.toml. `table` is "" for the top, else one of `TABLES`. `required`: it must be written. `shared`:
-    a key of the top that all nodes have alike; `Settings` and `Agreed` each have a field of its name."""
+    a key of the top that all nodes have alike."""
 
     table: str
     name: str
@@ -45,6 +49,21 @@ class SettingsKey(msgspec.Struct, frozen=True, kw_only=True):
     maximum: int | None = None
     values: tuple[Any, ...] = ()
     default_text: str = ""  # where the default depends on other values
+
+
+def _row_of_shared(name: str) -> SettingsKey:
+    key, default = SHARED_KEYS[name], SHARED_DEFAULTS[name]
+    return SettingsKey(
+        table="",
+        name=name,
+        kind={int: SettingType.NUMBER, bool: SettingType.SWITCH, str: SettingType.TEXT}[type(default)],
+        default=default,
+        minimum=key.minimum,
+        maximum=key.maximum,
+        values=key.values,
+        shared=True,
+        text=key.text,
+    )
 
 
 OPTIONS: tuple[SettingsKey, ...] = (
@@ -91,19 +110,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         text="Token time-out in milliseconds. A node counts as lost when no heartbeat from it has arrived on any link for this time. This "
         "is the largest part of an outage.",
     ),
-    SettingsKey(
-        table="",
-        name="token_min_ms",
-        kind=SettingType.NUMBER,
-        default=0,
-        minimum=0,
-        maximum=30_000,
-        shared=True,
-        text="If this is set, the token time-out adapts to the links: while heartbeats arrive steadily, it shrinks from `token_ms` to this "
-        "value (200 or more, for example 250). When heartbeats are late, it grows again at once "
-        "([engine.md](engine.md#a-token-that-adapts)). With 0, the time-out is always `token_ms`. The engine `corosync` "
-        "ignores it.",
-    ),
+    *map(_row_of_shared, SHARED_KEYS),
     SettingsKey(
         table="",
         name="state_dir",
@@ -506,10 +513,3 @@ TABLES = ("quorum", "nodes", "links", "watchdog", "alerts", "console", "store", 
 SHARED = tuple(option.name for option in OPTIONS if option.shared)
 # Of those, what `quorate set` changes: the cluster's name is for life, and the engine has a command of its own.
 SETTABLE = tuple(name for name in SHARED if name not in ("cluster", "engine"))
-# Of those, what not every release knows, with its default. At its default such a key stands in no digest and no message.
-OPTIONAL = {option.name: option.default for option in OPTIONS if option.name in SETTABLE and option.name != "token_ms"}
-
-
-def not_at_default(settings: object) -> dict[str, Any]:
-    """The keys of `OPTIONAL` that a `Settings` or an `Agreed` has set, with their values."""
-    return {name: getattr(settings, name) for name, default in OPTIONAL.items() if getattr(settings, name) != default}

@@ -1,6 +1,6 @@
 """The agreed settings as the plain values of quorate.toml, and judged by the same rules as the file.
 
-`raw_of` gives what would be read from a file; changes are made to that. `examined` lets `reader` look at the result, and
+`raw_of` gives what would be read from a file; changes are made to that. `examined` lets `parser` look at the result, and
 tells what is wrong with words of the settings instead of lines of a file.
 """
 

@@ -22,7 +22,7 @@ from quorate.model.ids import SECOND
 from quorate.model.messages.settings import SettingsChange, SettingsQuery, SettingsReply
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.options import not_at_default
+from quorate.model.shared_settings import SHARED_KEYS, not_at_default
 from quorate.model.words import in_words
 
 from ..cluster import KnownCluster
@@ -154,7 +154,7 @@ class SettingsRequests:
         state, replica = self._cluster.state, self._cluster.replica
         if taken := next((node.name for node in following.nodes if node.name in remote_names(state.cib)), ""):
             return say("refusals.remote-has-name", node=taken)
-        rules = max((entries.SETTING_RULES[name] for name in not_at_default(following)), default=0)
+        rules = max((SHARED_KEYS[name].rules for name in not_at_default(following)), default=0)
         old = replica.older_than(rules) if replica is not None else ()
         return say("refusals.old-release", nodes=old) if old else ""
 
