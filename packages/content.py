@@ -19,7 +19,6 @@ import time
 import zipfile
 from pathlib import Path
 
-from quorate.tools.cli import COMMANDS
 from quorate.tools.installation.command import SetupWork
 from quorate.tools.installation.places import (
     AGENTS,
@@ -31,6 +30,7 @@ from quorate.tools.installation.places import (
     Symlink,
     links,
 )
+from quorate.tools.invocation import COMMANDS
 
 TOP = Path(__file__).resolve().parents[1]
 PYTHONS = ("3.11", "3.12", "3.13", "3.14")  # Debian 12, Ubuntu 24.04, Debian 13, Ubuntu 26.04 and the next Debian

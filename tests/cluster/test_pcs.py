@@ -15,7 +15,7 @@ from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.quorate import BIN
-from quorate.tools.cli import DAEMONS
+from quorate.tools.invocation import DAEMONS
 
 pytestmark = pytest.mark.namespaces
 

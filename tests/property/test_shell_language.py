@@ -9,7 +9,8 @@ from lxml import etree
 from quorate.tools.shell.language.kinds import BY_KEYWORD, Object
 from quorate.tools.shell.language.lexer import lines_of, quoted, split
 from quorate.tools.shell.language.parse import parse
-from quorate.tools.shell.language.render import Rendering, meaning, render
+from quorate.tools.shell.language.render import meaning, render
+from quorate.tools.shell.language.render_sets import Rendering
 from quorate.tools.shell.language.sets import Context
 
 TEXT = st.text(st.characters(exclude_categories=("Cs", "Cc"), exclude_characters="\x85\u2028\u2029"), max_size=12)

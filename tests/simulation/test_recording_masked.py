@@ -25,6 +25,7 @@ from quorate.model.settings.agreed import SET, Agreed
 from quorate.model.state.recording import opened
 from quorate.simulation.random_faults.cluster import PlannedCluster
 from quorate.simulation.random_faults.plan import SeedPlan
+from quorate.tools import cli
 from quorate.tools.report import material
 from quorate.tools.report.recordings import Marks, recordings
 
@@ -164,7 +165,7 @@ def test_a_report_of_a_node_has_them(nodes: Path, tmp_path: Path, monkeypatch: p
     monkeypatch.setattr(material, "RECORDINGS_SECONDS", 1_000.0)
     config = tmp_path / "quorate.toml"
     config.write_text(f'node = "n2"\nstate_dir = "{nodes / "n2"}"\nrun_dir = "{tmp_path}"\n')
-    found = material.collect(str(config), courier.Collect(since=0, until=FOR_EVER, parts=("recording/", "masked")))
+    found = material.collect(str(config), courier.Collect(since=0, until=FOR_EVER, parts=("recording/", "masked")), cli.execute)
     kept = {name: data for name, data in found.items() if name.startswith("recording/")}
     assert len(kept) == len(list((nodes / "n2" / "recording").iterdir()))
     assert not any(secret in unpacked(data) for data in kept.values() for secret in SECRETS)

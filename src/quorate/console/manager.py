@@ -11,7 +11,7 @@ import msgspec
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
-from quorate.tools.report.masks import Masks
+from quorate.tools.masks import Masks
 
 from .actions.changes import StagedStore
 from .cluster import ANSWERS_BY_LINK, Refused, Visitor

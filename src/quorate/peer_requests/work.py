@@ -21,12 +21,13 @@ from quorate.model.words import said_by
 from quorate.tools import drills
 from quorate.tools.changes.fitness import fitness
 from quorate.tools.changes.leave import see_out
+from quorate.tools.cli import execute
 from quorate.tools.doctor import gathering
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history.book import take_fork
+from quorate.tools.masks import MaskError
+from quorate.tools.node_files import read_settings
 from quorate.tools.report import material
-from quorate.tools.report.masks import MaskError
-from quorate.tools.setup.files import read_settings
 
 
 class Worker:
@@ -56,7 +57,7 @@ class Worker:
             case courier.AllSecrets():
                 return self.store.all()
             case courier.Collect():
-                return material.collect(str(self._config), work)
+                return material.collect(str(self._config), work, execute)
             case courier.Examine():
                 return gathering.examined(self._config)
             case Fit():

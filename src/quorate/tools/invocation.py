@@ -21,7 +21,18 @@ from quorate.model.zones import LocalTime, Zone, find_zone
 if TYPE_CHECKING:
     from .client import Wire
 
+# The names under which the commands in `cli` are called and installed.
+COMMANDS = (
+    "attrd_updater", "cibadmin", "cibsecret", "crm", "corosync-cfgtool", "corosync-cmapctl", "corosync-quorumtool",
+    "crm_attribute", "crm_diff", "crm_error", "crm_failcount", "crm_master", "crm_mon", "crm_node", "crm_report",
+    "crm_resource", "crm_rule", "crm_shadow", "crm_simulate", "crm_standby", "crm_ticket", "crm_verify", "crmadmin",
+    "iso8601", "stonith_admin",
+)  # fmt: skip
+# What pcs and crmsh call in the directory of Pacemaker's daemons. Nobody types these.
+DAEMONS = ("pacemaker-based", "pacemaker-controld", "pacemaker-fenced", "pacemaker-schedulerd")
+
 INPUT_BYTES_MAX = 64 * 1024 * 1024
+STDIN = "-"  # as the name of a file
 
 
 class Sink(Protocol):
@@ -81,7 +92,7 @@ class Invocation(msgspec.Struct, kw_only=True):
 
     def read_file(self, name: str) -> bytes:
         """Contents of the caller's file, unpacked where they are compressed. Pipes work too (no seeking). Raises OSError."""
-        if name == "-":
+        if name == STDIN:
             return self.read_input()
         with open(self.path(name), "rb") as file:
             data = bounded(file, name)
@@ -126,12 +137,27 @@ class Invocation(msgspec.Struct, kw_only=True):
         )
 
 
+Execute = Callable[[Invocation], int]  # runs a command by its name, and gives the exit code: `cli.execute`
+
+
 def bounded(file: BinaryIO, name: str) -> bytes:
     """All of it. Raises OSError for more than INPUT_BYTES_MAX, which nobody could send to a cluster; the rest is not read then."""
     data = file.read(INPUT_BYTES_MAX + 1)
     if len(data) > INPUT_BYTES_MAX:
         raise OSError(f"{name} is larger than {INPUT_BYTES_MAX // 2**20} MiB")
     return data
+
+
+def write_private(path: str, data: str | bytes) -> None:
+    """Write a file that holds a configuration, and so may hold passwords: for its owner only, whatever the umask. One that is there keeps
+    its rights. Raises OSError."""
+    with open(path, "wb", opener=private) as file:
+        file.write(data.encode() if isinstance(data, str) else data)
+
+
+def private(path: str, flags: int) -> int:
+    """An `opener` for a file that only its owner may read."""
+    return os.open(path, flags, 0o600)
 
 
 def is_packed(data: bytes) -> bool:

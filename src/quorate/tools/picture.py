@@ -18,6 +18,7 @@ from quorate.model.graph import Action, ActionKind, Graph
 from .explain.command import moment, read_cib
 from .failure import CommandFailed
 from .invocation import from_process
+from .simulate.summary import dot as for_graphviz
 from .staging import document
 
 ACTIONS_MAX = 2000  # more make no picture
@@ -116,8 +117,6 @@ def svg(graph: Graph) -> str:
 @click.option("-o", "--output", help="Write to this file instead of standard output.")
 def dot(as_svg: bool, file: str | None, output: str | None) -> None:
     """Draw the actions that the cluster would do now, as text for graphviz or as SVG."""
-    from .simulate import dot as for_graphviz
-
     call = from_process("quorate", [])
     try:
         root = read_cib(call, file)

@@ -6,7 +6,7 @@ import socket
 
 import pytest
 
-from quorate.tools.setup.files import read_settings
+from quorate.tools.node_files import read_settings
 
 from .desk import SETTINGS, WEB, Desk, document
 

@@ -8,7 +8,7 @@ from quorate.model.messages.courier import Fit
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.changes import options_set
 from quorate.peer_requests.work import Worker
-from quorate.tools.setup.files import read_settings
+from quorate.tools.node_files import read_settings
 
 FILE = """
 cluster = "demo"

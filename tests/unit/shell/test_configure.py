@@ -6,6 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from quorate.tools.cli import execute
+
 from .shells import CIB, Shell
 
 
@@ -48,7 +50,7 @@ def test_a_commit_that_was_overtaken_is_refused(shell: Shell) -> None:
     from quorate.tools.shell.session import Session
 
     call, _, err = captured("crm", environ=shell.environ)
-    session = Session(call)
+    session = Session(call, execute=execute)
     session.options.interactive = True
     navigator = Navigator(session)
     navigator.run_line("configure")

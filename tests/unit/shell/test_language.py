@@ -9,7 +9,8 @@ from quorate.tools.shell.language.ids import assign
 from quorate.tools.shell.language.kinds import BY_KEYWORD, Element, Object
 from quorate.tools.shell.language.lexer import LanguageError, split
 from quorate.tools.shell.language.parse import kind_for, parse
-from quorate.tools.shell.language.render import Rendering, render
+from quorate.tools.shell.language.render import render
+from quorate.tools.shell.language.render_sets import Rendering
 from quorate.tools.shell.language.sets import Context, score_value
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from quorate.tools.cli import execute
 from quorate.tools.cli.crm import needs_caller
 from quorate.tools.invocation import captured
 from quorate.tools.shell import levels
@@ -17,7 +18,7 @@ from .shells import Shell
 
 def navigator_on(shell: Shell) -> Navigator:
     call, _, _ = captured("crm", environ=shell.environ)
-    return Navigator(Session(call))
+    return Navigator(Session(call, execute=execute))
 
 
 def test_a_line_of_levels_stays_there_and_a_command_does_not(shell: Shell) -> None:

@@ -11,10 +11,10 @@ from lxml import etree
 from quorate.core.scheduler import schedule, unpack
 from quorate.model.cib import Cib
 from quorate.model.cib.status import set_attribute
+from quorate.tools.monitor.storage_sets import SetState, states
 from quorate.tools.simulate.execution import Execution
 from quorate.tools.simulate.injection import inject
 from quorate.tools.storage.command import storage
-from quorate.tools.storage.state import SetState, states
 
 NOW = 1_800_000_000
 A, B = "controller-1", "controller-2"

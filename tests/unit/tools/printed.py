@@ -7,7 +7,6 @@ f-string fills in becomes a sample word; words in capitals are the reader's to f
 from __future__ import annotations
 
 import ast
-import importlib
 import re
 import shlex
 from collections.abc import Iterator, Mapping
@@ -18,6 +17,7 @@ import msgspec
 
 from quorate.command import SUBCOMMANDS, quorate
 from quorate.tools import cli
+from quorate.tools.invocation import COMMANDS
 from quorate.tools.shell import levels
 from quorate.tools.shell.agents import AgentBook
 from quorate.tools.shell.language.parse import keyword_of, parse
@@ -27,7 +27,7 @@ from quorate.tools.shell.navigator import BUILTIN
 
 SOURCE = Path(__file__).parents[3] / "src" / "quorate"
 OTHERS = {"quorate-arbiter": "quorate.third_party.lock_service.command:main", "quorate-witness": "quorate.third_party.witness.command:main"}
-PROGRAMS = sorted([*cli.COMMANDS, *OTHERS, "quorate"], key=len, reverse=True)
+PROGRAMS = sorted([*COMMANDS, *OTHERS, "quorate"], key=len, reverse=True)
 _PROGRAM = rf"(?:{'|'.join(PROGRAMS)})(?![\w-])"
 _IN_TICKS = re.compile(rf"`({_PROGRAM}[^`]*)`")
 _LIKELY = re.compile(rf"(?<!import )(?<!from ){_PROGRAM} (?!=)")
@@ -139,8 +139,8 @@ def parse_command(text: str) -> None:
     program, *words = shlex.split(text)
     if program == "crm":
         _parse_crm(words)
-    elif program in cli.COMMANDS:
-        module = importlib.import_module(f"quorate.tools.cli.{cli.COMMANDS[program]}")
+    elif program in COMMANDS:
+        module = cli.module_of(program)
         if hasattr(module, "TABLE"):
             module.TABLE.parse(words)
     elif program == "quorate":

@@ -8,7 +8,7 @@ import pytest
 from lxml import etree
 
 from quorate.tools import cli
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import COMMANDS, captured
 
 CIB = """<cib crm_feature_set="3.20.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0" have-quorum="1" dc-uuid="1">
 <configuration><crm_config/><nodes><node id="1" uname="node1"/><node id="2" uname="node2"/></nodes>
@@ -386,7 +386,7 @@ def test_crm_shadow_exits_with_the_code_of_each_step(shell: Shell, tmp_path: Pat
 OWN_MANNERS = ("crm", "corosync-cfgtool", "corosync-cmapctl", "corosync-quorumtool")  # options as crmsh and Corosync have them
 
 
-@pytest.mark.parametrize("name", sorted(name for name in cli.COMMANDS if name not in OWN_MANNERS))
+@pytest.mark.parametrize("name", sorted(name for name in COMMANDS if name not in OWN_MANNERS))
 def test_every_command_has_help_and_version(shell: Shell, name: str) -> None:
     assert "Usage:" in shell.ok(name, "--help")
     assert shell.ok(name, "--help-all").startswith("Usage:")

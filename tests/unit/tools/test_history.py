@@ -22,6 +22,7 @@ from quorate.model.settings import Quorum
 from quorate.model.settings.agreed import Agreed
 from quorate.model.state import history as lineages
 from quorate.model.state.history import FORKS, LossNote, note_text
+from quorate.tools import cli
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history import restore
 from quorate.tools.history.book import AWAY, FIRST, UNREAD, ConfigurationHistory, _authored
@@ -128,7 +129,7 @@ def test_a_report_has_the_changes_of_its_time(node: Node) -> None:
     for name in ("a", "b", "c"):
         node.change(dummy(name, community="hush"))
     asked = courier.Collect(since=NOON + 7200, until=NOON + 8000, parts=("changes",))
-    text = material.collect(os.environ["QUORATE_CONFIG"], asked)["changes.txt"].decode()
+    text = material.collect(os.environ["QUORATE_CONFIG"], asked, cli.execute)["changes.txt"].decode()
     assert "+ primitive b" in text and "primitive a" not in text and "primitive c" not in text and "hush" not in text
 
 

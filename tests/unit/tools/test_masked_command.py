@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.tools.report.masks import CHARACTERS_MAX, typed
+from quorate.tools.masks import CHARACTERS_MAX, typed
 
 
 @pytest.mark.parametrize(

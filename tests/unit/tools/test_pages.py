@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from quorate.command import SUBCOMMANDS
-from quorate.tools import cli
+from quorate.tools.invocation import COMMANDS
 from quorate.tools.reference import pages
 from quorate.tools.shell import levels
 
@@ -18,11 +18,11 @@ FILES = pages.files()
 
 
 def test_every_command_has_a_page_and_completions() -> None:
-    for name in (*cli.COMMANDS, "quorate"):
+    for name in (*COMMANDS, "quorate"):
         for path in (f"man/man8/{name}.8", f"bash-completion/completions/{name}", f"zsh/site-functions/_{name}",
                      f"fish/vendor_completions.d/{name}.fish"):  # fmt: skip
             assert path in FILES
-    assert len(FILES) == 4 * (len(cli.COMMANDS) + 1)
+    assert len(FILES) == 4 * (len(COMMANDS) + 1)
 
 
 def test_what_is_installed_is_what_the_tables_make() -> None:

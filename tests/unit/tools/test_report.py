@@ -21,8 +21,8 @@ from quorate.model.words.english.reports import SENTENCES
 from quorate.tools import cli
 from quorate.tools.cli import crm_report
 from quorate.tools.invocation import captured
+from quorate.tools.masks import MaskError, Masks
 from quorate.tools.report import material
-from quorate.tools.report.masks import MaskError, Masks
 from tests.build import history, live_cib, primitive
 from tests.unit.scheduler.test_schedule import actions
 
@@ -145,7 +145,7 @@ def node(place: Path) -> str:
 
 def test_what_a_node_collects(tmp_path: Path) -> None:
     asked = courier.Collect(since=NOON - 5400, until=NOON - 1800)
-    found = material.collect(node(tmp_path), asked)
+    found = material.collect(node(tmp_path), asked, cli.execute)
     assert found["log.txt"].decode().splitlines() == [
         "2026-11-21T11:00:00.500Z n1 manager error agent-failed: passwd=****** rejected, login=me",
         "  a line that belongs to it",
@@ -161,13 +161,13 @@ def test_an_input_that_cannot_be_unpacked_is_named(tmp_path: Path) -> None:
     path = tmp_path / "state" / "pengine" / "pe-input-1.bz2"
     path.write_bytes(b"BZh9 no more")
     os.utime(path, (NOON - 3600, NOON - 3600))
-    found = material.collect(config, courier.Collect(since=NOON - 5400, until=NOON - 1800, parts=("pengine",)))
+    found = material.collect(config, courier.Collect(since=NOON - 5400, until=NOON - 1800, parts=("pengine",)), cli.execute)
     assert list(found) == ["pengine/pe-input-1.bz2.DAMAGED"]
 
 
 def test_only_what_is_asked_for_is_collected(tmp_path: Path) -> None:
     asked = courier.Collect(since=0, until=NOON, parts=("log.txt",), logs=("/nonexistent",))
-    assert list(material.collect(node(tmp_path), asked)) == ["log.txt"]
+    assert list(material.collect(node(tmp_path), asked, cli.execute)) == ["log.txt"]
 
 
 def test_the_logs_of_all_nodes_are_merged_by_time() -> None:

@@ -17,7 +17,7 @@ import pytest
 from quorate.model.messages import protocol
 from quorate.tools import cli
 from quorate.tools import server as module
-from quorate.tools.invocation import Invocation
+from quorate.tools.invocation import COMMANDS, Invocation
 from quorate.tools.server import CallerGone, ClientCall, Server, parse_call
 from quorate.tools.workers import WorkerPool
 from tests.waiting import PATIENCE_SECONDS
@@ -285,7 +285,7 @@ def test_only_trusted_users_are_served(tmp_path: Path) -> None:
 
 def test_every_command_has_its_link() -> None:
     links = {entry.name for entry in CLIENT.parent.iterdir() if entry.is_symlink() and entry.resolve() == CLIENT}
-    assert links == set(cli.COMMANDS)
+    assert links == set(COMMANDS)
 
 
 @pytest.mark.parametrize(

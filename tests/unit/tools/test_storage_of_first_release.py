@@ -13,9 +13,9 @@ from quorate.model.cib import Cib
 from quorate.model.storage_sets import storage_of
 from quorate.tools.failure import Exit
 from quorate.tools.invocation import from_process
+from quorate.tools.monitor.storage_sets import Whereabouts
 from quorate.tools.shell.session import Session
 from quorate.tools.shell.structure import group_add
-from quorate.tools.storage.state import Whereabouts
 from tests.unit.doctor.clusters import facts
 from tests.unit.storage_sets.agents import install
 from tests.unit.storage_sets.controllers import BARE, A, B, Controllers, call, in_order

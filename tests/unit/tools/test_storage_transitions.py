@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.tools.storage.state import Whereabouts
+from quorate.tools.monitor.storage_sets import Whereabouts
 from tests.unit.storage_sets.agents import install
 from tests.unit.storage_sets.controllers import BARE, DISKS, A, B, Controllers, call, in_order
 

@@ -38,7 +38,7 @@ PARTS = {
     "flaws": ("model/reports.py", "model/sentences.py", "model/cib", "model/settings", "core/arbitration"),
     "history": ("model/state/history.py",),
     "keys": (
-        "model/files/authkey.py", "model/files/remote_key.py", "host/keys.py", "host/remote/daemon.py", "tools/setup/files.py",
+        "model/files/authkey.py", "model/files/remote_key.py", "host/keys.py", "host/remote/daemon.py", "tools/node_files.py",
         "tools/enrolment/keys.py",
     ),
     "leases": ("model/arbiters",),

@@ -27,7 +27,7 @@ from quorate.tools.backends import Backend, open_backend
 from quorate.tools.commands.locations import clear
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import from_process
-from quorate.tools.setup.files import config_path, read_settings
+from quorate.tools.node_files import config_path, read_settings
 
 from . import text
 from .check import Checked, check, remember

@@ -23,7 +23,7 @@ from quorate.tools.commands.agents import path_of
 from quorate.tools.doctor.stored import read_configuration
 from quorate.tools.failure import CommandFailed
 from quorate.tools.invocation import from_process
-from quorate.tools.setup.files import config_path, is_running, read_settings
+from quorate.tools.node_files import config_path, is_running, read_settings
 
 from . import recorded as recordings
 from . import shifted_status

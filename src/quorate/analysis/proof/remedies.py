@@ -19,8 +19,8 @@ from lxml import etree
 from quorate.model.cib import Cib
 from quorate.model.sentences import Sentence
 from quorate.simulation.node import WALL_EPOCH
+from quorate.tools.cli import crm
 from quorate.tools.invocation import Invocation
-from quorate.tools.shell import main as shell
 
 from .candidates import LONG_MONITOR_MS, Candidate, against, command_of, is_harmless
 from .cases import MANY
@@ -190,7 +190,7 @@ def carried_out_on(inputs: Inputs, candidate: Candidate) -> Inputs | None:
                 name="crm", args=["-F", *words], out=said, err=said, user="root", environ={"CIB_file": path},
                 wall=lambda: float(WALL_EPOCH), asks_agents=False,
             )  # fmt: skip
-            if shell.main(call):
+            if crm.main(call):
                 return None
         with open(path, "rb") as file:
             cib = Cib.parse(file.read())

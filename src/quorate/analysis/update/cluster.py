@@ -14,7 +14,7 @@ from quorate.model.update import STEP, WORD, Options, OrderResult, Turn, Updates
 from quorate.tools.client import Connection, request_id, run_dir
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import from_process
-from quorate.tools.setup.files import config_path, read_settings
+from quorate.tools.node_files import config_path, read_settings
 
 TRIES = 5  # of a wish that the run overtakes
 _AGAIN_SECONDS = 0.3

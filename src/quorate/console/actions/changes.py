@@ -21,7 +21,7 @@ from quorate.model.cib import Cib, CibError, parse_fragment
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
 from quorate.tools.failure import CommandFailed
-from quorate.tools.report.masks import HIDDEN, Masks
+from quorate.tools.masks import HIDDEN, Masks
 from quorate.tools.shell.obscured import reveal as reveal_pairs
 
 from ..cluster import CommandRefused

@@ -12,8 +12,8 @@ from quorate.model.sentences import Sentence
 from quorate.model.words import in_words
 from quorate.tools.monitor.resources import is_disabled
 from quorate.tools.monitor.status import ClusterStatus
+from quorate.tools.monitor.storage_sets import Cache, SetState, Whereabouts, states
 from quorate.tools.overview import RIGHTS
-from quorate.tools.storage.state import Cache, SetState, Whereabouts, states
 
 from .sheet import Family, Sheet
 

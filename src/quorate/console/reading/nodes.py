@@ -10,8 +10,8 @@ from quorate.core.scheduler.working_set import Node as Known
 from quorate.model.messages import protocol
 from quorate.model.state.usage import NodeUsage
 from quorate.model.store.won import Won
+from quorate.tools.masks import HIDDEN, Masks
 from quorate.tools.monitor.status import attributes_of, sorted_nodes
-from quorate.tools.report.masks import HIDDEN, Masks
 
 from ..values import Arbiter, Link, Node
 from .look import ClusterSnapshot

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from quorate.model.sentences import Field, Said, Sentence, say, with_texts
 from quorate.model.words import in_words
-from quorate.tools.report.masks import Masks
+from quorate.tools.masks import Masks
 
 from ..values import Level, Text
 

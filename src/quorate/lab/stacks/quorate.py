@@ -15,7 +15,7 @@ from quorate.host.agents.settings import command_directory
 from quorate.model import python
 from quorate.model.settings import Settings
 from quorate.model.settings import corosync as corosync_conf
-from quorate.tools.cli import COMMANDS
+from quorate.tools.invocation import COMMANDS
 
 from ..lab import PATH, Laboratory
 from ..plan import Cable, Plan

@@ -29,7 +29,7 @@ from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
 from quorate.model.values import is_true
 from quorate.model.words import in_words
-from quorate.tools.report.masks import Masks
+from quorate.tools.masks import Masks
 
 from .judge import Authenticator, Refused
 

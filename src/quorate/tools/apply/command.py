@@ -24,7 +24,8 @@ from ..invocation import Invocation, from_process
 from ..service import start_command
 from ..shell.configuration import HIDDEN_DEFAULT, is_hidden
 from ..shell.language.kinds import listed, objects
-from ..shell.language.render import Rendering, is_xml, render
+from ..shell.language.render import is_xml, render
+from ..shell.language.render_sets import Rendering
 from ..shell.structure import detached
 from . import document, operator_state
 from .document import Document

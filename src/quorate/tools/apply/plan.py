@@ -28,7 +28,7 @@ from ..changes.proposal import examine
 from ..commands import resources as running
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..report.masks import Masks
+from ..masks import Masks
 from ..shell.structure import detached
 from ..simulate.summary import node_changes, resource_changes
 from ..simulate.timetable import Timetable

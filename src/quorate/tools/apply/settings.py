@@ -26,9 +26,9 @@ from quorate.model.words import in_words
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..local_address import is_local
-from ..report.masks import Masks
+from ..masks import Masks
+from ..node_files import config_path, is_running, read_settings, write_whole
 from ..setup.check import examine_link
-from ..setup.files import config_path, is_running, read_settings, write_whole
 from . import resources
 from .document import Document
 

@@ -18,7 +18,7 @@ from quorate.model.messages import protocol
 
 from ..client import run_dir
 from ..failure import CommandFailed, Exit
-from ..invocation import Invocation
+from ..invocation import STDIN, Invocation
 
 _SHADOWS_OF_ADMINISTRATORS = "/var/lib/pacemaker/cib"
 _SHADOWS_BEFORE = "/var/lib/quorate/shadow"  # of quorate's first releases: what lies there is still used
@@ -77,9 +77,6 @@ class Backend(Protocol):
         """Any other request of `model.messages.protocol` by its tag. Ids are added where the request has one."""
 
     def close(self) -> None: ...
-
-
-STDIN = "-"  # as CIB_file
 
 
 def is_offline(call: Invocation) -> bool:
@@ -147,29 +144,15 @@ def open_backend(call: Invocation) -> Backend:
     if is_offline(call):
         from .offline import OfflineBackend
 
-        shadow = call.environ.get("CIB_shadow")
+        shadow, acting = call.environ.get("CIB_shadow"), call.environ.get("CIB_user")
+        groups = groups_of(acting) if acting else ()
         if shadow:
-            return OfflineBackend(call, shadow_path(call, shadow), shadow=shadow)
+            return OfflineBackend(call, shadow_path(call, shadow), groups, shadow=shadow)
         name = call.environ["CIB_file"]
-        return OfflineBackend(call, name if name == STDIN else call.path(name))
+        return OfflineBackend(call, name if name == STDIN else call.path(name), groups)
     from .live import LiveBackend
 
     user = _acting_user(call)
     groups = () if user in ("", *_ADMINISTRATORS) else groups_of(user)
     directory = "" if call.wire is not None else run_dir(call.environ)
     return LiveBackend(directory, client=call.name, user=user, groups=groups, wire=call.wire, words=call.args)
-
-
-# ---- private files ---------------------------------------------------------------------------------------------------
-# Files that hold a configuration, and so may hold passwords: for their owner only, whatever the umask.
-
-
-def write_private(path: str, data: str | bytes) -> None:
-    """One that is there keeps its rights. Raises OSError."""
-    with open(path, "wb", opener=private) as file:
-        file.write(data.encode() if isinstance(data, str) else data)
-
-
-def private(path: str, flags: int) -> int:
-    """An `opener`."""
-    return os.open(path, flags, 0o600)

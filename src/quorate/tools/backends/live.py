@@ -94,7 +94,7 @@ class LiveBackend:
         allow_create: bool = False,
         forced: bool = False,
     ) -> None:
-        from ..report.masks import typed  # who only looks needs none of it
+        from ..masks import typed  # who only looks needs none of it
 
         if xpath is not None and not searches.is_quick(xpath):
             from .searching import by_ids

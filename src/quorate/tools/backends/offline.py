@@ -21,21 +21,20 @@ from quorate.model.cib.acl import readable
 from quorate.model.messages import protocol
 
 from ..failure import CommandFailed, Exit, errno_text
-from ..invocation import INPUT_BYTES_MAX, Invocation, bounded, is_packed, unpacked
-from . import STDIN, groups_of, private
+from ..invocation import INPUT_BYTES_MAX, STDIN, Invocation, bounded, is_packed, private, unpacked
 from .searching import limited
 
 
 class OfflineBackend:
     live = False
 
-    def __init__(self, call: Invocation, path: str, *, shadow: str = "") -> None:
-        """Make the backend for a file. `shadow`: the name of the shadow configuration that the file holds."""
+    def __init__(self, call: Invocation, path: str, groups: tuple[str, ...], *, shadow: str = "") -> None:
+        """Make the backend for a file. `groups`: of CIB_user. `shadow`: the name of the shadow configuration that the file holds."""
         self._call = call
         self.path = path
         self._shadow = shadow
         self._acting = call.environ.get("CIB_user") or None
-        self._groups = groups_of(self._acting) if self._acting else ()
+        self._groups = groups
         self._cib: Cib | None = None
         self._damaged = ""
         self._is_packed = False

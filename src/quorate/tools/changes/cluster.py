@@ -17,8 +17,8 @@ from quorate.model.settings.agreed import Agreed
 
 from ..client import Connection, request_id
 from ..failure import CommandFailed, Exit
+from ..node_files import LEAVING_SECONDS, config_path, read_settings, who_stays
 from ..peer_requests import ask_peers
-from ..setup.files import LEAVING_SECONDS, config_path, read_settings, who_stays
 from .fitness import environment_of
 
 ASKING_SECONDS = 30.0  # the nodes try new arbiters, too

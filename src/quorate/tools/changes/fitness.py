@@ -28,9 +28,9 @@ from quorate.model.settings.text import written
 from quorate.model.words import in_words
 
 from ..enrolment.keys import carried
+from ..node_files import read_keys, read_settings
 from ..setup import corosync
 from ..setup.check import examine_link, faulty_arbiters
-from ..setup.files import read_keys, read_settings
 
 
 def fitness(config: Path, agreed: Agreed) -> Fitness:

@@ -24,8 +24,8 @@ from quorate.model.settings.raw import ChangeError
 from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit
+from ..node_files import LEAVING_SECONDS, has_left, who_stays
 from ..peer_requests import ask_peers
-from ..setup.files import LEAVING_SECONDS, has_left, who_stays
 from .cluster import ChangedCluster
 from .fitness import environment_of
 from .proposal import Wishes, changing, check_removable, confirmed, propose

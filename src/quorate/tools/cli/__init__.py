@@ -1,50 +1,20 @@
 """The commands by name, and how any of them is run: `execute(call)` gives the exit code, whatever happens inside.
 
-A command is a module in this package with `main(call) -> int`. Modules are imported when first needed; `tools/preloaded` imports
-those that are called all the time.
+A command is a module in this package with `main(call) -> int`, and a name in `invocation.COMMANDS`. Modules are imported when first
+needed; `tools/preloaded` imports those that are called all the time. The shell and reports run commands too. They lie below
+this package, so they are given `execute`.
 """
 
 from __future__ import annotations
 
 import importlib
 import os
+from types import ModuleType
 
 from quorate.model.files.invisible import in_arguments
 
 from ..failure import CommandFailed, Exit
-from ..invocation import Invocation
-
-# command -> module in this package
-COMMANDS: dict[str, str] = {
-    "attrd_updater": "attrd_updater",
-    "cibadmin": "cibadmin",
-    "cibsecret": "cibsecret",
-    "crm": "crm",
-    "corosync-cfgtool": "corosync_cfgtool",
-    "corosync-cmapctl": "corosync_cmapctl",
-    "corosync-quorumtool": "corosync_quorumtool",
-    "crm_attribute": "crm_attribute",
-    "crm_diff": "crm_diff",
-    "crm_error": "crm_error",
-    "crm_failcount": "crm_failcount",
-    "crm_master": "crm_master",
-    "crm_mon": "crm_mon",
-    "crm_node": "crm_node",
-    "crm_report": "crm_report",
-    "crm_resource": "crm_resource",
-    "crm_rule": "crm_rule",
-    "crm_shadow": "crm_shadow",
-    "crm_simulate": "crm_simulate",
-    "crm_standby": "crm_standby",
-    "crm_ticket": "crm_ticket",
-    "crm_verify": "crm_verify",
-    "crmadmin": "crmadmin",
-    "iso8601": "iso8601",
-    "stonith_admin": "stonith_admin",
-}
-# What pcs and crmsh call in the directory of Pacemaker's daemons. Nobody types these.
-DAEMONS = ("pacemaker-based", "pacemaker-controld", "pacemaker-fenced", "pacemaker-schedulerd")
-
+from ..invocation import COMMANDS, DAEMONS, Invocation
 
 LONG_RUNNING = (
     "wait", "restart", "validate", "force-start", "force-stop", "force-check", "force-promote", "force-demote",
@@ -57,6 +27,11 @@ _WITH_FILES = ("profile", "save-input", "save-output", "save-graph", "save-dotfi
 WATCHING = {"corosync-quorumtool": "m", "corosync-cmapctl": "tT"}
 
 
+def module_of(name: str) -> ModuleType:
+    """The module of one of the COMMANDS or DAEMONS."""
+    return importlib.import_module(f"{__name__}.{'pacemaker_daemon' if name in DAEMONS else name.replace('-', '_')}")
+
+
 def execute(call: Invocation) -> int:
     """Run one command to its end. User mistakes and faults of the cluster become one sentence and Pacemaker's code."""
     code = _execute(call)
@@ -67,12 +42,11 @@ def execute(call: Invocation) -> int:
 
 def _execute(call: Invocation) -> int:
     name = os.path.basename(call.name).removesuffix(".cgi")
-    module = "pacemaker_daemon" if name in DAEMONS else COMMANDS.get(name)
-    if module is None:
+    if name not in COMMANDS and name not in DAEMONS:
         call.error(f"{call.name}: unknown command; known are {', '.join(sorted(COMMANDS))}")
         return Exit.USAGE
     try:
-        return int(importlib.import_module(f"{__name__}.{module}").main(call))
+        return int(module_of(name).main(call))
     except CommandFailed as failure:
         if failure.output:
             call.out.write(failure.output)
@@ -97,7 +71,7 @@ def is_local(name: str, args: list[str], stdout_tty: bool) -> bool:
         return True
     if name == "crm":
         asks = stdout_tty and "standby" in args  # at a terminal, where it costs a service
-        return asks or bool(importlib.import_module(f"{__name__}.crm").needs_caller(args))
+        return asks or bool(module_of(name).needs_caller(args))
     if name == "crm_standby":
         return stdout_tty and _any_option(args, ("update", "attr-value"), "v")
     if name == "crm_simulate":  # all but the question about the cluster itself has to do with files of the caller
@@ -121,7 +95,7 @@ def writes_file(name: str, args: list[str]) -> bool:
 def is_long(name: str, args: list[str]) -> bool:
     """Seconds of computing, perhaps: in a process of its own, so that it holds up nobody."""
     if name == "cibadmin" and _any_option(args, ("xpath",), "A"):
-        return bool(importlib.import_module(f"{__name__}.cibadmin").searches_long(args))
+        return bool(module_of(name).searches_long(args))
     return (
         name == "crm_simulate" and _any_option(args, ("live-check",), "L") and not _any_option(args, _WITH_FILES, "PIOGDX")
     )

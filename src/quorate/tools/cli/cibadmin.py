@@ -20,7 +20,6 @@ from ..backends import Backend, groups_of, open_backend
 from ..commands import cib
 from ..failure import CommandFailed, Exit, errno_text
 from ..invocation import Invocation
-from ..migration.schema import upgrade
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
 from .output import Output, run_with_output
 from .times import check_times
@@ -350,7 +349,7 @@ def _change(parsed: Parsed, backend: Backend, kind: str, xml: bytes | None) -> i
         xml = for_any_version(xml)
     try:
         if kind == "upgrade" and "force" in parsed:
-            upgrade(backend)
+            cib.upgrade(backend)
             return 0
         cib.change(
             backend,

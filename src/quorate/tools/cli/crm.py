@@ -5,6 +5,7 @@ from __future__ import annotations
 from ..invocation import Invocation
 from ..shell import main as shell
 from ..shell.levels import full_name, is_level, top_levels
+from . import execute
 
 # commands that ask or start an editor: only the caller's own process has the terminal
 _ASKING = ("edit", "erase", "fence", "clearstate", "restart")
@@ -12,7 +13,7 @@ _ASKING_LEVELS = ("cluster", "corosync", "report", "history")
 
 
 def main(call: Invocation) -> int:
-    return shell.main(call)
+    return shell.main(call, execute)
 
 
 def needs_caller(args: list[str]) -> bool:

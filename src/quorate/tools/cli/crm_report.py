@@ -22,12 +22,13 @@ from quorate.model.messages import courier
 
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
+from ..masks import MaskError
 from ..options import APPLICATION_OPTIONS, OptionTable, Parsed, begin, opt
 from ..peer_requests import ask_peers
 from ..report import material
-from ..report.masks import MaskError
 from ..report.material import MASKED_NAMES, masked_names, timeline
 from ..when import parse_time
+from . import execute
 
 # ---- the archive -----------------------------------------------------------------------------------------------------
 # A report as files: what each node sent, all logs in one time line, what stands out, and where to look first.
@@ -264,7 +265,7 @@ def _gather(
 
 def _alone(call: Invocation, asked: courier.Collect) -> tuple[dict[str, dict[str, bytes]], dict[str, str]]:
     try:
-        return {_own_name(call): material.collect(material.default_config(call.environ), asked)}, {}
+        return {_own_name(call): material.collect(material.default_config(call.environ), asked, execute)}, {}
     except MaskError as error:
         raise CommandFailed(Exit.USAGE, str(error)) from None
 

@@ -16,10 +16,10 @@ from lxml import etree
 from quorate.model.cib import Cib, CibError, diff, parse_fragment
 from quorate.model.harmless import in_xml, one_line
 
-from ..backends import Backend, open_backend, shadow_path, write_private
+from ..backends import Backend, open_backend, shadow_path
 from ..commands import cib as cib_commands
 from ..failure import CommandFailed, Exit, errno_text
-from ..invocation import Invocation, bounded
+from ..invocation import Invocation, bounded, write_private
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
 from .output import Output, run_with_output, serialize
 

@@ -1,7 +1,317 @@
-"""crm_simulate: see `tools/simulate.py`."""
+"""crm_simulate: what the cluster would do, and where that would lead."""
 
 from __future__ import annotations
 
-from ..simulate import main
+import gc
+import os
+import time
+from copy import deepcopy
 
-__all__ = ["main"]
+import msgspec
+from lxml import etree
+
+from quorate.core.scheduler import schedule, unpack
+from quorate.core.scheduler.pipeline import Schedule
+from quorate.core.scheduler.working_set import WorkingSet
+from quorate.model.cib import Cib, validate
+from quorate.model.graph import to_pieces
+from quorate.model.reports import Severity
+from quorate.model.time import given_time, moment_text
+from quorate.model.words import in_words
+from quorate.model.zones import LocalTime
+
+from ..cib_text import root_of
+from ..failure import CommandFailed, Exit
+from ..invocation import Invocation
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
+from ..simulate import summary as simulate_summary
+from ..simulate import xml as simulate_xml
+from ..simulate.execution import Execution
+from ..simulate.injection import inject, parse_failure
+from .output import Output, run_with_output
+
+_RUN, _FORCE, _SHOW, _DATA = "Operations", "Synthetic cluster events", "Artifact options", "Data sources"
+TABLE = OptionTable("crm_simulate", "Simulate a Pacemaker cluster's response to events", (
+    *OUTPUT_OPTIONS,
+    opt("R run", "Process the supplied input and show what actions the cluster will take in response", group=_RUN),
+    opt("S simulate", "Like --run, but also simulate taking those actions and show the resulting new status", group=_RUN),
+    opt("X in-place", "Like --simulate, but also store the results back to the input file", group=_RUN),
+    opt("A show-attrs", "Show node attributes", group=_RUN),
+    opt("c show-failcounts", "Show resource fail counts", group=_RUN),
+    opt("s show-scores", "Show assignment scores", group=_RUN),
+    opt("U show-utilization", "Show utilization information", group=_RUN),
+    opt("P profile", "Process all the XML files in the named directory to create profiling data", "DIR", group=_RUN),
+    opt("N repeat", "With --profile, repeat each test N times and print timings", "N", group=_RUN),
+    opt("j pending", "Display pending state if record-pending is enabled", group=_RUN, hidden=True),
+    opt("u node-up", "Simulate bringing a node online", "NODE", group=_FORCE),
+    opt("d node-down", "Simulate taking a node offline", "NODE", group=_FORCE),
+    opt("f node-fail", "Simulate a node failing", "NODE", group=_FORCE),
+    opt("i op-inject", "Generate a failure for the cluster to react to in the simulation: "
+        "RESOURCE_TASK_INTERVALMS@NODE=RC", "OPSPEC", group=_FORCE),
+    opt("F op-fail", "If the specified task occurs during the simulation, have it fail with return code RC: "
+        "RESOURCE_TASK_INTERVALMS@NODE=RC", "OPSPEC", group=_FORCE),
+    opt("t set-datetime", "Set date/time (ISO 8601 format)", "DATETIME", group=_FORCE),
+    opt("q quorum", "Set to '1' (or 'true') to indicate cluster has quorum", "QUORUM", group=_FORCE),
+    opt("w watchdog", "Set to '1' (or 'true') to indicate cluster has an active watchdog device", "DEVICE", group=_FORCE),
+    opt("g ticket-grant", "Simulate granting a ticket", "TICKET", group=_FORCE),
+    opt("r ticket-revoke", "Simulate revoking a ticket", "TICKET", group=_FORCE),
+    opt("b ticket-standby", "Simulate making a ticket standby", "TICKET", group=_FORCE),
+    opt("e ticket-activate", "Simulate activating a ticket", "TICKET", group=_FORCE),
+    opt("I save-input", "Save the input configuration to the named file", "FILE", group=_SHOW),
+    opt("O save-output", "Save the output configuration to the named file", "FILE", group=_SHOW),
+    opt("G save-graph", "Save the transition graph (XML format) to the named file", "FILE", group=_SHOW),
+    opt("D save-dotfile", "Save the transition graph (DOT format) to the named file", "FILE", group=_SHOW),
+    opt("a all-actions", "Display all possible actions in DOT graph", group=_SHOW),
+    opt("L live-check", "Connect to CIB manager and use the current CIB contents as input", group=_DATA),
+    opt("x xml-file", "Retrieve XML from the named file", "FILE", group=_DATA),
+    opt("p xml-pipe", "Retrieve XML from stdin", group=_DATA),
+    opt("Q quiet", "Display only essential output", group=_DATA),
+    opt("json", "Display the decisions as JSON", group=_DATA),
+    *APPLICATION_OPTIONS,
+))
+SHOWN_MAX = 10
+_WANTS = ("run", "show-scores", "show-utilization", "save-graph", "save-dotfile", "save-output", "json")
+
+
+class _Session(msgspec.Struct):
+    call: Invocation
+    parsed: Parsed
+    root: etree._Element
+    now: int
+    notice: str | None  # of the time that is simulated
+    quiet: bool
+
+    document: etree._Element | None = None  # with --output-as=xml everything goes there, and there is no text
+
+    @property
+    def shows(self) -> bool:
+        """XML holds everything even when only the essential is asked for, as Pacemaker has it."""
+        return self.document is not None or not self.quiet
+
+    def say(self, text: str = "") -> None:
+        if not self.quiet and self.document is None:
+            self.call.line(text)
+
+
+def main(call: Invocation) -> int:
+    parsed = begin(call, TABLE)
+    if parsed is None:
+        return Exit.OK
+    if parsed.get("profile") is not None:
+        return _profile(call, parsed)
+    if call.interactive:
+        gc.disable()  # the process ends with the call: looking for cycles among a million live objects is a fifth of its time
+    return run_with_output(call, parsed, lambda output: _with_output(call, parsed, output))
+
+
+def _with_output(call: Invocation, parsed: Parsed, output: Output) -> int:
+    root = _read(call, parsed)
+    now, notice = _time(call, parsed, root)
+    return _run(_Session(call, parsed, root, now, notice, "quiet" in parsed or "json" in parsed, output.root))
+
+
+def _read(call: Invocation, parsed: Parsed) -> etree._Element:
+    name = parsed.get("xml-file")
+    if name is not None:
+        data = call.read_file(name)
+    elif "xml-pipe" in parsed:
+        data = call.read_input()
+    else:
+        from ..backends import open_backend
+
+        backend = open_backend(call)
+        answer = backend.query()
+        if answer is None:
+            raise CommandFailed(Exit.NOINPUT, "the cluster has no CIB")
+        data = answer
+    root = root_of(data, name or "the input")
+    if root.find("configuration") is None:
+        raise CommandFailed(Exit.CONFIG, f"{name or 'the input'} has no <configuration>: give a whole CIB")
+    if "live-check" not in parsed or name is not None:
+        _check(root, name or "the input")
+    return root
+
+
+def _check(root: etree._Element, name: str) -> None:
+    """Validate the input: nothing is decided on a configuration that no cluster would take. What names no schema is not held against
+    one."""
+    if root.get("validate-with") is None:
+        return
+    for version in ("admin_epoch", "epoch", "num_updates"):
+        if root.get(version) is None:
+            root.set(version, "0")
+    errors = [str(report) for report in validate(Cib(root)) if report.severity is Severity.ERROR]
+    if errors:
+        told = "\n".join(f"  {text}" for text in errors[:SHOWN_MAX])
+        more = f"\n  and {len(errors) - SHOWN_MAX} more (crm_verify -V -x {name} tells all)" if len(errors) > SHOWN_MAX else ""
+        raise CommandFailed(Exit.CONFIG, f"{name} does not validate:\n{told}{more}")
+
+
+def _time(call: Invocation, parsed: Parsed, root: etree._Element) -> tuple[LocalTime, str | None]:
+    now = call.now()
+    given = parsed.get("set-datetime")
+    if given is not None:
+        try:
+            return given_time(given, now), f"Setting effective cluster time: {given}"
+        except ValueError as error:
+            raise CommandFailed(Exit.USAGE, f"--set-datetime: {error}") from None
+    recorded = root.get("execution-date")
+    if recorded is not None and recorded.isdecimal():
+        return LocalTime(int(recorded), now.zone), f"Using the original execution date of: {moment_text(int(recorded))}"
+    return now, None
+
+
+def _run(session: _Session) -> int:
+    parsed, call, root = session.parsed, session.call, session.root
+    if root.get("validate-with") == "none" and session.shows:
+        call.error('Schema validation of configuration is disabled (support for validate-with set to "none" is deprecated '
+                   "and will be removed in a future release)")
+    if session.notice:
+        session.say(session.notice)
+    if session.shows:
+        _status(session, unpack(root, session.now), "Current cluster status")
+    events = inject(parsed.items, root, session.now)
+    if session.document is not None:
+        simulate_xml.add_modifications(session.document, events)
+    elif events:
+        session.say()
+        session.say("Performing Requested Modifications:")
+        for event in events:
+            session.say(f"  * {event.text}")
+        if session.notice:
+            session.say(session.notice)  # again: what was changed is looked at anew
+    simulate = "simulate" in parsed or "in-place" in parsed
+    wants = simulate or any(key in parsed for key in _WANTS)
+    if parsed.get("save-input"):
+        _write(call, parsed.text("save-input"), etree.tostring(root))
+    if not wants:
+        return Exit.OK
+    scores, utilization = "show-scores" in parsed, "show-utilization" in parsed
+    done = schedule(root, session.now, show_scores=scores or "json" in parsed, show_utilization=utilization)
+    ws = done.working_set
+    assert ws is not None
+    if scores or utilization:
+        _scores(session, done, scores, utilization)
+    if parsed.get("save-graph"):
+        with open(call.path(parsed.text("save-graph")), "wb") as file:
+            file.writelines(to_pieces(done.graph))
+    if parsed.get("save-dotfile"):
+        text = simulate_summary.dot_of_all(ws) if "all-actions" in parsed else simulate_summary.dot(done)
+        _write(call, parsed.text("save-dotfile"), text.encode())
+    if "json" in parsed:
+        call.print(msgspec.json.format(msgspec.json.encode(as_json(done)), indent=2).decode())
+    if session.document is not None:
+        simulate_xml.add_actions(session.document, ws)
+    elif session.shows:
+        session.say()
+        session.say("Transition Summary:")
+        for line in simulate_summary.lines(ws):
+            session.say(f"  * {line}")
+    if not simulate and not parsed.get("save-output"):
+        return Exit.OK
+    return _simulate(session, done, simulate)
+
+
+def _simulate(session: _Session, done: Schedule, shown: bool) -> int:
+    ws = done.working_set
+    assert ws is not None
+    result = deepcopy(session.root)
+    session.say()
+    session.say("Executing Cluster Transition:")
+    failures = tuple(parse_failure(text) for key, text in session.parsed.items if key == "op-fail")
+    execution = Execution(result, ws, session.say, failures, session.now)
+    complete = execution.run(done.graph)
+    if session.document is not None:
+        simulate_xml.add_transition(session.document, execution.events)
+    if session.parsed.get("save-output"):
+        _write(session.call, session.parsed.text("save-output"), etree.tostring(result))
+    if "in-place" in session.parsed and session.parsed.get("xml-file"):
+        _write(session.call, session.parsed.text("xml-file"), etree.tostring(result))
+    if not complete and not failures:
+        session.say("Transition failed: terminated")
+        session.say("An invalid transition was produced")
+    if shown and session.shows:
+        if session.notice:
+            session.say(session.notice)
+        session.say()
+        after = unpack(result, session.now)
+        for rsc in after.all_resources:
+            rsc.pending_task = None  # after the simulation nothing is under way
+        _status(session, after, "Revised Cluster Status")
+    return Exit.OK
+
+
+# ---- what is shown ----------------------------------------------------------------------------------------------
+
+
+def _status(session: _Session, ws: WorkingSet, title: str) -> None:
+    from ..simulate import status as simulate_status  # late: with --quiet it would be a fifth of the run
+
+    current = title.startswith("Current")
+    wanted = {"attributes": "show-attrs", "failcounts": "show-failcounts"}
+    sections = {"nodes", "resources", *(name for name, option in wanted.items() if current and option in session.parsed)}
+    if session.document is not None:
+        tag = "cluster_status" if current else "revised_cluster_status"
+        simulate_status.add_elements(session.document, ws, session.now, sections, tag)
+        return
+    for line in simulate_status.lines(ws, session.now, sections, title, with_notices=current):
+        session.say(line)
+
+
+def _scores(session: _Session, done: Schedule, scores: bool, utilization: bool) -> None:
+    if session.document is not None:
+        simulate_xml.add_scores(session.document, done, scores, utilization)
+        return
+    if not session.quiet:
+        titles = ["Assignment Scores"] * scores + ["Utilization Information"] * utilization
+        session.call.print()
+        session.call.print(f"{' and '.join(titles)}:")
+    for line in simulate_xml.in_sequence(done):
+        text = line if isinstance(line, str) else line.text
+        session.call.line(text if session.quiet else f"  * {text}")
+
+
+def as_json(done: Schedule) -> dict[str, object]:
+    """The decisions as plain values."""
+    ws = done.working_set
+    assert ws is not None
+    return {
+        "actions": [
+            {"id": action.id, "kind": action.kind.value, "operation": action.operation, "key": action.key,
+             "node": action.node, "resource": action.resource, "inputs": list(synapse.inputs)}
+            for synapse in done.graph.synapses for action in synapse.actions
+        ],
+        "nodes": [in_words(each) for each in simulate_summary.node_changes(ws)],
+        "resources": [
+            {"verb": change.verb, "resource": change.resource, "details": change.details, "reason": change.reason.strip()}
+            for change in simulate_summary.resource_changes(ws)
+        ],
+        "scores": done.scores,
+        "messages": [{"level": m.level, "code": m.code, "text": m.text, "place": m.place} for m in done.messages],
+    }
+
+
+def _write(call: Invocation, name: str, data: bytes) -> None:
+    with open(call.path(name), "wb") as file:
+        file.write(data)
+
+
+def _profile(call: Invocation, parsed: Parsed) -> int:
+    directory = call.path(parsed.text("profile"))
+    text = parsed.text("repeat", "1") or "1"
+    if not text.isdecimal() or not int(text):
+        raise CommandFailed(Exit.USAGE, f"--repeat: '{text}' is not a number of times")
+    call.print("Timings:")
+    for name in sorted(os.listdir(directory)):
+        if not name.endswith(".xml"):
+            continue
+        try:
+            root = root_of(call.read_file(os.path.join(directory, name)), name)
+        except CommandFailed as error:
+            call.error(f"{call.name}: {error}")
+            continue
+        began = time.process_time()
+        for _ in range(int(text)):
+            schedule(root, call.now())
+        call.print(f"  * Testing {os.path.join(parsed.text('profile'), name)} ... {time.process_time() - began:.2f} secs")
+    return Exit.OK

@@ -10,7 +10,7 @@ from ..backends import Backend, open_backend
 from ..commands import agents, fencing
 from ..failure import CommandFailed, Exit, errno_text
 from ..invocation import Invocation
-from ..monitor.words import iso, plural
+from ..monitor.words import iso, plural, settled_later
 from ..monitor.xml import fence_element
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
 from .output import Output, run_with_output
@@ -316,7 +316,7 @@ def _history(parsed: Parsed, output: Output, backend: Backend, value: str) -> in
             fence_element(holder, record)
         return 0
     for record in records:
-        output.line(str(record.ended_at) if "quiet" in parsed else _event(record, full=full) + fencing.settled_later(record, known))
+        output.line(str(record.ended_at) if "quiet" in parsed else _event(record, full=full) + settled_later(record, known))
     if "quiet" not in parsed:
         output.line(f"{plural(len(records), 'event')} found")
     return 0

@@ -1,4 +1,4 @@
-"""Whole-configuration actions: read, change, digest, compare."""
+"""Actions on the whole configuration: read, change, upgrade, digest, compare."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from lxml import etree
 from quorate.model.cib import Cib, CibError, parse_fragment
 from quorate.model.cib.document import document_digest
 from quorate.model.cib.operations import query_paths
+from quorate.model.migration.old_defaults import moved
 
 from ..backends import Backend
 from ..backends.searching import limited
@@ -90,3 +91,11 @@ def empty(schema: str | None = None) -> str:
     if schema:
         cib.root.set("validate-with", schema)
     return cib.serialize(pretty=True).decode()
+
+
+def upgrade(backend: Backend) -> None:
+    """Bring the configuration to today's schema, with the defaults that an old one has among the cluster options. Each step leaves a
+    configuration with the same meaning, should the next one fail."""
+    for step in moved(backend.cib()):
+        backend.change(step.kind, section=step.section, xml=step.xml, allow_create=step.allow_create)
+    backend.change("upgrade", forced=True)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import subprocess
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping
 
 import msgspec
 
@@ -13,11 +13,11 @@ from quorate.model.cib import Cib
 from quorate.model.cib.nvpairs import ordered_sets
 from quorate.model.fencing.devices import for_agent
 from quorate.model.messages import protocol
-from quorate.model.state.fencings import MANUAL
 from quorate.model.store import won
 
 from ..backends import Backend
 from ..failure import CommandFailed, Exit, NotFound
+from ..monitor.words import newest_first
 from . import agents
 
 AGENT_SECONDS = 20.0
@@ -93,23 +93,6 @@ def cost_of_wrong_word(backend: Backend, target: str) -> str:
 def history(backend: Backend, target: str | None) -> list[protocol.FenceRecord]:
     """Newest first; None: of all nodes."""
     return newest_first(r for r in backend.status(cib=False).fences if target is None or r.target == target)
-
-
-def newest_first(records: Iterable[protocol.FenceRecord]) -> list[protocol.FenceRecord]:
-    """Sort fencing records, the newest first. `records`: oldest first, as the log has them; the times alone do not tell two of one second
-    apart."""
-    return sorted(reversed(list(records)), key=lambda record: -(record.ended_at or record.began_at))
-
-
-def settled_later(record: protocol.FenceRecord, records: Sequence[protocol.FenceRecord]) -> str:
-    """What has settled a fencing that failed, to stand behind it; "" if nothing has. `records`: the history, newest first."""
-    if record.state != "failed":
-        return ""
-    later = [each for each in records[: records.index(record)] if each.state == "success" and each.target == record.target]
-    attempts = [each.executor for each in later if each.action == record.action and each.device != MANUAL]
-    if attempts:
-        return f" (a later attempt from {record.executor if record.executor in attempts else attempts[0]} succeeded)"
-    return " (confirmed as off by a person since)" if any(each.device == MANUAL for each in later) else ""
 
 
 def clear_history(backend: Backend, target: str | None) -> None:

@@ -13,7 +13,7 @@ from quorate.model.settings import SettingsError
 from quorate.model.words import in_words
 
 from ..invocation import from_process
-from ..setup.files import config_path
+from ..node_files import config_path
 from ..terminal import paint
 from . import text
 from .gathering import gather

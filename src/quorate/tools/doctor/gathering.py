@@ -29,9 +29,9 @@ from ..client import Connection
 from ..confinement import problems as confinement
 from ..drills import read as read_drills
 from ..failure import CommandFailed
+from ..node_files import is_running, read_settings
 from ..peer_requests import ask_peers
 from ..setup.check import examine_machine
-from ..setup.files import is_running, read_settings
 from . import machine, storage_files
 from .machine import own_cards, own_zone
 from .stored import read_configuration

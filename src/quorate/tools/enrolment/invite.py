@@ -22,7 +22,7 @@ from quorate.model.messages import enrolment
 from quorate.model.settings import SerialLink, Settings, SettingsError, text_of_file
 
 from ..failure import CommandFailed, Exit
-from ..setup.files import config_path, read_settings, running_status
+from ..node_files import config_path, read_settings, running_status
 from .keys import Carried, carried
 from .talk import SECONDS, Talk, TalkBroken
 

@@ -24,8 +24,8 @@ from quorate.model.settings import Settings, SettingsError
 from ..clocks import CLOCK_MS_MAX, time_words
 from ..failure import CommandFailed, Exit
 from ..local_address import is_local
+from ..node_files import config_path, is_running, read_settings, write_whole
 from ..service import start_command
-from ..setup.files import config_path, is_running, read_settings, write_whole
 from .keys import files, marks_at, place_of
 from .talk import SECONDS, OtherVersion, Talk, TalkBroken
 

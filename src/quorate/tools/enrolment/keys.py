@@ -20,8 +20,8 @@ from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings
 from quorate.model.settings import corosync as corosync_conf
 
+from ..node_files import read_keys
 from ..setup.corosync import conf_path
-from ..setup.files import read_keys
 
 
 class Carried(msgspec.Struct, frozen=True, kw_only=True):

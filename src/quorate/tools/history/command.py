@@ -21,8 +21,8 @@ from ..backends import open_backend
 from ..drills import read as read_drills
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation, from_process
+from ..node_files import config_path, read_settings
 from ..peer_requests import ask_peers
-from ..setup.files import config_path, read_settings
 from ..staging import document, echo, is_agreed, show_change
 from ..when import parse_time
 from . import restore as restoring

@@ -13,9 +13,10 @@ from quorate.model.cib import Cib
 from quorate.model.settings.agreed import AgreedError, agreed_in, differences
 from quorate.model.words import in_words
 
-from ..report.masks import HIDDEN, Masks
+from ..masks import HIDDEN, Masks
 from ..shell.language.kinds import Object, listed, objects
-from ..shell.language.render import Rendering, render
+from ..shell.language.render import render
+from ..shell.language.render_sets import Rendering
 
 Element = etree._Element
 _OPEN = Rendering(checked=False)  # with all values, to compare them

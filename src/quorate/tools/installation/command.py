@@ -13,7 +13,7 @@ import click
 import msgspec
 
 from ..failure import Exit, fail
-from ..setup.files import write_whole
+from ..node_files import write_whole
 from . import prefix
 from .accounts import make, missing
 from .places import MARK, OWN_COMMANDS, UNITS, UNITS_OF_PACKAGES, Symlink, Unit, inside, links, units

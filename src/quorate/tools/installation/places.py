@@ -13,7 +13,7 @@ from pathlib import Path
 
 import msgspec
 
-from ..cli import COMMANDS, DAEMONS
+from ..invocation import COMMANDS, DAEMONS
 
 OWN_COMMANDS = ("quorate", "quorate-arbiter", "quorate-witness")
 SBIN = Path("/usr/sbin")  # where agents call commands by their whole path, and look for fence agents

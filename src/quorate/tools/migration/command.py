@@ -26,8 +26,8 @@ from ..commands import agents
 from ..failure import CommandFailed, Exit, fail
 from ..invocation import from_process
 from ..local_address import is_local
+from ..node_files import config_path
 from ..setup.corosync import conf_path
-from ..setup.files import config_path
 from . import files, peer, steps
 
 STEPS = {

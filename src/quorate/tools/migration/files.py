@@ -22,7 +22,7 @@ from quorate.model.settings.corosync import Section
 from quorate.model.state.files import GENERATION_NAME, JOURNAL_NAME, sealed, unsealed
 
 from ..failure import CommandFailed, Exit
-from ..setup.files import is_running, write_whole
+from ..node_files import is_running, write_whole
 
 FIRST = Position(0, 1)  # before anything that a cluster has written, and after nothing at all
 _FORMER = "imported.xml"  # in the state directory: the CIB as it was read

@@ -22,11 +22,12 @@ from quorate.model.settings import Settings, SettingsError
 from quorate.model.words import in_words
 
 from ..backends import open_backend
+from ..cli import execute
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
+from ..node_files import is_running, read_settings
 from ..service import has_systemd
 from ..setup.check import PORT_IN_USE, examine_machine
-from ..setup.files import is_running, read_settings
 from . import files, peer
 
 WAIT_SECONDS = 300
@@ -210,8 +211,6 @@ def _end_pause(call: Invocation, former: Cib | None) -> None:
 
 
 def _set_option(call: Invocation, name: str, value: str) -> None:
-    from ..cli import execute
-
     code = execute(call.derived("crm_attribute", ["--name", name, "--update", value]))
     if code:
         raise CommandFailed(code, f"{name}={value} could not be set")

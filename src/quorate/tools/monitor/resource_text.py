@@ -8,7 +8,6 @@ from collections.abc import Iterator
 from quorate.core.scheduler.working_set import BundleReplica, Node, Resource, ResourceVariant, Role, WorkingSet
 from quorate.model.reports import exit_description
 
-from ..storage.state import SetState, Whereabouts, states
 from .options import ShownParts
 from .resources import (
     all_managed,
@@ -27,6 +26,7 @@ from .resources import (
     single_location,
 )
 from .status import ClusterStatus, name_key
+from .storage_sets import SetState, Whereabouts, states
 from .words import Lines
 
 Names = frozenset[str] | None  # None: no filter

@@ -24,11 +24,11 @@ from quorate.model.sentences import Said
 from quorate.model.values import parse_integer, parse_score, whole
 from quorate.model.words import in_words
 
-from ..commands.fencing import newest_first
 from ..failure import NotFound
 from .headlines import first_lines, headlines
 from .options import ShownParts
 from .resources import bundle_parts, display_id, masked_code
+from .words import newest_first
 
 COUNTS_BY_OPERATION = [3, 0, 13]  # feature set
 HIDDEN_ATTRIBUTES = ("fail-count-", "last-failure-", "shutdown", "terminate", "standby", "#")

@@ -7,7 +7,6 @@ from quorate.model.cib.failures import failed_resource
 from quorate.model.harmless import one_line
 from quorate.model.messages import protocol
 
-from ..commands.fencing import newest_first, settled_later
 from . import resource_text
 from .resource_text import ResourceText
 from .resources import display_id, is_bundle_connection, primitive_line
@@ -29,7 +28,7 @@ from .status import (
     tickets,
 )
 from .summary import summarize
-from .words import Lines, calendar, interval, iso, plural, rc_text, status_text
+from .words import Lines, calendar, interval, iso, newest_first, plural, rc_text, settled_later, status_text
 
 BANNER_MARK = "!!"
 EXPLAINED_S = 24 * 3600  # for so long a fencing for a failed resource is shown without being asked for

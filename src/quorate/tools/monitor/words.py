@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Iterable, Sequence
 
 from quorate.model.harmless import one_line
+from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say
+from quorate.model.state.fencings import MANUAL
 from quorate.model.time import in_calendar
 
 RC_TEXT = {
@@ -127,3 +130,20 @@ class Lines:
     @property
     def text(self) -> str:
         return "\n".join(self.lines) + "\n" if self.lines else ""
+
+
+def newest_first(records: Iterable[protocol.FenceRecord]) -> list[protocol.FenceRecord]:
+    """Sort fencing records, the newest first. `records`: oldest first, as the log has them; the times alone do not tell two of one second
+    apart."""
+    return sorted(reversed(list(records)), key=lambda record: -(record.ended_at or record.began_at))
+
+
+def settled_later(record: protocol.FenceRecord, records: Sequence[protocol.FenceRecord]) -> str:
+    """What has settled a fencing that failed, to stand behind it; "" if nothing has. `records`: the history, newest first."""
+    if record.state != "failed":
+        return ""
+    later = [each for each in records[: records.index(record)] if each.state == "success" and each.target == record.target]
+    attempts = [each.executor for each in later if each.action == record.action and each.device != MANUAL]
+    if attempts:
+        return f" (a later attempt from {record.executor if record.executor in attempts else attempts[0]} succeeded)"
+    return " (confirmed as off by a person since)" if any(each.device == MANUAL for each in later) else ""

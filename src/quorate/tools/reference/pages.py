@@ -15,8 +15,8 @@ from pathlib import Path
 import msgspec
 
 from quorate.model.patterns import lazy_pattern
-from quorate.tools import simulate
-from quorate.tools.cli import COMMANDS
+from quorate.tools.cli import module_of
+from quorate.tools.invocation import COMMANDS
 from quorate.tools.options import CommandOption, OptionTable
 from quorate.tools.shell import levels
 
@@ -53,7 +53,7 @@ def pages() -> list[Page]:
 def _page(name: str) -> Page:
     if name == "crm":
         return _crm()
-    module = simulate if name == "crm_simulate" else importlib.import_module(f"quorate.tools.cli.{COMMANDS[name]}")
+    module = module_of(name)
     table = getattr(module, "TABLE", None)
     if isinstance(table, OptionTable):
         shown = tuple(option for option in table.options if not option.hidden)

@@ -28,11 +28,11 @@ from quorate.model.files.toml import values_of
 from quorate.model.messages import courier
 from quorate.model.patterns import lazy_pattern
 from quorate.model.state.history import DIRECTORY as HISTORY
+from quorate.tools.masks import Masks
 
 from ..client import CONFIG_BYTES_MAX, CONFIG_DEFAULT, RUN_DIR_DEFAULT
 from ..failure import CommandFailed
-from ..invocation import captured
-from .masks import Masks
+from ..invocation import Execute, captured
 
 LOG_BYTES_MAX = 6 * 1024 * 1024  # of each log; the newest count
 INPUTS_BYTES_MAX = 4 * 1024 * 1024  # of the scheduler's inputs, packed
@@ -56,12 +56,12 @@ _PROGRAMS: Mapping[str, tuple[str, ...]] = {
 }
 
 
-def collect(config: str, asked: courier.Collect) -> dict[str, bytes]:
+def collect(config: str, asked: courier.Collect, execute: Execute) -> dict[str, bytes]:
     """Name -> content, masked. `config`: the node's quorate.toml. Raises masks.MaskError."""
     masks = Masks(asked.masks)
     node = _Node(config)
     found: dict[str, bytes] = {}
-    for name, content in _parts(node, asked):
+    for name, content in _parts(node, asked, execute):
         found[name] = masks.xml(content.encode()) if name.endswith(".xml") else masks.text(content).encode()
     if _is_wanted("pengine/", asked):
         found.update(_inputs(node, asked, masks))
@@ -108,16 +108,16 @@ def _is_wanted(name: str, asked: courier.Collect) -> bool:
     return not asked.parts or name.startswith(asked.parts)
 
 
-def _parts(node: _Node, asked: courier.Collect) -> Iterator[tuple[str, str]]:
+def _parts(node: _Node, asked: courier.Collect, execute: Execute) -> Iterator[tuple[str, str]]:
     """All but the scheduler's inputs, as it is: whoever calls masks it."""
     parts: dict[str, Callable[[], str]] = {
         "log.txt": lambda: log_of(node.log, asked.since, asked.until),
         **{"logs/" + path.strip("/").replace("/", "_"): partial(_file_between, path, asked.since, asked.until) for path in asked.logs},
-        "cib.xml": lambda: _cib(node),
+        "cib.xml": lambda: _cib(node, execute),
         "changes.txt": lambda: _changes(node, asked),
         "quorate.toml": lambda: node.text,
         "system.txt": lambda: _system(node),
-        **{name: partial(_command, node, command) for name, command in _COMMANDS.items()},
+        **{name: partial(_command, node, command, execute) for name, command in _COMMANDS.items()},
         **{name: partial(_program, argv) for name, argv in _PROGRAMS.items()},
     }
     for name, part in parts.items():
@@ -128,21 +128,17 @@ def _parts(node: _Node, asked: courier.Collect) -> Iterator[tuple[str, str]]:
 # ---- parts -----------------------------------------------------------------------------------------------------------
 
 
-def _command(node: _Node, command: tuple[str, ...]) -> str:
+def _command(node: _Node, command: tuple[str, ...], execute: Execute) -> str:
     """One of our own commands, in this process."""
-    from .. import cli
-
     call, out, err = captured(*command, environ={"QUORATE_RUN": node.run, "QUORATE_CONFIG": node.config, "LC_ALL": "C"})
-    code = cli.execute(call)
+    code = execute(call)
     return out.getvalue() + err.getvalue() + (f"(exit code {code})\n" if code else "")
 
 
-def _cib(node: _Node) -> str:
+def _cib(node: _Node, execute: Execute) -> str:
     """The cluster's, else what is on the disk of this node."""
-    from .. import cli
-
     call, out, err = captured("cibadmin", "-Q", environ={"QUORATE_RUN": node.run, "QUORATE_CONFIG": node.config})
-    if cli.execute(call) == 0:
+    if execute(call) == 0:
         return out.getvalue()
     return f"<!-- {err.getvalue().strip().replace('--', '- -')} -->\n<cib/>"
 

@@ -24,8 +24,7 @@ from quorate.model.secrets import MARK
 from quorate.model.sentences import say
 from quorate.model.settings.agreed import SET
 from quorate.model.state.recording import DIRECTORY, FILE_NAME, Frames, Opening, RecordingError, opened
-
-from .masks import HIDDEN, Masks
+from quorate.tools.masks import HIDDEN, Masks
 
 BYTES_MAX = 4 * 1024 * 1024  # of all files in a report, packed
 EVENTS_MAX = 30_000  # of files with secrets: to take these out takes about a millisecond for each event

@@ -1,1 +1,1 @@
-"""What prepares a node: keygen, init and check, and the files that they and others read and write."""
+"""The commands that prepare a node: keygen, init and check."""

@@ -27,11 +27,11 @@ from quorate.model.sentences import Said, halves, say, with_remedy
 from quorate.model.settings import BroadcastLink, Link, MulticastLink, SerialLink, Settings, SettingsError
 from quorate.model.state.console import USER as CONSOLE
 from quorate.model.store.requests import ETCD_USER as ETCD
+from quorate.tools.node_files import config_path, is_running, read_keys, read_settings
 
 from ..failure import Exit, fail
 from ..installation import accounts
 from . import corosync, networkd
-from .files import config_path, is_running, read_keys, read_settings
 
 TRIAL_SECONDS = 10.0  # for the arbiters to be tried in, beyond their own patience
 SOCKET_PATH_MAX = 107  # sun_path, unix(7)

@@ -17,9 +17,9 @@ from quorate.model.messages.courier import MachineProblem
 from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings
 from quorate.model.settings import corosync as corosync_conf
+from quorate.tools.node_files import write_whole
 
 from ..failure import Exit
-from .files import write_whole
 
 _PATH = "/usr/sbin:/usr/local/sbin:/sbin:/usr/bin"
 

@@ -10,12 +10,12 @@ import click
 
 from quorate.model.settings import BAUD_RATES, SerialLink, Settings, SettingsError, UdpLink
 from quorate.model.words import in_words
+from quorate.tools.node_files import config_path, write_whole
 
 from ..failure import Exit, fail
 from ..service import start_command
 from . import corosync
 from .check import examine_address
-from .files import config_path, write_whole
 
 EXAMPLE = "quorate init --cluster web --node n1=10.0.0.1 --node n2=10.0.0.2"
 

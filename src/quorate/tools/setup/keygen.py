@@ -11,9 +11,9 @@ import click
 
 from quorate.model.files import authkey
 from quorate.model.settings import SettingsError
+from quorate.tools.node_files import config_path, read_keys, read_settings, running_status, write_whole
 
 from ..failure import Exit, fail
-from .files import config_path, read_keys, read_settings, running_status, write_whole
 
 
 @click.command()

@@ -11,7 +11,7 @@ import fnmatch
 import functools
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 import msgspec
 from lxml import etree
@@ -20,12 +20,15 @@ from quorate.model.cib import Cib, CibError, diff
 from quorate.model.cib.remotes import names_in
 from quorate.model.secrets import names_a_secret
 
+from ..backends import Backend
 from ..failure import CommandFailed, Exit
+from ..invocation import Invocation
 from .agents import AgentBook
 from .checks import check
 from .language.kinds import Element, Object, ObjectKind, listed, objects
 from .language.parse import keyword_of, kind_for, parse
-from .language.render import Rendering, is_xml, render
+from .language.render import is_xml, render
+from .language.render_sets import Rendering, style_for
 from .language.sets import Context
 from .obscured import reveal
 from .putting import existing, insert, merge, other_name, replace
@@ -34,8 +37,6 @@ from .structure import MERGED
 
 if TYPE_CHECKING:
     from quorate.model.cib.paths import Finder
-
-    from .session import Session
 
 OVERTAKEN = "the configuration was changed by somebody else since it was read here"
 COMMIT_ATTEMPTS = 50  # each is lost to somebody who was faster
@@ -50,8 +51,30 @@ def is_hidden(name: str, patterns: tuple[str, ...]) -> bool:
     return any(names_a_secret(name) if each == SECRETS else fnmatch.fnmatch(name, each) for each in patterns)
 
 
+class Manners(Protocol):
+    display: str
+    interactive: bool
+
+
+class Workplace(Protocol):
+    """What a staged configuration needs of its session."""
+
+    call: Invocation
+    line: int
+
+    @property
+    def options(self) -> Manners: ...
+
+    @property
+    def backend(self) -> Backend: ...
+
+    def cib(self) -> Cib: ...
+
+    def reopen(self) -> None: ...
+
+
 class StagedCib:
-    def __init__(self, session: Session) -> None:
+    def __init__(self, session: Workplace) -> None:
         self._session = session
         self.book = AgentBook(session.call.environ, is_silent=not session.call.asks_agents)
         self._original: Cib | None = None
@@ -205,8 +228,6 @@ class StagedCib:
     # ---- showing ----------------------------------------------------------------------------------------------------
 
     def rendering(self, *, hide: tuple[str, ...] = (), checked: bool = True) -> Rendering:
-        from .language.render import style_for
-
         referenced = {e.get("id-ref") or "" for e in self.configuration.iter(etree.Element) if e.get("id-ref")}
         return Rendering(
             hidden=functools.cache(lambda name: is_hidden(name, hide)),  # the same few names stand in every resource

@@ -23,8 +23,7 @@ from ..failure import CommandFailed
 from . import levels
 from .language.lexer import LanguageError, split, straighten
 from .levels import Command, Level
-from .main import wait_if_wanted
-from .navigator import BUILTIN, Navigator
+from .navigator import BUILTIN, Navigator, wait_if_wanted
 from .session import Session
 
 STATE_SECONDS = 2.0  # how old the prompt's state may be

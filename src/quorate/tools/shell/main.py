@@ -9,13 +9,12 @@ from __future__ import annotations
 import msgspec
 
 from ..failure import CommandFailed
-from ..invocation import Invocation
+from ..invocation import Execute, Invocation
 from .language.lexer import LanguageError, check_length, lines_of, straighten, words_of
-from .navigator import Navigator
+from .navigator import Navigator, wait_if_wanted
 from .session import DISPLAYS, Options, Session, terminal_ask
 
 VERSION = "4.6.0"  # of the crm shell's commands that are implemented here
-WAIT_MS = 3_600_000
 USAGE = """\
 usage: crm [OPTION ...] [LEVEL ...] [COMMAND [ARGUMENT ...]]
 
@@ -95,7 +94,7 @@ def _take_value(line: CommandLine, name: str, value: str) -> None:
         setattr(line, name, value)
 
 
-def main(call: Invocation) -> int:
+def main(call: Invocation, execute: Execute) -> int:
     try:
         line = parse_line(call.args)
     except UsageError as error:
@@ -111,7 +110,7 @@ def main(call: Invocation) -> int:
         line.options.display = line.options.display.removeprefix("color").lstrip(",") or "plain"
     if line.is_plain:
         call.environ = {**call.environ, "NO_COLOR": "1"}  # for the commands that the shell runs, too
-    session = Session(call, line.options)
+    session = Session(call, line.options, execute)
     if call.interactive and call.stdin_is_tty:
         session.ask = terminal_ask
     try:
@@ -202,23 +201,3 @@ def _use_cib(session: Session, name: str) -> bool:
         session.error(failure.message)
         return False
     return True
-
-
-def wait_if_wanted(session: Session) -> int:
-    """Wait until nothing is left to do after a change, if `-w` was given."""
-    if not (session.options.wait and session.wants_wait):
-        return 0
-    session.wants_wait = False
-    if not session.live:
-        return 0
-    from ..commands import resources
-
-    if session.call.out_is_tty:
-        session.call.err.write("waiting for the cluster to finish ...\r")
-    try:
-        resources.wait(session.backend, WAIT_MS)
-    except CommandFailed as failure:
-        return session.error(f"waiting: {failure.message}")
-    if session.call.out_is_tty:
-        session.call.err.write("the cluster is idle                  \n")
-    return 0

@@ -18,6 +18,7 @@ from .session import Session
 from .structure import did_you_mean
 
 BUILTIN = ("help", "?", "ls", "up", "back", "..", "cd", "quit", "bye", "exit", "end")
+WAIT_MS = 3_600_000
 
 
 class Navigator:
@@ -234,3 +235,23 @@ def _columns(names: list[str], width: int = 78) -> list[str]:
     count = max(1, width // size)
     rows = -(-len(names) // count)
     return ["".join(name.ljust(size) for name in names[row::rows]).rstrip() for row in range(rows)]
+
+
+def wait_if_wanted(session: Session) -> int:
+    """Wait until nothing is left to do after a change, if `-w` was given."""
+    if not (session.options.wait and session.wants_wait):
+        return 0
+    session.wants_wait = False
+    if not session.live:
+        return 0
+    from ..commands import resources
+
+    if session.call.out_is_tty:
+        session.call.err.write("waiting for the cluster to finish ...\r")
+    try:
+        resources.wait(session.backend, WAIT_MS)
+    except CommandFailed as failure:
+        return session.error(f"waiting: {failure.message}")
+    if session.call.out_is_tty:
+        session.call.err.write("the cluster is idle                  \n")
+    return 0

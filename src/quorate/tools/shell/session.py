@@ -20,7 +20,7 @@ from quorate.model.words import in_words
 
 from ..backends import Backend, open_backend
 from ..failure import CommandFailed, Exit
-from ..invocation import Invocation
+from ..invocation import Execute, Invocation
 
 if TYPE_CHECKING:
     from .configuration import StagedCib
@@ -40,12 +40,17 @@ class Options(msgspec.Struct, kw_only=True):
     settings: dict[str, str] = msgspec.field(default_factory=dict)  # of the level `options`, by name
 
 
+def _no_commands(call: Invocation) -> int:
+    raise AssertionError(f"a session that only stages changes was asked to run {call.name}")
+
+
 class Session:
     """One run of the shell, with its options and its staged configuration. `call` is whoever started the shell: streams, directory,
-    environment."""
+    environment. `execute` runs Pacemaker's commands for it; who only stages changes needs none."""
 
-    def __init__(self, call: Invocation, options: Options | None = None) -> None:
+    def __init__(self, call: Invocation, options: Options | None = None, execute: Execute = _no_commands) -> None:
         self.call = call
+        self._execute = execute
         self.options = options or Options()
         self.line = 0  # of the input, for messages; 0 where there are no lines
         self.wants_wait = False  # a command changed something that the cluster still has to carry out
@@ -174,25 +179,21 @@ class Session:
 
     def command(self, name: str, *args: str, stdin: bytes = b"") -> int:
         """Run one of the cluster commands (`crm_mon`, ...) with this session's streams; gives its exit code."""
-        from ..cli import execute
-
         call = self.call.derived(name, list(args))
         call.read_input = lambda: stdin
-        code = execute(call)
+        code = self._execute(call)
         self.reopen()
         return code
 
     def output_of(self, name: str, *args: str, stdin: bytes = b"", at_home: bool = False) -> tuple[int, str, str]:
         """The same with its output caught: exit code, standard output, standard error. `at_home`: on the cluster (or
         file) behind the shadow configuration; which one is in use is still known."""
-        from ..cli import execute
-
         out, err = io.StringIO(), io.StringIO()
         call = self.call.derived(name, list(args), out=out, err=err)
         if at_home:
             call.environ = {**self._home, "CIB_shadow": self.call.environ.get("CIB_shadow", "")}
         call.read_input = lambda: stdin
-        code = execute(call)
+        code = self._execute(call)
         self.reopen()
         return code, out.getvalue(), err.getvalue()
 

@@ -1,4 +1,4 @@
-"""What a transition will do, a line for each resource and node: crm_simulate's "Transition Summary".
+"""What a transition will do: a line for each resource and node (crm_simulate's "Transition Summary"), or a graph for graphviz.
 
 Source: crm_simulate's output on its own regression cases.
 """
@@ -7,10 +7,11 @@ from __future__ import annotations
 
 import msgspec
 
+from quorate.core.scheduler.pipeline import Schedule
 from quorate.core.scheduler.working_set import Action, Node, Resource, ResourceVariant, Role, WorkingSet
 from quorate.core.scheduler.working_set.actions import find_actions, op_key
 from quorate.core.scheduler.working_set.parts import active_node
-from quorate.core.scheduler.working_set.terms import OPTIONAL, RUNNABLE
+from quorate.core.scheduler.working_set.terms import ADDED, OPTIONAL, RUNNABLE
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
 
@@ -191,3 +192,49 @@ def _primitive(rsc: Resource, found: list[SummaryLine]) -> None:
         _item(found, "Promote", rsc, current, following, promote, None)
     elif rsc.next_role > Role.STOPPED:
         _item(found, "Start", rsc, current, following, start, None)
+
+
+# ---- for graphviz ----------------------------------------------------------------------------------------------------
+
+
+def _label(text: str) -> str:
+    """Within quotation marks of graphviz."""
+    return text.replace("\\", "\\\\").replace('"', '\\"')
+
+
+def dot(done: Schedule) -> str:
+    """The graph for graphviz."""
+    rows = [' digraph "g" {']
+    names: dict[int, str] = {}
+    for synapse in done.graph.synapses:
+        for action in synapse.actions:
+            names[action.id] = _label(f"{action.key} {action.node}" if action.node else action.key)
+    edges: list[str] = []
+    for synapse in done.graph.synapses:
+        for action in synapse.actions:
+            for number in synapse.inputs:
+                edges.append(f'"{names[number]}" -> "{names[action.id]}" [ style = bold]')
+            color = "orange" if action.kind.value == "pseudo_event" else "black"
+            edges.append(f'"{names[action.id]}" [ style=bold color="green" fontcolor="{color}"]')
+    return "\n".join([*rows, *sorted(edges), "}"]) + "\n"
+
+
+def dot_of_all(ws: WorkingSet) -> str:
+    """Every action and relation, also what is not part of the transition (dashed)."""
+    rows = [' digraph "g" {']
+    edges: list[str] = []
+
+    def name(action: Action) -> str:
+        if action.pseudo or action.node is None and action.rsc is None:
+            return f'"{_label(action.key)}"'
+        node = action.node.name if action.node is not None else "<none>"
+        return f'"{_label(f"{action.key} {node}")}"'
+
+    for action in ws.actions:
+        drawn = bool(action.flags & ADDED)
+        style, color = ("bold", "green") if drawn else ("dashed", "red" if not action.optional else "blue")
+        rows.append(f'{name(action)} [ style={style} color="{color}" fontcolor="{"orange" if action.pseudo else "black"}"]')
+        for relation in action.before:
+            both = drawn and relation.action.flags & ADDED and relation.flags
+            edges.append(f'{name(relation.action)} -> {name(action)} [ style = {"bold" if both else "dashed"}]')
+    return "\n".join([*rows, *dict.fromkeys(edges), "}"]) + "\n"

@@ -15,6 +15,7 @@ from quorate.model.files.saved_text import NotText, secret_in
 from quorate.model.messages import courier
 from quorate.model.patterns import lazy_pattern
 from quorate.model.secrets import MARK, Secret
+from quorate.tools.monitor.storage_sets import SetState
 
 from ..failure import CommandFailed, Exit
 from ..history.difference import difference
@@ -25,7 +26,6 @@ from ..shell.configuration import StagedCib
 from ..shell.session import Session
 from ..staging import echo, is_agreed, show_change
 from .given import give
-from .state import SetState
 from .wanted import refused
 
 _INITIATOR = lazy_pattern(r"(iqn|eui|naa)\.[a-z0-9.:-]{1,219}")

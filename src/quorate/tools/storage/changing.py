@@ -9,6 +9,7 @@ from contextlib import contextmanager
 import click
 
 from quorate.model.storage_sets import storage_of, strict_name
+from quorate.tools.monitor.storage_sets import SetState
 
 from ..backends import Backend, open_backend
 from ..history.difference import difference
@@ -21,7 +22,6 @@ from .devices import Devices
 from .ending import bound_to, end
 from .invoking import HELP, from_here, told
 from .objections import check_names
-from .state import SetState
 from .wanted import refused, volumes_of
 from .works import carry_out, served_here, state_of
 

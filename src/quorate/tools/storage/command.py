@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING
 
 import click
 
+from quorate.tools.monitor.storage_sets import states
+
 from ..backends import open_backend
 from ..commands import resources
 from ..failure import CommandFailed, Exit
@@ -15,7 +17,6 @@ from . import changing, status_text, wanted
 from .create import create as create_set
 from .give_back import give_back as give_sets_back
 from .invoking import HELP, from_here, told
-from .state import states
 
 if TYPE_CHECKING:
     _Choice = click.Choice[str]

@@ -7,10 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
+from quorate.tools.monitor.storage_sets import SetState
+
 from ..failure import Exit
 from .devices import Devices
 from .objections import ask_agent
-from .state import SetState
 from .wanted import device_of, refused
 from .works import Work
 

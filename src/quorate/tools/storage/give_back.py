@@ -9,6 +9,7 @@ import click
 
 from quorate.core.scheduler import WorkingSet
 from quorate.model.ids import SECOND
+from quorate.tools.monitor.storage_sets import SetState, Whereabouts, states
 
 from ..backends import Backend
 from ..commands import locations, resources
@@ -16,7 +17,6 @@ from ..failure import CommandFailed, Exit
 from ..simulate import summary as simulate_summary
 from ..staging import echo
 from .readiness import expected_ms, planned, troubles
-from .state import SetState, Whereabouts, states
 
 WAIT_MS = 600_000
 LEFT_SECONDS = 900  # after them the constraint means nothing, also when this command was killed

@@ -9,9 +9,9 @@ from lxml import etree
 
 from quorate.core.scheduler import WorkingSet, schedule
 from quorate.core.scheduler.working_set import Node
+from quorate.tools.monitor.storage_sets import SetState, Whereabouts
 
 from ..monitor.status import fail_count
-from .state import SetState, Whereabouts
 
 STEPS = ("stop", "start", "demote", "promote")
 

@@ -12,6 +12,7 @@ import click
 
 from quorate.core.scheduler import WorkingSet
 from quorate.model.storage_sets import MOVE, StorageSet, storage_of
+from quorate.tools.monitor.storage_sets import SetState, Whereabouts, states
 
 from ..commands import resources
 from ..commands.parameters import ParameterChange
@@ -28,7 +29,6 @@ from . import admission, layout, shares
 from .devices import Devices
 from .ending import WAIT_MS, bound_to, stopped
 from .given import give
-from .state import SetState, Whereabouts, states
 from .wanted import refused, set_of
 
 _SETTLED = ("", "idle", "check")  # what md does

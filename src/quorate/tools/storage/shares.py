@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection, Sequence
 from quorate.model.cib.document import Element
 from quorate.model.cib.nvpairs import written_parameters
 from quorate.model.storage_sets import Share
+from quorate.tools.monitor.storage_sets import SetState
 
 from ..failure import Exit
 from ..shell.configuration import StagedCib
@@ -14,7 +15,6 @@ from ..shell.structure import group_add
 from . import layout
 from .create import free_fsid
 from .given import give
-from .state import SetState
 from .wanted import Volume, refused
 from .works import Work
 

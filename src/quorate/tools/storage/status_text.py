@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from quorate.model.storage_sets import Share
-
-from .state import Cache, Path, SetState, Whereabouts
+from quorate.tools.monitor.storage_sets import Cache, Path, SetState, Whereabouts
 
 _CACHES = {
     Cache.NONE: "no write cache: an answer means that the data is on the disks",

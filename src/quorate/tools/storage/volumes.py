@@ -8,11 +8,11 @@ from collections.abc import Mapping, Sequence
 from quorate.model.cib.document import Element
 from quorate.model.cib.nvpairs import written_parameters
 from quorate.model.patterns import lazy_pattern
+from quorate.tools.monitor.storage_sets import SetState
 
 from ..failure import Exit
 from . import layout
 from .devices import Devices
-from .state import SetState
 from .wanted import SERIAL_BYTES, Volume, refused
 from .works import Work
 

@@ -9,11 +9,12 @@ from collections.abc import Callable, Sequence
 
 import msgspec
 
+from quorate.tools.monitor.storage_sets import SetState, Whereabouts, states
+
 from ..backends import Backend
 from ..commands import resources
 from ..failure import CommandFailed, Exit
 from ..staging import echo, is_agreed
-from .state import SetState, Whereabouts, states
 from .wanted import refused
 
 SAID_CHARS_MAX = 500

@@ -14,7 +14,7 @@ from quorate.model.store import requests
 
 from ..failure import CommandFailed, Exit
 from ..monitor.words import plural
-from ..setup.files import config_path, has_left, read_settings
+from ..node_files import config_path, has_left, read_settings
 from . import backups, patroni
 from .client import StoreConnection, failure, sentence
 from .saying import told

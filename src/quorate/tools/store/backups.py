@@ -12,7 +12,7 @@ from quorate.model.store.entries import REQUEST_BYTES_MAX, Refill
 from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit
-from ..setup.files import write_whole
+from ..node_files import write_whole
 from .client import StoreConnection, failure
 
 PART_BYTES = REQUEST_BYTES_MAX - 4096

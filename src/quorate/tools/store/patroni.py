@@ -17,7 +17,7 @@ from quorate.model.store.requests import ETCD_VERSION, Found, Read
 from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit
-from ..setup.files import config_path, read_settings
+from ..node_files import config_path, read_settings
 from .client import StoreConnection
 
 ANSWER_SECONDS = 4.0

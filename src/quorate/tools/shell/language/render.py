@@ -8,9 +8,8 @@ Ids of sets and rules are shown where something refers to them.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Sequence
 
-import msgspec
 from lxml import etree
 
 from quorate.model.harmless import in_xml, one_line
@@ -20,49 +19,11 @@ from .kinds import RESOURCE_TAGS, Element, Object, members
 from .lexer import LanguageError, lines_of, quoted, split, word
 from .others import SHORTCUTS
 from .parse import kind_for, parse
+from .render_sets import Rendering
 from .resources import CONTAINER_ENGINES, MEMBER
 from .sets import Context
 
-# ---- style -----------------------------------------------------------------------------------------------------------
-# How a listing is dressed: plain, in colours, keywords in capitals.
-
-
-_CODES = {"keyword": "36", "id": "1", "name": "34", "value": "32", "score": "35", "right": "33"}
-
-
-class Style(msgspec.Struct, frozen=True, kw_only=True):
-    color: bool = False
-    uppercase: bool = False
-
-    def dress(self, part: str, text: str) -> str:
-        """A text in the style of its part. `part`: keyword, id, name, value, score or right."""
-        if self.uppercase and part == "keyword":
-            text = text.upper()
-        return f"\x1b[{_CODES[part]}m{text}\x1b[0m" if self.color and text else text
-
-
-PLAIN = Style()
-
-
-def style_for(display: str) -> Style:
-    return Style(color="color" in display, uppercase="uppercase" in display)
-
-
-# ---- objects ---------------------------------------------------------------------------------------------------------
-
-
 HIDDEN_VALUE = "******"
-
-
-class Rendering(msgspec.Struct, frozen=True, kw_only=True):
-    """How objects are written as text. `hidden`: whether the value of an attribute is obscured. `referenced`: ids that something refers to.
-    `nodes`: names of the nodes, so that a topology that is the same for all can be shown once."""
-
-    hidden: Callable[[str], bool] = lambda name: False
-    referenced: Collection[str] = ()
-    nodes: Sequence[str] = ()
-    style: Style = msgspec.field(default=PLAIN)
-    checked: bool = True  # parse again and compare; off where the text is only looked at
 
 
 def render(found: Object, how: Rendering, *, single_line: bool = False) -> str:

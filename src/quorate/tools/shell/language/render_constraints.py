@@ -1,17 +1,12 @@
-"""location, colocation, order and rsc_ticket as text. `how` is a `render.Rendering`."""
+"""location, colocation, order and rsc_ticket as text."""
 
 from __future__ import annotations
-
-from typing import TYPE_CHECKING
 
 from quorate.model.values import is_true
 
 from .kinds import Element
 from .lexer import quoted, word
-from .render_sets import rule, score_text
-
-if TYPE_CHECKING:
-    from .render import Rendering
+from .render_sets import Rendering, rule, score_text
 
 
 def _name(text: str | None, how: Rendering) -> str:

@@ -1,18 +1,49 @@
-"""Sets of names and values, rules and dates as text. `how` is a `render.Rendering`."""
+"""The parts that all objects have, as text: sets of names and values, rules and dates. `Rendering` says how they are written."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Collection, Sequence
+
+import msgspec
 
 from .ids import is_made
 from .kinds import Element
 from .lexer import quoted, word
 
-if TYPE_CHECKING:
-    from .render import Rendering
-
 _KEYWORDS = {"instance_attributes": "params", "meta_attributes": "meta", "utilization": "utilization"}
 _HIDDEN = '"******"'
+_CODES = {"keyword": "36", "id": "1", "name": "34", "value": "32", "score": "35", "right": "33"}
+
+
+class Style(msgspec.Struct, frozen=True, kw_only=True):
+    """How a listing is dressed: plain, in colours, keywords in capitals."""
+
+    color: bool = False
+    uppercase: bool = False
+
+    def dress(self, part: str, text: str) -> str:
+        """A text in the style of its part. `part`: keyword, id, name, value, score or right."""
+        if self.uppercase and part == "keyword":
+            text = text.upper()
+        return f"\x1b[{_CODES[part]}m{text}\x1b[0m" if self.color and text else text
+
+
+PLAIN = Style()
+
+
+def style_for(display: str) -> Style:
+    return Style(color="color" in display, uppercase="uppercase" in display)
+
+
+class Rendering(msgspec.Struct, frozen=True, kw_only=True):
+    """How objects are written as text. `hidden`: whether the value of an attribute is obscured. `referenced`: ids that something refers to.
+    `nodes`: names of the nodes, so that a topology that is the same for all can be shown once."""
+
+    hidden: Callable[[str], bool] = lambda name: False
+    referenced: Collection[str] = ()
+    nodes: Sequence[str] = ()
+    style: Style = msgspec.field(default=PLAIN)
+    checked: bool = True  # parse again and compare; off where the text is only looked at
 
 
 def attribute_set(element: Element, how: Rendering, *, params: str = "params") -> str:

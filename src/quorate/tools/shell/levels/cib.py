@@ -7,8 +7,9 @@ from collections.abc import Iterable
 
 from quorate.model.cib import Cib, CibError
 
-from ...backends import shadow_names, shadow_path, write_private
+from ...backends import shadow_names, shadow_path
 from ...failure import CommandFailed, Exit
+from ...invocation import write_private
 from .. import completions
 from ..session import Session
 from ..structure import did_you_mean

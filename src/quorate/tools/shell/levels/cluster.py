@@ -22,9 +22,9 @@ from ... import overview
 from ...doctor.gathering import gather
 from ...doctor.text import verdict
 from ...failure import CommandFailed, Exit
+from ...node_files import LEAVING_SECONDS, has_left, is_running, read_settings, who_stays
 from ...service import UNIT, has_systemd
 from ...setup.check import faulty_arbiters
-from ...setup.files import LEAVING_SECONDS, has_left, is_running, read_settings, who_stays
 from .. import completions
 from ..session import Session
 from ..structure import did_you_mean

@@ -10,12 +10,15 @@ from quorate.model.options import CLUSTER, option_value
 from quorate.model.options.cluster import default_of
 from quorate.model.values import is_true
 
+from ...commands.cib import upgrade
 from ...failure import CommandFailed, Exit
-from ...migration.schema import upgrade
 from .. import completions
 from ..agents import spec_of
 from ..configuration import HIDDEN_DEFAULT
+from ..language.kinds import listed, objects
 from ..language.lexer import LanguageError
+from ..language.render import render
+from ..language.render_sets import Rendering
 from ..remark import Remark
 from ..session import Session
 from ..structure import did_you_mean, find
@@ -94,9 +97,6 @@ def _diff(session: Session, words: list[str]) -> int:
 
 def staged_difference(session: Session) -> str:
     staged = session.staged
-    from ..language.kinds import listed, objects
-    from ..language.render import Rendering, render
-
     how = Rendering(hidden=staged.rendering(hide=HIDDEN_DEFAULT).hidden, nodes=staged.node_names(), checked=False)
     before = [line for each in listed(objects(staged.original.configuration)) for line in render(each, how).splitlines()]
     after = [line for each in staged.objects() for line in render(each, how).splitlines()]

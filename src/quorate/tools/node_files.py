@@ -18,8 +18,8 @@ from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say, with_remedy
 from quorate.model.settings import CONFIG_FILE_DEFAULT, FILE_BYTES_MAX, Mistake, Settings, SettingsError
 
-from ..client import Connection
-from ..failure import CommandFailed
+from .client import Connection
+from .failure import CommandFailed
 
 
 def config_path(given: str | None) -> Path:
