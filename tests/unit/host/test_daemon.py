@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
-import time
+import signal
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
@@ -293,6 +293,20 @@ def test_what_serves_remote_nodes_is_loaded_when_the_first_is_configured(tmp_pat
     inside(test, tmp_path, monkeypatch)
 
 
+def work(seconds: float) -> None:
+    """Compute until the kernel's ticks have counted so much processor time.
+
+    The manager's timer counts ticks, too. `time.thread_time` is exact, and can be far ahead of them: on a busy machine a process may run
+    between the ticks, and a virtual machine that stands still has none."""
+    never = 1_000  # seconds: this timer is only read
+    signal.setitimer(signal.ITIMER_VIRTUAL, never)
+    try:
+        while never - signal.getitimer(signal.ITIMER_VIRTUAL)[0] < seconds:
+            sum(range(10_000))
+    finally:
+        signal.setitimer(signal.ITIMER_VIRTUAL, 0)
+
+
 class Busy(Script):
     """Works for long on a start (processor time, whatever the load), and looks at the stamp before and after."""
 
@@ -304,9 +318,7 @@ class Busy(Script):
     def handle(self, event: events.Event, now: int) -> list[effects.Effect]:
         if isinstance(event, events.Started):
             before = self.reader.read()
-            until = time.thread_time() + 0.4
-            while time.thread_time() < until:
-                sum(range(1000))
+            work(0.4)
             after = self.reader.read()
             assert before and after
             self.ages.append(after[1] - before[1])
