@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from quorate.console.cluster import Visitor
+from quorate.console.live import proofs
 from quorate.console.manager import LiveCluster
-from quorate.console.proving import proofs
 from quorate.console.values import Fault, Proof
 from quorate.simulation.life.cluster import first_settings
 from tests.waiting import PATIENCE_SECONDS

@@ -10,8 +10,7 @@ from pathlib import Path
 import pytest
 from test_ipc import House, asked, inside
 
-from quorate.host import accounts, clock
-from quorate.host.manager import ipc
+from quorate.host import accounts, clock, ipc
 from quorate.model.ids import SECOND as SECONDS
 from quorate.model.messages import protocol
 from tests.waiting import PATIENCE_SECONDS

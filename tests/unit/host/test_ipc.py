@@ -13,9 +13,8 @@ import pytest
 
 from quorate import frames
 from quorate.core import events
-from quorate.host import clock
+from quorate.host import clock, ipc
 from quorate.host.log import Log
-from quorate.host.manager import ipc
 from quorate.host.sockets import credentials
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol

@@ -10,7 +10,7 @@ import pytest
 from host.test_ipc import House, inside
 
 from quorate.core import events as ev
-from quorate.host.manager import ipc
+from quorate.host import ipc
 from quorate.model.messages import protocol
 from quorate.model.messages.rights import ROWS, RequestRights, Share, granted
 from quorate.tools.reference.access import page

@@ -26,7 +26,6 @@ from ..actions.changes import effects as effects_of
 from ..actions.plan import ActPlan, Setting, plan
 from ..actions.trial import command_of
 from ..cluster import ANSWERS_BY_LINK, Refused, Visitor
-from ..proving.proofs import Proofs
 from ..proving.task import Task
 from ..reading.incidents import incident_of
 from ..reading.look import document
@@ -34,6 +33,7 @@ from ..reading.status import digest
 from ..reading.texts import effect
 from ..values import Act, Answer, Change, Done, Effects, Proof
 from .connection import CLIENT, OWN, ManagerConnection, ManagerSilent, refused, refused_with
+from .proofs import Proofs
 from .visible_status import StatusViewer, VisibleStatus, local_now, only_its_incident, person, require, seconds
 from .workers import Bench, Workers
 

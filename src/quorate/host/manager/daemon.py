@@ -35,6 +35,7 @@ from quorate.host import clock, facts_file, places, realtime
 from quorate.host.alerts.service import AlertService
 from quorate.host.arbiters.arbiter_client import ArbiterClient, surroundings
 from quorate.host.ending import at_once, end_node
+from quorate.host.ipc import IpcServer
 from quorate.host.kept_settings import PASSED, is_written, kept, kept_engines, node_settings
 from quorate.host.log import Log
 from quorate.host.stamp import STAMP_EVERY_NS, StampWriter
@@ -56,7 +57,6 @@ from .engine_client import EngineClient
 from .experience import AgentTimes, FencingRecord
 from .following import Following
 from .inbox import Inbox, of_remote
-from .ipc import IpcServer
 from .link_watch import LinkWatch, Troubles
 from .own_attributes import DiskGuardLook, LocalCheck, LossLook, WatchdogLook
 from .recorder import Recorder

@@ -25,9 +25,9 @@ from quorate.core.remotes.hosts import port_of
 from quorate.core.remotes.node import LetRemoteStop, Out, Say
 from quorate.host import clock, facts_file, places
 from quorate.host.agents import AgentRunner, AgentSettings, bundle_keys
+from quorate.host.ipc import IpcServer
 from quorate.host.keys import read_private
 from quorate.host.log import Log
-from quorate.host.manager.ipc import IpcServer
 from quorate.host.secrets import SecretError, SecretStore
 from quorate.host.sockets import connect
 from quorate.host.timers import Timers

@@ -1,6 +1,6 @@
 """Who may ask the manager for what: one row for each request of `model/messages/protocol`.
 
-Who may connect at all is decided by `host/manager/ipc`: root, and members of the group haclient. They may ask for everything while
+Who may connect at all is decided by `host/ipc`: root, and members of the group haclient. They may ask for everything while
 access lists do not restrict them; what is left of each request to those whom the lists do restrict stands here.
 """
 

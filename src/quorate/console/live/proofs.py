@@ -13,13 +13,13 @@ from collections.abc import Callable
 
 import msgspec
 
+from quorate.console.proving.task import ProofResult, Task, failed
 from quorate.model import python
 from quorate.model.sentences import say
 
 from ..cluster import Refused
 from ..live.workers import Turns
 from ..values import Proof
-from .task import ProofResult, Task, failed
 
 SECONDS_MAX = 900.0
 KEPT_MAX = 16

@@ -1,4 +1,4 @@
-"""The manager's Unix socket: who may ask, how much, and how slowly they may read.
+"""The Unix socket for clients, of the manager and of `quorate remote`: who may ask, how much, and how slowly they may read.
 
 Allowed are root, the user who runs the manager, and members of the group haclient. Others cannot connect; should the
 file's rights have been changed they get one reply that says so. `user` in a request is believed from root only: the tool server passes it
