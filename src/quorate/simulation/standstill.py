@@ -7,17 +7,12 @@ stopped, and a line that is made slow, do not count.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 import msgspec
 
 from quorate.model.ids import MILLISECOND, SECOND
 
+from .cluster import SimulatedCluster
 from .world import Violation
-
-if TYPE_CHECKING:
-    from .cluster import SimulatedCluster
-    from .node import SimulatedNode
 
 LOOK_NS = 500 * MILLISECOND
 TOKENS = 2
@@ -44,13 +39,14 @@ class Standstill:
 
     def _look(self) -> None:
         cluster, now = self._cluster, self._cluster.world.now
-        if any(_stands(node, now) for node in cluster.nodes.values()) or cluster.views.is_crowded:
+        views = cluster.views
+        if _is_any_stopped(cluster, now) or views.is_crowded:
             self._places.clear()
             return
-        limit = TOKENS * cluster.views.token_ns + SLACK_NS
+        limit = TOKENS * views.token_ns + SLACK_NS
         for name, node in cluster.nodes.items():
             replication = node.manager.replication if node.manager is not None else None
-            position, has_more = cluster.views.heard(node.id)
+            position, has_more = views.heard(node.machine.id)
             if replication is None or replication.view is None or (replication.is_stable() and not has_more):
                 self._places.pop(name, None)
                 continue
@@ -63,6 +59,9 @@ class Standstill:
                 raise Violation("stands-still", f"{name} is together with {members}, and for {seconds:.1f} s nothing gets through")
 
 
-def _stands(node: SimulatedNode, now: int) -> bool:
-    """Somebody has stopped one of its processes."""
-    return any(process.stopped_until > now for process in (node.engine_process, node.manager_process))
+def _is_any_stopped(cluster: SimulatedCluster, now: int) -> bool:
+    """Whether somebody has stopped a process of a node."""
+    for node in cluster.nodes.values():
+        if node.engine_process.stopped_until > now or node.manager_process.stopped_until > now:
+            return True
+    return False

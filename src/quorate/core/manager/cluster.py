@@ -16,7 +16,7 @@ from quorate.core.quorum.rights import NO_RIGHTS, Electorate
 from quorate.core.replication.machine import Replication
 from quorate.core.replication.output import Output
 from quorate.core.replication.state import ReplicatedState
-from quorate.model.cib import options_at
+from quorate.model.cib import reading_at
 from quorate.model.options import ClusterOptions
 from quorate.model.zones import UTC, LocalTime
 
@@ -62,7 +62,7 @@ class KnownCluster:
     @property
     def options(self) -> ClusterOptions:
         """The cluster's, as they hold at this second."""
-        return options_at(self.state.cib, self.local)
+        return reading_at(self.state.cib, self.local).options
 
     def policy_key(self) -> tuple[int, int, ClusterOptions]:
         """Changes with the configuration (the document may be another one after a snapshot: the replica counts that) and with the

@@ -186,7 +186,7 @@ class Manager:
         self._drain(now)
         self._route(_HANDLED, now)
         effects = self._out.take()
-        return until_the_end([*self._told_to_people(effects, now), *effects])
+        return until_the_end([*self._told_to_people(effects, now), *effects]) if effects else effects
 
     def _told_to_people(self, effects: list[fx.Effect], now: int) -> list[fx.Effect]:
         """Alerts that follow from reports: kept before anything that the reports stand beside."""
@@ -332,8 +332,9 @@ class Manager:
         before = situation = cluster.situation
         if self.settings.follow():
             self._reconfigure(now)
-        seeks_engine, awaits_engine = self.settings.seeks_engine, self.settings.awaits_engine
+        awaits_engine = self.settings.awaits_engine
         if (cluster.replica.changes, cluster.options, self.arbitration_inputs.version, awaits_engine) != self._situation_seen:
+            seeks_engine = self.settings.seeks_engine
             pass_on(self.arbitration_inputs.consider(now))
             self._situation_seen = (cluster.replica.changes, cluster.options, self.arbitration_inputs.version, awaits_engine)
             situation = situation_now(cluster, self.arbitration_inputs, now, seeks_engine=seeks_engine, awaits_engine=awaits_engine)

@@ -7,6 +7,7 @@ of the parts follow it. So a recording is replayed exactly only while the order 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import lru_cache
 from typing import get_args
 
 from quorate.core import events as ev
@@ -64,6 +65,9 @@ _BY_TIMER = tuple((part.TIMERS, name) for name, part in PARTS.items() if part.TI
 
 def receivers(event: ev.Routed) -> tuple[str, ...]:
     """The names of the parts that hear the event, in their order."""
-    if isinstance(event, ev.TimerFired):
-        return tuple(name for prefixes, name in _BY_TIMER if event.name.startswith(prefixes))
-    return _BY_EVENT[type(event)]
+    return _of_timer(event.name) if type(event) is ev.TimerFired else _BY_EVENT[type(event)]
+
+
+@lru_cache(maxsize=1024)
+def _of_timer(timer: str) -> tuple[str, ...]:
+    return tuple(name for prefixes, name in _BY_TIMER if timer.startswith(prefixes))

@@ -34,7 +34,7 @@ class Upkeep(ManagerPart):
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         cluster, situation = self._cluster, self._cluster.situation
-        if situation.dc != cluster.node or not situation.rights.write:
+        if situation.dc != cluster.configuration.node or not situation.rights.write:
             return []
         seen = (*cluster.policy_key(), situation.view, situation.online)
         if seen == self._seen:

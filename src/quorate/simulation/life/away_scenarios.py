@@ -117,7 +117,8 @@ def _made(life: Life, following: Agreed) -> bool:
     answers = life.cluster.ask_later(life.luck.choice(life.members), following)
 
     def has_lost() -> bool:
-        return any(name in life.members and name not in _serving(life) for name in here)
+        managers = (node.manager for name, node in life.cluster.nodes.items() if name in here)
+        return any(manager is not None and (situation := manager.situation).synced and not situation.rights.keep for manager in managers)
 
     if life.cluster.wait(has_lost, OVER_NS):
         lost = " ".join(name for name in here if name not in _serving(life))

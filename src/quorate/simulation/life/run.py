@@ -7,13 +7,13 @@ import json
 import random
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
-from itertools import combinations
 
 import msgspec
 
 from quorate.core.manager import Manager
 from quorate.core.quorum.agreement import electorate_of
 from quorate.model.arbiters import Arbiter
+from quorate.model.engine.group import View
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings.agreed import Agreed, agreed_in
 from quorate.simulation.daily import idle
@@ -281,13 +281,13 @@ class Life:
     def _watch(self) -> None:
         """All the while: of two sides that have lost each other one has quorum, unless each of two nodes may go on alone."""
         sides = [
-            manager
+            (manager, situation.view)
             for node in self.cluster.nodes.values()
-            if (manager := node.manager) is not None and manager.situation.synced and manager.situation.rights.quorate
+            if (manager := node.manager) is not None and (situation := manager.situation).synced and situation.rights.quorate
             and node.manager_process.stopped_until <= self.world.now and node.engine_process.alive
         ]  # fmt: skip
-        for one, other in combinations(sides, 2):
-            if _are_apart(one, other) and not (_shares_quorum(one) and _shares_quorum(other)):
+        for (one, here), (other, there) in itertools.combinations(sides, 2):
+            if _are_apart(here, there) and not (_shares_quorum(one) and _shares_quorum(other)):
                 names = f"{one.configuration.node} and {other.configuration.node}"
                 raise Violation("two-quorums", f"{names} each have quorum without the other")
         self.world.after(LOOK_NS, self._watch)
@@ -318,9 +318,8 @@ def _shares_quorum(manager: Manager) -> bool:
     return (manager.electorate if agreed is None else electorate_of(agreed)).shares_quorum
 
 
-def _are_apart(one: Manager, other: Manager) -> bool:
-    """Both know that they have lost each other, and everybody whom the other has."""
-    here, there = one.situation.view, other.situation.view
+def _are_apart(here: View | None, there: View | None) -> bool:
+    """Whether the nodes with these two views know that they have lost each other, and everybody whom the other has."""
     return here is not None and there is not None and set(here.nodes).isdisjoint(there.nodes)
 
 

@@ -110,6 +110,8 @@ class Queries:
         """Answers to who asked for the status between two views: all when the next one stands, else those that waited long enough."""
         synced = self._cluster.situation.synced
         self.was_synced |= synced
+        if not self._looks:
+            return []
         due = [look for look in self._looks if synced or look[2] <= now]
         self._looks = [look for look in self._looks if look not in due]
         return [self._status_now(who, question, now) for who, question, _ in due]

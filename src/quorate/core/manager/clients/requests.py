@@ -322,7 +322,7 @@ class Requests(ManagerPart):
         replica = self._cluster.replica
         if replica is None:
             return out
-        for event, objection in self._doubts.due(now):
+        for event, objection in self._doubts.due(now) if self._doubts else ():
             out += self._carried_out(event, now) if objection is None else [self._refused(event, objection)]
         for key, waiting in self._open:
             if waiting.entry is None:
@@ -330,7 +330,9 @@ class Requests(ManagerPart):
             else:
                 out += self._writes.overtaken(key, waiting) or self._logged.settle(key, waiting, waiting.entry, replica, now)
         out += self._writes.tickets.settle(self._cluster.situation, replica.epoch)
-        return [*out, *self._told(self._waits.settle(now)), *self._changed()]
+        if words := self._waits.settle(now):
+            out += self._told(words)
+        return out + self._changed()
 
     def _refused(self, event: ev.Asked, objection: Sentence) -> Output:
         if not isinstance(event.request, SettingsChange):
