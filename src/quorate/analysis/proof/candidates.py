@@ -8,7 +8,6 @@ are named.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -29,13 +28,11 @@ from quorate.tools.explain.causes import Because
 from quorate.tools.explain.trials import BY_FENCING, can_be_typed
 
 from .configured import machine_of, machines, meta
+from .inputs import Inputs
 from .places import hosts_of, network_of
+from .proof import Proof
 from .shifted_status import failures
 from .verdicts import Verdict, Word
-
-if TYPE_CHECKING:
-    from .inputs import Inputs
-    from .proof import Proof
 
 FENCING_MS = 30_000  # what a device may need, with some patience
 LONG_MONITOR_MS = 60_000

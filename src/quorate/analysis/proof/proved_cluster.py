@@ -89,7 +89,7 @@ class ProvedCluster(SimulatedCluster):
         for name in (*remote_nodes(cib), *provided.values()):
             self.add_remote(name)
         provided |= {each.container: each.name for each in add_containers(self, cib.configuration)}
-        self.guests = Guests(self, provided, containers(cib))
+        self.guests = Guests(self, self.watch, provided, containers(cib))
         self.guest_names = frozenset(provided.values())
         self.machines = machines(self.power.values(), tuple(self.places))
         self.observers += [self.watch, _Pings(self), *([self.guests] if provided else [])]

@@ -8,16 +8,13 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING
 
 import msgspec
 
 from quorate.model.cib.document import Element
 
 from .configured import Manner
-
-if TYPE_CHECKING:
-    from .proved_cluster import ProvedCluster
+from .proved_cluster import ProvedCluster
 
 Where = dict[str, tuple[str, ...]]
 Known = Mapping[str, Where]

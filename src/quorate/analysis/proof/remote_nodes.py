@@ -6,17 +6,15 @@ A remote node has a power switch or none, as a member has. The machine of a gues
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING
 
 from quorate.model.cib import Cib, bundles
 from quorate.model.cib.remotes import GUEST, connected_in
+from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.observers import Observer
 from quorate.simulation.services import plain
 
 from .configured import meta
-
-if TYPE_CHECKING:
-    from .proved_cluster import ProvedCluster
+from .watch import ServiceWatch
 
 
 def remote_nodes(cib: Cib) -> tuple[str, ...]:
@@ -41,15 +39,16 @@ def guests(cib: Cib) -> dict[str, str]:
 class Guests(Observer):
     """Switches the machines of guests on and off with their services. Those of bundles do that themselves."""
 
-    def __init__(self, cluster: ProvedCluster, names: Mapping[str, str], inside: Mapping[str, str]) -> None:
+    def __init__(self, cluster: SimulatedCluster, watch: ServiceWatch, names: Mapping[str, str], inside: Mapping[str, str]) -> None:
         """Takes the `names` of the guests, by the services that provide them, and `inside` as `containers` has it."""
         self._cluster = cluster
+        self._watch = watch
         self._names = names
         self._inside = inside
 
     def came_to_life(self, node: str, resource: str) -> None:
         if resource in self._inside:  # one replica in two containers has its service twice
-            self._cluster.watch.count(self._inside[resource], self._cluster.owners(resource))
+            self._watch.count(self._inside[resource], self._cluster.owners(resource))
         self._look_soon(resource)
 
     def ended_life(self, node: str, resource: str) -> None:
@@ -71,7 +70,7 @@ class Guests(Observer):
             elif machine.machine.is_on or service in self._inside:
                 machine.power_off()
                 machine.is_plugged = True
-                self._cluster.watch.unreachable.discard(name)  # it comes back elsewhere
+                self._watch.unreachable.discard(name)  # it comes back elsewhere
 
     def on(self, node: str) -> Iterator[str]:
         """Guests whose machine runs there."""

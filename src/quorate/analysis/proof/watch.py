@@ -6,19 +6,16 @@ A service counts as away from the moment in which its stop begins, or its machin
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 
 import msgspec
 
 from quorate.core import effects as fx
 from quorate.model.ids import MILLISECOND
+from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.observers import Observer
 from quorate.simulation.services import plain
 
 from .configured import Manner, ProvedService
-
-if TYPE_CHECKING:
-    from .proved_cluster import ProvedCluster
 
 _NO_TAKEOVER = "no right to take over"
 
@@ -35,7 +32,7 @@ class Span(msgspec.Struct, frozen=True, kw_only=True):
 class ServiceWatch(Observer):
     """`begin` starts the measuring. `owners`: nodes that had a service at the same time, where only one may."""
 
-    def __init__(self, cluster: ProvedCluster, services: Mapping[str, ProvedService]) -> None:
+    def __init__(self, cluster: SimulatedCluster, services: Mapping[str, ProvedService]) -> None:
         self._cluster = cluster
         self._services = services
         self._serving: dict[str, set[str]] = {name: set() for name in services}  # on which nodes
