@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import importlib
+import pkgutil
 import random
 
 import pytest
@@ -15,7 +17,9 @@ from quorate.simulation.engines import MakeEngine
 from quorate.simulation.engines.corosync_node import CorosyncEngines
 from quorate.simulation.engines.heartbeat import HeartbeatEngines
 from quorate.simulation.engines.views_node import ViewsEngines
-from quorate.simulation.faults import FAULTS, Campaign, Fault, Needs, NodeFault, PowerCut
+from quorate.simulation.faults import Fault, NodeFault
+from quorate.simulation.faults.nodes import PowerCut
+from quorate.simulation.faults.table import FAULTS, Campaign, Needs
 from quorate.simulation.life.cluster import cib_of, first_settings
 from quorate.simulation.random_faults.cluster import PlannedCluster
 from quorate.simulation.random_faults.plan import SeedPlan
@@ -23,7 +27,8 @@ from quorate.simulation.world import World
 
 
 def test_every_fault_has_a_row() -> None:
-    defined = {each for each in vars(faults).values() if isinstance(each, type) and issubclass(each, Fault)}
+    modules = [importlib.import_module(f"{faults.__name__}.{each.name}") for each in pkgutil.iter_modules(faults.__path__)]
+    defined = {each for module in modules for each in vars(module).values() if isinstance(each, type) and issubclass(each, Fault)}
     assert defined - {Fault, NodeFault} == {row.fault for row in FAULTS.values()}, "add a row to FAULTS"
 
 

@@ -20,19 +20,17 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
-from quorate.simulation.faults import (
+from quorate.simulation.faults import Fault
+from quorate.simulation.faults.nodes import (
     ClockAhead,
-    CutLink,
     DiskFull,
-    Fault,
     KillEngine,
     KillManager,
     KillRemoteDaemon,
-    OneWayCut,
     PowerCut,
-    RemoteCut,
     SlowDisk,
 )
+from quorate.simulation.faults.surroundings import CutLink, OneWayCut, RemoteCut
 from quorate.simulation.observers import Observer
 from quorate.simulation.services import plain
 

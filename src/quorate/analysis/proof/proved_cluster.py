@@ -24,7 +24,8 @@ from quorate.model.messages import protocol
 from quorate.model.settings import SerialLink, Settings
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.containers import add_containers
-from quorate.simulation.faults import RemoteCut, ServiceDies, StopProcess
+from quorate.simulation.faults.nodes import ServiceDies, StopProcess
+from quorate.simulation.faults.surroundings import RemoteCut
 from quorate.simulation.node import SimulatedNode
 from quorate.simulation.observers import Observer
 from quorate.simulation.remotes import SimulatedRemote

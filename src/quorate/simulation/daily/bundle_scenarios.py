@@ -8,7 +8,8 @@ from quorate.core import effects as fx
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.simulation.containers import ContainerNode
-from quorate.simulation.faults import ActionsFail, KillRemoteDaemon, RemoteCut, ServiceDies
+from quorate.simulation.faults.nodes import ActionsFail, KillRemoteDaemon, ServiceDies
+from quorate.simulation.faults.surroundings import RemoteCut
 from quorate.simulation.observers import Observer
 
 from . import idle, scenarios

@@ -16,7 +16,7 @@ from typing import Any
 import msgspec
 
 from quorate.model.ids import SECOND
-from quorate.simulation.faults import FAULTS, Campaign
+from quorate.simulation.faults.table import FAULTS, Campaign
 
 from . import (
     backup_scenarios,

@@ -6,7 +6,8 @@ from collections.abc import Callable
 
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.cluster import FenceDevice
-from quorate.simulation.faults import ActionsFail, DeviceTrouble, PowerCut, ServiceDies
+from quorate.simulation.faults.nodes import ActionsFail, PowerCut, ServiceDies
+from quorate.simulation.faults.surroundings import DeviceTrouble
 
 from .configuration import pairs
 from .run import Day

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.model.ids import SECOND
-from quorate.simulation.faults import ActionsFail, Blackout
+from quorate.simulation.faults.nodes import ActionsFail, Blackout
 
 from .run import Day
 from .scenarios import Act, lose_power, returns

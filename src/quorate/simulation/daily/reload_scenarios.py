@@ -7,7 +7,7 @@ from quorate.model.cib.handovers import ATTRIBUTE, is_replaced
 from quorate.model.cib.holdings import may_run
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
-from quorate.simulation.faults import ServiceDies
+from quorate.simulation.faults.nodes import ServiceDies
 
 from .run import Day
 from .scenarios import act, harmless

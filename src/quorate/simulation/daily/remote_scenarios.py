@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from quorate.model.cib.holdings import host_of
 from quorate.model.ids import SECOND
-from quorate.simulation.faults import KillRemoteDaemon, RemoteCut, ServiceDies
+from quorate.simulation.faults.nodes import KillRemoteDaemon, ServiceDies
+from quorate.simulation.faults.surroundings import RemoteCut
 from quorate.simulation.remotes import SimulatedRemote
 
 from . import scenarios

@@ -7,7 +7,8 @@ from typing import Any
 
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
-from quorate.simulation.faults import KillEngine, KillManager, Partition, PowerCut, RemoteCut, ServiceDies
+from quorate.simulation.faults.nodes import KillEngine, KillManager, PowerCut, ServiceDies
+from quorate.simulation.faults.surroundings import Partition, RemoteCut
 
 from . import idle
 from .expected import is_hopeless, left_alone, meta_of

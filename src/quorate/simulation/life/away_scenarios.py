@@ -11,7 +11,7 @@ from quorate.model.ids import SECOND
 from quorate.model.settings import changes
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.raw import ChangeError
-from quorate.simulation.faults import Partition
+from quorate.simulation.faults.surroundings import Partition
 from quorate.simulation.world import Violation
 
 from .run import LOCK, NODES_MAX, Life

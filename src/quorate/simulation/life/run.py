@@ -20,7 +20,8 @@ from quorate.simulation.daily import idle
 from quorate.simulation.daily.checkers import Calm, Health, Owners
 from quorate.simulation.daily.configuration import remote_site
 from quorate.simulation.daily.untold import Untold
-from quorate.simulation.faults import DeviceTrouble, KillEngine, KillManager, Partition, PowerCut, SlowLine, StopProcess
+from quorate.simulation.faults.nodes import KillEngine, KillManager, PowerCut, StopProcess
+from quorate.simulation.faults.surroundings import DeviceTrouble, Partition, SlowLine
 from quorate.simulation.standstill import Standstill
 from quorate.simulation.world import Violation, World, violation_of
 

@@ -13,21 +13,10 @@ import msgspec
 
 from quorate.model.arbiters import Nature
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.simulation.faults import (
-    FAULTS,
-    Blackout,
-    Campaign,
-    Fault,
-    KillEngine,
-    KillManager,
-    Needs,
-    Partition,
-    PowerCut,
-    SlowDisk,
-    StopProcess,
-    running_node,
-    some_arbiter,
-)
+from quorate.simulation.faults import Fault, running_node
+from quorate.simulation.faults.nodes import Blackout, KillEngine, KillManager, PowerCut, SlowDisk, StopProcess
+from quorate.simulation.faults.surroundings import Partition, some_arbiter
+from quorate.simulation.faults.table import FAULTS, Campaign, Needs
 
 from .cluster import PlannedCluster
 

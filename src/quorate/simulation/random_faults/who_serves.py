@@ -10,7 +10,8 @@ import itertools
 from collections.abc import Callable, Sequence
 
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.simulation.faults import ArbiterCut, ArbiterDown, DeviceTrouble, Partition, PowerCut, StopProcess
+from quorate.simulation.faults.nodes import PowerCut, StopProcess
+from quorate.simulation.faults.surroundings import ArbiterCut, ArbiterDown, DeviceTrouble, Partition
 
 from .cluster import PlannedCluster
 from .configuration import one_service

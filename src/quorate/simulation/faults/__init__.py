@@ -1,0 +1,88 @@
+"""The faults of a simulated cluster. Each is defined once, in `nodes` or `surroundings`, and has a row in `table`.
+
+A fault is a value: `PowerCut(node="n2", ns=5 * SECOND).inject(cluster)`. Campaigns, `quorate prove`, `quorate what-if` and tests all
+inject these values. Campaigns can also draw them by the seed. docs/extending.md says how to add one.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Collection
+from typing import Self
+
+import msgspec
+
+from quorate.model.ids import SECOND
+from quorate.simulation.cluster import SimulatedCluster
+
+
+class Fault(msgspec.Struct, frozen=True, kw_only=True):
+    """Something that goes wrong. It ends by itself after `ns`; with None it lasts until somebody calls `mend`."""
+
+    ns: int | None = None
+
+    def inject(self, cluster: SimulatedCluster) -> None:
+        """Lets the fault happen at once."""
+        self.begin(cluster)
+        self._excuse(cluster)
+        if self.ns is not None:
+            cluster.world.after(self.ns, lambda: self.mend(cluster))
+
+    def mend(self, cluster: SimulatedCluster) -> None:
+        self.end(cluster)
+        self._excuse(cluster)
+
+    def _excuse(self, cluster: SimulatedCluster) -> None:
+        if nodes := self.hits(cluster):
+            cluster.excuse(*nodes)
+
+    @property
+    def seconds(self) -> int:
+        return (self.ns or 0) // SECOND
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        """Does the damage."""
+        raise NotImplementedError
+
+    def end(self, cluster: SimulatedCluster) -> None:
+        """Undoes the damage, if the cluster cannot do that by itself."""
+
+    def hits(self, cluster: SimulatedCluster) -> Collection[str]:
+        """The nodes that may be fenced because of this fault. To fence any other node is a violation."""
+        return cluster.places
+
+    @classmethod
+    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self | None:
+        """Draws such a fault, or None if none can happen at present. Only a fault that a campaign draws needs `draw` and `text`."""
+        raise NotImplementedError
+
+    def text(self) -> str:
+        """The fault's line in the trace."""
+        raise NotImplementedError
+
+
+class NodeFault(Fault, frozen=True, kw_only=True):
+    """A fault of one node, which alone may be fenced for it."""
+
+    node: str
+
+    def hits(self, cluster: SimulatedCluster) -> Collection[str]:
+        return (self.node,)
+
+    @classmethod
+    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self | None:
+        node = running_node(cluster, luck)
+        return None if node is None else cls(node=node).drawn(luck)
+
+    def drawn(self, luck: random.Random) -> Self:
+        """Draws all other fields of the fault, after its node."""
+        return self
+
+    def lasting(self, ns: int) -> Self:
+        return msgspec.structs.replace(self, ns=ns)
+
+
+def running_node(cluster: SimulatedCluster, luck: random.Random) -> str | None:
+    """Draws a node that has power."""
+    names = [name for name, node in sorted(cluster.nodes.items()) if node.machine.is_on]
+    return luck.choice(names) if names else None

@@ -1,0 +1,289 @@
+"""The faults on the nodes themselves: of their machines, their processes, their services, and of Corosync."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Collection
+from typing import Self
+
+import msgspec
+
+from quorate.model.ids import MILLISECOND, SECOND
+from quorate.simulation.cluster import SimulatedCluster
+from quorate.simulation.engines.corosync import SimulatedCorosync
+from quorate.simulation.engines.corosync_node import CorosyncSimulatedNode
+from quorate.simulation.ground_truth import DISK_DELAY_NS
+
+from . import Fault, NodeFault
+
+# ---- machines -----------------------------------------------------------------------------------------------------------
+
+
+class PowerCut(NodeFault, frozen=True, kw_only=True):
+    """A machine loses its power, and boots at the end. While the cord is out, a fence device cannot switch it on."""
+
+    is_cord_out: bool = False
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        cluster.places[self.node].unplugged |= self.is_cord_out
+        cluster.places[self.node].power_off()
+
+    def end(self, cluster: SimulatedCluster) -> None:
+        cluster.places[self.node].unplugged &= not self.is_cord_out
+        cluster.places[self.node].boot()
+
+    def drawn(self, luck: random.Random) -> Self:
+        return self.lasting(luck.randint(1, 40) * SECOND)
+
+    def text(self) -> str:
+        return f"{self.node} loses power for {self.seconds} s"
+
+
+class Blackout(Fault, frozen=True, kw_only=True):
+    """All nodes lose their power at once. Each boots after its own time in `off_ns`."""
+
+    off_ns: tuple[int, ...]
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        for node, off_ns in zip(cluster.nodes.values(), self.off_ns, strict=True):
+            node.power_off()
+            cluster.world.after(off_ns, node.boot)
+
+    @classmethod
+    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self:
+        return cls(off_ns=tuple(luck.randint(1, 15_000) * MILLISECOND for _ in cluster.nodes))
+
+    def text(self) -> str:
+        return "all machines lose power"
+
+
+class DiskFull(NodeFault, frozen=True, kw_only=True):
+    """A disk refuses every write, so its node must not acknowledge anything."""
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        cluster.nodes[self.node].machine.disk.is_full = True
+
+    def end(self, cluster: SimulatedCluster) -> None:
+        cluster.nodes[self.node].machine.disk.is_full = False
+
+    def drawn(self, luck: random.Random) -> Self:
+        return self.lasting(luck.randint(2, 20) * SECOND)
+
+    def text(self) -> str:
+        return f"the disk of {self.node} is full for {self.seconds} s"
+
+
+class SlowDisk(Fault, frozen=True, kw_only=True):
+    """The disks of some nodes are slow. `write_ns` is the least and the most time for each write."""
+
+    nodes: tuple[str, ...]
+    write_ns: tuple[int, int] = (20 * MILLISECOND, 900 * MILLISECOND)
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        for name in self.nodes:
+            cluster.nodes[name].machine.disk.delay_ns = self.write_ns
+
+    def end(self, cluster: SimulatedCluster) -> None:
+        for name in self.nodes:
+            cluster.nodes[name].machine.disk.delay_ns = DISK_DELAY_NS
+
+    def hits(self, cluster: SimulatedCluster) -> Collection[str]:
+        return ()
+
+    @classmethod
+    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self:
+        return cls(nodes=tuple(cluster.nodes), ns=luck.randint(5, 30) * SECOND)
+
+    def text(self) -> str:
+        return f"all disks are slow for {self.seconds} s"
+
+
+class ClockAhead(NodeFault, frozen=True, kw_only=True):
+    """The wall clock of a node jumps ahead."""
+
+    ahead_s: int
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        cluster.nodes[self.node].ahead_s = self.ahead_s
+
+    def end(self, cluster: SimulatedCluster) -> None:
+        cluster.nodes[self.node].ahead_s = 0
+
+    def hits(self, cluster: SimulatedCluster) -> Collection[str]:
+        return ()
+
+
+# ---- processes ----------------------------------------------------------------------------------------------------------
+
+
+class KillManager(NodeFault, frozen=True, kw_only=True):
+    """The manager gets SIGKILL, and the supervisor starts it again."""
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        cluster.nodes[self.node].kill_manager()
+
+    def text(self) -> str:
+        return f"kill -9 of the manager on {self.node}"
+
+
+class KillEngine(NodeFault, frozen=True, kw_only=True):
+    """The engine gets SIGKILL, and the supervisor starts it again."""
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        cluster.nodes[self.node].kill_engine()
+
+    def text(self) -> str:
+        return f"kill -9 of the engine on {self.node}"
+
+
+class KillRemoteDaemon(NodeFault, frozen=True, kw_only=True):
+    """The daemon of a remote node gets SIGKILL. In a container, this ends the container."""
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        cluster.remotes[self.node].kill_daemon()
+
+
+class StopProcess(NodeFault, frozen=True, kw_only=True):
+    """A process gets SIGSTOP, and SIGCONT after `ns`. `which` is "engine", "manager", or "both" for a machine that is paused."""
+
+    which: str = "both"
+    is_killable: bool = True  # False: the manager waits for a device, and the supervisor cannot kill it
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        assert self.ns is not None
+        cluster.nodes[self.node].stop_process(self.which, self.ns, self.is_killable)
+
+    def drawn(self, luck: random.Random) -> Self:
+        which = luck.choice(("engine", "manager", "both"))
+        return msgspec.structs.replace(self, which=which, ns=luck.choice((300, 900, 1500, 3000, 5000, 12_000, 25_000)) * MILLISECOND)
+
+    def text(self) -> str:
+        return f"{self.which} of {self.node} stands still for {(self.ns or 0) / SECOND:.1f} s"
+
+
+# ---- services ------------------------------------------------------------------------------------------------------------
+
+
+class AgentTrouble(Fault, frozen=True, kw_only=True):
+    """All agents fail and hang by chance. Only the agents of `random_faults` do this."""
+
+    fail: float
+    hang: float
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        cluster.agent_faults.fail, cluster.agent_faults.slow = self.fail, self.hang
+
+    def end(self, cluster: SimulatedCluster) -> None:
+        cluster.agent_faults.fail = cluster.agent_faults.slow = 0.0
+
+    @classmethod
+    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self:
+        return cls(fail=luck.choice((0.05, 0.3)), hang=luck.choice((0.0, 0.1, 0.3)), ns=luck.randint(5, 30) * SECOND)
+
+    def text(self) -> str:
+        return f"agents fail {self.fail:.0%} and hang {self.hang:.0%} of the time for {self.seconds} s"
+
+
+class ActionsFail(NodeFault, frozen=True, kw_only=True):
+    """Some operations of one resource always fail on one node, or hang. The agents of `random_faults` do not do this."""
+
+    resource: str
+    operations: tuple[str, ...]
+    hangs: bool = False
+
+    def _troubled(self, cluster: SimulatedCluster) -> set[tuple[str, str, str]]:
+        return cluster.agents.hanging if self.hangs else cluster.agents.failing
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        self._troubled(cluster).update((self.node, self.resource, operation) for operation in self.operations)
+
+    def end(self, cluster: SimulatedCluster) -> None:
+        self._troubled(cluster).difference_update((self.node, self.resource, operation) for operation in self.operations)
+
+
+class ServiceDies(NodeFault, frozen=True, kw_only=True):
+    """A service ends by itself, and its monitor must find that out."""
+
+    resource: str
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        cluster.dies(self.node, self.resource)
+
+    @classmethod
+    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self | None:
+        running = [cls(node=name, resource=each) for name, node in cluster.places.items() for each in sorted(node.machine.services)]
+        return luck.choice(running) if running else None
+
+    def text(self) -> str:
+        return f"{self.resource} dies on {self.node}"
+
+
+# ---- Corosync -----------------------------------------------------------------------------------------------------------
+
+
+def _corosync_node(cluster: SimulatedCluster, name: str) -> CorosyncSimulatedNode:
+    node = cluster.nodes[name]
+    assert isinstance(node, CorosyncSimulatedNode)
+    return node
+
+
+class KillCorosync(NodeFault, frozen=True, kw_only=True):
+    """Corosync gets SIGKILL on one node."""
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        _corosync_node(cluster, self.node).kill_corosync()
+
+    def hits(self, cluster: SimulatedCluster) -> Collection[str]:
+        return cluster.places  # the ring is formed twice: others may part for a moment, too
+
+    def text(self) -> str:
+        return f"kill -9 of Corosync on {self.node}"
+
+
+class KillEveryCorosync(Fault, frozen=True, kw_only=True):
+    """Corosync gets SIGKILL on all running nodes, on each after its own time."""
+
+    after_ns: dict[str, int]
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        for name, after_ns in self.after_ns.items():
+            cluster.world.after(after_ns, _corosync_node(cluster, name).kill_corosync)
+
+    @classmethod
+    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self | None:
+        after_ns = {name: luck.randint(0, 300) * MILLISECOND for name, node in sorted(cluster.nodes.items()) if node.machine.is_on}
+        return cls(after_ns=after_ns) if after_ns else None
+
+    def text(self) -> str:
+        return "kill -9 of Corosync on all nodes"
+
+
+class StopCorosync(StopProcess, frozen=True, kw_only=True):
+    """Corosync alone gets SIGSTOP. Its engine waits for it at the next call."""
+
+    which: str = "corosync"
+
+    def drawn(self, luck: random.Random) -> Self:
+        return self.lasting(luck.choice((300, 900, 1500, 3000, 5000, 12_000)) * MILLISECOND)
+
+    def text(self) -> str:
+        return f"Corosync of {self.node} stands still for {(self.ns or 0) / SECOND:.1f} s"
+
+
+class Veto(Fault, frozen=True, kw_only=True):
+    """A quorum device takes its vote back, so nobody may do what needs quorum."""
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        assert isinstance(cluster.engine, SimulatedCorosync)
+        cluster.engine.veto(True)
+
+    def end(self, cluster: SimulatedCluster) -> None:
+        assert isinstance(cluster.engine, SimulatedCorosync)
+        cluster.engine.veto(False)
+
+    @classmethod
+    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self:
+        return cls(ns=luck.randint(1, 20) * SECOND)
+
+    def text(self) -> str:
+        return f"votequorum says no for {self.seconds} s"

@@ -1,0 +1,304 @@
+"""The faults of what surrounds the nodes: the network, fence devices and arbiters."""
+
+from __future__ import annotations
+
+import itertools
+import random
+from collections.abc import Collection
+from typing import Self
+
+from quorate.model.arbiters import Nature, Verdict
+from quorate.model.ids import MILLISECOND, SECOND
+from quorate.simulation.cluster import SimulatedCluster
+
+from . import Fault, NodeFault
+
+# ---- the network --------------------------------------------------------------------------------------------------------
+
+
+class Partition(Fault, frozen=True, kw_only=True):
+    """Only the nodes of one side reach each other. Its end mends the whole network."""
+
+    sides: tuple[tuple[str, ...], ...]
+
+    @classmethod
+    def around(cls, cluster: SimulatedCluster, side: Collection[str], ns: int | None = None) -> Self:
+        """The partition between some nodes and all others."""
+        return cls(sides=(tuple(side), tuple(name for name in cluster.nodes if name not in side)), ns=ns)
+
+    @classmethod
+    def of_all(cls, cluster: SimulatedCluster, ns: int | None = None) -> Self:
+        """The partition in which every node is alone."""
+        return cls(sides=tuple((name,) for name in cluster.nodes), ns=ns)
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        cluster.network.partition(*([cluster.nodes[name].id for name in side] for side in self.sides))
+        cluster.wires_changed()
+
+    def end(self, cluster: SimulatedCluster) -> None:
+        cluster.network.heal()
+        cluster.wires_changed()
+
+    @classmethod
+    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self:
+        names = sorted(cluster.nodes)
+        luck.shuffle(names)
+        cut = luck.randint(1, max(1, len(names) - 1))
+        return cls(sides=(tuple(names[:cut]), tuple(names[cut:])), ns=luck.randint(1, 40) * SECOND)
+
+    def text(self) -> str:
+        return f"{' | '.join(' '.join(side) for side in self.sides)} for {self.seconds} s"
+
+
+class OneWayCut(Fault, frozen=True, kw_only=True):
+    """Nothing gets from the first node of each pair in `ways` to the second. `links`: on which links; None means all."""
+
+    ways: tuple[tuple[str, str], ...]
+    links: tuple[str, ...] | None = None
+
+    def _wires(self, cluster: SimulatedCluster) -> list[tuple[int, int, str]]:
+        links = cluster.network.links if self.links is None else self.links
+        return [(cluster.nodes[source].id, cluster.nodes[target].id, link) for source, target in self.ways for link in links]
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        for wire in self._wires(cluster):
+            cluster.network.cut(*wire)
+        cluster.wires_changed()
+
+    def end(self, cluster: SimulatedCluster) -> None:
+        for wire in self._wires(cluster):
+            cluster.network.mend(*wire)
+        cluster.wires_changed()
+
+    @classmethod
+    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self:
+        source, target = luck.sample(sorted(cluster.nodes), 2)
+        return cls(ways=((source, target),), ns=luck.randint(1, 30) * SECOND)
+
+    def text(self) -> str:
+        return ", ".join(f"nothing from {source} reaches {target}" for source, target in self.ways) + f" for {self.seconds} s"
+
+
+class CutLink(OneWayCut, frozen=True, kw_only=True):
+    """Links are cut between all nodes. Nobody may be fenced while another link works."""
+
+    @classmethod
+    def of(cls, cluster: SimulatedCluster, links: Collection[str], ns: int | None = None) -> Self:
+        return cls(ways=tuple(itertools.permutations(cluster.nodes, 2)), links=tuple(links), ns=ns)
+
+    def hits(self, cluster: SimulatedCluster) -> Collection[str]:
+        is_parted = any(cluster.network.unreachable_since(source, target) is not None for source, target, _ in self._wires(cluster))
+        return cluster.places if is_parted else ()
+
+    @classmethod
+    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self:
+        return cls.of(cluster, (luck.choice(cluster.network.links),), luck.randint(1, 30) * SECOND)
+
+    def text(self) -> str:
+        return f"link {' '.join(self.links or ())} is cut for {self.seconds} s"
+
+
+class BadWire(Fault, frozen=True, kw_only=True):
+    """Links lose, duplicate and reorder packets, with these three chances. The fast model of an engine has no packets."""
+
+    chances: dict[str, tuple[float, float, float]]
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        for link, chances in self.chances.items():
+            conditions = cluster.network.conditions[link]
+            conditions.loss, conditions.duplicate, conditions.reorder = chances
+
+    def end(self, cluster: SimulatedCluster) -> None:
+        BadWire(chances=dict.fromkeys(self.chances, (0.0, 0.0, 0.0))).begin(cluster)
+
+    @classmethod
+    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self:
+        links = cluster.network.links if luck.random() < 0.5 else (luck.choice(cluster.network.links),)
+        chances = {link: (luck.choice((0.01, 0.1, 0.3)), luck.choice((0.0, 0.1)), luck.choice((0.0, 0.2))) for link in links}
+        return cls(chances=chances, ns=luck.randint(5, 40) * SECOND)
+
+    def text(self) -> str:
+        return f"{' '.join(self.chances)} lose and reorder for {self.seconds} s"
+
+
+class SlowLine(NodeFault, frozen=True, kw_only=True):
+    """The line of a node is so slow that its manager's messages wait for `ns`. It needs the fast model of an engine."""
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        assert self.ns is not None
+        cluster.views.crowd(cluster.nodes[self.node].id, self.ns)
+
+    def hits(self, cluster: SimulatedCluster) -> Collection[str]:
+        return ()
+
+
+class RemoteCut(NodeFault, frozen=True, kw_only=True):
+    """No member reaches a remote node."""
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        cluster.remotes[self.node].is_plugged = False
+        cluster.calls.fell_silent(cluster.remotes[self.node])
+
+    def end(self, cluster: SimulatedCluster) -> None:
+        cluster.remotes[self.node].is_plugged = True
+
+
+# ---- fence devices -------------------------------------------------------------------------------------------------------
+
+
+class DeviceTrouble(Fault, frozen=True, kw_only=True):
+    """The power switch fails and hangs with these chances."""
+
+    fail: float = 0.0
+    hang: float = 0.0
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        cluster.power_switch.fail, cluster.power_switch.hang = self.fail, self.hang
+
+    def end(self, cluster: SimulatedCluster) -> None:
+        cluster.power_switch.fail = cluster.power_switch.hang = 0.0
+
+    def hits(self, cluster: SimulatedCluster) -> Collection[str]:
+        return ()
+
+    @classmethod
+    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self:
+        return cls(fail=luck.choice((0.3, 1.0)), hang=luck.choice((0.0, 0.3)), ns=luck.randint(5, 40) * SECOND)
+
+    def text(self) -> str:
+        return f"the fence device fails {self.fail:.0%} of the time for {self.seconds} s"
+
+
+class DeviceLies(Fault, frozen=True, kw_only=True):
+    """The power switch says "off" and does nothing, in half of the cases. No cluster can prevent a second owner on that node."""
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        cluster.power_switch.lie = 0.5
+
+    def end(self, cluster: SimulatedCluster) -> None:
+        cluster.power_switch.lie = 0.0
+
+    def hits(self, cluster: SimulatedCluster) -> Collection[str]:
+        return ()
+
+    @classmethod
+    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self:
+        return cls(ns=luck.randint(5, 20) * SECOND)
+
+    def text(self) -> str:
+        return f"the fence device lies for {self.seconds} s"
+
+
+# ---- arbiters -----------------------------------------------------------------------------------------------------------
+
+
+def some_arbiter(cluster: SimulatedCluster, luck: random.Random) -> str | None:
+    names = list(cluster.arbiters.models)
+    return luck.choice(names) if names else None
+
+
+class ArbiterDown(Fault, frozen=True, kw_only=True):
+    """An arbiter answers nobody, and is restarted at the end."""
+
+    arbiter: str
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        cluster.arbiters.models[self.arbiter].is_down = True
+
+    def end(self, cluster: SimulatedCluster) -> None:
+        cluster.arbiters.models[self.arbiter].restart(cluster.world.now)
+
+    @classmethod
+    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self | None:
+        arbiter = some_arbiter(cluster, luck)
+        return None if arbiter is None else cls(arbiter=arbiter, ns=luck.randint(1, 60) * SECOND)
+
+    def text(self) -> str:
+        return f"{self.arbiter} is down for {self.seconds} s"
+
+
+class ArbiterRestart(Fault, frozen=True, kw_only=True):
+    """An arbiter is restarted. It grants nothing until all its leases have run out."""
+
+    arbiter: str
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        cluster.arbiters.models[self.arbiter].restart(cluster.world.now)
+
+    @classmethod
+    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self | None:
+        arbiter = some_arbiter(cluster, luck)
+        return None if arbiter is None else cls(arbiter=arbiter)
+
+    def text(self) -> str:
+        return f"{self.arbiter} is restarted"
+
+
+class ArbiterSlow(Fault, frozen=True, kw_only=True):
+    """An arbiter needs `slow_ms` more for each answer."""
+
+    arbiter: str
+    slow_ms: int
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        cluster.arbiters.models[self.arbiter].slow_ns = self.slow_ms * MILLISECOND
+
+    def end(self, cluster: SimulatedCluster) -> None:
+        cluster.arbiters.models[self.arbiter].slow_ns = 0
+
+    @classmethod
+    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self | None:
+        if (arbiter := some_arbiter(cluster, luck)) is None:
+            return None
+        return cls(arbiter=arbiter, slow_ms=luck.choice((300, 1_500, 1_990, 2_500, 7_000)), ns=luck.randint(3, 40) * SECOND)
+
+    def text(self) -> str:
+        return f"{self.arbiter} takes {self.slow_ms} ms for {self.seconds} s"
+
+
+class ArbiterCut(Fault, frozen=True, kw_only=True):
+    """One node does not reach an arbiter, as if it were behind another switch."""
+
+    arbiter: str
+    node: str
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        cluster.arbiters.models[self.arbiter].cut.add(self.node)
+
+    def end(self, cluster: SimulatedCluster) -> None:
+        cluster.arbiters.models[self.arbiter].cut.discard(self.node)
+
+    @classmethod
+    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self | None:
+        if (arbiter := some_arbiter(cluster, luck)) is None:
+            return None
+        return cls(arbiter=arbiter, node=luck.choice(sorted(cluster.nodes)), ns=luck.randint(3, 40) * SECOND)
+
+    def text(self) -> str:
+        return f"{self.node} does not reach {self.arbiter} for {self.seconds} s"
+
+
+class ArbiterLies(Fault, frozen=True, kw_only=True):
+    """An arbiter that can object does so to one node without a reason, or is silent to it."""
+
+    arbiter: str
+    node: str
+    says: Verdict
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        cluster.arbiters.models[self.arbiter].says[self.node] = self.says
+
+    def end(self, cluster: SimulatedCluster) -> None:
+        cluster.arbiters.models[self.arbiter].says.pop(self.node, None)
+
+    @classmethod
+    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self | None:
+        vetoing = [name for name, model in cluster.arbiters.models.items() if model.arbiter.nature is Nature.VETO]
+        if not vetoing:
+            return None
+        arbiter, node = luck.choice(vetoing), luck.choice(sorted(cluster.nodes))
+        says = luck.choice((Verdict.OBJECTS, Verdict.OBJECTS, Verdict.SILENT))
+        return cls(arbiter=arbiter, node=node, says=says, ns=luck.randint(3, 40) * SECOND)
+
+    def text(self) -> str:
+        return f"{self.arbiter} says {self.says.value} to {self.node} for {self.seconds} s"

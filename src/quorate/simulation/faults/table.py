@@ -1,0 +1,65 @@
+"""The table of all faults: the name of each, the campaigns that draw it, and what a cluster must have for it."""
+
+from __future__ import annotations
+
+import enum
+
+import msgspec
+
+from . import Fault, nodes, surroundings
+
+
+class Campaign(enum.Flag):
+    """The campaigns that draw a fault by the seed. Scenarios, `prove` and tests can inject every fault."""
+
+    NONE = 0
+    RANDOM = enum.auto()  # quorate simulate
+    DAILY = enum.auto()  # quorate simulate --daily; its clusters have neither Corosync nor an arbiter
+
+
+class Needs(enum.Enum):
+    """What a cluster must have for a fault to happen."""
+
+    NOTHING = enum.auto()
+    COROSYNC = enum.auto()
+    ARBITER = enum.auto()
+
+
+class FaultRow(msgspec.Struct, frozen=True):
+    fault: type[Fault]
+    drawn_by: Campaign
+    needs: Needs = Needs.NOTHING
+
+
+# The order counts: with another one, every seed draws other faults.
+FAULTS: dict[str, FaultRow] = {
+    "power-cut": FaultRow(nodes.PowerCut, Campaign.RANDOM),
+    "blackout": FaultRow(nodes.Blackout, Campaign.RANDOM),
+    "disk-full": FaultRow(nodes.DiskFull, Campaign.RANDOM | Campaign.DAILY),
+    "slow-disk": FaultRow(nodes.SlowDisk, Campaign.RANDOM),
+    "clock-ahead": FaultRow(nodes.ClockAhead, Campaign.NONE),
+    "kill-manager": FaultRow(nodes.KillManager, Campaign.RANDOM),
+    "kill-engine": FaultRow(nodes.KillEngine, Campaign.RANDOM),
+    "kill-remote-daemon": FaultRow(nodes.KillRemoteDaemon, Campaign.NONE),
+    "stop-process": FaultRow(nodes.StopProcess, Campaign.RANDOM),
+    "partition": FaultRow(surroundings.Partition, Campaign.RANDOM),
+    "one-way-cut": FaultRow(surroundings.OneWayCut, Campaign.RANDOM | Campaign.DAILY),
+    "cut-link": FaultRow(surroundings.CutLink, Campaign.RANDOM),
+    "bad-wire": FaultRow(surroundings.BadWire, Campaign.RANDOM),
+    "slow-line": FaultRow(surroundings.SlowLine, Campaign.NONE),
+    "remote-cut": FaultRow(surroundings.RemoteCut, Campaign.NONE),
+    "agent-trouble": FaultRow(nodes.AgentTrouble, Campaign.RANDOM),
+    "actions-fail": FaultRow(nodes.ActionsFail, Campaign.NONE),
+    "service-dies": FaultRow(nodes.ServiceDies, Campaign.RANDOM),
+    "device-trouble": FaultRow(surroundings.DeviceTrouble, Campaign.RANDOM),
+    "device-lies": FaultRow(surroundings.DeviceLies, Campaign.RANDOM),
+    "kill-corosync": FaultRow(nodes.KillCorosync, Campaign.RANDOM, Needs.COROSYNC),
+    "kill-every-corosync": FaultRow(nodes.KillEveryCorosync, Campaign.RANDOM, Needs.COROSYNC),
+    "stop-corosync": FaultRow(nodes.StopCorosync, Campaign.RANDOM, Needs.COROSYNC),
+    "veto": FaultRow(nodes.Veto, Campaign.RANDOM, Needs.COROSYNC),
+    "arbiter-down": FaultRow(surroundings.ArbiterDown, Campaign.RANDOM, Needs.ARBITER),
+    "arbiter-restart": FaultRow(surroundings.ArbiterRestart, Campaign.RANDOM, Needs.ARBITER),
+    "arbiter-slow": FaultRow(surroundings.ArbiterSlow, Campaign.RANDOM, Needs.ARBITER),
+    "arbiter-cut": FaultRow(surroundings.ArbiterCut, Campaign.RANDOM, Needs.ARBITER),
+    "arbiter-lies": FaultRow(surroundings.ArbiterLies, Campaign.RANDOM, Needs.ARBITER),
+}
