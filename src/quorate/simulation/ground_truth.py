@@ -113,6 +113,14 @@ class SimulatedProcess(msgspec.Struct):
     failures: int = 0
     failed_at: list[int] = msgspec.field(default_factory=list)
 
+    def end(self) -> None:
+        """Ends this run of the process, with its timers and all that waited for it."""
+        self.alive = False
+        self.run += 1
+        self.backlog.clear()
+        self.timers.clear()
+        self.stopped_until = 0
+
     def failed(self, now: int) -> int:
         """Counts a crash or a kill of the process. Returns the time until it runs again."""
         if now - self.started_at > STEADY_NS:

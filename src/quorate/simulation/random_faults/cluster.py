@@ -19,8 +19,8 @@ from quorate.simulation.cluster import LINKS, SimulatedCluster
 from quorate.simulation.engines import MakeEngine
 from quorate.simulation.engines.corosync_node import CorosyncEngines
 from quorate.simulation.engines.heartbeat import HeartbeatEngines
-from quorate.simulation.node import STALL_NS
 from quorate.simulation.observers import Observer
+from quorate.simulation.supervisor import STALL_NS
 from quorate.simulation.world import Violation, World
 
 from .agents import RandomRunner, SimpleAgents

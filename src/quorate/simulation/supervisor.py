@@ -1,0 +1,287 @@
+"""The power and the processes of a simulated node, which start, end and stand still as under the real supervisor.
+
+`SimulatedNode` adds what the manager's process does, and its subclasses in `engines` add the engine.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Protocol
+
+from quorate.core import effects as fx
+from quorate.core import events as ev
+from quorate.core.manager import Manager, ManagerConfiguration
+from quorate.core.messaging import interface as engine_ev
+from quorate.model.engine import group
+from quorate.model.ids import MILLISECOND, SECOND
+
+from .agent_runner import AgentSurroundings
+from .ground_truth import MANAGER_FAILURES_MAX, START_NS, SimulatedMachine, SimulatedProcess
+
+STALL_NS = 10 * SECOND  # manager_stall_ms
+NEXT_ENGINE_NS = 50 * MILLISECOND  # until an engine that waits has taken over
+
+
+class SupervisorSurroundings(AgentSurroundings, Protocol):
+    """What the processes of a node need of their cluster."""
+
+    def refuse(self, node: str) -> None: ...
+
+
+class SimulatedSupervisor:
+    """Starts the engine and the manager of one machine, and starts them again. The faults call its methods for power and processes."""
+
+    unplugged = False  # it does not boot
+    _manager_incarnation = 0
+    _stalled = 0  # the run of the manager that the engine holds for absent because of its stamp
+
+    def __init__(self, machine: SimulatedMachine, around: SupervisorSurroundings, manager: ManagerConfiguration) -> None:
+        self.machine = machine
+        self.around = around
+        self.manager_configuration = manager
+        self.manager: Manager | None = None
+        self.engine_process = SimulatedProcess()
+        self.manager_process = SimulatedProcess()
+        self.departed = False
+        self.gave_up = False  # the supervisor: a manager that fails again and again
+        self.runs_engine = manager.engine
+        self._wanted: fx.SwitchEngine | None = None
+        self.lacks_engines: set[str] = set()  # that cannot start here
+        self.slow_engines: dict[str, int] = {}  # ns that pass until one runs to which all change
+        self._engine_ready_at = 0
+
+    @property
+    def processes(self) -> dict[str, SimulatedProcess]:
+        return {"engine": self.engine_process, "manager": self.manager_process}
+
+    # ---- power and processes ----------------------------------------------------------------------------------------
+
+    @property
+    def name(self) -> str:
+        return self.machine.name
+
+    @property
+    def id(self) -> int:
+        return self.machine.id
+
+    @property
+    def takes_heartbeats(self) -> bool:
+        """Whether a process has the port of the heartbeats, though it may stand still; else the kernel refuses them."""
+        return self.engine_process.alive
+
+    def boot(self) -> None:
+        if self.machine.is_on or self.unplugged:
+            return
+        self.machine.power_on()
+        self._start_software()
+
+    def start_software(self) -> None:
+        """Starts the cluster's processes again on a machine that has stayed on. Its services may still run."""
+        if self.machine.is_on and (self.departed or self.gave_up) and not self.is_removed:
+            for process in self.processes.values():
+                process.forget_failures()
+            self._start_software()
+
+    @property
+    def is_removed(self) -> bool:
+        """Whether its own files say that it is no node of the cluster any more.
+
+        Then none of its processes starts (`host/kept_settings`).
+        """
+        agreed = self.machine.disk.settings
+        return agreed is not None and agreed.name_of(self.machine.id) is None
+
+    def _start_software(self) -> None:
+        self.departed = self.is_removed
+        self.gave_up = False
+        if self.departed:
+            return
+        self.runs_engine = self._agreed_engine
+        self._start_engine()
+        boot = self.machine.boot
+        self.around.world.after(START_NS, lambda: self._start_manager(boot))
+
+    def power_off(self) -> None:
+        was_on = self.machine.is_on
+        self.machine.power_off(self.around.world.now)
+        for process in self.processes.values():
+            process.end()
+            process.forget_failures()
+        self.manager = None
+        self._engine_loses_power()
+        if was_on:
+            self._hang_up()
+            self.around.notify(lambda observer: observer.lost_power(self.name))
+
+    def kill_manager(self) -> None:
+        """kill -9: services stay, agents become orphans until the next run ends them; the supervisor starts it
+        again."""
+        if not self.manager_process.alive:
+            return
+        self._end(self.manager_process)
+        self.manager = None
+        self._to_engine(engine_ev.ManagerGone(cause="socket closed"))
+        pause = self.manager_process.failed(self.around.world.now)
+        if len(self.manager_process.failed_at) > MANAGER_FAILURES_MAX:
+            self._give_up()
+            return
+        boot = self.machine.boot
+        self.around.world.after(pause, lambda: self._start_manager(boot))
+        if self.runs_engine != self._agreed_engine:
+            self._change_engine(self._agreed_engine)
+
+    @property
+    def _agreed_engine(self) -> str:
+        """The engine that this node's files name."""
+        agreed = self.machine.disk.settings
+        return agreed.engine if agreed is not None else self.manager_configuration.engine
+
+    def _give_up(self) -> None:
+        """The supervisor ends the engine and itself. What runs is left running: the others must fence this node."""
+        self.gave_up = True
+        self._to_engine(engine_ev.StopRequested(cause="the manager fails again and again"))
+        self._end(self.engine_process)
+        self.around.refuse(self.name)
+
+    def kill_engine(self) -> None:
+        if not self.engine_process.alive:
+            return
+        self._end(self.engine_process)
+        self.around.refuse(self.name)
+        self.hears(group.EngineGone(cause="killed"))
+        boot = self.machine.boot
+        pause = self.engine_process.failed(self.around.world.now)
+        self.around.world.after(pause, lambda: self._restart_engine(boot))
+
+    def replace_engine(self) -> None:
+        """Replaces the engine as `quorate reload` does: the next one is ready when the former one says good-bye."""
+        if not self.engine_process.alive:
+            return
+        self._to_engine(engine_ev.StopRequested(cause="replaced"))
+        self._end(self.engine_process)
+        self.learns(ev.FromEngine(event=group.EngineGone(cause="replaced")))
+        boot = self.machine.boot
+        self.around.world.after(NEXT_ENGINE_NS, lambda: self._restart_engine(boot))
+
+    def replace_manager(self) -> None:
+        """Replaces the manager as `quorate reload` does."""
+        if not self.manager_process.alive:
+            return
+        self._end(self.manager_process)
+        self.manager = None
+        self._to_engine(engine_ev.ManagerGone(cause="replaced"))
+        boot = self.machine.boot
+        self.around.world.after(START_NS, lambda: self._start_manager(boot))
+
+    def stop_process(self, which: str, duration: int, is_killable: bool = True) -> None:
+        """SIGSTOP for `duration`, then SIGCONT. A manager whose stamp goes stale is reported absent by the engine and
+        killed by the supervisor, unless that stands still too; one that cannot be killed is found alive when it wakes."""
+        until = self.around.world.now + duration
+        for name, process in self.processes.items():
+            if which in (name, "both") and process.alive:
+                process.stopped_until = max(process.stopped_until, until)
+                run = process.run
+                self.around.world.after(duration, lambda p=process, r=run: self._wake(p, r))  # type: ignore[misc]
+                if name == "manager" and which == "manager" and duration > STALL_NS:
+                    self.around.world.after(STALL_NS, lambda r=run: self._guardian(r, is_killable))  # type: ignore[misc]
+
+    def _guardian(self, run: int, is_killable: bool) -> None:
+        if self.manager_process.run != run or self.manager_process.stopped_until <= self.around.world.now:
+            return
+        if is_killable:
+            self.manager_process.stopped_until = 0
+            self.kill_manager()
+            return
+        self._stalled = run
+        self._to_engine(engine_ev.ManagerGone(cause="no sign of life"))
+
+    def _end(self, process: SimulatedProcess) -> None:
+        process.end()
+        if process is self.manager_process:
+            self._hang_up()
+
+    def wake(self, process: SimulatedProcess) -> None:
+        """SIGCONT before its time."""
+        self._wake(process, process.run)
+
+    def _wake(self, process: SimulatedProcess, run: int) -> None:
+        if process.run != run or process.stopped_until > self.around.world.now:
+            return
+        process.stopped_until = 0
+        if process is self.manager_process and self._stalled == run:
+            self._stalled = 0
+            self._to_engine(engine_ev.ManagerBack())
+        backlog, process.backlog = process.backlog, []
+        for action in backlog:
+            if process.run == run:
+                action()
+
+    def _switch_engine(self, wanted: fx.SwitchEngine, run: int) -> None:
+        """The same program under another name. The last word counts, and a change ends with the manager that knows of it (`run`)."""
+        is_known = self.manager_process.run == run and self.manager_process.alive
+        if wanted is self._wanted and is_known and self.runs_engine != wanted.engine:
+            self._change_engine(wanted.engine)
+
+    def _change_engine(self, engine: str) -> None:
+        self.runs_engine = engine
+        boot, late = self.machine.boot, self.slow_engines.get(engine, 0)
+        self._engine_ready_at = self.around.world.now + late
+        self.kill_engine()
+        self.around.world.after(late, lambda: self._restart_engine(boot))
+
+    def _restart_engine(self, boot: int) -> None:
+        is_here = self.machine.is_on and self.machine.boot == boot and not self.departed and not self.gave_up
+        if self.around.world.now < self._engine_ready_at:
+            return  # it is asked again then
+        if is_here and not self.engine_process.alive and self.runs_engine not in self.lacks_engines:
+            self._start_engine()
+            if self.manager is not None:
+                self._to_engine(engine_ev.ManagerRequest(request=group.Join(incarnation=self._manager_incarnation)))
+
+    # ---- the manager's driver, which `SimulatedNode` adds ----------------------------------------
+
+    def _start_manager(self, boot: int) -> None:
+        raise NotImplementedError
+
+    def _hang_up(self) -> None:
+        raise NotImplementedError
+
+    def hears(self, event: group.EngineEvent) -> None:
+        raise NotImplementedError
+
+    def learns(self, event: ev.Outer) -> None:
+        raise NotImplementedError
+
+    # ---- the engine's driver ---------------------------------------------------------------------
+
+    def _start_engine(self) -> None:
+        """Starts the engine's process. A subclass starts the engine in it."""
+        process = self.engine_process
+        process.run += 1
+        process.alive = True
+        process.started_at = self.around.world.now
+
+    def _to_engine(self, event: engine_ev.Event) -> None:
+        raise NotImplementedError
+
+    def _engine_loses_power(self) -> None:
+        raise NotImplementedError
+
+    def _guarded(self, process: SimulatedProcess, action: Callable[[], None]) -> None:
+        """Run now, or when the process wakes, or never if it is dead."""
+        if not process.alive:
+            return
+        if process.stopped_until > self.around.world.now:
+            process.backlog.append(action)
+            return
+        action()
+
+    def _engine_timer(self, name: str, at: int, run: int) -> None:
+        process = self.engine_process
+        if process.run != run or process.timers.get(name) != at:
+            return
+        if process.stopped_until > self.around.world.now:
+            process.backlog.append(lambda: self._engine_timer(name, at, run))
+            return
+        del process.timers[name]
+        self._to_engine(engine_ev.TimerFired(name=name))
