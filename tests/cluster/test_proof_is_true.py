@@ -15,9 +15,9 @@ from typing import Any
 
 import pytest
 
-from quorate.analysis.proof import recorded
 from quorate.analysis.proof.cases import cases
 from quorate.analysis.proof.proof import formed, prove
+from quorate.analysis.proof.times import recorded_times
 from quorate.analysis.proof.verdicts import Verdict, Word
 from quorate.lab import LaboratoryError
 from quorate.lab.kernel import boottime_ns
@@ -50,7 +50,7 @@ class Told:
         settings = Settings.parse(cluster.lab.read("n1", "/etc/quorate/quorate.toml"), "quorate.toml")
         measured: dict[tuple[str, str], int] = {}
         for node in NODES:
-            for key, ms in recorded.read(str(Path(cluster.lab.directory, node, "lib/quorate")), node).items():
+            for key, ms in recorded_times(str(Path(cluster.lab.directory, node, "lib/quorate")), node).items():
                 measured[key] = max(ms, measured.get(key, 0))
         proved, _ = formed(settings, cib, measured)
         self.all_rows = [fault.text for fault in cases(proved)]

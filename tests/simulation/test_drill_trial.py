@@ -8,8 +8,7 @@ from collections.abc import Callable
 import pytest
 
 from quorate.analysis.drill import trial
-from quorate.analysis.drill.objections import objections
-from quorate.analysis.drill.services import DrilledService, services
+from quorate.analysis.drill.services import DrilledService, objections, services
 from quorate.analysis.drill.trial import DrillPlan, Trial
 from quorate.analysis.shell import SimulatedWire, crm
 from quorate.core.effects import RunFenceAgent

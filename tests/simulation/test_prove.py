@@ -8,15 +8,14 @@ import msgspec
 import pytest
 
 from quorate.analysis.incidents.facts import EntryKind, Fact
-from quorate.analysis.proof import against, store
+from quorate.analysis.proof.command import as_json
 from quorate.analysis.proof.inputs import Inputs
-from quorate.analysis.proof.json_output import as_json
 from quorate.analysis.proof.proof import NO_FAULT, Proof, prove
-from quorate.analysis.proof.recorded import longest
 from quorate.analysis.proof.remedies import remedies
 from quorate.analysis.proof.runs import CaseRun
-from quorate.analysis.proof.text import lines
-from quorate.analysis.proof.verdicts import Word, judged
+from quorate.analysis.proof.text import differences, lines
+from quorate.analysis.proof.times import longest_times
+from quorate.analysis.proof.verdicts import ELECTION_MS, Word, judged, worst_store_effects
 from quorate.model.ids import SECOND
 from quorate.model.sentences import say
 from quorate.model.settings import UdpLink
@@ -256,7 +255,7 @@ def test_a_fault_that_cannot_be_played_is_not_survived() -> None:
     inputs = given(cib(devices(), WEB))
     assert "0 faults survived" in "\n".join(lines(inputs, proofs[1], {}))
     assert '"verdict": "not-played"' in as_json(inputs, proofs[1], {}, 3)
-    assert against.differences(*proofs) == against.differences(*proofs[::-1]) == ([], [])
+    assert differences(*proofs) == differences(*proofs[::-1]) == ([], [])
 
 
 def test_without_any_fencing_the_cluster_does_not_start_and_devices_help() -> None:
@@ -322,7 +321,7 @@ def test_times_of_a_recording() -> None:
         fact(EntryKind.FENCING, at=10, key="f", delay=2 * SECOND),
         fact(EntryKind.FENCED, at=15, key="f", by="power"),
     ]
-    assert longest(iter(facts)) == {("db", "start"): 3_000, ("web", "stop"): 21_000, ("power", "off"): 3_000}
+    assert longest_times(iter(facts)) == {("db", "start"): 3_000, ("web", "stop"): 21_000, ("power", "off"): 3_000}
 
 
 def test_what_somebody_has_switched_off_is_no_fault() -> None:
@@ -335,6 +334,6 @@ def test_what_somebody_has_switched_off_is_no_fault() -> None:
 def test_a_primary_by_the_store_moves_when_its_node_is_off(resources: tuple[str, ...]) -> None:
     """Also where the cluster runs no service itself."""
     inputs = given(cib(devices(), *resources), settings(more='[store]\nnodes = ["db1", "db2"]\n'))
-    found = store.worst(("db1", "db2"), played(inputs, "db1 loses power", "db2 loses power").verdicts)
+    found = worst_store_effects(("db1", "db2"), played(inputs, "db1 loses power", "db2 loses power").verdicts)
     assert [each.lost for each in found] == ["db1", "db2"]
-    assert all(each.ms is not None and store.ELECTION_MS < each.ms < 30_000 for each in found)
+    assert all(each.ms is not None and ELECTION_MS < each.ms < 30_000 for each in found)

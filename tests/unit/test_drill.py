@@ -16,8 +16,7 @@ from lxml import etree
 
 from quorate.analysis.drill import command, trial
 from quorate.analysis.drill.check import pieces
-from quorate.analysis.drill.objections import against_power_cut, objections
-from quorate.analysis.drill.services import DrilledService
+from quorate.analysis.drill.services import DrilledService, against_power_cut, objections
 from quorate.analysis.drill.trial import DrillPlan, Trial
 from quorate.core import readiness
 from quorate.core.readiness import lacks, questions

@@ -8,8 +8,7 @@ import pytest
 from lxml import etree
 
 from quorate.analysis.drill import command
-from quorate.analysis.drill.objections import able, hindrances
-from quorate.analysis.drill.services import services
+from quorate.analysis.drill.services import able, hindrances, services
 from quorate.analysis.drill.trial import DrillPlan
 from quorate.core.doctor.departure import give
 from quorate.model.cib import Cib

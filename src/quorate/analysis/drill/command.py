@@ -31,8 +31,7 @@ from quorate.tools.node_files import config_path, read_settings
 
 from . import text
 from .check import Checked, check, remember
-from .objections import able, against_power_cut, hindrances, objections
-from .services import DrilledService, place_of, services
+from .services import DrilledService, able, against_power_cut, hindrances, objections, place_of, services
 from .trial import DOWN, DrillPlan, ProbingClient, Trial
 
 LIMIT_SECONDS, HARD_LIMIT_SECONDS = 300, 900

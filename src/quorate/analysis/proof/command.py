@@ -2,23 +2,27 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable, Iterable, Iterator
+from typing import Any
 
 import click
 
 from quorate.model.harmless import one_line
 from quorate.model.settings import SettingsError
+from quorate.model.words import in_words
 
-from . import against, pictures
+from . import pictures
 from .cases import cases, pairs
 from .children import carried_out
+from .configured import guests, remote_nodes
 from .inputs import Inputs, NothingToProve, read, read_other
-from .json_output import as_json
 from .proof import NO_FAULT, Proof, formed, prove
-from .remedies import remedies
+from .remedies import Remedy, remedies
 from .runs import CaseRun, decoded, encoded, play
-from .text import lines, row
-from .verdicts import Verdict, Word
+from .text import comparison, differences, lines, remark, row
+from .times import Times
+from .verdicts import Verdict, Word, store_effects
 
 SOUND, WARNED, UNSAFE, UNSEEN = 0, 1, 2, 3  # exit codes, as the doctor has them
 
@@ -91,8 +95,8 @@ def _draw(file: str | None, made: Callable[[], bytes]) -> None:
 
 def _compared(new: Inputs, old: Inputs) -> int:
     proofs = [prove(each.settings, each.cib, recorded=each.recorded) for each in (old, new)]
-    click.echo("\n".join(map(one_line, against.lines(*proofs))))
-    worse, _ = against.differences(*proofs)
+    click.echo("\n".join(map(one_line, comparison(*proofs))))
+    worse, _ = differences(*proofs)
     if any(each.is_grave and each.count == 1 for each in worse):
         return UNSAFE
     if not all(each.is_played for proof in proofs for each in proof.verdicts):
@@ -136,3 +140,47 @@ def _told(inputs: Inputs, each: Verdict, run: CaseRun, proof: Proof) -> Iterator
     width = max((len(line.who) for line in run.story), default=0)
     for line in run.story:
         yield f"{line.ms / 1000:+8.1f} s  {line.who:<{width}}  {line.text}"
+
+
+# ---- the proof as JSON -----------------------------------------------------------------------------------------------
+
+
+def as_json(inputs: Inputs, proof: Proof, remedies: dict[str, Remedy], exit_code: int) -> str:
+    times = Times(inputs.cib, inputs.recorded)
+    return json.dumps(
+        {
+            "cluster": inputs.settings.cluster,
+            "nodes": [node.name for node in inputs.settings.nodes],
+            "remote_nodes": [*remote_nodes(inputs.cib), *guests(inputs.cib).values()],
+            "exit_code": exit_code,
+            "services": [{"name": name, "times": "measured" if times.knows(name) else "assumed"} for name in proof.services],
+            "faults": [_fault(each, proof, remedies.get(each.id)) for each in proof.verdicts],
+            "store": [
+                {"fault": each.fault.id, "lost": each.lost, "seconds": None if each.ms is None else round(each.ms / 1000, 1)}
+                for each in store_effects(inputs.settings.store.nodes, proof.verdicts)
+            ],
+            "not_simulated": list(inputs.not_simulated),
+            "too_full": [each.plain() for each in inputs.crowded],
+            "powerless_devices": [{"devices": list(each.devices), "why": each.text} for each in inputs.powerless],
+        },
+        indent=2,
+    )
+
+
+def _fault(each: Verdict, proof: Proof, remedy: Remedy | None) -> dict[str, Any]:
+    return {
+        "id": each.id,
+        "fault": each.text,
+        "kind": each.kind,
+        "faults_at_once": each.count,
+        "verdict": each.word.name.lower().replace("_", "-") if each.is_played else "not-played",
+        "seconds": round(each.seconds, 1),
+        "services": list(each.services),
+        "outages": {name: round(ms / 1000, 1) for name, ms in each.worst.away_ms.items()},
+        "fenced": sorted(each.worst.fenced),
+        "runs": each.runs,
+        "runs_so": each.times,
+        "why": in_words(remark(each, proof)),
+        "remedy": list(remedy.lines) if remedy is not None else [],
+        "problem": each.problem,
+    }

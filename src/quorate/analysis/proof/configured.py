@@ -1,4 +1,4 @@
-"""What the configuration says of services and fence devices, as far as a proof needs it."""
+"""What the configuration says of services, fence devices, remote nodes and guests, as far as a proof needs it."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from quorate.core.quorum.conditions import operations_of
 from quorate.model.cib import Cib, bundles
 from quorate.model.cib.document import Element
 from quorate.model.cib.nvpairs import ordered_sets, pair_value
-from quorate.model.cib.remotes import CONNECTION
+from quorate.model.cib.remotes import CONNECTION, GUEST, connected_in
 from quorate.model.fencing.devices import Device
 from quorate.model.patterns import lazy_pattern
 from quorate.model.time import parse_interval_ms
@@ -202,3 +202,22 @@ def machine_of(device: Device, names: Sequence[str]) -> str:
         return listed[0] if len(listed) == 1 else banned[0]
     named = [name for name in sorted(names, key=len, reverse=True) if name in device.id]
     return next(iter(named or listed), "")
+
+
+def remote_nodes(cib: Cib) -> tuple[str, ...]:
+    """The names of the remote nodes, without guests."""
+    resources = cib.section("resources")
+    return tuple(connected_in(resources)) if resources is not None else ()
+
+
+def containers(cib: Cib) -> dict[str, str]:
+    """The container of a bundle -> the service inside it."""
+    inside = ((bundle, each) for bundle in bundles.filled(cib.configuration) for each in bundle.iterchildren("primitive"))
+    return {name: each.get("id", "") for bundle, each in inside for name in bundles.containers_of(bundle)}
+
+
+def guests(cib: Cib) -> dict[str, str]:
+    """The service that provides a guest -> the guest's name."""
+    resources = cib.section("resources")
+    found = {each.get("id") or "": meta(cib, each, GUEST) for each in (resources.iter("primitive") if resources is not None else ())}
+    return {service: name for service, name in found.items() if name}

@@ -17,8 +17,7 @@ from .cases import RACES, Case, cases, pairs
 from .children import carried_out
 from .configured import Manner, on_fail
 from .proved_cluster import ProvedCluster
-from .rejoin import Known, Where
-from .runs import CaseRun, decoded, encoded, play, without_fault
+from .runs import CaseRun, Known, Where, decoded, encoded, play, without_fault
 from .times import Late, Measured, late
 from .verdicts import Verdict, judged
 

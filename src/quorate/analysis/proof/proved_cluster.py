@@ -33,12 +33,20 @@ from quorate.simulation.services import plain
 from quorate.simulation.world import World
 
 from .agents import ConfiguredAgents
-from .configured import ProvedService, failure_timeout_ms, machines, monitor_ms, services
+from .configured import (
+    ProvedService,
+    containers,
+    failure_timeout_ms,
+    guests,
+    machines,
+    monitor_ms,
+    remote_nodes,
+    services,
+)
 from .places import hosts_of, network_of, places
-from .remote_nodes import Guests, containers, guests, remote_nodes
 from .shifted_status import FAILURES
 from .times import Measured, Times
-from .watch import ServiceWatch
+from .watch import Guests, ServiceWatch
 
 TIMED_OUT = 124  # as the simulated cluster has the end of a fence agent by its timeout
 AGENTS = 2  # the connection of agents that ask their manager

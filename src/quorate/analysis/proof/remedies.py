@@ -25,8 +25,7 @@ from quorate.tools.invocation import Invocation
 from .candidates import LONG_MONITOR_MS, Candidate, against, command_of, is_harmless
 from .cases import MANY
 from .children import carried_out
-from .inputs import Inputs
-from .powerless import with_power
+from .inputs import Inputs, with_power
 from .proof import NO_FAULT, Proof, prove
 from .proved_cluster import staged
 from .shifted_status import drop, failures

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from quorate.model.fencing.devices import read_devices
 from quorate.model.sentences import Said, Sentence, say
@@ -10,13 +10,12 @@ from quorate.model.words import in_words
 from quorate.tools.explain.causes import Because
 from quorate.tools.explain.text import said
 
-from . import store
+from .configured import guests, remote_nodes
 from .inputs import Inputs
 from .proof import NO_FAULT, Proof
 from .remedies import Remedy, is_unseen
-from .remote_nodes import guests, remote_nodes
 from .times import Times
-from .verdicts import Verdict, Word
+from .verdicts import Verdict, Word, worst_store_effects
 
 HEAD, TEXT, WIDTH_MAX = 12, 40, 72
 ROWS_MAX = 10  # of each grave kind
@@ -63,7 +62,7 @@ def lines(inputs: Inputs, proof: Proof, remedies: dict[str, Remedy], *, verbose:
         found.append(row(each, proof, width))
         if each.id in remedies:
             found += _what_to_do(remedies[each.id].lines, each)
-    stores = store.worst(inputs.settings.store.nodes, proof.verdicts)
+    stores = worst_store_effects(inputs.settings.store.nodes, proof.verdicts)
     found += [f"{'STORE':<{HEAD}}{each.fault.text:<{width - 1}} {in_words(each.said)}" for each in stores]
     survived = [each for each in faults if each.word is Word.SURVIVES and each.is_played]
     if verbose:
@@ -249,3 +248,45 @@ def _longest(outages: Sequence[Verdict]) -> list[Verdict]:
     for each in outages:
         found.setdefault(f"{each.kind}{each.kind == 'service' and each.said.code == 'proving.dies'}", each)
     return list(found.values())
+
+
+# ---- two proofs compared ---------------------------------------------------------------------------------------------
+# `--against OLD.xml`: which faults end otherwise with the new configuration.
+
+
+SECONDS, SHARE = 2.0, 0.2  # two outages that differ by less are the same
+
+
+def differences(old: Proof, new: Proof) -> tuple[list[Verdict], list[Verdict]]:
+    """Faults that end worse than before, and such that end better. One that there was not before is measured by its end."""
+    before = {each.key: each for each in old.verdicts}
+    worse = [each for each in new.verdicts if is_worse(each, before.get(each.key))]
+    better = [each for each in new.verdicts if each.key in before and is_worse(before[each.key], each)]
+    gone = [each for each in old.verdicts if each.key not in {one.key for one in new.verdicts} and each.is_grave]
+    return worse, [*better, *gone]
+
+
+def is_worse(one: Verdict, other: Verdict | None) -> bool:
+    if other is None:
+        return one.is_grave
+    if not (one.is_played and other.is_played):
+        return False
+    if one.word is not other.word:
+        return one.word > other.word
+    more = one.seconds - other.seconds
+    return one.word is Word.OUTAGE and more >= max(SECONDS, SHARE * other.seconds)
+
+
+def comparison(old: Proof, new: Proof) -> Iterator[str]:
+    before, after = ({each.key: each for each in proof.verdicts} for proof in (old, new))
+    worse, better = differences(old, new)
+    for head, found in (("worse", worse), ("better", better)):
+        for each in found:
+            was = short(before[each.key]) if each.key in before else "no such fault"
+            now = short(after[each.key]) if each.key in after else "no such fault"
+            told = in_words(remark(after[each.key], new)) if each.key in after else ""
+            yield f"{head:<8}{each.text:<39} {was} -> {now}{f': {told}' if told else ''}"
+    unknown = [each for each in new.verdicts if not (each.is_played and before.get(each.key, each).is_played)]
+    yield from (f"unknown {each.text:<39} it cannot be played: {each.problem or before[each.key].problem}" for each in unknown)
+    same = len(new.verdicts) - len(unknown) - len([each for each in (*worse, *better) if each.key in after])
+    yield f"{same} of {len(new.verdicts)} faults end as before"

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import enum
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from quorate.model.sentences import Sentence
+from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
 from quorate.tools.explain.causes import Because
 
@@ -99,3 +99,52 @@ def judged(runs: Sequence[CaseRun], order: Sequence[str], count: int, **fault: o
         problem=next((run.problem for run in runs if run.problem), ""),
         **fault,  # type: ignore[arg-type]
     )
+
+
+# ---- a primary in the store ------------------------------------------------------------------------------------------
+# What the faults do to a primary that takes its key in the store of two nodes, as Patroni's does. No agent of the cluster runs it.
+# The store goes on without a lost node as soon as that one is off. So a primary on the other node goes on meanwhile, and one on the lost
+# node is replaced then.
+
+
+ELECTION_MS = 3_000  # from the free key to the new primary, with loop_wait = 2
+
+
+class StoreEffect(msgspec.Struct, frozen=True, kw_only=True):
+    """What a fault does to a primary that has its key in the store.
+
+    `lost`: the node that the store has lost. `ms`: how long a primary there is away; None: until somebody does something.
+    """
+
+    fault: Verdict
+    lost: str
+    other: str
+    ms: int | None
+
+    @property
+    def said(self) -> Sentence:
+        if self.ms is None:
+            return say("proving.primary-waits", lost=self.lost, other=self.other)
+        return say("proving.primary-moves", lost=self.lost, other=self.other, seconds=round(self.ms / 1000))
+
+
+def store_effects(nodes: Sequence[str], verdicts: Sequence[Verdict]) -> Iterator[StoreEffect]:
+    """The effects of the single faults that cost the store one of its two nodes."""
+    for each in verdicts:
+        run = each.worst
+        lost = [name for name in nodes if name in run.off_ms or name in run.unfenced]
+        if each.count != 1 or not each.is_played or len(lost) != 1:
+            continue
+        other = next(name for name in nodes if name != lost[0])
+        off_ms = run.off_ms.get(lost[0])
+        yield StoreEffect(fault=each, lost=lost[0], other=other, ms=None if off_ms is None else off_ms + ELECTION_MS)
+
+
+def worst_store_effects(nodes: Sequence[str], verdicts: Sequence[Verdict]) -> list[StoreEffect]:
+    """The fault after which a node's primary is away for longest, for each node."""
+    found: dict[str, StoreEffect] = {}
+    for each in store_effects(nodes, verdicts):
+        known = found.get(each.lost)
+        if known is None or (known.ms is not None and (each.ms is None or each.ms > known.ms)):
+            found[each.lost] = each
+    return [found[name] for name in nodes if name in found]

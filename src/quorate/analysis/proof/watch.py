@@ -5,7 +5,7 @@ A service counts as away from the moment in which its stop begins, or its machin
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
 import msgspec
 
@@ -224,3 +224,50 @@ class ServiceWatch(Observer):
             self.changed_at = now
             self.times_away[name] = self.times_away.get(name, 0) + 1
             self._away_since[name] = now
+
+
+# ---- guests ----------------------------------------------------------------------------------------------------------
+# The machine of a guest runs as long as the service that provides it.
+
+
+class Guests(Observer):
+    """Switches the machines of guests on and off with their services. Those of bundles do that themselves."""
+
+    def __init__(self, cluster: SimulatedCluster, watch: ServiceWatch, names: Mapping[str, str], inside: Mapping[str, str]) -> None:
+        """Takes the `names` of the guests, by the services that provide them, and `inside` as `containers` has it."""
+        self._cluster = cluster
+        self._watch = watch
+        self._names = names
+        self._inside = inside
+
+    def came_to_life(self, node: str, resource: str) -> None:
+        if resource in self._inside:  # one replica in two containers has its service twice
+            self._watch.count(self._inside[resource], self._cluster.owners(resource))
+        self._look_soon(resource)
+
+    def ended_life(self, node: str, resource: str) -> None:
+        self._look_soon(resource)
+
+    def lost_power(self, node: str) -> None:
+        self._cluster.world.after(1, self._look)
+
+    def _look_soon(self, resource: str) -> None:
+        """A guest that moves alive has ended here and begun there in the same moment."""
+        if plain(resource) in self._names:
+            self._cluster.world.after(1, self._look)
+
+    def _look(self) -> None:
+        for service, name in self._names.items():
+            machine = self._cluster.remotes[name]
+            if self._cluster.owners(service):
+                machine.boot()
+            elif machine.machine.is_on or service in self._inside:
+                machine.power_off()
+                machine.is_plugged = True
+                self._watch.unreachable.discard(name)  # it comes back elsewhere
+
+    def on(self, node: str) -> Iterator[str]:
+        """Guests whose machine runs there."""
+        for service, name in self._names.items():
+            if node in self._cluster.owners(service):
+                yield name

@@ -9,8 +9,7 @@ import msgspec
 from msgspec.structs import replace
 
 from quorate.analysis.drill.check import check
-from quorate.analysis.drill.objections import able
-from quorate.analysis.drill.services import DrilledService, services
+from quorate.analysis.drill.services import DrilledService, able, services
 from quorate.core.doctor.departure import against_leaving, quorum_without
 from quorate.core.scheduler import unpack
 from quorate.core.scheduler.outcome import primitives

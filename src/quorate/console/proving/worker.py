@@ -12,11 +12,10 @@ import sys
 
 import msgspec
 
-from quorate.analysis.proof.against import differences
 from quorate.analysis.proof.inputs import Inputs, NothingToProve, given
 from quorate.analysis.proof.proof import NO_FAULT, Proof, prove
 from quorate.analysis.proof.remedies import remedies
-from quorate.analysis.proof.text import remark, short
+from quorate.analysis.proof.text import differences, remark, short
 from quorate.analysis.proof.verdicts import Verdict
 from quorate.core.recording.former_names import CLASSES
 from quorate.host import realtime
