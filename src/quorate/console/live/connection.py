@@ -1,7 +1,7 @@
 """One connection for all visitors, through the courier to the manager: any number of requests at once, and word of each change.
 
 It is made when it is needed and anew after it broke. Who waits for an answer then hears `ManagerSilent`. Whether a change was made is asked
-for by its id (`core/manager/clients/logged`).
+for by its id (`core/manager/clients/open_requests`).
 """
 
 from __future__ import annotations

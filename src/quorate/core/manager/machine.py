@@ -50,12 +50,11 @@ from .losses import Losses
 from .no_view import NoView
 from .restart_facts import RestartFacts, restore
 from .router import receivers
-from .safety import Safety, rests_on_fencing
 from .settings import AgreedSettings
 from .signs import Signs
 from .situation import OptionDates, situation_now
 from .updating import Updating
-from .upkeep import Members
+from .upkeep import Members, Safety, rests_on_fencing
 from .waiting_for import WaitingFor
 
 # ---- the first CIB ---------------------------------------------------------------------------------------------------

@@ -27,11 +27,10 @@ from .log_input import LogInput, OwnerNotes
 from .losses import Losses
 from .no_view import NoView
 from .restart_facts import RestartFacts
-from .safety import Safety
 from .settings import AgreedSettings
 from .situation import OptionDates
 from .updating import Updating
-from .upkeep import Members
+from .upkeep import Members, Safety
 from .waiting_for import WaitingFor
 
 PARTS: Mapping[str, type[ManagerPart]] = {  # by the attribute of the manager

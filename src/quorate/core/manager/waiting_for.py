@@ -12,6 +12,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
+import msgspec
+
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration.lost_node_waits import NEVER
@@ -31,14 +33,50 @@ from quorate.model.cib.failures import failed_resource, failure_on
 from quorate.model.cib.holdings import held
 from quorate.model.cib.private import known_attribute
 from quorate.model.ids import SECOND
-from quorate.model.sentences import Said, say
+from quorate.model.messages.protocol import Waiting
+from quorate.model.sentences import Said, Sentence, say
 from quorate.model.store import won
 from quorate.model.words import in_words
 
-from .awaited import Awaited, row, shown
 from .cluster import KnownCluster
 from .engine_restarts import EngineRestarts
 from .signs import Sign, Signs
+
+# ---- a wait as data --------------------------------------------------------------------------------------------------
+
+
+class Awaited(msgspec.Struct, frozen=True, kw_only=True):
+    """One thing that the cluster waits for. `command` ends the wait, if there is such a command. `stops_all`: nothing at all is started
+    here meanwhile."""
+
+    code: str
+    said: Sentence
+    command: str = ""
+    stops_all: bool = False
+
+    @property
+    def told(self) -> Waiting:
+        """This wait in the form that a client gets."""
+        return Waiting(code=self.code, text=in_words(self.said), command=self.command, stops_all=self.stops_all, said=self.said)
+
+
+def shown(names: Sequence[str], most: int) -> Sentence:
+    """A list of at most `most` of the names, with spaces between."""
+    return _shown("manager.names", names, most)
+
+
+def row(names: Sequence[Said], most: int) -> Sentence:
+    """A list of at most `most` of the names, with commas between."""
+    return _shown("manager.row", names, most)
+
+
+def _shown(code: str, names: Sequence[Said], most: int) -> Sentence:
+    more = say("manager.and-more", count=len(names) - most) if len(names) > most else ""
+    return say(code, names=tuple(names[:most]), more=more)
+
+
+# ---- the sentences ---------------------------------------------------------------------------------------------------
+
 
 # ---- nodes that are not fenced yet -----------------------------------------------------------------------------------
 # What waits for a fencing that does not come: which resources, why it fails, what to look at, and how to confirm it by hand.

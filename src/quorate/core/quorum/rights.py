@@ -6,7 +6,7 @@ Decided here: may this partition *keep* what runs, *fence*, *write* the configur
   it) and arbiters whose grant this side holds. `two_node`: one vote of two is enough. `tie_breakers`: exactly half of the
   votes is enough with the first of them among the members. `wait_for_all`: before a partition has any right from quorum,
   one of its members must have been, since it was started, in a view with every configured node, or an arbiter has granted.
-  A node that has just been started, alone, while a change of the engine is open, must have looked on both (`manager/settings/searching`).
+  A node that has just been started, alone, while a change of the engine is open, must have looked on both (`manager/settings/switching`).
 * keep: quorum, or a policy that lets the partition go on (ignore, freeze), or the moment of thought after the loss of a
   member in which an arbiter may still answer, or in which this node is the last to change its engine. demote keeps what is
   not promoted; stop and suicide keep nothing.

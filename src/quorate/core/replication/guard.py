@@ -4,7 +4,7 @@ The cluster's settings (`core/quorum/agreement`) and who votes (`core/quorum/las
 that they are in the log, on every disk and in every snapshot, and whoever reads or changes the configuration does not see them
 (`own_sets_aside`). The cluster itself changes them (under CLIENT), the settings only by a step that follows from the present ones.
 The same holds for an update of the nodes (`core/update`).
-The refusal of two nodes without defence (`core/manager/safety`) stands there like any option, and the operator can accept what is refused;
+The refusal of two nodes without defence (`core/manager/upkeep`) stands there like any option, and the operator can accept what is refused;
 a replacement that knows nothing of it leaves it as it is.
 The status is what the cluster knows; a document that is brought in as a whole has at best an old one. So is whether there is quorum.
 """

@@ -13,7 +13,7 @@ from quorate.core.effects import CancelTimer, StopNode
 from quorate.core.manager import cluster, configuration, no_view
 from quorate.core.manager.arbitration_inputs import KEEP_TIMER, ArbitrationInputs
 from quorate.core.manager.engine_restarts import EngineRestarts
-from quorate.core.manager.settings import clients, searching, steps
+from quorate.core.manager.settings import clients, steps, switching
 from quorate.core.manager.settings.clients import SettingsRequests
 from quorate.core.quorum import agreement
 from quorate.core.quorum.conditions import Presence
@@ -108,7 +108,7 @@ def kept_too_long() -> list[Any]:
 
 @bug("a node that comes back with another engine than the others stays with it", "engine-and-power")
 def engine_not_sought() -> list[Any]:
-    return [mock.patch.object(searching, "STAY_NS", 3_600 * SECOND), mock.patch.object(searching, "STAY_MAX_NS", 3_600 * SECOND)]
+    return [mock.patch.object(switching, "STAY_NS", 3_600 * SECOND), mock.patch.object(switching, "STAY_MAX_NS", 3_600 * SECOND)]
 
 
 @bug("what a node had to say while its line was slow is never said", "two-at-once")

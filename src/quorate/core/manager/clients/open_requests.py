@@ -8,14 +8,18 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.access import changes
+from quorate.core.replication.machine import Replication
+from quorate.core.replication.outbox import NO_ROOM
+from quorate.core.replication.output import Output
 from quorate.model import entries
 from quorate.model.cib import acl
-from quorate.model.ids import SECOND, ViewId
+from quorate.model.ids import MILLISECOND, SECOND, ViewId
 from quorate.model.messages import protocol
 from quorate.model.sentences import Said, say
 
 from ..cluster import KnownCluster
-from .answers import RC_INDETERMINATE, answer
+from .answers import RC_DISCONNECTED, RC_INDETERMINATE, RC_QUORUM, RC_TIMEOUT, answer, reply
 
 OPEN_MAX = 2_000
 WAIT_NS = 20 * SECOND
@@ -116,3 +120,121 @@ class OpenRequests:
         version = self._cluster.state.cib.version
         data = {"version": [version.admin_epoch, version.epoch, version.num_updates]}
         return answer(client, serial, rc, message, data)
+
+
+# ---- requests that go through the log --------------------------------------------------------------------------------
+# Requests that go through the log, each until its answer is due.
+# Decided here: when a request is logged, when it is answered, and what a client is told while the cluster cannot decide. A configuration
+# change is answered when it is committed and every synced member has applied it, everything else when it is applied here. What became of
+# a request is told only when it can no longer be undone: an applied change that no majority has is not done yet. One that cannot go on
+# (no view, no quorum) waits at most `WAIT_NS` and is then refused in words.
+
+
+REFUSED_RETRY_NS = 50 * MILLISECOND  # before the engine is given again what it had no room for, or had left
+
+
+class Logged:
+    def __init__(self, cluster: KnownCluster, waiting: OpenRequests) -> None:
+        self._cluster = cluster
+        self._open = waiting
+
+    def submit(self, event: ev.Asked, request_id: str, entry: entries.Entry, now: int) -> list[Output]:
+        """Log it as soon as that can be; the client is answered later."""
+        request_id = request_id or self._open.new_id()
+        if self._open.is_full(event):
+            return [reply(event, rc=RC_TIMEOUT, message=say("refusals.too-many-open"))]
+        fate = self.fate(request_id, entry)
+        if fate is not None:  # asked again after a lost answer
+            return [reply(event, rc=fate[0], message=fate[1])]
+        if request_id in self._open:
+            return [*self._open.take_over(request_id, event)]
+        waiting = self._open.add(request_id, event, entry, now + WAIT_NS)
+        out: list[Output] = [fx.SetTimer(name=TIMER, at=now + SECOND)]
+        if request_id not in self._cluster.state.fates and self._may_log(entry):
+            out.append(self._log(request_id, waiting, entry))
+        return out
+
+    def fate(self, key: str, entry: entries.Entry | None = None) -> tuple[int, str] | None:
+        """What became of a request, once no change of view can undo it. `entry` None: whatever it was."""
+        replica = self._cluster.replica
+        fate = self._cluster.state.fates.get(key)
+        if fate is None or replica is None:
+            return None
+        if entry is not None and not isinstance(entry, entries.Change):
+            return fate
+        forced = isinstance(entry, entries.Change) and entry.forced
+        return fate if (replica.writable or (forced and replica.is_synced)) and replica.is_committed(key) else None
+
+    def _may_log(self, entry: entries.Entry) -> bool:
+        """A configuration change waits here until the epoch can commit it (a view change takes a moment)."""
+        if not isinstance(entry, entries.Change) or entry.is_of_status:
+            return True
+        state, wall = self._cluster.state, self._cluster.wall
+        return self._cluster.situation.rights.write or (entry.forced and not acl.is_restricted(state.cib, entry.user, wall))
+
+    def _log(self, key: str, waiting: OpenRequest, entry: entries.Entry) -> Output:
+        """Give an entry to the log in the form that fits the present state, or answer the request where there is nothing to log."""
+        if isinstance(entry, entries.Change):
+            settled = changes.settled(self._cluster.state.cib, entry)
+            if isinstance(settled, changes.ChangeRefusal):
+                return self._open.close(key, rc=settled.rc, message=settled.message)
+            waiting.entry = entry = settled
+        waiting.logged = True
+        return fx.Log(entry=entry)
+
+    # ---- what the log says ------------------------------------------------------------------------------------------
+
+    def find(self, entry: entries.Entry) -> OpenRequest | None:
+        """The request of which this entry was made."""
+        if request_id := getattr(entry, "request", ""):
+            return self._open.get(request_id)
+        return self._open.find(lambda waiting: waiting.entry is entry or waiting.entry == entry)
+
+    def inner(self, waiting: OpenRequest, event: ev.Applied | ev.Committed | ev.EntryLost, now: int) -> list[Output]:
+        match event:
+            case ev.Applied():
+                if event.mine:
+                    waiting.applied, waiting.index, waiting.view = True, event.view_index, self._view()
+                    waiting.rc, waiting.message = event.rc, event.message
+            case ev.Committed():
+                waiting.committed = True
+            case ev.EntryLost():
+                waiting.logged = waiting.applied = waiting.committed = False
+                if event.cause in NO_ROOM:
+                    waiting.not_before = now + REFUSED_RETRY_NS
+                    return [fx.SetTimer(name=TIMER, at=waiting.not_before)]
+        return []
+
+    def _view(self) -> ViewId | None:
+        replica = self._cluster.replica
+        return None if replica is None or replica.view is None else replica.view.id
+
+    # ---- what is due ------------------------------------------------------------------------------------------------
+
+    def settle(self, key: str, waiting: OpenRequest, entry: entries.Entry, replica: Replication, now: int) -> list[Output]:
+        """Answer it, or log it again."""
+        if waiting.applied and waiting.view != self._view():  # its numbers were those of a view that is over
+            waiting.logged = waiting.applied = waiting.committed = False
+        if not waiting.logged and replica.is_synced:
+            fate = self.fate(key, entry)
+            if fate is not None:  # it was applied before the view changed, and survived
+                return [self._open.close(key, rc=fate[0], message=fate[1])]
+            if key not in self._cluster.state.fates and now >= waiting.not_before and self._may_log(entry):
+                return [self._log(key, waiting, entry)]
+            return []
+        return [self._open.close(key, rc=waiting.rc, message=waiting.message)] if self._is_due(waiting, replica) else []
+
+    @staticmethod
+    def _is_due(waiting: OpenRequest, replica: Replication) -> bool:
+        if not waiting.applied:
+            return False
+        if waiting.rc != 0 or not isinstance(waiting.entry, entries.Change):
+            return True
+        return waiting.committed and replica.is_everywhere(waiting.index)
+
+    def expire(self, key: str, waiting: OpenRequest) -> Output:
+        if waiting.logged or getattr(waiting.entry, "request", "") in self._cluster.state.fates:
+            return self._open.close(key, rc=RC_INDETERMINATE, message=say("refusals.not-confirmed"))
+        if not self._cluster.situation.synced:
+            return self._open.close(key, rc=RC_DISCONNECTED, message=say("refusals.not-joined"))
+        return self._open.close(key, rc=RC_QUORUM, message=say("refusals.no-quorum"))

@@ -1,7 +1,7 @@
 """Clients' requests: who answers which, and when what waits is looked at again.
 
-Decided here: nothing but that. `queries` answers from this replica; `writes` makes entries, which `logged` puts into the log and sees
-through; `fence_requests` has the fencings that are asked for, `waits` who waits for a cluster with nothing left to do.
+Decided here: nothing but that. `queries` answers from this replica; `writes` makes entries, which `open_requests` puts into the log and
+sees through; `fence_requests` has the fencings that are asked for, `waits` who waits for a cluster with nothing left to do.
 """
 
 from __future__ import annotations
@@ -45,8 +45,7 @@ from . import restricted
 from .answers import RC_DISCONNECTED, RC_ERROR, RC_NO_SUCH, RC_PERMISSION, RC_TIMEOUT, RC_UNSAFE, RC_USAGE, reply
 from .doubts import Doubts
 from .fence_requests import FenceRequests
-from .logged import Logged
-from .open_requests import TIMER, OpenRequests
+from .open_requests import TIMER, Logged, OpenRequests
 from .queries import Queries
 from .status_page import StatusPage
 from .waits import Wait, Waits

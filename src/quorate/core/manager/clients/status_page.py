@@ -31,15 +31,14 @@ from quorate.model.store import won
 from quorate.model.words import in_words
 
 from .. import arbiters_told
-from ..awaited import Awaited
 from ..cluster import KnownCluster
 from ..link_facts import LinkFacts
 from ..losses import Losses
-from ..safety import Safety
 from ..settings import AgreedSettings
 from ..signs import Signs
 from ..updating import Updating
-from ..waiting_for import WaitingFor
+from ..upkeep import Safety
+from ..waiting_for import Awaited, WaitingFor
 from .questions import WallTimes, open_questions
 
 # ---- a thin quorum ---------------------------------------------------------------------------------------------------

@@ -2,7 +2,7 @@
 
 Decided here: when they work by new settings. They are told when a change is over and committed: then no view can undo it, and nobody
 counts by the former any more. What the DC puts into the log is in `steps`, what clients ask for in `clients`, what files say in `files`,
-the change of the group layer in `switching` and `searching`.
+the change of the group layer in `switching`.
 """
 
 from __future__ import annotations
@@ -20,15 +20,14 @@ from quorate.model.engine import group
 from quorate.model.sentences import Sentence, say
 from quorate.model.settings.agreed import Agreed, agreed_in, differences
 
-from ..awaited import row
 from ..cluster import KnownCluster
 from ..engine_restarts import EngineRestarts
 from ..signs import Signs
+from ..waiting_for import row
 from .clients import SettingsRequests
 from .files import SettingsFiles
-from .searching import Search
 from .steps import Steps, to_ending
-from .switching import Switching
+from .switching import Search, Switching
 
 SHOWN_MAX = 4
 

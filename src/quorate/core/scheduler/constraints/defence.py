@@ -1,6 +1,6 @@
 """Two nodes without any defence: what is not started until the operator accepts that it may run twice.
 
-`two-nodes-without-defence=refused` stands in the configuration where nothing keeps two nodes apart (`core/manager/safety`). Decided
+`two-nodes-without-defence=refused` stands in the configuration where nothing keeps two nodes apart (`core/manager/upkeep`). Decided
 here: what is defended all the same, because the operator put a lock before it. `ocf:quorate:lock` runs on one node at a time,
 whatever the nodes see of each other; so does what is mandatorily ordered after it and colocated with it, the later members of its
 group, and what depends in this way on one of them. All else that runs on one node at a time is refused (`new_actions`).
