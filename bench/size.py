@@ -21,8 +21,7 @@ from bench.figures import Figure
 from quorate.model import python
 from quorate.model.ids import SECOND
 from quorate.simulation.random_faults.cluster import PlannedCluster
-from quorate.simulation.random_faults.configuration import SimulatedConfiguration
-from quorate.simulation.random_faults.plan import SeedPlan
+from quorate.simulation.random_faults.plan import SeedPlan, SimulatedConfiguration
 
 NODES = ("n1", "n2", "n3")
 LOST = "n2"

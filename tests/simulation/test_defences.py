@@ -14,9 +14,8 @@ from quorate.model.ids import SECOND
 from quorate.simulation.mutants import MUTANTS
 from quorate.simulation.random_faults.campaign import hunt, plan_for, play
 from quorate.simulation.random_faults.cluster import PlannedCluster
-from quorate.simulation.random_faults.configuration import one_service
 from quorate.simulation.random_faults.pairs import Script, run_script, scripts
-from quorate.simulation.random_faults.plan import RECIPES, Recipe, SeedPlan
+from quorate.simulation.random_faults.plan import RECIPES, Recipe, SeedPlan, one_service
 from quorate.simulation.random_faults.scenarios import ARBITER_FAULTS
 from quorate.simulation.random_faults.who_serves import cell
 

@@ -26,8 +26,7 @@ from quorate.simulation.world import Violation, World
 from .agents import RandomRunner, SimpleAgents
 from .arbiter_checkers import ArbiterChecker, Watchdog
 from .checkers import FencingChecker, OneOwner, SoundLog, WaitForAll
-from .configuration import simulated_configuration
-from .plan import WATCHDOG_MS, SeedOutcome, SeedPlan
+from .plan import WATCHDOG_MS, SeedOutcome, SeedPlan, simulated_configuration
 
 FORM_NS = 40 * SECOND
 OPEN_FENCING = "at rest, and still owed: the fencing of"

@@ -16,10 +16,9 @@ from quorate.simulation.mutants_group import MUTANTS as GROUP_MUTANTS
 from quorate.simulation.mutants_group import hunt as hunt_group
 
 from . import who_serves
-from .campaign import ENGINES, Run, hunt, outcomes, run_seed
+from .campaign import ENGINES, Progress, Run, hunt, outcomes, run_seed
 from .pairs import run_pairs
 from .plan import RECIPES, SeedOutcome
-from .progress import Progress
 from .scenarios import ALL_FAULTS, GENERAL_FAULTS
 
 GROUP_BUGS = {mutant.name: mutant for mutant in GROUP_MUTANTS}

@@ -16,10 +16,9 @@ from collections.abc import Iterator, Sequence
 
 from quorate.model.ids import SECOND
 
-from .campaign import play
+from .campaign import Progress, play
 from .cluster import PlannedCluster
 from .plan import RECIPES, SeedOutcome, SeedPlan
-from .progress import Progress
 
 PAIR_FAULTS = (
     "power-cut",

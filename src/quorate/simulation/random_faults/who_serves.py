@@ -13,11 +13,10 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.faults.nodes import PowerCut, StopProcess
 from quorate.simulation.faults.surroundings import ArbiterCut, ArbiterDown, DeviceTrouble, Partition
 
+from .campaign import Progress
 from .cluster import PlannedCluster
-from .configuration import one_service
 from .pairs import plan_of
-from .plan import RECIPES
-from .progress import Progress
+from .plan import RECIPES, one_service
 
 SERVICE = "service1"
 SEEDS = 10

@@ -8,7 +8,7 @@ from quorate.core.store.events import AcceptLoss, StoreLeaves
 from quorate.core.store.machine import Mode
 from quorate.model.ids import MILLISECOND, SECOND
 
-from .disk import Disk, File
+from .node import Disk, File
 
 if TYPE_CHECKING:
     from .node import Node
