@@ -8,9 +8,10 @@ import pytest
 from quorate.model.ids import SECOND
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.changes import arbiter_removed, node_added, options_set
+from quorate.simulation.campaigns import first_caught
 from quorate.simulation.daily import idle
 from quorate.simulation.life import away_scenarios
-from quorate.simulation.life.campaign import hunt, life_of, run_seed
+from quorate.simulation.life.campaign import life_of, run_seed
 from quorate.simulation.life.cluster import LOOK_NS, AdministeredCluster, address, first_settings
 from quorate.simulation.life.planted import BUGS
 from quorate.simulation.life.run import LOCK, worst_sides
@@ -94,7 +95,7 @@ def test_a_renamed_machine_is_fenced_by_its_outlet() -> None:
 
 @pytest.mark.parametrize("name", BUGS)
 def test_a_planted_bug_is_caught(name: str) -> None:
-    assert hunt(BUGS[name], range(1, 31), jobs=1) is not None
+    assert first_caught(run_seed, BUGS[name], range(1, 31), jobs=1) is not None
 
 
 def agreed(*votes: int) -> Agreed:

@@ -8,7 +8,8 @@ import sys
 
 import pytest
 
-from quorate.simulation.storage.campaign import hunt, main, run_seed
+from quorate.simulation.campaigns import first_caught
+from quorate.simulation.storage.campaign import main, run_seed
 from quorate.simulation.storage.planted import BUGS
 from quorate.simulation.storage.scenarios import ACTS
 
@@ -30,7 +31,7 @@ QUICK = ("hold-without-end", "standstill-unnoticed", "borrower-trusted", "write-
 
 @pytest.mark.parametrize("name", QUICK)
 def test_a_planted_bug_is_caught(name: str) -> None:
-    assert hunt(BUGS[name], range(1, 41)) is not None
+    assert first_caught(run_seed, BUGS[name], range(1, 41)) is not None
 
 
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed() -> None:

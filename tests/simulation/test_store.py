@@ -8,7 +8,8 @@ import sys
 
 import pytest
 
-from quorate.simulation.store.campaign import hunt, main, run_seed
+from quorate.simulation.campaigns import first_caught
+from quorate.simulation.store.campaign import main, run_seed
 from quorate.simulation.store.planted import BUGS
 from quorate.simulation.store.scenarios import ACTS
 
@@ -27,7 +28,7 @@ def test_no_acknowledged_change_is_lost(act: str) -> None:
 
 @pytest.mark.parametrize("name", sorted(BUGS))
 def test_a_planted_bug_is_caught(name: str) -> None:
-    assert hunt(BUGS[name], range(1, 61)) is not None
+    assert first_caught(run_seed, BUGS[name], range(1, 61)) is not None
 
 
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed() -> None:

@@ -37,8 +37,8 @@ from quorate.model.fencing import devices
 from quorate.model.graph import ActionKind
 from quorate.model.rules import evaluate_rule
 from quorate.model.update import UpdateRun, UpdateStep
+from quorate.simulation.campaigns import Bug
 from quorate.simulation.daily import drill_scenarios
-from quorate.simulation.daily.campaign import Bug
 from quorate.tools.cli import crm_ticket, resource_changes
 from quorate.tools.commands import parameters
 

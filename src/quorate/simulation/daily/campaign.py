@@ -2,20 +2,22 @@
 
 from __future__ import annotations
 
-import argparse
-import contextlib
 import functools
-import os
 import sys
 import time
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from multiprocessing import get_context
-from typing import Any
-
-import msgspec
+from collections.abc import Callable, Mapping, Sequence
 
 from quorate.model.ids import SECOND
+from quorate.simulation.campaigns import (
+    Bug,
+    asked_for,
+    caught,
+    first_caught,
+    outcomes,
+    planted,
+    replay_options,
+)
 from quorate.simulation.faults.table import FAULTS, Campaign
 
 from . import (
@@ -54,44 +56,17 @@ def play(day: Day) -> DayOutcome:
     return day.run(BOOK)
 
 
-SHARE = 4  # seeds that a process takes at once
-
-
-class Bug(msgspec.Struct, frozen=True, kw_only=True):
-    """A planted one. `plant` returns the patches; it shows soon in `acts`, with `pieces` in the configuration."""
-
-    text: str
-    plant: Callable[[], list[Any]]
-    acts: tuple[str, ...] = ()
-    pieces: tuple[str, ...] = ()
-
-
 def run_seed(
     seed: int, shell: Shell, kinds: tuple[str, ...] = (), pieces: tuple[str, ...] = (), bug: Bug | None = None
 ) -> DayOutcome:
     """One day, perhaps with a planted bug."""
-    with contextlib.ExitStack() as planted:
-        for patch in bug.plant() if bug is not None else ():
-            planted.enter_context(patch)
+    with planted(bug):
         return play(Day(seed, shell, kinds, pieces))
 
 
 def hunt(bug: Bug, seeds: Sequence[int], shell: Shell, jobs: int) -> DayOutcome | None:
     """The first seed that has a violation with the bug and none without it."""
-    run = functools.partial(run_seed, shell=shell, kinds=bug.acts, pieces=bug.pieces, bug=bug)
-    for outcome in outcomes(run, seeds, jobs):
-        if outcome.violation and not run_seed(outcome.seed, shell, bug.acts, bug.pieces).violation:
-            return outcome
-    return None
-
-
-def outcomes(run: Callable[[int], DayOutcome], seeds: Sequence[int], jobs: int) -> Iterator[DayOutcome]:
-    """Runs the seeds in `jobs` processes, and yields their outcomes in order."""
-    if jobs <= 1:
-        yield from map(run, seeds)
-        return
-    with get_context("fork").Pool(jobs) as pool:
-        yield from pool.imap(run, seeds, chunksize=SHARE)
+    return first_caught(functools.partial(run_seed, shell=shell, pieces=bug.pieces), bug, seeds, jobs)
 
 
 def tell(outcome: DayOutcome, lines: int, chosen: str) -> None:
@@ -99,30 +74,6 @@ def tell(outcome: DayOutcome, lines: int, chosen: str) -> None:
         print("   ", line)
     print(f"seed {outcome.seed}, {outcome.nodes} nodes: VIOLATION {outcome.violation}")
     print(f"replay: quorate simulate --daily{chosen} --replay {outcome.seed}", flush=True)
-
-
-def asked_for(
-    arguments: Sequence[str], command: str, description: str, acts: Collection[str], bugs: Collection[str]
-) -> tuple[argparse.Namespace, tuple[str, ...]]:
-    """The options of a campaign, and the acts that were chosen."""
-    parser = argparse.ArgumentParser(prog=f"quorate simulate {command}", description=description)
-    parser.add_argument("--seeds", type=int, default=100, metavar="N", help="how many seeds (default 100)")
-    parser.add_argument("--first", type=int, default=1, metavar="SEED", help="the first seed (default 1)")
-    parser.add_argument("--acts", default="", help="only these: " + ", ".join(acts))
-    parser.add_argument("--replay", type=int, metavar="SEED", help="run one seed and print its trace")
-    parser.add_argument("--trace", type=int, default=60, metavar="LINES", help="lines of trace for a violation (default 60)")
-    parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1, help="processes (default: one for each core)")
-    parser.add_argument("--mutants", action="store_true", help="plant each known bug in turn; every one must be caught")
-    parser.add_argument("--mutant", default="", help="plant this bug: " + ", ".join(bugs))
-    options = parser.parse_args(arguments)
-    kinds = tuple(kind for kind in options.acts.split(",") if kind)
-    if unknown := [kind for kind in kinds if kind not in acts]:
-        parser.error(f"--acts {options.acts}: there is no {', '.join(unknown)}; there are {', '.join(acts)}")
-    if options.seeds < 1 and options.replay is None:
-        parser.error(f"--seeds {options.seeds}: nothing would be run; give a number from 1")
-    if options.mutant and options.mutant not in bugs:
-        parser.error(f"--mutant {options.mutant}: there is none of this name; there are {', '.join(bugs)}")
-    return options, kinds
 
 
 def main(arguments: Sequence[str], shell: Shell, bugs: Mapping[str, Bug]) -> int:
@@ -135,8 +86,7 @@ def main(arguments: Sequence[str], shell: Shell, bugs: Mapping[str, Bug]) -> int
     kinds = kinds or (bug.acts if bug is not None else ())
     pieces = bug.pieces if bug is not None else ()
     run = functools.partial(run_seed, shell=shell, kinds=kinds, pieces=pieces, bug=bug)
-    chosen = f" --acts {options.acts}" if options.acts else ""
-    chosen += f" --mutant {options.mutant}" if bug is not None else ""
+    chosen = replay_options(options)
     if options.replay is not None:
         return _replay(run(options.replay), options.trace, chosen)
     return _campaign(run, seeds, options.jobs, options.trace, chosen)
@@ -148,18 +98,6 @@ def _replay(outcome: DayOutcome, lines: int, chosen: str) -> int:
         return 1
     print(f"seed {outcome.seed}: no violation, {outcome.virtual_s:.0f} s of virtual time, trace digest {outcome.digest:08x}")
     return 0
-
-
-def caught(bugs: Mapping[str, Bug], seeds: Sequence[int], hunt: Callable[[Bug], Any]) -> int:
-    """Plant each bug in turn. `hunt` gives the outcome of the first seed that shows it, or None."""
-    escaped = 0
-    for name, bug in bugs.items():
-        found = hunt(bug)
-        escaped += found is None
-        told = f"caught by seed {found.seed:4}: {found.violation[:100]}" if found else f"ESCAPED {len(seeds)} seeds  ({bug.text})"
-        print(f"{name:28} {told}", flush=True)
-    print(f"{len(bugs) - escaped} of {len(bugs)} planted bugs caught, each within {len(seeds)} seeds")
-    return 1 if escaped else 0
 
 
 def _campaign(run: Callable[[int], DayOutcome], seeds: Sequence[int], jobs: int, lines: int, chosen: str) -> int:

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-import contextlib
-import functools
 import random
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
-from quorate.simulation.daily.campaign import Bug, asked_for, caught, outcomes
+from quorate.simulation.campaigns import (
+    Bug,
+    asked_for,
+    planted,
+    run_campaign,
+)
 
 from . import away_scenarios, scenarios
 from .planted import BUGS
@@ -26,18 +29,8 @@ def life_of(seed: int, kinds: tuple[str, ...] = ()) -> Life:
 
 
 def run_seed(seed: int, kinds: tuple[str, ...] = (), bug: Bug | None = None) -> LifeOutcome:
-    with contextlib.ExitStack() as planted:
-        for patch in bug.plant() if bug is not None else ():
-            planted.enter_context(patch)
+    with planted(bug):
         return life_of(seed, kinds).run(ACTS)
-
-
-def hunt(bug: Bug, seeds: Sequence[int], jobs: int) -> LifeOutcome | None:
-    """The first seed that has a violation with the bug and none without it."""
-    for outcome in outcomes(functools.partial(run_seed, kinds=bug.acts, bug=bug), seeds, jobs):  # type: ignore[arg-type]
-        if outcome.violation and not run_seed(outcome.seed, bug.acts).violation:
-            return outcome  # type: ignore[return-value]
-    return None
 
 
 def tell(outcome: LifeOutcome, lines: int, chosen: str) -> None:
@@ -50,18 +43,10 @@ def tell(outcome: LifeOutcome, lines: int, chosen: str) -> None:
 def main(arguments: Sequence[str]) -> int:
     description = "The life of a cluster in virtual time: nodes are added, removed and replaced, settings and files change, and in each "
     options, kinds = asked_for(arguments, "--life", description + "change something fails.", ACTS, BUGS)
-    seeds = range(options.first, options.first + options.seeds)
-    if options.mutants:
-        return caught(BUGS, seeds, lambda bug: hunt(bug, seeds, options.jobs))
-    bug = BUGS.get(options.mutant)
-    run = functools.partial(run_seed, kinds=kinds or (bug.acts if bug is not None else ()), bug=bug)
-    chosen = (f" --acts {options.acts}" if options.acts else "") + (f" --mutant {options.mutant}" if bug is not None else "")
-    if options.replay is not None:
-        return _told([run(options.replay)], options.trace, chosen)
-    return _told(outcomes(run, seeds, options.jobs), options.trace, chosen)  # type: ignore[arg-type]
+    return run_campaign(options, kinds, BUGS, run_seed, _told)
 
 
-def _told(found: Sequence[LifeOutcome], lines: int, chosen: str) -> int:
+def _told(found: Iterable[LifeOutcome], lines: int, chosen: str) -> int:
     acts: Counter[str] = Counter()
     bad: list[int] = []
     count, virtual, digest = 0, 0.0, 0

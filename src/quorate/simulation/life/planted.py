@@ -26,7 +26,7 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages.settings import SettingsChange
 from quorate.model.sentences import Said, Sentence
 from quorate.model.settings.agreed import Agreed
-from quorate.simulation.daily.campaign import Bug
+from quorate.simulation.campaigns import Bug
 
 BUGS: dict[str, Bug] = {}
 

@@ -13,7 +13,7 @@ from quorate.core.volume_export.effects import CloseSessions
 from quorate.core.volume_export.facts import Facts
 from quorate.core.volume_export.machine import Front
 from quorate.model.ids import SECOND
-from quorate.simulation.daily.campaign import Bug
+from quorate.simulation.campaigns import Bug
 
 from .controller import Controller
 

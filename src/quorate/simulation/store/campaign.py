@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-import contextlib
-import functools
 from collections import Counter
 from collections.abc import Iterable, Sequence
 
-from quorate.simulation.daily.campaign import Bug, asked_for, caught, outcomes
+from quorate.simulation.campaigns import (
+    Bug,
+    asked_for,
+    planted,
+    run_campaign,
+)
 
 from .planted import BUGS
 from .run import Pair, StoreOutcome
@@ -17,32 +20,13 @@ DESCRIPTION = "Two nodes with a store, in virtual time: power cuts, cable cuts, 
 
 
 def run_seed(seed: int, kinds: tuple[str, ...] = (), bug: Bug | None = None) -> StoreOutcome:
-    with contextlib.ExitStack() as planted:
-        for patch in bug.plant() if bug is not None else ():
-            planted.enter_context(patch)
+    with planted(bug):
         return Pair(seed, kinds).run(ACTS, SINGLE)
-
-
-def hunt(bug: Bug, seeds: Sequence[int]) -> StoreOutcome | None:
-    """The first seed that has a violation with the bug and none without it."""
-    for seed in seeds:
-        outcome = run_seed(seed, bug.acts, bug)
-        if outcome.violation and not run_seed(seed, bug.acts).violation:
-            return outcome
-    return None
 
 
 def main(arguments: Sequence[str]) -> int:
     options, kinds = asked_for(arguments, "--store", DESCRIPTION, ACTS, BUGS)
-    seeds = range(options.first, options.first + options.seeds)
-    if options.mutants:
-        return caught(BUGS, seeds, lambda bug: hunt(bug, seeds))
-    bug = BUGS.get(options.mutant)
-    run = functools.partial(run_seed, kinds=kinds or (bug.acts if bug is not None else ()), bug=bug)
-    chosen = (f" --acts {options.acts}" if options.acts else "") + (f" --mutant {options.mutant}" if bug is not None else "")
-    if options.replay is not None:
-        return _told([run(options.replay)], options.trace, chosen)
-    return _told(outcomes(run, seeds, options.jobs), options.trace, chosen)  # type: ignore[arg-type]
+    return run_campaign(options, kinds, BUGS, run_seed, _told)
 
 
 def _told(found: Iterable[StoreOutcome], lines: int, chosen: str) -> int:

@@ -18,7 +18,7 @@ from quorate.core.store.table import KeyTable
 from quorate.model.ids import SECOND
 from quorate.model.store.between import Have, Message
 from quorate.model.store.entries import Crew, Event, Image, Refill, UnbrokenMark, encode
-from quorate.simulation.daily.campaign import Bug
+from quorate.simulation.campaigns import Bug
 
 from . import scenarios
 from .manager import Managers

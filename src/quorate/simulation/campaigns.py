@@ -1,0 +1,118 @@
+"""What the campaigns of acts share (`--daily`, `--life`, `--store`, `--storage`): their options, planted bugs, and many seeds at once."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import functools
+import os
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from multiprocessing import get_context
+from typing import Any, Protocol, TypeVar
+
+import msgspec
+
+SHARE = 4  # seeds that a process takes at once
+
+
+class Bug(msgspec.Struct, frozen=True, kw_only=True):
+    """A planted one. `plant` returns the patches; it shows soon in `acts`, with `pieces` in the configuration."""
+
+    text: str
+    plant: Callable[[], list[Any]]
+    acts: tuple[str, ...] = ()
+    pieces: tuple[str, ...] = ()
+
+
+class Outcome(Protocol):
+    """What came of one seed. `violation` is "" if no rule was broken."""
+
+    seed: int
+    violation: str
+
+
+SomeOutcome = TypeVar("SomeOutcome", bound=Outcome)
+
+
+@contextlib.contextmanager
+def planted(bug: Bug | None) -> Iterator[None]:
+    """Keeps the bug in the code, if there is one."""
+    with contextlib.ExitStack() as patches:
+        for patch in bug.plant() if bug is not None else ():
+            patches.enter_context(patch)
+        yield
+
+
+def outcomes(run: Callable[[int], SomeOutcome], seeds: Sequence[int], jobs: int) -> Iterator[SomeOutcome]:
+    """Runs the seeds in `jobs` processes, and yields their outcomes in order."""
+    if jobs <= 1:
+        yield from map(run, seeds)
+        return
+    with get_context("fork").Pool(jobs) as pool:
+        yield from pool.imap(run, seeds, chunksize=SHARE)
+
+
+def first_caught(run_seed: Callable[..., SomeOutcome], bug: Bug, seeds: Sequence[int], jobs: int = 1) -> SomeOutcome | None:
+    """The first seed that has a violation with the bug and none without it. `run_seed` takes a seed, `kinds` and `bug`."""
+    for outcome in outcomes(functools.partial(run_seed, kinds=bug.acts, bug=bug), seeds, jobs):
+        if outcome.violation and not run_seed(outcome.seed, kinds=bug.acts).violation:
+            return outcome
+    return None
+
+
+def run_campaign(
+    options: argparse.Namespace,
+    kinds: tuple[str, ...],
+    bugs: Mapping[str, Bug],
+    run_seed: Callable[..., SomeOutcome],
+    told: Callable[[Iterable[SomeOutcome], int, str], int],
+) -> int:
+    """Does what the options ask for. `told` prints the outcomes with so many lines of trace, and returns the exit code."""
+    seeds = range(options.first, options.first + options.seeds)
+    if options.mutants:
+        return caught(bugs, seeds, lambda bug: first_caught(run_seed, bug, seeds, options.jobs))
+    bug = bugs.get(options.mutant)
+    run = functools.partial(run_seed, kinds=kinds or (bug.acts if bug is not None else ()), bug=bug)
+    found = outcomes(run, seeds, options.jobs) if options.replay is None else [run(options.replay)]
+    return told(found, options.trace, replay_options(options))
+
+
+def replay_options(options: argparse.Namespace) -> str:
+    """The options that a replay must have, too."""
+    return (f" --acts {options.acts}" if options.acts else "") + (f" --mutant {options.mutant}" if options.mutant else "")
+
+
+def asked_for(
+    arguments: Sequence[str], command: str, description: str, acts: Collection[str], bugs: Collection[str]
+) -> tuple[argparse.Namespace, tuple[str, ...]]:
+    """The options of a campaign, and the acts that were chosen."""
+    parser = argparse.ArgumentParser(prog=f"quorate simulate {command}", description=description)
+    parser.add_argument("--seeds", type=int, default=100, metavar="N", help="how many seeds (default 100)")
+    parser.add_argument("--first", type=int, default=1, metavar="SEED", help="the first seed (default 1)")
+    parser.add_argument("--acts", default="", help="only these: " + ", ".join(acts))
+    parser.add_argument("--replay", type=int, metavar="SEED", help="run one seed and print its trace")
+    parser.add_argument("--trace", type=int, default=60, metavar="LINES", help="lines of trace for a violation (default 60)")
+    parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1, help="processes (default: one for each core)")
+    parser.add_argument("--mutants", action="store_true", help="plant each known bug in turn; every one must be caught")
+    parser.add_argument("--mutant", default="", help="plant this bug: " + ", ".join(bugs))
+    options = parser.parse_args(arguments)
+    kinds = tuple(kind for kind in options.acts.split(",") if kind)
+    if unknown := [kind for kind in kinds if kind not in acts]:
+        parser.error(f"--acts {options.acts}: there is no {', '.join(unknown)}; there are {', '.join(acts)}")
+    if options.seeds < 1 and options.replay is None:
+        parser.error(f"--seeds {options.seeds}: nothing would be run; give a number from 1")
+    if options.mutant and options.mutant not in bugs:
+        parser.error(f"--mutant {options.mutant}: there is none of this name; there are {', '.join(bugs)}")
+    return options, kinds
+
+
+def caught(bugs: Mapping[str, Bug], seeds: Sequence[int], hunt: Callable[[Bug], Outcome | None]) -> int:
+    """Plant each bug in turn. `hunt` gives the outcome of the first seed that shows it, or None."""
+    escaped = 0
+    for name, bug in bugs.items():
+        found = hunt(bug)
+        escaped += found is None
+        told = f"caught by seed {found.seed:4}: {found.violation[:100]}" if found else f"ESCAPED {len(seeds)} seeds  ({bug.text})"
+        print(f"{name:28} {told}", flush=True)
+    print(f"{len(bugs) - escaped} of {len(bugs)} planted bugs caught, each within {len(seeds)} seeds")
+    return 1 if escaped else 0
