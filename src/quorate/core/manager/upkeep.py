@@ -104,7 +104,7 @@ class Members(Upkeep):
 
 
 # ---- nodes without any defence ---------------------------------------------------------------------------------------
-# Nodes without any defence: exclusive services are not started until the operator says so in so many words.
+# Exclusive services are not started until the operator says so in so many words.
 # Decided here: whether nothing but fencing keeps two sides apart (`rests_on_fencing`), and that the configuration then carries the
 # cluster option `two-nodes-without-defence`. A fresh cluster is born with `refused`; no change of the configuration takes that away but
 # `accepted`, the operator's word, which is never touched (`replication/guard`); the DC adds it where a defence was taken out of the

@@ -75,9 +75,6 @@ def _shown(code: str, names: Sequence[Said], most: int) -> Sentence:
     return say(code, names=tuple(names[:most]), more=more)
 
 
-# ---- the sentences ---------------------------------------------------------------------------------------------------
-
-
 # ---- nodes that are not fenced yet -----------------------------------------------------------------------------------
 # What waits for a fencing that does not come: which resources, why it fails, what to look at, and how to confirm it by hand.
 # Decided here: the sentences. A node is told of that is lost, and a member that must be fenced for a resource which could not be stopped

@@ -121,9 +121,6 @@ def _is_owed(state: Element | None, taken: _Taken) -> bool:
     return granted == taken.granted or not granted.isdecimal() or whole(granted) <= taken.entry.at
 
 
-# ---- the changes -----------------------------------------------------------------------------------------------------
-
-
 # ---- new remote and guest nodes --------------------------------------------------------------------------------------
 # Why a change must not bring in a remote or guest node: a member has its name, or runs a release that knows no such nodes. The containers
 # of a bundle with a primitive inside are guest nodes, too.
