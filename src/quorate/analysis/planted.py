@@ -5,7 +5,7 @@ They replace functions of the core and of the tools for the time of a run, which
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import functools
 from typing import Any
 from unittest import mock
 
@@ -37,25 +37,14 @@ from quorate.model.fencing import devices
 from quorate.model.graph import ActionKind
 from quorate.model.rules import evaluate_rule
 from quorate.model.update import UpdateRun, UpdateStep
-from quorate.simulation.campaigns import Bug
+from quorate.simulation.campaigns import Bug, register
 from quorate.simulation.daily import drill_scenarios
 from quorate.tools.cli import crm_ticket, resource_changes
 from quorate.tools.commands import parameters
 
 BUGS: dict[str, Bug] = {}
 TRUE = ("true", "on", "yes", "y", "1")
-
-
-def bug(text: str, acts: str, pieces: str = "") -> Callable[[Callable[[], list[Any]]], Callable[[], list[Any]]]:
-    """`acts` in which it shows soon, `pieces` of the configuration that it needs."""
-
-    def register(plant: Callable[[], list[Any]]) -> Callable[[], list[Any]]:
-        BUGS[plant.__name__.replace("_", "-")] = Bug(
-            text=text, plant=plant, acts=tuple(acts.split()), pieces=tuple(pieces.split())
-        )
-        return plant
-
-    return register
+bug = functools.partial(register, BUGS)
 
 
 @bug("each write makes a new plan, also one that changes nothing", "write-the-same", "database")

@@ -13,15 +13,26 @@ from typing import Any, Protocol, TypeVar
 import msgspec
 
 SHARE = 4  # seeds that a process takes at once
+Plant = Callable[[], list[Any]]
 
 
 class Bug(msgspec.Struct, frozen=True, kw_only=True):
     """A planted one. `plant` returns the patches; it shows soon in `acts`, with `pieces` in the configuration."""
 
     text: str
-    plant: Callable[[], list[Any]]
+    plant: Plant
     acts: tuple[str, ...] = ()
     pieces: tuple[str, ...] = ()
+
+
+def register(bugs: dict[str, Bug], text: str, acts: str = "", pieces: str = "") -> Callable[[Plant], Plant]:
+    """A decorator that adds a bug to `bugs`, under the name of its function. `acts` and `pieces` are words with spaces between them."""
+
+    def add(plant: Plant) -> Plant:
+        bugs[plant.__name__.replace("_", "-")] = Bug(text=text, plant=plant, acts=tuple(acts.split()), pieces=tuple(pieces.split()))
+        return plant
+
+    return add
 
 
 class Outcome(Protocol):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import functools
 from typing import Any
 from unittest import mock
 
@@ -26,17 +26,10 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages.settings import SettingsChange
 from quorate.model.sentences import Said, Sentence
 from quorate.model.settings.agreed import Agreed
-from quorate.simulation.campaigns import Bug
+from quorate.simulation.campaigns import Bug, register
 
 BUGS: dict[str, Bug] = {}
-
-
-def bug(text: str, acts: str) -> Callable[[Callable[[], list[Any]]], Callable[[], list[Any]]]:
-    def register(plant: Callable[[], list[Any]]) -> Callable[[], list[Any]]:
-        BUGS[plant.__name__.replace("_", "-")] = Bug(text=text, plant=plant, acts=tuple(acts.split()))
-        return plant
-
-    return register
+bug = functools.partial(register, BUGS)
 
 
 @bug("while a change is not over, only the next electorate counts", "grow votes")

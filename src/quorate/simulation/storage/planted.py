@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import functools
 from typing import Any
 from unittest import mock
 
@@ -13,19 +13,12 @@ from quorate.core.volume_export.effects import CloseSessions
 from quorate.core.volume_export.facts import Facts
 from quorate.core.volume_export.machine import Front
 from quorate.model.ids import SECOND
-from quorate.simulation.campaigns import Bug
+from quorate.simulation.campaigns import Bug, register
 
 from .controller import Controller
 
 BUGS: dict[str, Bug] = {}
-
-
-def bug(text: str, acts: str = "") -> Callable[[Callable[[], list[Any]]], Callable[[], list[Any]]]:
-    def register(plant: Callable[[], list[Any]]) -> Callable[[], list[Any]]:
-        BUGS[plant.__name__.replace("_", "-")] = Bug(text=text, plant=plant, acts=tuple(acts.split()))
-        return plant
-
-    return register
+bug = functools.partial(register, BUGS)
 
 
 @bug("what waited is sent on although a client was lost meanwhile", "long-hold")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import functools
 from typing import Any
 from unittest import mock
 
@@ -18,20 +18,13 @@ from quorate.core.store.table import KeyTable
 from quorate.model.ids import SECOND
 from quorate.model.store.between import Have, Message
 from quorate.model.store.entries import Crew, Event, Image, Refill, UnbrokenMark, encode
-from quorate.simulation.campaigns import Bug
+from quorate.simulation.campaigns import Bug, register
 
 from . import scenarios
 from .manager import Managers
 
 BUGS: dict[str, Bug] = {}
-
-
-def bug(text: str, kinds: str = "") -> Callable[[Callable[[], list[Any]]], Callable[[], list[Any]]]:
-    def register(plant: Callable[[], list[Any]]) -> Callable[[], list[Any]]:
-        BUGS[plant.__name__.replace("_", "-")] = Bug(text=text, plant=plant, acts=tuple(kinds.split()))
-        return plant
-
-    return register
+bug = functools.partial(register, BUGS)
 
 
 # ---- the crew rule --------------------------------------------------------------------------------------------------
