@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from quorate.model.agents.programs import Folders, NoSuchAgent, folders_of, plugin, program
-from quorate.model.files.names import is_below, is_name
+from quorate.model.files import is_below, is_name
 
 CLASSES = ("ocf", "lsb", "service", "systemd", "stonith", "heartbeat", "")
 FOLDERS = Folders(ocf=("/ocf/resource.d", "/own/agents"), fence=("/own/fence", "/usr/sbin"), lsb="/etc/init.d")

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Union
 import msgspec
 
 from quorate.model import alerts, entries
-from quorate.model.agents.words import for_log
+from quorate.model.agents import for_log
 from quorate.model.arbiters import Question
 from quorate.model.engine import group
 from quorate.model.messages import protocol, remote

@@ -11,9 +11,7 @@ from typing import Any, NoReturn, TextIO, TypeVar
 
 import click
 
-from quorate.model.files.invisible import in_arguments
-from quorate.model.harmless import at_terminal, harmless
-from quorate.model.streams import speak
+from quorate.model.harmless import at_terminal, harmless, in_arguments, speak
 
 EXIT_USAGE, EXIT_CONFIG, EXIT_INTERRUPTED = 64, 78, 130
 

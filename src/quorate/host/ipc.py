@@ -31,8 +31,7 @@ from quorate.host.sockets import listen_for_group
 from quorate.host.sockets.credentials import GROUP, LateGroup, group_id, groups_of, is_in_group, peer_of
 from quorate.host.sockets.half_sent import Deadlines, Room, user_with_most
 from quorate.model.ids import SECOND
-from quorate.model.messages import protocol
-from quorate.model.messages.request import RequestFields
+from quorate.model.messages import RequestFields, protocol
 
 # ---- callers ---------------------------------------------------------------------------------------------------------
 # Who asks, by name, and the groups that count for him: access lists give rights to both.

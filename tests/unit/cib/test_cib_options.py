@@ -22,8 +22,8 @@ from quorate.model.options import (
     RESOURCE_OPTIONS,
     check_cluster_options,
     option_value,
-    reference_page,
 )
+from quorate.model.options.__main__ import reference_page
 from quorate.model.reports import EXIT_DESCRIPTIONS, ExitCode, Flaw, ReportPlace, exit_description, exit_name
 
 TABLES = (CLUSTER_OPTIONS, RESOURCE_OPTIONS, OPERATION_OPTIONS, FENCING_OPTIONS)

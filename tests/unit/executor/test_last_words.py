@@ -7,7 +7,7 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.model.agents.words import ADDED_ROOM, LOG_LINES_MAX, REASON_ROOM, for_log, in_full
+from quorate.model.agents import ADDED_ROOM, LOG_LINES_MAX, REASON_ROOM, for_log, in_full
 from quorate.model.fencing.devices import last_words, too_late
 from quorate.model.words import in_words
 from tests.rig import all_of, only

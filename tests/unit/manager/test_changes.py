@@ -12,7 +12,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.access import changes
 from quorate.model import entries
-from quorate.model.cib import searches
+from quorate.model.cib import paths
 from quorate.model.engine import group
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
@@ -99,7 +99,7 @@ def test_the_log_carries_ids(node: Watched) -> None:
     one, all_others = node.logged
     assert one.xpath == "/cib/configuration/constraints/rsc_location[@id='l0'][@node='n1']"
     assert all_others.xpath is None and all_others.xml is not None and b"@id='l1'" in all_others.xml and b"//" not in all_others.xml
-    assert not searches.quick(node.manager.state.cib.root, "//rsc_location")
+    assert not paths.quick(node.manager.state.cib.root, "//rsc_location")
 
 
 def test_what_matches_nothing_is_answered_without_the_log(node: Watched) -> None:
@@ -130,7 +130,7 @@ def test_commands_do_the_costly_searches_themselves(node: Watched) -> None:
     assert run("--delete", "--xpath", "//rsc_location[last()]")[0] == 0
     assert run("--modify", "--xpath", "//rsc_location[last()]", "--xml-text", "<rsc_location/>")[0] == 105
     assert run("--delete", "--xpath", "//primitive[last()]")[0] == 4
-    assert not searches.quick(node.manager.state.cib.root, "//rsc_location")
+    assert not paths.quick(node.manager.state.cib.root, "//rsc_location")
 
 
 def test_an_older_release_may_have_logged_a_search(node: Watched) -> None:
@@ -143,7 +143,7 @@ def test_an_older_release_may_have_logged_a_search(node: Watched) -> None:
     payload = msgspec.msgpack.encode([node.view.id, old])
     assert isinstance(entries.decode(payload).message, entries.Change)
     node.give(ev.FromEngine(event=group.Delivered(view=node.view.id, sender=1, payload=payload, token=0)))
-    kept = searches.quick(node.manager.state.cib.root, "//rsc_location") or []
+    kept = paths.quick(node.manager.state.cib.root, "//rsc_location") or []
     assert [each.get("id") for each in kept] == ["l0"]
 
 

@@ -14,8 +14,8 @@ from urllib.parse import urlsplit
 import pytest
 
 from quorate.host.arbiters.lock import read_token
-from quorate.model.files.invisible import unseen, visible
 from quorate.model.files.saved_text import secret_in, text_of
+from quorate.model.harmless import unseen, visible
 from quorate.third_party.lock_service import etcd_store
 from quorate.third_party.witness.config import Power
 from quorate.third_party.witness.power import parameters

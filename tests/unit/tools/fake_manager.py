@@ -13,7 +13,7 @@ import threading
 from contextlib import suppress
 from types import TracebackType
 
-from quorate.model.cib import Cib, CibError, Operation, apply, query, searches
+from quorate.model.cib import Cib, CibError, Operation, apply, paths, query
 from quorate.model.messages import protocol
 from tests.waiting import PATIENCE_SECONDS
 
@@ -145,7 +145,7 @@ class FakeManager:
     def _work(self, request: protocol.Request) -> protocol.Answer:
         serial = request.serial
         match request:
-            case protocol.CibQuery() | protocol.CibChange() if request.xpath is not None and not searches.is_quick(request.xpath):
+            case protocol.CibQuery() | protocol.CibChange() if request.xpath is not None and not paths.is_quick(request.xpath):
                 return protocol.Reply(serial=serial, rc=64, message="this may take long")
             case protocol.CibQuery():
                 try:

@@ -40,7 +40,7 @@ HERE = {
     "command.py": {"name": "hold", "words": "list"},  # of `quorate import` and `quorate lab`
     "advice.py": {"first": "net0 n1=10.0.0.9"},
 }
-PAGES = ("options/reference.py", "reference/settings.py", "reference/access.py", "arbiters/reference.py")  # they print documents
+PAGES = ("options/__main__.py", "reference/settings.py", "reference/access.py", "arbiters/reference.py")  # they print documents
 SAMPLE = "n1"
 NUMBER = "1"
 _FIELD = re.compile(r"\{(\w*)\}")  # what `format` fills in

@@ -20,7 +20,7 @@ from quorate.model.words.reports import sentence
 
 SOURCE = Path(quorate.__path__[0])
 PARTS = {
-    "advice": ("model/settings/advice.py", "core/doctor/bonds.py", "core/doctor/bonds.py"),
+    "advice": ("model/settings/__init__.py", "core/doctor/bonds.py", "core/doctor/bonds.py"),
     "agents": ("model/agents",),
     "answers": ("model/alerts", "host/alerts/alert_links.py", "core/manager/clients/doubts.py"),
     "changes": ("model/settings",),

@@ -1,7 +1,7 @@
 """A change of the configuration where it arrives: what is refused before anything is searched for or sent to other nodes.
 
 Rights come first: who may write nothing is told so at once, and what another restricted user asks for is tried on a copy. Then what an
-XPath means is looked for here, and the log names it by ids (`model/cib/searches`), so that no node searches when it applies the entry.
+XPath means is looked for here, and the log names it by ids (`model/cib/paths`), so that no node searches when it applies the entry.
 Searches that may take long are not done in this process, on which the node's services depend: who asks does them, as `cibadmin` does.
 
 An entry that an older release has logged is applied as it stands, whatever it searches for.
@@ -18,7 +18,7 @@ from lxml import etree
 from quorate.core.replication.apply import FAULT, operation_of
 from quorate.core.replication.guard import brings_a_status, own_sets_aside
 from quorate.model import entries
-from quorate.model.cib import Cib, CibError, acl, acl_changes, clearing, parse_fragment, paths, searches
+from quorate.model.cib import Cib, CibError, acl, acl_changes, clearing, parse_fragment, paths
 from quorate.model.cib.acl import CODE
 from quorate.model.cib.document import CONFIGURATION_SECTIONS, Element, ancestors, attributes_of
 from quorate.model.cib.edit import CROWDED
@@ -102,7 +102,7 @@ def refusal(cib: Cib, request: protocol.CibChange, user: str, groups: tuple[str,
         return refused
     if request.xpath is not None and request.kind not in SEARCHING:
         return ChangeRefusal(RC_USAGE, say("refusals.takes-no-xpath", kind=request.kind, kinds=SEARCHING))
-    if request.xpath is not None and not searches.is_quick(request.xpath):
+    if request.xpath is not None and not paths.is_quick(request.xpath):
         return not_quick(request.xpath)
     if request.kind == "patch" and (path := _search_in(request.xml, SEARCHES_MAX if is_restricted else None)):
         return ChangeRefusal(RC_DATA, say("refusals.no-patch-path", path=path[:200]))
@@ -124,7 +124,7 @@ def _search_in(xml: bytes | None, searches_max: int | None) -> str:
         if paths.is_looked_up(path):
             continue
         searched += 1
-        if not searches.is_path(path) or (searches_max is not None and searched > searches_max):
+        if not paths.is_path(path) or (searches_max is not None and searched > searches_max):
             return path
     return ""
 
@@ -161,7 +161,7 @@ def settled(cib: Cib, entry: entries.Change) -> entries.Change | ChangeRefusal:
         return entry
     with own_sets_aside(cib):
         if entry.xpath is not None:
-            found = searches.quick(cib.root, entry.xpath)
+            found = paths.quick(cib.root, entry.xpath)
             if found is None:
                 return not_quick(entry.xpath)
             if is_restricted:
@@ -210,20 +210,20 @@ def _overfills(after: Element, before: Element) -> bool:
 
 def _by_ids(entry: entries.Change, found: list[Element]) -> entries.Change | ChangeRefusal:
     assert entry.xpath is not None
-    chosen = searches.chosen(entry.kind, found)
+    chosen = paths.chosen(entry.kind, found)
     if not chosen:
         if entry.kind.startswith("delete"):
             return ChangeRefusal(0, "")
         return ChangeRefusal(RC_NO_SUCH, say("refusals.nothing-matches", xpath=entry.xpath))
-    if (path := searches.path_to(chosen, entry.xpath)) is not None:
+    if (path := paths.path_to(chosen, entry.xpath)) is not None:
         return msgspec.structs.replace(entry, xpath=path)
-    return msgspec.structs.replace(entry, kind="patch", section=None, xpath=None, xml=searches.deletions(chosen, entry.xpath))
+    return msgspec.structs.replace(entry, kind="patch", section=None, xpath=None, xml=paths.deletions(chosen, entry.xpath))
 
 
 def _readable(cib: Cib, entry: entries.Change, found: list[Element]) -> list[Element]:
     """A restricted user finds nothing that he may not see, and nothing by a value that he may not see."""
     permissions = acl.Permissions(cib, acl.permissions_of(cib, entry.user, entry.groups))
-    names = searches.tested(entry.xpath or "")
+    names = paths.tested(entry.xpath or "")
     return [
         each
         for each in found

@@ -11,8 +11,7 @@ from urllib.parse import urlsplit
 
 from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.sentences import say
-from quorate.model.settings import NetworkLink, SerialLink, Settings
-from quorate.model.settings.advice import Advice
+from quorate.model.settings import Advice, NetworkLink, SerialLink, Settings
 
 from .facts import Card, Facts, Stance
 from .findings import Finding, Severity, as_told

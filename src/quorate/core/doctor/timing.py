@@ -1,5 +1,5 @@
 """Findings about times that do not add up, and time-outs that do not fit the agents. What is wrong with times within quorate.toml alone is
-`model/settings/advice`.
+`model/settings`.
 """
 
 from __future__ import annotations

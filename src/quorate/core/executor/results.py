@@ -8,8 +8,7 @@ from __future__ import annotations
 import msgspec
 
 from quorate.core.events import AgentExited
-from quorate.model.agents import AgentError, parse_metadata
-from quorate.model.agents.words import in_full
+from quorate.model.agents import AgentError, in_full, parse_metadata
 from quorate.model.cib.digests import restart_digest
 from quorate.model.cib.status import (
     COMPLETE,

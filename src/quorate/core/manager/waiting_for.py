@@ -27,7 +27,7 @@ from quorate.core.quorum.rights import Electorate
 from quorate.core.replication.apply import LAPSE
 from quorate.core.replication.output import Output
 from quorate.core.replication.state import ReplicatedState
-from quorate.model.agents.words import shortened
+from quorate.model.agents import shortened
 from quorate.model.arbiters import Verdict
 from quorate.model.cib.failures import failed_resource, failure_on
 from quorate.model.cib.holdings import held

@@ -15,7 +15,7 @@ import msgspec
 
 from quorate.core.quorum.conditions import Presence, settled_by
 from quorate.model import entries
-from quorate.model.agents.words import shortened
+from quorate.model.agents import shortened
 from quorate.model.cib import Cib
 from quorate.model.entries import Position
 from quorate.model.sentences import Said

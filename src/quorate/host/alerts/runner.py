@@ -33,7 +33,7 @@ from quorate.host.agents.settings import shipped
 from quorate.model import alerts, python
 from quorate.model.agents.programs import chooses_code
 from quorate.model.alerts import answers
-from quorate.model.files.names import is_name
+from quorate.model.files import is_name
 from quorate.model.sentences import say
 from quorate.model.words.reports import sentence
 

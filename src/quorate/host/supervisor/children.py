@@ -18,7 +18,7 @@ from quorate.host.listening import ANSWERS, ETCD, METRICS, PAGES
 from quorate.host.log import Log
 from quorate.host.log_for_others import LogForOthers
 from quorate.model import settings
-from quorate.model.settings.tables import ConsoleTable
+from quorate.model.settings.parts import ConsoleTable
 
 from . import engine_switch, preloading
 from .child import Child

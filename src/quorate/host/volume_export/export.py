@@ -11,7 +11,7 @@ import threading
 import time
 from collections.abc import Mapping, Sequence
 
-from quorate.model.files.names import is_name
+from quorate.model.files import is_name
 
 from .requests import Access, Volume
 from .system import StepFailed, System

@@ -21,7 +21,7 @@ from quorate.core.volume_export import events
 from quorate.core.volume_export.notices import notice_in, owner_in, successor_in
 from quorate.host import clock
 from quorate.host.sockets import listen
-from quorate.model.files.names import is_name
+from quorate.model.files import is_name
 from quorate.model.ids import SECOND
 from quorate.model.reports import ExitCode
 

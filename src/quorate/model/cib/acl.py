@@ -21,7 +21,7 @@ from lxml import etree
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Said, Sentence, say
 
-from . import searches
+from . import paths
 from .document import Cib, CibError, Element, attributes_of, parse_fragment
 from .options import options_at
 
@@ -171,7 +171,7 @@ def _targets(cib: Cib, rule: AclRule) -> Iterable[Element] | None:
 # ---- the XPaths of permissions ---------------------------------------------------------------------------------------
 # The XPaths of access lists: every node evaluates them for each request and each change of a restricted user.
 # Decided here: which of them are evaluated. Their time must grow with the document and no faster, and every node must come to the same
-# result, so that a time limit is no way out. These are the quick searches of `searches`, whose tests may also have `not`, `!=`,
+# result, so that a time limit is no way out. These are the quick searches of `paths`, whose tests may also have `not`, `!=`,
 # `contains` and `starts-with`, and up to BRANCHES_MAX of them with `|` between.
 
 BRANCHES_MAX = 8
@@ -185,7 +185,7 @@ def found(root: Element, xpath: str) -> list[Element] | None:
         return [root]
     elements: list[Element] = []
     for each in _branches(xpath):
-        here = searches.quick(root, each, searches.TESTS_OF_LISTS)
+        here = paths.quick(root, each, paths.TESTS_OF_LISTS)
         if here is None:
             return None
         elements += here
@@ -193,7 +193,7 @@ def found(root: Element, xpath: str) -> list[Element] | None:
 
 
 def is_evaluated(xpath: str) -> bool:
-    return xpath.strip() == "/" or all(searches.is_quick(each, searches.TESTS_OF_LISTS) for each in _branches(xpath))
+    return xpath.strip() == "/" or all(paths.is_quick(each, paths.TESTS_OF_LISTS) for each in _branches(xpath))
 
 
 def _branches(xpath: str) -> list[str]:

@@ -17,7 +17,7 @@ from lxml import etree
 from quorate.model.options import CLUSTER
 from quorate.model.options.reading import BOOTSTRAP
 from quorate.model.reports import ExitCode, Flaw, ReportPlace
-from quorate.model.rules.attribute_sets import IdIndex, PairSets
+from quorate.model.rules import IdIndex, PairSets
 from quorate.model.sentences import Sentence, say
 
 from .acl import CODE, Access, AclRule, Permissions, permissions_of

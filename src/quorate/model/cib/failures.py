@@ -6,7 +6,7 @@ of fencing says of a cause (`failed_resource`, `is_asked`). What members of earl
 
 from __future__ import annotations
 
-from quorate.model.agents.words import shortened
+from quorate.model.agents import shortened
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.words import in_words

@@ -19,7 +19,7 @@ from quorate.model.sentences import Said, say
 from quorate.model.values import expand_score
 from quorate.model.words import said_by
 
-from . import acl, schema, searches
+from . import acl, paths, schema
 from .acl_changes import ChangeChecker
 from .document import (
     CONFIGURATION_SECTIONS,
@@ -183,7 +183,7 @@ def _start(edit: Edit, operation: Operation) -> Element | None:
 
 def xpath_elements(cib: Cib, xpath: str) -> list[Element]:
     """Matching elements in document order; an attribute or text stands for its element. CibError if malformed."""
-    if (known := searches.quick(cib.root, xpath)) is not None:
+    if (known := paths.quick(cib.root, xpath)) is not None:
         return known
     try:
         found = etree.XPath(xpath)(cib.root)

@@ -16,8 +16,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from quorate.model.agents import parse_metadata
-from quorate.model.agents.words import causes, likeliest
+from quorate.model.agents import causes, likeliest, parse_metadata
 from quorate.model.cib import Cib, node_names, status
 from quorate.model.cib.nvpairs import ordered_sets
 from quorate.model.node_names import ByNodeName, as_known, same

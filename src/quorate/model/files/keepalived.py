@@ -17,10 +17,9 @@ from ipaddress import ip_interface
 
 import msgspec
 
+from quorate.model.harmless import unseen
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
-
-from .invisible import unseen
 
 FILE_BYTES_MAX = 1 << 20
 INSTANCES_MAX = 512

@@ -9,11 +9,10 @@ from __future__ import annotations
 import codecs
 import re
 
+from quorate.model.harmless import visible
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import say
 from quorate.model.words import SaidError
-
-from .invisible import visible
 
 _MARKS = (  # the longer ones first: that of UTF-32 begins like that of UTF-16
     (codecs.BOM_UTF32_LE, "utf-32"),

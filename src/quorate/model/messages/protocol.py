@@ -18,7 +18,7 @@ from quorate.model.store.won import Won
 from quorate.model.update import Updates
 from quorate.model.words import readable
 
-from .request import RequestFields as _Request
+from . import RequestFields as _Request
 from .settings import SettingsChange as SettingsChange
 from .settings import SettingsQuery as SettingsQuery
 from .settings import SettingsReply as SettingsReply

@@ -10,8 +10,7 @@ import enum
 
 import msgspec
 
-from . import protocol
-from .request import RequestFields
+from . import RequestFields, protocol
 
 
 class Share(enum.Enum):

@@ -13,7 +13,7 @@ import msgspec
 from quorate.model.sentences import Sentence
 from quorate.model.settings.agreed import Agreed
 
-from .request import RequestFields
+from . import RequestFields
 
 
 class SettingsQuery(RequestFields, frozen=True, kw_only=True, tag="settings"):

@@ -8,7 +8,7 @@ import msgspec
 
 from quorate.model.update import Options, Turn
 
-from .request import RequestFields
+from . import RequestFields
 
 
 class UpdateChange(RequestFields, frozen=True, kw_only=True, tag="update-change"):

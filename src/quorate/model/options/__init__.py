@@ -6,7 +6,7 @@ tables. The keys of quorate.toml are declared in `model.settings`.
 
 from __future__ import annotations
 
-from .cluster import CLUSTER_OPTIONS, WITHOUT_EFFECT, without_effect
+from .cluster import CLUSTER_OPTIONS, without_effect
 from .lookup import (
     CLUSTER,
     FENCING,
@@ -20,9 +20,8 @@ from .lookup import (
     option_value,
     resource_value,
 )
-from .option import Option, OptionValue, ValueKind
-from .reading import DEFAULTS, ClusterOptions, Doubt, Reading, read_options
-from .reference import reference_page
+from .option import Option, ValueKind
+from .reading import DEFAULTS, ClusterOptions, Reading, read_options
 from .resource import FENCING_OPTIONS, OPERATION_OPTIONS, PRIMITIVE_OPTIONS, RESOURCE_OPTIONS
 
 __all__ = [
@@ -36,11 +35,8 @@ __all__ = [
     "PRIMITIVE_OPTIONS",
     "RESOURCE",
     "RESOURCE_OPTIONS",
-    "WITHOUT_EFFECT",
     "ClusterOptions",
-    "Doubt",
     "Option",
-    "OptionValue",
     "Reading",
     "ValueKind",
     "check_cluster_option",
@@ -50,7 +46,6 @@ __all__ = [
     "operation_value",
     "option_value",
     "read_options",
-    "reference_page",
     "resource_value",
     "without_effect",
 ]

@@ -1,5 +1,81 @@
-"""`python -m quorate.model.options` prints the reference page."""
+"""`python -m quorate.model.options` prints the reference page of the options, made from the tables."""
 
-from . import reference_page
+from __future__ import annotations
 
-print(reference_page(), end="")
+from .cluster import CLUSTER_OPTIONS, WITHOUT_EFFECT
+from .option import Option
+from .resource import FENCING_OPTIONS, OPERATION_OPTIONS, RESOURCE_OPTIONS
+
+_INTRODUCTION = """# Options
+
+This page lists every option of the cluster configuration (CIB), with its default and its effect. `python -m quorate.model.options`
+prints this page from the source code.
+
+| Type | How it is written |
+|---|---|
+| time | a whole number with a unit (`100ms`, `30s`, `5min`, `2h`), or an ISO 8601 duration (`PT5M`). Without a unit it means seconds |
+| boolean | true: `true`, `on`, `yes`, `y` or `1`. False: `false`, `off`, `no`, `n` or `0`. Upper and lower case are the same |
+| score | a whole number, `INFINITY` or `-INFINITY` |
+
+If the value of an option is not valid, the cluster uses the default instead. For `critical` and `is-managed` it uses false. `crm_verify`,
+`quorate doctor` and the log name such values.
+"""
+
+_WITHOUT_EFFECT = """
+quorate accepts these options of Pacemaker, but they have no effect. A command that sets one of them says so.
+
+| Option | Why, or what to use |
+|---|---|
+"""
+
+_SECTIONS = (
+    ("Cluster options", "Set them with `crm configure property` or `crm_attribute --type crm_config`.", CLUSTER_OPTIONS),
+    (
+        "Resource meta options",
+        "Set them for one resource in its `meta_attributes`, or for all resources in `rsc_defaults`.",
+        RESOURCE_OPTIONS,
+    ),
+    (
+        "Operation options",
+        "Set them for one operation in `<op>` or in its `meta_attributes`, or for all operations in `op_defaults`.",
+        OPERATION_OPTIONS,
+    ),
+    (
+        "Fence device options",
+        "Set them as parameters of a fence device (a resource of the class stonith). Every fence agent has them.",
+        FENCING_OPTIONS,
+    ),
+)
+
+
+def reference_page() -> str:
+    """docs/reference/options.md"""
+    parts = [_INTRODUCTION]
+    for title, where, options in _SECTIONS:
+        parts.append(f"\n## {title}\n\n{where}\n\n| Option | Type | Default | What it does |\n|---|---|---|---|\n")
+        parts += [_row(option) for option in options]
+        if options is CLUSTER_OPTIONS:
+            parts.append(_WITHOUT_EFFECT)
+            parts += [f"| `{name}` | {answer[0].upper()}{answer[1:]}. |\n" for name, answer in WITHOUT_EFFECT.items()]
+    return "".join(parts)
+
+
+def _row(option: Option) -> str:
+    kind = option.kind.value if not option.values else ", ".join(option.values)
+    default = "" if option.default is None else f"`{option.default}`"
+    text = option.short + "." + (f" {option.long}" if option.long else "")
+    notes = []
+    if option.newer or option.older:
+        notes.append("also named " + ", ".join(f"`{name}`" for name in (*option.newer, *option.older)))
+    if option.generated:
+        notes.append("written by the cluster")
+    if option.advanced:
+        notes.append("advanced")
+    if option.deprecated:
+        notes.append("deprecated")
+    suffix = f" ({'; '.join(notes)})" if notes else ""
+    return f"| `{option.name}` | {kind} | {default} | {text}{suffix} |\n"
+
+
+if __name__ == "__main__":
+    print(reference_page(), end="")

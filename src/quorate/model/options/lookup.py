@@ -13,7 +13,7 @@ from lxml import etree
 
 from quorate.model.patterns import lazy_pattern
 from quorate.model.reports import NOWHERE, Flaw, ReportPlace, Severity
-from quorate.model.rules.attribute_sets import IdIndex, PairSets
+from quorate.model.rules import IdIndex, PairSets
 from quorate.model.sentences import Said, Sentence, say
 
 from .cluster import CLUSTER_OPTIONS, SILENT, without_effect

@@ -11,8 +11,7 @@ from __future__ import annotations
 import msgspec
 from lxml import etree
 
-from quorate.model.rules import RuleInput
-from quorate.model.rules.attribute_sets import IdIndex, PairSets
+from quorate.model.rules import IdIndex, PairSets, RuleInput
 from quorate.model.sentences import Said
 from quorate.model.zones import UTC, Zone
 

@@ -11,29 +11,30 @@ to do. The file is TOML 1.0, read as text: this module opens nothing.
 from __future__ import annotations
 
 import hashlib
+import ipaddress
+import itertools
 import json
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 import msgspec
 
-from quorate.model.arbiters import Arbiter
+from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.files import saved_text
 from quorate.model.files.mistakes import Mistake as Mistake
 from quorate.model.files.mistakes import SettingsError as SettingsError
 from quorate.model.node_names import NAME_PATTERN as NAME_PATTERN
-from quorate.model.sentences import say
+from quorate.model.sentences import Sentence, say, with_remedy
 from quorate.model.shared_settings import SharedSettings, not_at_default
+from quorate.model.words import in_words
 
-from .advice import Advice, advice
 from .options import BAUD_RATES as BAUD_RATES
 from .options import NODE_ID_MAX as NODE_ID_MAX
 from .options import OPTIONS as OPTIONS
 from .options import TABLES as TABLES
 from .options import SettingsKey as SettingsKey
 from .options import SettingType as SettingType
-from .parts import LINKS_MAX as LINKS_MAX
-from .parts import NODES_MAX as NODES_MAX
+from .parts import AlertsTable, ConsoleTable, StoreTable, WatchdogSettings
 from .parts import BroadcastLink as BroadcastLink
 from .parts import ConfiguredNode as ConfiguredNode
 from .parts import Link as Link
@@ -42,8 +43,6 @@ from .parts import NetworkLink as NetworkLink
 from .parts import Quorum as Quorum
 from .parts import SerialLink as SerialLink
 from .parts import UdpLink as UdpLink
-from .parts import WatchdogSettings as WatchdogSettings
-from .tables import AlertsTable, ConsoleTable, StoreTable
 
 CONFIG_FILE_DEFAULT = "/etc/quorate/quorate.toml"
 FILE_BYTES_MAX = saved_text.CONFIGURATION_BYTES_MAX
@@ -143,7 +142,7 @@ class Settings(SharedSettings, frozen=True):
 
     def advice(self) -> tuple[Advice, ...]:
         """What is allowed but unwise."""
-        return tuple(advice(self))
+        return tuple(_advice(self))
 
     def warnings(self) -> tuple[str, ...]:
         """The same in sentences with the remedy."""
@@ -161,3 +160,128 @@ def _shared_facts(link: Link) -> list[Any]:
             return [link.name, link.port, sorted(link.addresses.items()), link.kind, link.group]
         case BroadcastLink():
             return [link.name, link.port, sorted(link.addresses.items()), link.kind, link.broadcast]
+
+
+# ---- advice ----------------------------------------------------------------------------------------------------------
+# What quorate.toml allows and is unwise all the same: a code, what it means, and what to write instead. `quorate check`, `quorate init` and
+# the log show these as warnings; `quorate doctor` has them among its findings, where each can be accepted by its code.
+
+
+class Advice(msgspec.Struct, frozen=True, kw_only=True):
+    """A piece of advice on the settings. `what` and `remedy`: parts of one sentence. `lines`: to be written into the file, if that is all
+    there is to do."""
+
+    code: str
+    what: Sentence
+    remedy: Sentence
+    lines: tuple[str, ...] = ()
+
+    def __str__(self) -> str:
+        return in_words(with_remedy(self.what, self.remedy))
+
+
+def _advice(settings: Settings) -> Iterator[Advice]:
+    """All advice on the settings, in the order in which it matters."""
+    yield from _on_nodes(settings)
+    yield from _on_addresses(settings)
+    yield from _on_quorum(settings)
+    yield from _on_times(settings)
+    if {*settings.store.nodes} - {node.name for node in settings.nodes}:  # one was renamed or removed
+        yield Advice(code="store-nodes", what=say("store.unknown-nodes"), remedy=say("store.write-two-nodes"))
+
+
+def _on_nodes(settings: Settings) -> Iterator[Advice]:
+    if len(settings.nodes) == 1:
+        yield Advice(
+            code="one-node",
+            what=say("advice.one-node"),
+            remedy=say("advice.add-nodes"),
+        )
+    elif len(settings.links) == 1:
+        yield Advice(
+            code="one-path",
+            what=say("advice.one-path"),
+            remedy=say("advice.add-path"),
+            lines=_second_link(settings),
+        )
+
+
+def _on_addresses(settings: Settings) -> Iterator[Advice]:
+    """A node whose two addresses are in each other's place. Its links work while both networks are routed, or all are well."""
+    ends = [(link, link.addresses) for link in settings.links if not isinstance(link, SerialLink)]
+    for (first, here), (second, there) in itertools.combinations(ends, 2):
+        for node in settings.nodes:
+            others = [each.name for each in settings.nodes if each.name != node.name]
+            if others and all(_is_nearer(here[node.name], there[other], here[other]) for other in others) and all(
+                _is_nearer(there[node.name], here[other], there[other]) for other in others
+            ):
+                yield Advice(
+                    code="addresses-crossed",
+                    what=say("advice.addresses-crossed", node=node.name, first=first.name, second=second.name),
+                    remedy=say("advice.swap-addresses", link=first.name, node=node.name),
+                )
+                break  # of two nodes either may be the wrong one
+
+
+def _is_nearer(address: str, one: str, other: str) -> bool:
+    """Whether it has more leading bits in common with `one`."""
+    own, first, second = map(ipaddress.ip_address, (address, one, other))
+    if not own.version == first.version == second.version:
+        return False
+    return int(own) ^ int(first) < int(own) ^ int(second)
+
+
+def _second_link(settings: Settings) -> tuple[str, ...]:
+    known = {link.name for link in settings.links}
+    name = next(f"net{number}" for number in range(9) if f"net{number}" not in known)
+    addresses = ", ".join(f'{node.name} = "ADDRESS"' for node in settings.nodes)
+    return ("[[links]]", f'name = "{name}"', 'kind = "udp"', f"addresses = {{ {addresses} }}")
+
+
+def _on_quorum(settings: Settings) -> Iterator[Advice]:
+    quorum, count = settings.quorum, len(settings.nodes)
+    votes = any(arbiter.nature is Nature.VOTE for arbiter in settings.arbiters)
+    if count == 2 and not quorum.two_node and not votes and not quorum.auto_tie_breaker:
+        yield Advice(
+            code="no-majority-of-two",
+            what=say("advice.no-majority-of-two"),
+            remedy=say("advice.set-two-node"),
+            lines=("[quorum]", "two_node = true"),
+        )
+    if quorum.two_node and not quorum.wait_for_all:
+        yield Advice(
+            code="no-wait-for-all",
+            what=say("advice.no-wait-for-all"),
+            remedy=say("advice.leave-wait-for-all"),
+        )
+    total = sum(node.votes for node in settings.nodes)
+    if total % 2 == 0 and count > 2 and not votes and not quorum.auto_tie_breaker:
+        yield Advice(
+            code="even-votes",
+            what=say("advice.even-votes", votes=total),
+            remedy=say("advice.odd-votes"),
+        )
+    if quorum.last_man_standing and not quorum.wait_for_all:
+        yield Advice(
+            code="last-man-without-wait",
+            what=say("advice.last-man-without-wait"),
+            remedy=say("advice.set-wait-for-all"),
+        )
+
+
+def _on_times(settings: Settings) -> Iterator[Advice]:
+    if settings.manager_grace_ms and settings.manager_grace_ms < settings.token_ms:
+        enough_ms = max(10_000, 2 * settings.token_ms)
+        yield Advice(
+            code="grace-short",
+            what=say("advice.grace-short", grace_ms=settings.manager_grace_ms, token_ms=settings.token_ms),
+            remedy=say("advice.longer-grace", grace_ms=enough_ms),
+            lines=(f"manager_grace_ms = {enough_ms}",),
+        )
+    if settings.watchdog.device and settings.watchdog.timeout_ms <= settings.manager_grace_ms:
+        yield Advice(
+            code="watchdog-short",
+            what=say("advice.watchdog-short", timeout_ms=settings.watchdog.timeout_ms, grace_ms=settings.manager_grace_ms),
+            remedy=say("advice.longer-watchdog"),
+            lines=("[watchdog]", f"timeout_ms = {settings.manager_grace_ms + 5_000}"),
+        )

@@ -21,7 +21,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 
 import msgspec
 
-from quorate.model.files.invisible import unseen
+from quorate.model.harmless import unseen
 from quorate.model.sentences import Said, Sentence, say, with_remedy
 from quorate.model.settings import SerialLink, Settings, UdpLink
 from quorate.model.words import SaidError, in_words

@@ -32,8 +32,10 @@ from .parts import (
     SerialLink,
     UdpLink,
     WatchdogSettings,
+    alerts_table,
+    console_table,
+    store_table,
 )
-from .tables import alerts_table, console_table, store_table
 
 _LINK_KEYS = {
     "udp": ("name", "kind", "number", "port", "addresses"),

@@ -13,7 +13,7 @@ import pwd
 from typing import Protocol
 
 from quorate.model.cib import Cib
-from quorate.model.files.names import is_name
+from quorate.model.files import is_name
 from quorate.model.messages import protocol
 
 from ..client import run_dir

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from quorate.model.cib import Cib, CibError, parse_fragment, query, searches
+from quorate.model.cib import Cib, CibError, parse_fragment, paths, query
 from quorate.model.messages import protocol
 
 from ..client import ANSWER_SECONDS, Connection, Wire
@@ -58,7 +58,7 @@ class LiveBackend:
     def query(
         self, *, section: str | None = None, xpath: str | None = None, no_children: bool = False, pretty: bool = True
     ) -> bytes | None:
-        if xpath is not None and not searches.is_quick(xpath):
+        if xpath is not None and not paths.is_quick(xpath):
             return self._search(xpath, no_children, pretty)
         try:
             reply = self._connection.ask(
@@ -96,7 +96,7 @@ class LiveBackend:
     ) -> None:
         from ..masks import typed  # who only looks needs none of it
 
-        if xpath is not None and not searches.is_quick(xpath):
+        if xpath is not None and not paths.is_quick(xpath):
             from .searching import by_ids
 
             named = by_ids(self.cib(), kind, xpath, xml)

@@ -10,7 +10,7 @@ import threading
 from collections.abc import Callable
 from typing import TypeVar
 
-from quorate.model.cib import Cib, CibError, searches
+from quorate.model.cib import Cib, CibError, paths
 from quorate.model.cib.operations import xpath_elements
 
 from ..failure import CommandFailed, Exit
@@ -47,10 +47,10 @@ def by_ids(cib: Cib, kind: str, search: str, xml: bytes | None) -> tuple[str, st
         found = limited(lambda: xpath_elements(cib, search))
     except CibError as error:
         raise CommandFailed(error.report.exit_code, str(error)) from None
-    chosen = searches.chosen(kind, found)
+    chosen = paths.chosen(kind, found)
     if chosen:
-        path = searches.path_to(chosen, search)
-        return (kind, path, xml) if path is not None else ("patch", None, searches.deletions(chosen, search))
+        path = paths.path_to(chosen, search)
+        return (kind, path, xml) if path is not None else ("patch", None, paths.deletions(chosen, search))
     if kind.startswith("delete"):
         return None
     raise CommandFailed(Exit.NOSUCH, f"No such device or address: nothing matches {search}")

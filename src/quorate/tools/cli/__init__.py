@@ -11,7 +11,7 @@ import importlib
 import os
 from types import ModuleType
 
-from quorate.model.files.invisible import in_arguments
+from quorate.model.harmless import in_arguments
 
 from ..failure import CommandFailed, Exit
 from ..invocation import COMMANDS, DAEMONS, Invocation

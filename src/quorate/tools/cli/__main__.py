@@ -6,7 +6,7 @@ import os
 import signal
 import sys
 
-from quorate.model.streams import speak
+from quorate.model.harmless import speak
 
 from ..invocation import from_process
 from . import execute

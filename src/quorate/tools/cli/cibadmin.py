@@ -13,8 +13,8 @@ from quorate.model.cib.acl import UNRESTRICTED, Access, Permissions, permissions
 from quorate.model.cib.document import attributes_of
 from quorate.model.cib.operations import xpath_elements
 from quorate.model.cib.patchset import for_any_version
-from quorate.model.cib.searches import is_quick
-from quorate.model.files.invisible import unseen
+from quorate.model.cib.paths import is_quick
+from quorate.model.harmless import unseen
 
 from ..backends import Backend, groups_of, open_backend
 from ..commands import cib

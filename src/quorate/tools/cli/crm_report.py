@@ -17,7 +17,7 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
-from quorate.model.files.names import is_below
+from quorate.model.files import is_below
 from quorate.model.messages import courier
 
 from ..failure import CommandFailed, Exit

@@ -10,8 +10,7 @@ from quorate.core.scheduler import schedule
 from quorate.model.cib import Cib, CibError, validate
 from quorate.model.cib.acl import not_evaluated
 from quorate.model.fencing.advice import fencing_findings
-from quorate.model.files.invisible import unseen
-from quorate.model.harmless import one_line
+from quorate.model.harmless import one_line, unseen
 from quorate.model.options.lookup import half_read, overruled_options
 from quorate.model.reports import Severity
 from quorate.model.words import in_words

@@ -12,7 +12,7 @@ import msgspec
 
 from quorate.model.sentences import say
 from quorate.model.settings import Settings, SettingsError
-from quorate.model.settings.tables import ETCD_PORT
+from quorate.model.settings.parts import ETCD_PORT
 from quorate.model.store.requests import ETCD_VERSION, Found, Read
 from quorate.model.words import in_words
 

@@ -14,7 +14,7 @@ from quorate.core.access import changes
 from quorate.core.attributes import Attributes
 from quorate.core.replication.apply import next_value
 from quorate.core.replication.output import Output
-from quorate.model.cib import CibError, query, searches, status
+from quorate.model.cib import CibError, paths, query, status
 from quorate.model.cib.private import known_attribute
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
@@ -43,7 +43,7 @@ class Queries:
     # ---- the configuration ------------------------------------------------------------------------------------------
 
     def cib(self, event: ev.Asked, request: protocol.CibQuery) -> Output:
-        if request.xpath is not None and not searches.is_quick(request.xpath):
+        if request.xpath is not None and not paths.is_quick(request.xpath):
             refused = changes.not_quick(request.xpath)
             return reply(event, rc=refused.rc, message=refused.message)
         try:

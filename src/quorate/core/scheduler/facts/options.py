@@ -9,8 +9,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from quorate.model.options import read_options
-from quorate.model.rules import RuleInput
-from quorate.model.rules.attribute_sets import IdIndex, PairSets
+from quorate.model.rules import IdIndex, PairSets, RuleInput
 from quorate.model.sentences import Said, say
 from quorate.model.values import INFINITY, clamp, parse_score
 

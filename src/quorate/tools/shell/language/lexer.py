@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 
 import msgspec
 
-from quorate.model.files.invisible import unseen, visible
+from quorate.model.harmless import unseen, visible
 from quorate.model.patterns import lazy_pattern
 
 LINE_CHARS_MAX = 1 << 20
