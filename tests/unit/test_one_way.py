@@ -39,7 +39,7 @@ JOBS = {
                 (
                     "host/engine/corosync_process.py", "host/manager/storage.py", "host/remote/container.py", "host/update/packages.py",
                     "third_party/witness/record.py", "store/files.py", "tools/changes/leave.py", "tools/enrolment/join.py",
-                    "tools/migration/files.py", "tools/store/administration.py",
+                    "tools/migration/steps.py", "tools/store/administration.py",
                 ),
                 "gives another name to what was there before",
             ),

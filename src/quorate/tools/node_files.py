@@ -1,4 +1,4 @@
-"""The files of a node, quorate.toml and the key, read and written whole; whether the node runs, and waiting until nodes have left."""
+"""This node as commands see it: quorate.toml and the key, read and written whole; its addresses; whether it runs, or has left."""
 
 from __future__ import annotations
 
@@ -66,6 +66,16 @@ def write_whole(target: Path, text: str | bytes, mode: int) -> None:
     """Write a file as a whole, and make the directories above it that are missing. Raises OSError."""
     directories.make(target.parent, 0o755)
     atomic_file.write(target, text.encode() if isinstance(text, str) else text, mode)
+
+
+def is_local(address: str) -> bool:
+    """Whether an address is this machine's own: the kernel lets a socket be bound to no other."""
+    with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM) as probe:
+        try:
+            probe.bind((address, 0))
+        except OSError:
+            return False
+        return True
 
 
 def is_running(settings: Settings) -> bool:

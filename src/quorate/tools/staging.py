@@ -1,14 +1,19 @@
-"""A staged change on the command line: shown with what the cluster would do, and made when somebody has agreed."""
+"""What the subcommands of `quorate` share: their lines of output, how they end on a failure, and how a staged change is agreed."""
 
 from __future__ import annotations
 
+import functools
 import os
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from typing import ParamSpec
 
 import click
 
 from quorate.model.harmless import one_line
+from quorate.model.settings import SettingsError
+
+from .failure import CommandFailed, Exit
 
 
 def echo(lines: Sequence[str]) -> None:
@@ -38,3 +43,26 @@ def is_agreed() -> bool:
         return True
     click.echo("Nothing was changed")
     return False
+
+
+# ---- options and failures --------------------------------------------------------------------------------------------
+
+
+_P = ParamSpec("_P")
+
+
+def told(command: Callable[_P, int]) -> Callable[_P, int]:
+    """Make a command say whatever ends it on standard error."""
+
+    @functools.wraps(command)
+    def run(*given: _P.args, **named: _P.kwargs) -> int:
+        try:
+            return int(command(*given, **named))
+        except CommandFailed as error:
+            message, code = error.message, error.code
+        except SettingsError as error:
+            message, code = str(error.mistakes[0]), Exit.CONFIG
+        click.echo(f"error: {message}", err=True)
+        return code
+
+    return run

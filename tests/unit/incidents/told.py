@@ -5,8 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from quorate.model.ids import SECOND
-from quorate.tools.history.incidents.configured import Configured, Placement
-from quorate.tools.history.incidents.entries import EntryKind, Fact
+from quorate.tools.history.incidents.entries import Configured, EntryKind, Fact, Placement
 
 
 def fact(at_s: float, kind: EntryKind, **fields: Any) -> Fact:

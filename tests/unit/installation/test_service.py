@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from quorate.tools import service
+from quorate.tools.installation import places
 from quorate.tools.setup.init import init
 
 UNIT = "quorate.service"
@@ -20,12 +20,12 @@ BY_SYSTEMD, BY_HAND = "systemctl enable --now quorate", "quorate run"
 def test_init_says_how_the_node_is_started_here(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, systemd: bool, unit: bool, expected: str
 ) -> None:
-    monkeypatch.setattr(service, "has_systemd", lambda: systemd)
-    monkeypatch.setattr(service, "UNITS", tmp_path)
-    monkeypatch.setattr(service, "UNITS_OF_PACKAGES", ())
+    monkeypatch.setattr(places, "has_systemd", lambda: systemd)
+    monkeypatch.setattr(places, "UNITS", tmp_path)
+    monkeypatch.setattr(places, "UNITS_OF_PACKAGES", ())
     if unit:
         (tmp_path / UNIT).touch()
     nodes = ["--cluster", "web", "--node", "n1=127.0.0.1", "--node", "n2=127.0.0.2", "--this", "n1"]
-    places = ["--config", str(tmp_path / "quorate.toml"), "--key-file", str(tmp_path / "authkey")]
-    told = CliRunner().invoke(init, [*nodes, *places], standalone_mode=False)
+    files = ["--config", str(tmp_path / "quorate.toml"), "--key-file", str(tmp_path / "authkey")]
+    told = CliRunner().invoke(init, [*nodes, *files], standalone_mode=False)
     assert f"\n  4. {expected}  " in told.output

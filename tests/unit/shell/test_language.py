@@ -5,8 +5,7 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from quorate.tools.shell.language.ids import assign
-from quorate.tools.shell.language.kinds import BY_KEYWORD, Element, Object
+from quorate.tools.shell.language.kinds import BY_KEYWORD, Element, Object, assign
 from quorate.tools.shell.language.lexer import LanguageError, split
 from quorate.tools.shell.language.parse import kind_for, parse
 from quorate.tools.shell.language.render import render

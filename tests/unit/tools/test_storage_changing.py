@@ -14,7 +14,7 @@ from quorate.tools.backends import live
 from quorate.tools.commands import resources
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.storage import changing, works
-from quorate.tools.storage.devices import Devices
+from quorate.tools.storage.works import Devices
 from tests.unit.storage_sets.agents import install
 from tests.unit.storage_sets.controllers import BARE, A, B, Controllers, call
 from tests.unit.storage_sets.living import LivingManager

@@ -11,9 +11,9 @@ from lxml import etree
 
 from quorate.model.storage_sets import storage_of
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.storage.devices import Devices
-from quorate.tools.storage.objections import JOURNAL_BYTES_MIN, check
+from quorate.tools.storage.create import JOURNAL_BYTES_MIN, check
 from quorate.tools.storage.wanted import Export, Volume, Wanted
+from quorate.tools.storage.works import Devices
 from tests.unit.storage_sets.agents import install
 from tests.unit.storage_sets.controllers import BARE, DISKS, A, B, Controllers, call, in_order
 from tests.unit.storage_sets.machine import Machine

@@ -20,8 +20,8 @@ from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import captured
 from quorate.tools.simulate.execution import FailedAction
 from quorate.tools.storage.create import create
-from quorate.tools.storage.devices import Devices
 from quorate.tools.storage.wanted import Export, Volume, Wanted
+from quorate.tools.storage.works import Devices
 from tests.unit.storage_sets.agents import install, stand_in
 from tests.unit.storage_sets.controllers import BARE, DISKS, NOW, A, B, Controllers, call
 from tests.unit.storage_sets.living import LivingManager

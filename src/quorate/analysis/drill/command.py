@@ -24,7 +24,7 @@ from quorate.model.state import fencings as fencing_record
 from quorate.model.state.drills import Drill, DrillRecord
 from quorate.tools import drills
 from quorate.tools.backends import Backend, open_backend
-from quorate.tools.commands.locations import clear
+from quorate.tools.commands.constraints import clear
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import from_process
 from quorate.tools.node_files import config_path, read_settings

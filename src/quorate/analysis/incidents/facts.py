@@ -27,11 +27,10 @@ from quorate.model.cib import Cib, CibError, CibVersion
 from quorate.model.cib.document import parse_fragment
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.tools.history.incidents.configured import configured, plain
 from quorate.tools.history.incidents.entries import CHANGES as CHANGES
 from quorate.tools.history.incidents.entries import EntryKind as EntryKind
 from quorate.tools.history.incidents.entries import Fact as Fact
-from quorate.tools.history.incidents.entries import facts_of
+from quorate.tools.history.incidents.entries import configured, facts_of, plain
 
 STATE_BYTES_MAX = 64 * 1024 * 1024  # a recording may come from a stranger
 SOON_NS = 5 * SECOND  # a link that falls silent so shortly before its node is lost says when

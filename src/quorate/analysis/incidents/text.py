@@ -11,8 +11,7 @@ from quorate.analysis.replay.terminal import clock, day
 from quorate.core.replication.refuted import RAN_ON
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.tools.history.incidents.account import Incident, IncidentCause
-from quorate.tools.history.incidents.configured import plain
-from quorate.tools.history.incidents.entries import EntryKind, Fact, is_order
+from quorate.tools.history.incidents.entries import EntryKind, Fact, is_order, plain
 from quorate.tools.history.incidents.serving import Interruption
 
 SAID_LINES = 8

@@ -16,7 +16,7 @@ from quorate.model.cib import Cib
 from quorate.model.ids import MILLISECOND
 from quorate.model.state.recording import DIRECTORY
 from quorate.simulation.services import plain
-from quorate.tools import durations_file
+from quorate.tools.doctor.stored import read_durations
 from quorate.tools.failure import CommandFailed
 
 from .configured import Manner, ProvedService, timeout_ms
@@ -138,7 +138,7 @@ def kept_times(state_dir: str) -> dict[tuple[str, str], int]:
     """What the manager has written down over months, of the agents on this node. An action that was cut off once may have been held up by
     something that is mended since."""
     found: dict[tuple[str, str], int] = {}
-    for name, took in durations_file.read(Path(state_dir)).items():
+    for name, took in read_durations(Path(state_dir)).items():
         resource, _, operation = name.rpartition(" ")[0].rpartition(" ")
         if operation in CHANGES and took.runs:
             found[resource, operation] = took.longest_ms

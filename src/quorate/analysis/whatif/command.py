@@ -21,7 +21,7 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.state import durations
 from quorate.model.state.durations import Durations, Took
 from quorate.simulation.services import plain
-from quorate.tools import durations_file
+from quorate.tools.doctor import stored
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.history.incidents.entries import EntryKind, Fact
 from quorate.tools.history.incidents.serving import Interruption, interruptions
@@ -179,4 +179,4 @@ def what_if(change: str, incident: str, recording: str | None) -> None:
     OPTION is an option of the cluster (stonith-timeout=90s), of a resource (web.migration-threshold=1), or of an operation
     (pgsql.stop.timeout=40s). The incident is first played with the old setting. If that does not give what happened, there is no answer."""
     path = own_recording(os.environ) if recording is None else Path(recording)
-    say(lines(path, change, incident, durations_file.read(path.parent) if recording is None else None))
+    say(lines(path, change, incident, stored.read_durations(path.parent) if recording is None else None))

@@ -27,8 +27,7 @@ from quorate.simulation.ground_truth import RunningService
 from quorate.simulation.observers import Observer
 from quorate.simulation.services import OCF_ERROR, OCF_OK, OCF_PROMOTED, SimulatedAgents, SimulatedResult, plain
 from quorate.simulation.world import World
-from quorate.tools.history.incidents.configured import configured
-from quorate.tools.history.incidents.entries import CHANGES, EntryKind, Fact
+from quorate.tools.history.incidents.entries import CHANGES, EntryKind, Fact, configured
 
 from .script import Deed, RecordedResult, Script, What
 

@@ -19,8 +19,7 @@ from quorate.model.sentences import say
 from quorate.model.state.fencings import MANUAL
 from quorate.tools.history.incidents import account
 from quorate.tools.history.incidents.account import is_trouble
-from quorate.tools.history.incidents.configured import plain
-from quorate.tools.history.incidents.entries import EntryKind, Fact
+from quorate.tools.history.incidents.entries import EntryKind, Fact, plain
 from quorate.tools.history.incidents.remembered import facts
 from quorate.tools.history.incidents.serving import Stay, stays
 

@@ -20,8 +20,8 @@ from ..backends import open_backend
 from ..changes.cluster import ChangedCluster
 from ..changes.proposal import Wishes, confirmed, told
 from ..failure import CommandFailed, Exit
+from ..installation.places import start_command
 from ..invocation import Invocation, from_process
-from ..service import start_command
 from ..shell.configuration import HIDDEN_DEFAULT, is_hidden
 from ..shell.language.kinds import listed, objects
 from ..shell.language.render import is_xml, render

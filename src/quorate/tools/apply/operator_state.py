@@ -17,8 +17,17 @@ from quorate.model.node_names import as_known
 from quorate.model.secrets import MARK
 from quorate.model.values import boolean, is_true
 
-from ..shell.language.ids import assign, taken_ids
-from ..shell.language.kinds import CONSTRAINT_TAGS, CONTAINERS, RESOURCE_TAGS, Element, Object, members, objects
+from ..shell.language.kinds import (
+    CONSTRAINT_TAGS,
+    CONTAINERS,
+    RESOURCE_TAGS,
+    Element,
+    Object,
+    assign,
+    members,
+    objects,
+    taken_ids,
+)
 from ..shell.language.lexer import LanguageError
 from ..shell.levels.configure_load import LoadedLine, put_lines
 from ..shell.session import Session

@@ -22,8 +22,7 @@ from ..failure import CommandFailed, Exit
 from ..history import restore
 from ..invocation import Invocation
 from ..shell.configuration import StagedCib
-from ..shell.language.ids import REFERENCES, taken_ids
-from ..shell.language.kinds import CONTAINERS, RESOURCE_TAGS, Element, Object, members, objects
+from ..shell.language.kinds import CONTAINERS, REFERENCES, RESOURCE_TAGS, Element, Object, members, objects, taken_ids
 from ..shell.language.lexer import LanguageError
 from ..shell.language.others import PROPERTY_SET
 from ..shell.language.parse import parse

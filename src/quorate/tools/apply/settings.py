@@ -25,9 +25,8 @@ from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..local_address import is_local
 from ..masks import Masks
-from ..node_files import config_path, is_running, read_settings, write_whole
+from ..node_files import config_path, is_local, is_running, read_settings, write_whole
 from ..setup.check import examine_link
 from . import resources
 from .document import Document

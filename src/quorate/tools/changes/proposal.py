@@ -21,8 +21,8 @@ from quorate.model.settings.effect import lines, quorum_lost
 from quorate.model.settings.raw import ChangeError
 from quorate.model.words import in_words
 
-from ..clocks import CLOCK_MS_MAX, CLOCK_MS_WISE, time_words
 from ..failure import CommandFailed, Exit
+from ..when import CLOCK_MS_MAX, CLOCK_MS_WISE, time_words
 from .cluster import Answers, ChangedCluster
 
 _P = ParamSpec("_P")

@@ -9,7 +9,7 @@ from quorate.core.scheduler.working_set import Resource, ResourceVariant
 from quorate.model.time import parse_interval_ms
 
 from ..backends import open_backend
-from ..commands import locations, parameters, resources
+from ..commands import constraints, parameters, resources
 from ..commands.agent_actions import TASKS
 from ..commands.resources import META
 from ..failure import CommandFailed, Exit, NotFound, exit_description
@@ -135,7 +135,7 @@ def _clear_history(context: Context) -> int:
     else:
         targets = [None]
     if node is not None:
-        node = locations.require_node(ws, node)
+        node = constraints.require_node(ws, node)
     if not context.backend.live:
         context.call.error(
             f"Dry run: skipping clean-up of {name or 'all resources'} on {node or 'all nodes'} due to CIB_file"
@@ -189,7 +189,7 @@ def _fail(context: Context) -> int:
         if len(where) != 1:
             raise CommandFailed(Exit.USAGE, f"{context.name} is active on {len(where)} nodes: name one with --node")
         node = where[0].name
-    node = locations.require_node(ws, node)
+    node = constraints.require_node(ws, node)
     resources.fail(context.backend, context.name, node)
     return 0
 
@@ -231,11 +231,11 @@ def _restart(context: Context) -> int:
 
 
 def _restart_on_node(context: Context, ws: WorkingSet, clone: Resource, node: str) -> int:
-    made = locations.ban(context.backend, ws, clone, node)
+    made = constraints.ban(context.backend, ws, clone, node)
     try:
         _await(context, lambda now, _: all(here.name != node for here in resources.where(now, clone.id)), f"stopped on {node}")
     finally:
-        locations.clear(context.backend, ws, made.resource, node=node)
+        constraints.clear(context.backend, ws, made.resource, node=node)
     _await(context, lambda now, is_idle: resources.is_back(now, ws, clone.id, is_idle=is_idle), "started again")
     return 0
 

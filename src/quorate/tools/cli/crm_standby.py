@@ -8,7 +8,7 @@ import sys
 from quorate.model.values import is_true
 
 from ..backends import open_backend
-from ..commands.standby_effects import is_standby_wanted
+from ..commands.nodes import is_standby_wanted
 from ..failure import CommandFailed, Exit, NoSuchNode
 from ..invocation import Invocation
 from ..options import APPLICATION_OPTIONS, OptionTable, begin, opt

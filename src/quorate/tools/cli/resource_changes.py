@@ -14,7 +14,7 @@ from quorate.model.values import parse_integer
 from quorate.model.words import in_words
 
 from ..backends import Backend, open_backend
-from ..commands import locations, parameters, resources
+from ..commands import constraints, parameters, resources
 from ..commands.resources import ELEMENT, META, clear_history
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
@@ -114,13 +114,13 @@ def delete(context: Context) -> int:
 
 
 def _until(context: Context) -> int | None:
-    until = locations.lifetime_end(context.parsed.get("lifetime"), context.call.now())
+    until = constraints.lifetime_end(context.parsed.get("lifetime"), context.call.now())
     if until is not None and not context.output.xml:
         context.output.line(f"Migration will take effect until: {iso(until)}")
     return until
 
 
-def _warn(context: Context, ban: locations.Ban | None) -> None:
+def _warn(context: Context, ban: constraints.Ban | None) -> None:
     if ban is None or context.output.xml or "quiet" in context.parsed:
         return
     verb = "being promoted" if ban.promoted else "running"
@@ -137,12 +137,12 @@ def move(context: Context) -> int:
     rsc = resources.require_whole(ws, context.name)
     promoted = "promoted" in context.parsed
     if context.node is None:
-        _warn(context, locations.move_away(context.backend, ws, rsc, promoted=promoted, until=_until(context)))
+        _warn(context, constraints.move_away(context.backend, ws, rsc, promoted=promoted, until=_until(context)))
         return 0
-    locations.require_node(ws, context.node)
+    constraints.require_node(ws, context.node)
     _warn(
         context,
-        locations.move(
+        constraints.move(
             context.backend,
             ws,
             rsc,
@@ -160,10 +160,10 @@ def ban(context: Context) -> int:
     rsc = resources.require_whole(ws, context.name)
     promoted = "promoted" in context.parsed
     if context.node is None:
-        made = locations.move_away(context.backend, ws, rsc, promoted=promoted, until=_until(context))
+        made = constraints.move_away(context.backend, ws, rsc, promoted=promoted, until=_until(context))
     else:
-        locations.require_node(ws, context.node)
-        made = locations.ban(context.backend, ws, rsc, context.node, promoted=promoted, until=_until(context))
+        constraints.require_node(ws, context.node)
+        made = constraints.ban(context.backend, ws, rsc, context.node, promoted=promoted, until=_until(context))
     _warn(context, made)
     return 0
 
@@ -174,9 +174,9 @@ def clear_expired(call: Invocation, output: Output, node: str | None) -> int:
     try:
         ws = resources.look(backend, call.now())
         if node is not None:
-            node = locations.require_node(ws, node)
+            node = constraints.require_node(ws, node)
         for rsc in ws.resources:
-            for id in locations.clear(backend, ws, rsc.id, node=None, force=False, expired=True):
+            for id in constraints.clear(backend, ws, rsc.id, node=None, force=False, expired=True):
                 if not output.xml:
                     output.line(f"Removing constraint: {id}")
     finally:
@@ -188,8 +188,8 @@ def clear(context: Context) -> int:
     ws = context.look()
     resources.require(ws, context.name, anonymous=True)
     if context.node is not None:
-        locations.require_node(ws, context.node)
-    removed = locations.clear(
+        constraints.require_node(ws, context.node)
+    removed = constraints.clear(
         context.backend,
         ws,
         context.name,

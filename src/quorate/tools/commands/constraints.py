@@ -1,4 +1,4 @@
-"""Which constraints bear on a resource: locations, and colocations in both directions (crm_resource --constraints)."""
+"""The constraints of a resource: which bear on it (crm_resource --constraints), and those that move or ban it."""
 
 from __future__ import annotations
 
@@ -8,10 +8,18 @@ import msgspec
 from lxml import etree
 
 from quorate.core.scheduler import WorkingSet
-from quorate.core.scheduler.working_set import Resource
+from quorate.core.scheduler.working_set import Resource, ResourceVariant, Role
+from quorate.model.cib import parse_fragment
+from quorate.model.node_names import same
+from quorate.model.rules import RuleInput, evaluate_rule
+from quorate.model.time import add_duration, calendar_moment, parse_duration
 from quorate.model.values import is_true, parse_score, score_text
 
+from ..backends import Backend
+from ..failure import CommandFailed, Exit, NotFound
+from ..monitor.resources import display_id, nodes_of
 from ..monitor.status import located_resources, weights_of
+from ..monitor.words import iso
 
 
 class NodePreference(msgspec.Struct, frozen=True, kw_only=True):
@@ -150,3 +158,217 @@ def _role(text: str | None) -> str | None:
         return None
     role = {"master": "Promoted", "slave": "Unpromoted"}.get(text.lower(), text.capitalize())
     return None if role == "Started" else role
+
+
+# ---- moves and bans --------------------------------------------------------------------------------------------------
+# Moving resources by constraints: prefer a node, ban one, and take both back (crm_resource --move, --ban, --clear).
+# The constraints bear Pacemaker's ids, cli-prefer-RSC and cli-ban-RSC-on-NODE; a lifetime becomes a rule with a date.
+
+
+class Ban(msgspec.Struct, frozen=True, kw_only=True):
+    """A ban that was made, to be warned of."""
+
+    id: str
+    resource: str
+    node: str
+    promoted: bool
+
+
+def lifetime_end(text: str | None, now: float) -> int | None:
+    """Wall seconds at which an ISO 8601 duration from now ends."""
+    if text is None:
+        return None
+    try:
+        end = add_duration(int(now), parse_duration(text))
+        calendar_moment(end)  # raises where there is no such day
+    except (ValueError, OverflowError) as error:
+        raise CommandFailed(
+            Exit.USAGE, f"--lifetime {text!r} is not an ISO 8601 duration such as PT2H: {error}"
+        ) from None
+    if end < int(now):
+        raise CommandFailed(Exit.USAGE, f"--lifetime {text!r} would end in the past")
+    return end
+
+
+def require_node(ws: WorkingSet, name: str) -> str:
+    """A node's name as the cluster spells it. Raises NotFound."""
+    if name not in ws.node_by_name:
+        raise NotFound(f"Node '{name}' not found")
+    return ws.node_by_name[name].name
+
+
+def _promoted_or_all(rsc: Resource, promoted: bool) -> list[str]:
+    """Where it is active (as promoted)."""
+    if not promoted:
+        return [node.name for node in nodes_of(rsc)]
+    return [node.name for child in rsc.children for node in child.running_on if child.role is Role.PROMOTED]
+
+
+def move(
+    backend: Backend,
+    ws: WorkingSet,
+    rsc: Resource,
+    node: str,
+    *,
+    promoted: bool = False,
+    until: int | None = None,
+    force: bool = False,
+) -> Ban | None:
+    """Prefer `node`. With `force` also ban where it runs now, even if that is `node`'s equal."""
+    node = require_node(ws, node)
+    if promoted and not rsc.promotable:
+        if rsc.top.promotable:
+            rsc = rsc.top
+        else:
+            promoted = False  # as the peer: the option means nothing for it
+    name = display_id(rsc)
+    current = _promoted_or_all(rsc, promoted or rsc.promotable)
+    if len(current) > 1 and rsc.kind is not ResourceVariant.CLONE:
+        raise CommandFailed(
+            Exit.MULTIPLE, f"{name} is active on {len(current)} nodes, so it cannot be moved to one: ban it from the others"
+        )
+    if len(current) == 1 and current[0] == node and not force:
+        raise CommandFailed(Exit.EXISTS, f"{name} is already active on {node}: Requested item already exists")
+    _drop(backend, name, prefer=True, banned=(node,), ws=ws)
+    location = _location(f"cli-prefer-{name}", name, promoted)
+    if until is None:
+        location.set("node", node)
+        location.set("score", "INFINITY")
+    else:
+        rule = _rule(location, f"cli-prefer-rule-{name}", "INFINITY", promoted)
+        _expression(rule, f"cli-prefer-expr-{name}", node)
+        _end(rule, f"cli-prefer-lifetime-end-{name}", until)
+    backend.change("modify", section="constraints", xml=_wrapped(location), allow_create=True)
+    if force and len(current) == 1 and current[0] != node:
+        return ban(backend, ws, rsc, current[0], promoted=promoted, until=until)
+    return None
+
+
+def move_away(
+    backend: Backend, ws: WorkingSet, rsc: Resource, *, promoted: bool = False, until: int | None = None
+) -> Ban:
+    """Ban the one node on which it runs. CommandFailed(64) when there is not exactly one."""
+    name = display_id(rsc)
+    current = _promoted_or_all(rsc, promoted)
+    if len(current) != 1 and rsc.kind is ResourceVariant.CLONE and rsc.promotable and not promoted:
+        current = _promoted_or_all(rsc, True)
+    if len(current) != 1:
+        raise CommandFailed(
+            Exit.USAGE,
+            f"Resource '{name}' not moved: active in {len(current)} locations"
+            f"{' (promoted in ' + str(len(_promoted_or_all(rsc, True))) + ')' if rsc.promotable else ''}.\n"
+            f"To prevent '{name}' from running on a specific location, specify a node.",
+        )
+    return ban(backend, ws, rsc, current[0], promoted=promoted, until=until)
+
+
+def ban(
+    backend: Backend, ws: WorkingSet, rsc: Resource, node: str, *, promoted: bool = False, until: int | None = None
+) -> Ban:
+    node = require_node(ws, node)
+    name = display_id(rsc)
+    id = f"cli-ban-{name}-on-{node}"
+    location = _location(id, name, promoted)
+    if until is None:
+        location.set("node", node)
+        location.set("score", "-INFINITY")
+    else:
+        rule = _rule(location, f"{id}-rule", "-INFINITY", promoted)
+        _expression(rule, f"{id}-expr", node)
+        _end(rule, f"{id}-lifetime", until)
+    backend.change("modify", section="constraints", xml=_wrapped(location), allow_create=True)
+    return Ban(id=id, resource=name, node=node, promoted=promoted)
+
+
+def clear(
+    backend: Backend,
+    ws: WorkingSet,
+    resource: str,
+    *,
+    node: str | None = None,
+    force: bool = False,
+    expired: bool = False,
+) -> list[str]:
+    """Ids of the constraints that were removed."""
+    constraints = _constraints(backend)
+    ids: list[str] = []
+    for location in constraints.iterfind("rsc_location"):
+        id = str(location.get("id", ""))
+        is_prefer, is_ban = id == f"cli-prefer-{resource}", id.startswith(f"cli-ban-{resource}-on-")
+        if not is_prefer and not is_ban:
+            continue
+        if expired:
+            if _has_expired(location, ws.now):
+                ids.append(id)
+        elif node is None or _names(location, node) or (is_prefer and force):
+            ids.append(id)
+    for id in ids:
+        backend.change("delete", section="constraints", xml=etree.tostring(etree.Element("rsc_location", id=id)))
+    return ids
+
+
+def _drop(backend: Backend, resource: str, *, prefer: bool, banned: tuple[str, ...], ws: WorkingSet) -> None:
+    """Delete what is in the way of a new preference: an old one, and a ban of the node that is now wanted."""
+    present = {str(e.get("id")) for e in _constraints(backend).iterfind("rsc_location")}
+    wanted = [f"cli-prefer-{resource}"] * prefer + [f"cli-ban-{resource}-on-{node}" for node in banned]
+    for id in wanted:
+        if id in present:
+            backend.change("delete", section="constraints", xml=etree.tostring(etree.Element("rsc_location", id=id)))
+
+
+def _constraints(backend: Backend) -> etree._Element:
+    return parse_fragment(backend.query(section="constraints", pretty=False) or b"<constraints/>")
+
+
+def _names(location: etree._Element, node: str) -> bool:
+    if same(location.get("node", ""), node):
+        return True
+    return any(e.get("attribute") == "#uname" and same(e.get("value", ""), node) for e in location.iter("expression"))
+
+
+def _has_expired(location: etree._Element, now: int) -> bool:
+    """Whether a constraint's rules have an end, and that is past."""
+    ends = [date.get("end") for date in location.iterfind("rule/date_expression") if date.get("operation") in ("lt", "in_range")]
+    return bool(ends) and all(end is not None and _is_past(end, now) for end in ends)
+
+
+def _is_past(end: str, now: int) -> bool:
+    alone = etree.Element("rule", id="r")
+    etree.SubElement(alone, "date_expression", id="d", operation="lt").set("end", end)
+    return not evaluate_rule(alone, RuleInput(now=now))
+
+
+def _location(id: str, resource: str, promoted: bool) -> etree._Element:
+    element = etree.Element("rsc_location", id=id)
+    element.set("rsc", resource)
+    element.set("role", "Promoted" if promoted else "Started")
+    return element
+
+
+def _rule(location: etree._Element, id: str, score: str, promoted: bool) -> etree._Element:
+    """Add a rule to a location. The role of a location does not count for its rules. Pacemaker's command leaves theirs out, so that its ban
+    for a time stops what it was to demote."""
+    rule = etree.SubElement(location, "rule", id=id, score=score)
+    rule.set("boolean-op", "and")
+    if promoted:
+        rule.set("role", "Promoted")
+    return rule
+
+
+def _expression(rule: etree._Element, id: str, node: str) -> None:
+    expression = etree.SubElement(rule, "expression", id=id, attribute="#uname")
+    expression.set("operation", "eq")
+    expression.set("value", node)
+    expression.set("type", "string")
+
+
+def _end(rule: etree._Element, id: str, until: int) -> None:
+    date = etree.SubElement(rule, "date_expression", id=id, operation="lt")
+    date.set("end", iso(until))
+
+
+def _wrapped(location: etree._Element) -> bytes:
+    root = etree.Element("constraints")
+    root.append(location)
+    data: bytes = etree.tostring(root)
+    return data

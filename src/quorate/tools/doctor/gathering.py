@@ -24,7 +24,7 @@ from quorate.model.state.drills import DrillRecord
 from quorate.model.state.fencings import Tried
 from quorate.model.words import in_words
 
-from .. import durations_file, firewall
+from .. import firewall
 from ..client import Connection
 from ..confinement import problems as confinement
 from ..drills import read as read_drills
@@ -32,7 +32,7 @@ from ..failure import CommandFailed
 from ..node_files import is_running, read_settings
 from ..peer_requests import ask_peers
 from ..setup.check import examine_machine
-from . import machine, storage_files
+from . import machine, storage_files, stored
 from .machine import own_cards, own_zone
 from .stored import read_configuration
 
@@ -70,7 +70,7 @@ def gather(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> Gathere
         machine=MachineFacts(problems=problems, cards=cards, **own_zone(None)),
         tried=_own_record(settings, unseen),
         drills=_drills(settings),
-        took=durations_file.read(Path(settings.state_dir)),
+        took=stored.read_durations(Path(settings.state_dir)),
     )
     is_stopped = cib is None and not is_running(settings)
     if cib is not None:
@@ -216,7 +216,7 @@ def examined(config: Path) -> courier.Examined:
     digest, tried, took = "", None, {}
     try:
         settings = read_settings(config)
-        digest, tried, took = settings.digest(), _own_record(settings, []), durations_file.read(Path(settings.state_dir))
+        digest, tried, took = settings.digest(), _own_record(settings, []), stored.read_durations(Path(settings.state_dir))
         found = [*examine_machine(settings), *_room(settings), *machine.cgroup_problems(), *machine.store_problems(settings)]
         found += [*machine.patching_problems(), *firewall.problems(settings, own_cards()), *confinement.problems()]
         if storage_files.has_sets(Path(settings.state_dir)):

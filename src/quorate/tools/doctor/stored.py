@@ -1,4 +1,4 @@
-"""The configuration that a node has on its disk, read without a manager and without changing anything."""
+"""What a node has on its disk, read without a manager and without changing anything: the configuration, and how long agents need."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from pathlib import Path
 from quorate.core.replication.stored import replayed
 from quorate.model.cib import Cib, CibError
 from quorate.model.entries import Position
+from quorate.model.state.durations import NAME, Took, parse
 from quorate.model.state.files import GENERATION_NAME, JOURNAL_NAME, parse_journal, unsealed
 
 
@@ -41,3 +42,12 @@ def _records(directory: Path, first: int, position: Position, journals: list[int
         if journal.damaged:
             break
     return records
+
+
+def read_durations(state: Path) -> dict[str, Took]:
+    """Read how long the agents of this node have needed, as its manager has written it down. Nothing where there is no such file, or it may
+    not be read."""
+    try:
+        return parse((state / NAME).read_bytes())
+    except OSError:
+        return {}

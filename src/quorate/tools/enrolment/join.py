@@ -21,11 +21,10 @@ from quorate.handshake import Forged
 from quorate.model.messages import enrolment
 from quorate.model.settings import Settings, SettingsError
 
-from ..clocks import CLOCK_MS_MAX, time_words
 from ..failure import CommandFailed, Exit
-from ..local_address import is_local
-from ..node_files import config_path, is_running, read_settings, write_whole
-from ..service import start_command
+from ..installation.places import start_command
+from ..node_files import config_path, is_local, is_running, read_settings, write_whole
+from ..when import CLOCK_MS_MAX, time_words
 from .keys import files, marks_at, place_of
 from .talk import SECONDS, OtherVersion, Talk, TalkBroken
 

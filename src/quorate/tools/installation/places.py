@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import re
+import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -142,3 +143,20 @@ def _group_of_serial_lines(root: Path) -> str:
         return SERIAL_LINES
     found = next((name for name in ("dialout", "uucp") if name in known), "")
     return f"SupplementaryGroups={found}\n" if found else ""
+
+
+# ---- starting a node -------------------------------------------------------------------------------------------------
+# How a node is started on this machine: by systemd where that runs and knows the unit, else by hand.
+
+
+UNIT = "quorate.service"
+
+
+def has_systemd() -> bool:
+    return os.path.isdir("/run/systemd/system") and shutil.which("systemctl") is not None
+
+
+def start_command() -> str:
+    if has_systemd() and any((place / UNIT).exists() for place in (UNITS, *UNITS_OF_PACKAGES)):
+        return "systemctl enable --now quorate"
+    return "quorate run"

@@ -25,10 +25,9 @@ from ..cli.crm_verify import findings
 from ..commands import agents
 from ..failure import CommandFailed, Exit, fail
 from ..invocation import from_process
-from ..local_address import is_local
-from ..node_files import config_path
+from ..node_files import config_path, is_local
 from ..setup.corosync import conf_path
-from . import files, peer, steps
+from . import peer, steps
 
 STEPS = {
     "files": "read the old cluster, and write the files of this node",
@@ -94,7 +93,7 @@ def import_(
     try:
         if step == "files" or dry_run:
             if undo and not dry_run:
-                lines = files.undo(steps.own_settings(target), target)
+                lines = steps.undo(steps.own_settings(target), target)
             else:
                 given = {"engine": engine, "key_file": key_file, "state_dir": state_dir, "run_dir": run_dir}
                 places = {name: value for name, value in given.items() if value and value != "heartbeat"}
@@ -133,7 +132,7 @@ def look_at(conf: Path, cib: str | None, node: str, given: dict[str, str], targe
         if wrong:
             raise CannotImport(say("migration.corosync-unfit", problem=wrong[0].said))
     first = first_cib(source.cib, found.members, cluster=found.settings.cluster, version=__version__, engine=engine)
-    key = None if engine == "corosync" else files.key_text(root, found.settings.cluster)
+    key = None if engine == "corosync" else steps.key_text(root, found.settings.cluster)
     now = int(time.time())
     notes = [*found.differences, *differences(source.cib, found.members, now), *_missing_agents(source.cib)]
     return ImportPlan(source=source, found=found, first=first, key=key, conf=conf, notes=tuple(notes))
@@ -212,13 +211,13 @@ def shown(look: ImportPlan, target: Path) -> Sequence[str]:
 def write(look: ImportPlan, target: Path, forced: bool) -> Sequence[str]:
     """Write the imported files, and return the lines to print. Raises CommandFailed, and then nothing was written."""
     settings = look.found.settings
-    files.check_place(settings, target)
-    against = list(files.objections(settings, target, look.found.text, look.key))
+    steps.check_place(settings, target)
+    against = list(steps.objections(settings, target, look.found.text, look.key))
     if against and not forced:
         raise CommandFailed(Exit.EXISTS, f"{'; '.join(against)}: --force replaces that (and keeps it as *.old)")
     try:
-        files.write_state(settings, look.source.cib, look.first)
-        files.write_settings(settings, target, look.found.text, look.key)
+        steps.write_state(settings, look.source.cib, look.first)
+        steps.write_settings(settings, target, look.found.text, look.key)
     except OSError as error:
         raise CommandFailed(
             Exit.CANTCREAT, f"{error.filename or target} cannot be written ({error.strerror}); take it back with --undo"

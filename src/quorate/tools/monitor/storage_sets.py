@@ -41,10 +41,10 @@ class Path(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SetState(msgspec.Struct, frozen=True, kw_only=True):
-    """`node`: where it runs, or was seen last; "" for nowhere. `task`: "Starting" or "Stopping" while that lasts. `ports`: interface ->
-    node -> has link, None where nobody has looked yet. `paths`: by volume. `unserved`: by volume with files, the resources that clients
-    miss. `unsure`: volumes that clients may reach by a controller that is lost and not fenced yet. `worry`: what the last monitor said of a
-    set that runs and is not whole; None while there was none."""
+    """The state of one set. `node`: where it runs, or was seen last; "" for nowhere. `task`: "Starting" or "Stopping" while that lasts.
+    `ports`: interface -> node -> has link, None where nobody has looked yet. `paths`: by volume. `unserved`: by volume with files, the
+    resources that clients miss. `unsure`: volumes that clients may reach by a controller that is lost and not fenced yet. `worry`: what the
+    last monitor said of a set that runs and is not whole; None while there was none."""
 
     each: StorageSet
     whereabouts: Whereabouts
@@ -64,7 +64,7 @@ class SetState(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def sentence(self) -> str:
-        """Without the set's name."""
+        """Where the set is, in words, without its name."""
         home, node = self.each.home, self.node
         match self.whereabouts:
             case Whereabouts.HOME:
@@ -83,7 +83,7 @@ class SetState(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def states(ws: WorkingSet) -> list[SetState]:
-    """Of all sets, by name."""
+    """The states of all sets, by name."""
     return [_state(ws, each) for each in sorted(storage_of(ws.cib).sets, key=lambda each: each.name)]
 
 
@@ -126,12 +126,12 @@ def _whereabouts(ws: WorkingSet, each: StorageSet, where: list[Node]) -> tuple[W
 
 
 def _is_lost(node: Node) -> bool:
-    """And not fenced yet: what it ran may still run."""
+    """Whether a node is lost and not fenced yet: what it ran may still run."""
     return node.unclean and not node.online
 
 
 def _may_run(ws: WorkingSet, rsc: Resource | None) -> bool:
-    """On a controller that is lost."""
+    """Whether a resource may run on a controller that is lost."""
     return rsc is not None and any(_is_lost(node) and (node.unseen or node in rsc.running_on) for node in controllers(ws))
 
 
@@ -155,7 +155,7 @@ def _instances(ws: WorkingSet, front: str) -> list[Resource]:
 
 
 def _is_unsure(ws: WorkingSet, front: str, paths: tuple[Path, ...]) -> bool:
-    """The other controller passes everything on to the best one."""
+    """Whether clients may reach a volume by a lost controller. The other controller passes everything on to the best one."""
     return not any(path.is_best for path in paths) and any(_may_run(ws, rsc) for rsc in _instances(ws, front))
 
 

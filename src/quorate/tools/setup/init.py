@@ -13,7 +13,7 @@ from quorate.model.words import in_words
 from quorate.tools.node_files import config_path, write_whole
 
 from ..failure import Exit, fail
-from ..service import start_command
+from ..installation.places import start_command
 from . import corosync
 from .check import examine_address
 

@@ -1,9 +1,11 @@
-"""What is wrong with a resource by what its agent says of itself: the agent, its parameters, its operations."""
+"""Findings about a configuration, and those by what an agent says of itself: the agent, its parameters, its operations."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
+
+import msgspec
 
 from quorate.model.agents import Metadata
 from quorate.model.options import FENCING
@@ -12,8 +14,36 @@ from quorate.model.values import is_true
 
 from .agents import AgentBook, spec_of
 from .language.kinds import Element, Object
-from .remark import Remark, error, unknown_name, warning
 from .structure import did_you_mean
+
+
+class Remark(msgspec.Struct, frozen=True, kw_only=True):
+    """An error, a warning or a note about the configuration. `about`: the id by which the line to blame is known (`blamed`), where there is
+    one. `is_note`: advice that crmsh does not give. `is_misspelt`: a warning about a name that is unknown, and probably a typing error."""
+
+    error: bool
+    text: str
+    about: str = ""
+    is_note: bool = False
+    is_misspelt: bool = False
+
+
+def error(text: str) -> Remark:
+    return Remark(error=True, text=text)
+
+
+def warning(text: str) -> Remark:
+    return Remark(error=False, text=text)
+
+
+def unknown_name(text: str, hint: str) -> Remark:
+    """The warning about an unknown name. `hint`: which known name is similar, as it ends the sentence. Without one, it may be a name of the
+    user's own."""
+    return Remark(error=False, text=f"{text}{hint}", is_misspelt=bool(hint))
+
+
+# ---- agents and parameters -------------------------------------------------------------------------------------------
+
 
 _SUPPLIED = frozenset({"action", "plug", "port", "nodename", "uuid"})  # the cluster gives them to fence agents
 _ALWAYS = frozenset({"trace_ra", "trace_file", "trace_dir", "trace_log"})

@@ -29,7 +29,16 @@ from quorate.model.values import INFINITY, is_true
 from quorate.model.words import in_words
 
 from ..commands.retired import retired
-from .agent_checks import default_timeout, lacking_capabilities, of_agent, taken_twice
+from .agent_checks import (
+    Remark,
+    default_timeout,
+    error,
+    lacking_capabilities,
+    of_agent,
+    taken_twice,
+    unknown_name,
+    warning,
+)
 from .agents import AgentBook
 from .language.constraints import ROLES
 from .language.kinds import CLONES, Element, Object, id_of, kind_of, objects
@@ -37,7 +46,6 @@ from .language.others import PROPERTY_SET
 from .language.render import HIDDEN_VALUE
 from .language.resources import OP_ATTRIBUTES
 from .obscured import obscured
-from .remark import Remark, error, unknown_name, warning
 from .structure import MERGED, constraints, did_you_mean
 
 if TYPE_CHECKING:

@@ -23,6 +23,7 @@ from quorate.model.secrets import names_a_secret
 from ..backends import Backend
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
+from .agent_checks import Remark
 from .agents import AgentBook
 from .checks import check
 from .language.kinds import Element, Object, ObjectKind, listed, objects
@@ -32,7 +33,6 @@ from .language.render_sets import Rendering, style_for
 from .language.sets import Context
 from .obscured import reveal
 from .putting import existing, insert, merge, other_name, replace
-from .remark import Remark
 from .structure import MERGED
 
 if TYPE_CHECKING:

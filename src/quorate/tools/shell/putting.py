@@ -14,7 +14,7 @@ from lxml import etree
 from quorate.model.cib import Cib
 from quorate.model.node_names import same
 
-from .language import ids
+from .language import kinds
 from .language.kinds import (
     CONSTRAINT_TAGS,
     CONTAINERS,
@@ -115,7 +115,7 @@ def insert(cib: Cib, kind: ObjectKind, element: Element) -> tuple[Object, list[s
         return old, other_name(old, element)
     check_id(kind, name)
     notes = _take_members(cib, element, name, renames=True)
-    ids.assign(element, ids.Taken(cib.ids(), name))
+    kinds.assign(element, kinds.Taken(cib.ids(), name))
     _place(cib, kind, element)
     found = object_of(element)
     assert found is not None
@@ -160,7 +160,7 @@ def replace(cib: Cib, old: Object, element: Element, kind: ObjectKind) -> Object
     cib.unindex_subtree(old.element)
     parent.replace(old.element, element)
     cib.index_subtree(element)
-    ids.assign(element, ids.Taken(cib.ids()))
+    kinds.assign(element, kinds.Taken(cib.ids()))
     cib.index_subtree(element)  # with the ids that were given
     found = object_of(element)
     assert found is not None
@@ -181,7 +181,7 @@ def merge(cib: Cib, old: Element, new: Element) -> None:
                 old.append(child)
             else:
                 _merge_pairs(target, child)
-    ids.assign(old, ids.Taken(cib.ids()))
+    kinds.assign(old, kinds.Taken(cib.ids()))
     cib.index_subtree(old)
 
 

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator
 
 from lxml import etree
 
-from .language import ids
+from .language import kinds
 from .language.kinds import (
     CLONES,
     CONSTRAINT_TAGS,
@@ -196,7 +196,7 @@ def rename(configuration: Element, old: str, new: str) -> list[str]:
     found = require(configuration, old)
     if found.keyword == "node":
         raise LanguageError(f"{old} is a node; nodes cannot be renamed here")
-    if find(configuration, new) is not None or new in ids.taken_ids(configuration):
+    if find(configuration, new) is not None or new in kinds.taken_ids(configuration):
         raise LanguageError(f"the id {new} is in use already")
     check_id(found.kind, new)
     found.element.set("id", new)
@@ -219,12 +219,12 @@ def rename(configuration: Element, old: str, new: str) -> list[str]:
 
 def _rename_parts(configuration: Element, element: Element, old: str, new: str) -> None:
     """The ids that were made of the old one: whoever gets that name next needs them for itself."""
-    taken = ids.taken_ids(configuration)
+    taken = kinds.taken_ids(configuration)
     changed: dict[str, str] = {}
     for part in _parts(element):
         own = part.get("id") or ""
         if own.startswith(f"{old}-"):
-            changed[own] = ids.unique(f"{new}{own[len(old) :]}", taken)
+            changed[own] = kinds.unique(f"{new}{own[len(old) :]}", taken)
             part.set("id", changed[own])
             taken.add(changed[own])
     for reference in configuration.iter(etree.Element) if changed else ():
@@ -236,14 +236,14 @@ def _rename_parts(configuration: Element, element: Element, old: str, new: str) 
 def _parts(element: Element) -> Iterator[Element]:
     """What is below an element and has no name of its own."""
     for child in element.iterchildren(etree.Element):
-        if child.tag not in RESOURCE_TAGS and child.tag not in ids.REFERENCES:
+        if child.tag not in RESOURCE_TAGS and child.tag not in kinds.REFERENCES:
             yield child
             yield from _parts(child)
 
 
 def _rename_moves(configuration: Element, old: str, new: str) -> None:
     """`crm resource move`, `ban` and `clear` find their constraints by ids made of the resource's."""
-    taken = ids.taken_ids(configuration)
+    taken = kinds.taken_ids(configuration)
     for constraint in constraints(configuration):
         id = constraint.get("id") or ""
         ban, prefer = f"cli-ban-{old}-on-", f"cli-prefer-{old}"

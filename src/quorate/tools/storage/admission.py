@@ -25,7 +25,7 @@ from ..peer_requests import ask_peers, keep_secret
 from ..shell.configuration import StagedCib
 from ..shell.session import Session
 from ..staging import echo, is_agreed, show_change
-from .given import give
+from .layout import give
 from .wanted import refused
 
 _INITIATOR = lazy_pattern(r"(iqn|eui|naa)\.[a-z0-9.:-]{1,219}")
@@ -35,7 +35,7 @@ _HOST = lazy_pattern(r"[@*?A-Za-z0-9][*?A-Za-z0-9_.-]{0,252}")
 
 
 def shown(state: SetState) -> list[str]:
-    """By volume."""
+    """Who may use the set, a line for each volume."""
     lines = []
     for volume in state.each.volumes:
         who = ", ".join(volume.clients) or "every machine that reaches the controllers"
@@ -44,7 +44,7 @@ def shown(state: SetState) -> list[str]:
 
 
 def let_in(call: Invocation, state: SetState, chosen: Sequence[str], *, dry_run: bool, yes: bool) -> int:
-    """`chosen`: nothing for all."""
+    """Let only these clients use a set. `chosen`: nothing for all."""
     name, shares = state.each.name, state.each.shares
     if shares:
         if len(chosen) != 1:
@@ -74,7 +74,7 @@ def _all(resources: Sequence[str], name: str, value: str) -> Callable[[StagedCib
 
 
 def _network(text: str) -> str:
-    """As exportfs takes it: a network, an address, or a machine's name, also with * and ?."""
+    """A client as exportfs takes it: a network, an address, or a machine's name, also with * and ?."""
     try:
         return str(ipaddress.ip_network(text))
     except ValueError:
@@ -93,7 +93,8 @@ def _check_fronts(state: SetState) -> None:
 
 
 def ask_for_password(call: Invocation, state: SetState, user: str, *, dry_run: bool, yes: bool) -> int:
-    """`user` "": none any more. The password lies on the nodes, not in the CIB, and is there before the CIB says so."""
+    """Set the user and the password of a set's iSCSI volumes. `user` "": none any more. The password lies on the nodes, not in the CIB, and
+    is there before the CIB says so."""
     if state.each.shares:
         raise refused(f"passwords are for iSCSI; {state.each.name} exports files by NFS")
     _check_fronts(state)
@@ -141,7 +142,7 @@ def _keep(call: Invocation, secret: Secret) -> None:
 
 
 def copy_password(call: Invocation, staged: StagedCib, front: str, new: str) -> None:
-    """For a volume that is added beside another one."""
+    """Copy the password of a front to another one, such as that of a volume that is added beside it."""
     beside = staged.cib.find_id(front)
     if beside is None or written_parameters(beside).get("password") != MARK:
         return
@@ -157,7 +158,7 @@ def _change(
     call: Invocation, change: Callable[[StagedCib], None], after: Sequence[str], *, dry_run: bool, yes: bool,
     first: Callable[[], None] | None = None,
 ) -> int:  # fmt: skip
-    """`first`: what must be there before the configuration says so."""
+    """Stage a change, show it, ask, and commit it. `first`: what must be there before the configuration says so."""
     session = Session(call)
     try:
         staged = session.staged

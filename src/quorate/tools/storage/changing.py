@@ -3,8 +3,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import functools
+import sys
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from typing import ParamSpec
 
 import click
 
@@ -12,18 +15,47 @@ from quorate.model.storage_sets import storage_of, strict_name
 from quorate.tools.monitor.storage_sets import SetState
 
 from ..backends import Backend, open_backend
+from ..failure import CommandFailed
 from ..history.difference import difference
 from ..history.restore import foreseen
-from ..invocation import Invocation
+from ..invocation import Invocation, from_process
 from ..shell.session import Session
 from ..staging import echo, show_change
-from . import admission, disks, layout, renaming, shares, volumes
-from .devices import Devices
+from . import admission, disks, layout, renaming, volumes
+from .create import check_names
 from .ending import bound_to, end
-from .invoking import HELP, from_here, told
-from .objections import check_names
 from .wanted import refused, volumes_of
-from .works import carry_out, served_here, state_of
+from .works import Devices, carry_out, served_here, state_of
+
+# ---- all commands ----------------------------------------------------------------------------------------------------
+# What the commands of `quorate storage` have in common: how they are called, and how they end.
+
+
+HELP = {"help_option_names": ["-h", "--help"]}
+_P = ParamSpec("_P")
+
+
+def told(command: Callable[_P, int]) -> Callable[_P, int]:
+    """Make a command say whatever ends it on standard error, a line for each reason."""
+
+    @functools.wraps(command)
+    def run(*given: _P.args, **named: _P.kwargs) -> int:
+        try:
+            return int(command(*given, **named))
+        except CommandFailed as failure:
+            for reason in failure.message.splitlines():
+                click.echo(f"error: {reason}", err=True)
+            return failure.code
+
+    return run
+
+
+def from_here() -> Invocation:
+    return from_process("quorate", sys.argv[1:])
+
+
+# ---- commands that change a set --------------------------------------------------------------------------------------
+
 
 _DRY_RUN = click.option("--dry-run", is_flag=True, help="Only show what would be done.")
 _YES = click.option("-y", "--yes", is_flag=True, help="Do not ask.")
@@ -127,8 +159,8 @@ def add_volume(name: str, volume: str, dry_run: bool, yes: bool) -> int:
         staged = session.staged
         check_names(storage_of(staged.original.root), state.each.name, [new.name], is_iscsi=not state.each.shares)
         if state.each.shares:
-            works += shares.prepared(state, new, shares.kind_of(staged, state.each.shares[-1])) if works else []
-            shares.stage(staged, state, new)
+            works += volumes.prepared(state, new, volumes.kind_of(staged, state.each.shares[-1])) if works else []
+            volumes.stage(staged, state, new)
             after = f"Clients mount it as {layout.directory(state.each.name, new.name)}."
         else:
             beside = staged.cib.find_id(state.each.volumes[0].front)
@@ -159,7 +191,7 @@ def remove_volume(name: str, volume: str, dry_run: bool, yes: bool) -> int:
         f"To delete it for ever, on the controller that serves {state.each.name}: lvremove {layout.group_of(state.each.name)}/{volume}",
     ]
     if share := next((each for each in state.each.shares if each.name == volume), None):
-        names, also = shares.removal(state, share)
+        names, also = volumes.removal(state, share)
         return end(call, names, after, dry_run=dry_run, yes=yes, also=also)
     found = next((each for each in state.each.volumes if each.name == volume), None)
     if found is None:
@@ -238,7 +270,7 @@ def delete(name: str, dry_run: bool, yes: bool) -> int:
     call = from_here()
     with _backend(call) as backend:
         state, root = state_of(backend, name, call.now()), backend.cib().root
-    shares.check_can_stop(state)
+    volumes.check_can_stop(state)
     after = [
         "The data is still on the disks. The set comes back if you create it with the same disks and volumes.",
         f"To erase it for ever: mdadm --zero-superblock {' '.join(state.each.disks)}",

@@ -10,16 +10,15 @@ from collections.abc import Iterator, Mapping, Sequence
 from quorate.tools.monitor.storage_sets import SetState
 
 from ..failure import Exit
-from .devices import Devices
-from .objections import ask_agent
+from .create import ask_agent
 from .wanted import device_of, refused
-from .works import Work
+from .works import Devices, Work
 
 _GROWING = ("raid4", "raid5", "raid6")
 
 
 def replaced(state: SetState, old: str, new: str, devices: Devices, environ: Mapping[str, str]) -> tuple[list[Work], list[str]]:
-    """The steps, and what comes then. Raises CommandFailed."""
+    """The steps that replace a disk, and what to say after them. Raises CommandFailed."""
     array, path = state.each.name, f"/dev/{state.each.name}"
     if old not in state.each.disks:
         raise refused(f"{old} is no disk of {array}; it has {' '.join(state.each.disks)}", Exit.NOSUCH)
@@ -47,15 +46,15 @@ def spare(state: SetState, new: str, devices: Devices, environ: Mapping[str, str
 
 
 def _adding(array: str, disk: str, devices: Devices) -> Iterator[Work]:
-    """A disk that was replaced stays in the array as a broken one."""
+    """The steps that add a disk. A disk that was replaced stays in the array as a broken one."""
     if "faulty" in devices.member(array, disk):
         yield Work(("mdadm", f"/dev/{array}", "--remove", disk), may_stay=True)
     yield Work(("mdadm", f"/dev/{array}", "--add", disk), ("mdadm", f"/dev/{array}", "--remove", disk))
 
 
 def grown(state: SetState, new: Sequence[str], devices: Devices, environ: Mapping[str, str]) -> tuple[list[Work], list[str]]:
-    """md reshapes no array that has a partial parity log: this is switched off for the time. Without `new`: what is left of a command that
-    was cut off."""
+    """The steps that make an array larger, and what to say after them. md reshapes no array that has a partial parity log: this is switched
+    off for the time. Without `new`: what is left of a command that was cut off."""
     array, path = state.each.name, f"/dev/{state.each.name}"
     if devices.array(array, "level") not in _GROWING:
         raise refused(f"{array} is no RAID 5 or 6, so more disks would not make it larger", Exit.CONFIG)
@@ -98,7 +97,7 @@ def _is_in(array: str, disk: str, devices: Devices) -> bool:
 
 
 def _check_new(state: SetState, new: Sequence[str], devices: Devices, environ: Mapping[str, str]) -> None:
-    """The agent knows what a disk must be like, and what has it in use."""
+    """Check disks that are to join an array. The agent knows what a disk must be like, and what has it in use."""
     for disk in new:
         name = devices.kernel_name(device_of(disk))
         if not name:

@@ -38,7 +38,7 @@ def bound_to(root: Element, resource: str) -> list[str]:
 
 
 def _primitives(root: Element, names: Sequence[str]) -> list[str]:
-    """What groups and clones are nothing without."""
+    """The primitives in these resources. Groups and clones are nothing without them."""
     tops = [each for each in root.iterfind("configuration/resources//*[@id]") if each.get("id") in names]
     return [each.get("id") or "" for top in tops for each in top.iter("primitive")]
 
@@ -47,7 +47,8 @@ def end(
     call: Invocation, names: Sequence[str], after: Sequence[str], *, dry_run: bool, yes: bool,
     also: Callable[[StagedCib], None] | None = None
 ) -> int:
-    """`names`: resources, of which the last ones are stopped last. `after`: what people should know then. `also`: what else changes."""
+    """Stop resources and take them out of the configuration. `names`: resources, of which the last ones are stopped last. `after`: what
+    people should know then. `also`: what else changes."""
 
     def change(staged: StagedCib) -> None:
         delete(staged.configuration, _primitives(staged.cib.root, names))
@@ -76,8 +77,8 @@ def end(
 
 @contextmanager
 def stopped(session: Session, names: Sequence[str], wall: Callable[[], int]) -> Iterator[list[parameters.ParameterChange]]:
-    """While the constraints are there: without them all would stop at once, and an array in use cannot. What does not get to its end lets
-    them go on as before. Gives what was changed for that. Raises CommandFailed."""
+    """Stop resources while their constraints are there: without them all would stop at once, and an array in use cannot. What does not get
+    to its end lets them go on as before. Gives what was changed for that. Raises CommandFailed."""
     backend = session.backend
     before: list[parameters.ParameterChange] = []
     try:

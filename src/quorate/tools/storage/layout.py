@@ -1,4 +1,4 @@
-"""The objects of the configuration that make a storage set, as lines of the crm shell's language, each a list of words. Pure.
+"""The objects of the configuration that make a storage set, as lines of the crm shell's language, and their parameters.
 
 Scores: a port outweighs everything (1000 each), then the set stays where it is (200), then it goes home (100). So a failed port moves it,
 and nothing moves back by itself. The claims c1 and c2 do go home by themselves: only a claim that runs at home can be started
@@ -9,8 +9,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
+from lxml import etree
+
+from quorate.model.cib.nvpairs import find_pairs, resource_place, sanitize_id
 from quorate.model.storage_sets import Storage, strict_name
 
+from ..shell.configuration import StagedCib
 from .wanted import Export, Volume, Wanted
 
 PORT, STAY, HOME = 1000, 200, 100
@@ -31,8 +35,8 @@ def device(name: str, volume: str) -> str:
 
 
 def lines(wanted: Wanted, storage: Storage, nodes: Sequence[str], serials: Mapping[str, str], fsid: int) -> list[Line]:
-    """`nodes`: the two controllers. `serials`: of each volume that is exported by iSCSI, unlike any other in the world.
-    `fsid`: the first number for NFS that is free."""
+    """The lines of a new set, each a list of words. `nodes`: the two controllers. `serials`: of each volume that is exported by iSCSI,
+    unlike any other in the world. `fsid`: the first number for NFS that is free."""
     claims = {node: storage.controllers.get(node) or f"c{number}" for number, node in enumerate(nodes, 1)}
     monitors = {port.interface: port for port in storage.monitored}
     found = [line for node in nodes if node not in storage.controllers for line in _claim(claims[node], node)]
@@ -57,7 +61,7 @@ def _claim(name: str, node: str) -> Iterator[Line]:
 
 
 def _port(interface: str, export: Export) -> Iterator[Line]:
-    """By the link alone: a port without traffic is no failed port."""
+    """The monitor of a network port. It goes by the link alone: a port without traffic is no failed port."""
     patience = [f"patience={PATIENCE_SECONDS}"] if export is Export.ISCSI else []
     yield ["primitive", f"enp-{interface}", "ocf:quorate:NetworkPort", "params", f"interface={interface}", f"name=port-{interface}",
            *patience, *_every("monitor", 2, LOOK_SECONDS), *_once(start=60, stop=60)]  # fmt: skip
@@ -65,7 +69,8 @@ def _port(interface: str, export: Export) -> Iterator[Line]:
 
 
 def _set(wanted: Wanted, claims: Sequence[str], attributes: Sequence[str]) -> Iterator[Line]:
-    """The monitor switches a write cache off that has lost its mirror: until then answers rest on one copy."""
+    """The array and its constraints. The monitor switches a write cache off that has lost its mirror: until then answers rest on one
+    copy."""
     name = wanted.name
     journal = [f"journal={wanted.journal}"] if wanted.journal else []
     yield ["primitive", name, "ocf:heartbeat:makeRAID", "params", f"set={name}", f"disks={' '.join(wanted.disks)}", *journal,
@@ -86,12 +91,12 @@ def _front(wanted: Wanted, volume: Volume, serial: str, place: int, nodes: Seque
 
 
 def naming(*names: str) -> list[str]:
-    """For a front whose targets have these names in theirs. Fronts that exist keep the names that their clients know."""
+    """The parameter for a front whose targets have these names in theirs. Fronts that exist keep the names that their clients know."""
     return [] if all(strict_name(name) == name for name in names) else ["strict_names=true"]
 
 
 def front(array: str, volume: str, serial: str, name: str, more: Sequence[str]) -> Iterator[Line]:
-    """`name`: ends the ids. Each step waits for what the other controller has sent to end."""
+    """The lines of a volume's front. `name`: ends the ids. Each step waits for what the other controller has sent to end."""
     yield ["primitive", f"front-{name}", "ocf:quorate:VolumeFront", "params", f"set={array}", f"volume={volume}",
            f"serial={serial}", *more, *_every("monitor", 10, LOOK_SECONDS), "role=Promoted",
            *_every("monitor", 11, LOOK_SECONDS), "role=Unpromoted",
@@ -102,8 +107,9 @@ def front(array: str, volume: str, serial: str, name: str, more: Sequence[str]) 
 
 
 def _files(wanted: Wanted, nodes: Sequence[str], fsid: int) -> Iterator[Line]:
-    """The address comes last and goes first, so no client meets a server without its files. What the server keeps for its clients goes
-    between the file systems and the exports: these cannot be unmounted before, and clients ask for their locks only after."""
+    """The group of an NFS set. The address comes last and goes first, so no client meets a server without its files. What the server keeps
+    for its clients goes between the file systems and the exports: these cannot be unmounted before, and clients ask for their locks only
+    after."""
     name = wanted.name
     mounts = [mount(name, volume.name, wanted.file_system) for volume in wanted.volumes]
     server = clients(f"clients-{name}", [directory(name, volume.name) for volume in wanted.volumes], nodes)
@@ -132,14 +138,15 @@ def directory(name: str, volume: str) -> str:
 
 
 def clients(name: str, directories: Sequence[str], nodes: Sequence[str]) -> Line:
-    """The servers of both controllers call themselves by one name, made of theirs."""
+    """The resource that keeps the state of NFS clients. The servers of both controllers call themselves by one name, made of theirs."""
     server = "-".join(sorted(nodes))[:SERVER_CHARS_MAX]
     return ["primitive", name, "ocf:quorate:NfsClients", "params", f"directories={' '.join(directories)}", f"server={server}",
             *_every("monitor", 5, LOOK_SECONDS), *_once(start=STEP_SECONDS, stop=STEP_SECONDS)]  # fmt: skip
 
 
 def _mirrors(wanted: Wanted) -> Iterator[Line]:
-    """DRBD's other side is another cluster: one instance here, where the set is, behind an address that moves with it."""
+    """The lines of a set that exports by DRBD. DRBD's other side is another cluster: one instance here, where the set is, behind an address
+    that moves with it."""
     name, address = wanted.name, f"drbd-{wanted.number}"
     yield _address(wanted, address)
     yield ["order", f"{name}-then-{address}", "Mandatory:", name, address]
@@ -168,3 +175,31 @@ def _every(name: str, seconds: int, timeout: int = 0) -> Line:
 
 def _once(**timeouts: int) -> Line:
     return [word for name, seconds in timeouts.items() for word in ("op", name, f"timeout={seconds}s")]
+
+
+# ---- parameters ------------------------------------------------------------------------------------------------------
+
+
+_PARAMETERS = "instance_attributes"
+
+
+def give(staged: StagedCib, resource: str, name: str, value: str) -> None:
+    """Set a parameter of a resource in a staged configuration; "" removes it. Where several sets of parameters have it, which rules choose
+    among, each has it then."""
+    cib = staged.cib
+    place = resource_place(cib, resource, _PARAMETERS)
+    found = find_pairs(cib, place, name)
+    for pair in found:
+        if value:
+            pair.set("value", value)
+        elif (parent := pair.getparent()) is not None:
+            parent.remove(pair)
+    if value and not found:
+        holder = cib.find_id(resource)
+        assert holder is not None  # `resource_place` has found it
+        pairs = next((each for each in holder.iterchildren(_PARAMETERS) if each.find("rule") is None), None)
+        if pairs is None:
+            pairs = etree.Element(_PARAMETERS, id=place.set_id)
+            holder.insert(0, pairs)
+        etree.SubElement(pairs, "nvpair", id=sanitize_id(f"{pairs.get('id')}-{name}"), name=name, value=value)
+    cib.touch()

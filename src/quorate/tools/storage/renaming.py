@@ -25,17 +25,17 @@ from ..shell.configuration import StagedCib
 from ..shell.language.lexer import LanguageError
 from ..shell.session import Session
 from ..staging import echo, is_agreed, show_change
-from . import admission, layout, shares
-from .devices import Devices
+from . import admission, layout, volumes
 from .ending import WAIT_MS, bound_to, stopped
-from .given import give
+from .layout import give
 from .wanted import refused, set_of
+from .works import Devices
 
 _SETTLED = ("", "idle", "check")  # what md does
 
 
 def rename(call: Invocation, state: SetState, new: str, devices: Devices, *, dry_run: bool, yes: bool) -> int:
-    """`state`: of a set that runs here. Raises CommandFailed."""
+    """Rename a set, and take that back if it does not start. `state`: of a set that runs here. Raises CommandFailed."""
     old = state.each.name
     _check(state, set_of(new), devices)
     session = Session(call)
@@ -73,7 +73,7 @@ def _check(state: SetState, new: str, devices: Devices) -> None:
         raise refused(f"{name} lacks a disk, or md repairs it: wait until `cat /proc/mdstat` shows it whole and idle", Exit.UNSAFE)
     if devices.array(new, "array_state") not in ("", "clear"):
         raise refused(f"this controller has another array that is called {new}", Exit.EXISTS)
-    shares.check_can_stop(state)
+    volumes.check_can_stop(state)
 
 
 # ---- the configuration ------------------------------------------------------------------------------------------------
@@ -98,7 +98,7 @@ def _stage(staged: StagedCib, old: str, new: str) -> None:
 
 
 def _follow_group(staged: StagedCib, old: str, new: str) -> None:
-    """Whoever uses a volume of the group, also resources of other people."""
+    """Put the new name of the volume group into each parameter that has the old one, also in resources of other people."""
     for pair in staged.configuration.iterfind("resources//instance_attributes/nvpair"):
         value = pair.get("value") or ""
         if value == old:
@@ -109,7 +109,7 @@ def _follow_group(staged: StagedCib, old: str, new: str) -> None:
 
 
 def _new_ids(staged: StagedCib, each: StorageSet, new: str) -> dict[str, str]:
-    """Of the set's resources, and of their constraints, as far as its name is in them."""
+    """The new ids of the set's resources, and of their constraints, as far as its name is in them."""
     own = [each.resource, *(id for volume in each.volumes for id in (volume.front, volume.clone))]
     own += [id for share in each.shares for id in (share.mount, share.export, share.group, share.keeper, *share.addresses)]
     bound = [
@@ -131,7 +131,7 @@ def _new_id(id: str, old: str, new: str) -> str:
 
 
 def _take_back(staged: StagedCib, changes: Sequence[ParameterChange]) -> None:
-    """What has stopped the set: it starts with the commit."""
+    """Take back in the staged configuration what has stopped the set: it starts with the commit."""
     for change in changes:
         pair = staged.cib.find_id(change.id)
         holder = pair.getparent() if pair is not None else None
@@ -150,7 +150,7 @@ def _take_back(staged: StagedCib, changes: Sequence[ParameterChange]) -> None:
 
 
 def _carried_out(call: Invocation, session: Session, old: str, new: str) -> bool:
-    """Whether clients are served again then. Raises CommandFailed when nothing was changed."""
+    """Stop a set and commit its new name. Returns whether clients are served again then. Raises CommandFailed when nothing was changed."""
     staged = session.staged
     staged.refresh()
     each = storage_of(staged.original.root).named(old)

@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 
 from quorate.model.cib.document import Element
 from quorate.model.cib.nvpairs import written_parameters
 from quorate.model.patterns import lazy_pattern
+from quorate.model.storage_sets import Share
 from quorate.tools.monitor.storage_sets import SetState
 
 from ..failure import Exit
+from ..shell.configuration import StagedCib
+from ..shell.structure import group_add
 from . import layout
-from .devices import Devices
+from .create import free_fsid
+from .layout import give
 from .wanted import SERIAL_BYTES, Volume, refused
-from .works import Work
+from .works import Devices, Work
 
 _SIZE = lazy_pattern(r"\+?[1-9]\d{0,11}[MGTP]")
 # A front exports as those beside it do.
@@ -22,7 +26,7 @@ _KEPT = ("portals", "inner", "target", "group", "hold_limit", "client_silence", 
 
 
 def extended(state: SetState, volume: str, size: str, devices: Devices) -> tuple[list[Work], list[str]]:
-    """The steps, and what comes then. Raises CommandFailed."""
+    """The steps that make a volume larger, and what to say after them. Raises CommandFailed."""
     if _SIZE.fullmatch(size) is None:
         raise refused(f"{size!r} is no size: give the new one like 600G, or what is to be added like +100G")
     group = layout.group_of(state.each.name)
@@ -37,7 +41,8 @@ def extended(state: SetState, volume: str, size: str, devices: Devices) -> tuple
 
 
 def added(state: SetState, volume: Volume, devices: Devices) -> list[Work]:
-    """Nothing for a volume that is there already: it was removed from the configuration, and comes back with its data."""
+    """The steps that create a volume. Nothing for a volume that is there already: it was removed from the configuration, and comes back
+    with its data."""
     if volume.name in state.each.exported:
         raise refused(f"{state.each.name} exports a volume {volume.name} already", Exit.EXISTS)
     if not state.each.exported:
@@ -55,3 +60,69 @@ def front(state: SetState, volume: Volume, beside: Element, nodes: Sequence[str]
     given: Mapping[str, str] = written_parameters(beside)
     more = [f"{name}={given[name]}" for name in _KEPT if given.get(name)] + layout.naming(volume.name, *nodes)
     return list(layout.front(state.each.name, volume.name, secrets.token_hex(SERIAL_BYTES), f"{state.each.name}-{volume.name}", more))
+
+
+# ---- volumes with files ----------------------------------------------------------------------------------------------
+# Volumes with files of an NFS set that runs: one comes, one goes. The group's resources behind the new one start anew, so clients wait.
+
+
+_OPEN = 'mount "$0" "$1" && chmod 777 "$1"; code=$?; umount "$1"; exit $code'  # in one step: nothing stays mounted
+
+
+def prepared(state: SetState, volume: Volume, kind: str) -> list[Work]:
+    """What has to be on a new volume; all users of the clients may create files in it."""
+    device, place = layout.device(state.each.name, volume.name), layout.directory(state.each.name, volume.name)
+    steps = [("mkfs", "-t", kind, device), ("mkdir", "-p", place), ("sh", "-c", _OPEN, device, place)]
+    return [Work(step, may_stay=True) for step in steps]
+
+
+def kind_of(staged: StagedCib, share: Share) -> str:
+    return _given(staged, share.mount).get("fstype") or "ext4"
+
+
+def stage(staged: StagedCib, state: SetState, volume: Volume) -> None:
+    """Stage the file system and the export of a new volume, like those beside it."""
+    name, beside = state.each.name, state.each.shares[-1]
+    exported, number = _given(staged, beside.export), free_fsid(staged.configuration)
+    mount = layout.mount(name, volume.name, kind_of(staged, beside))
+    export = layout.export(name, volume.name, exported.get("clientspec", ""), exported.get("options", ""), number)
+    for line, after in ((mount, beside.mount), (export, beside.export)):
+        staged.create(line)
+        group_add(staged.configuration, beside.group, line[1], before=None, after=after)
+    staged.cib.touch()
+    _tell_keeper(staged, beside, lambda places: [*places, layout.directory(name, volume.name)])
+
+
+def removal(state: SetState, share: Share) -> tuple[list[str], Callable[[StagedCib], None]]:
+    """What is stopped, and what changes beside it."""
+    if len(state.each.shares) == 1:
+        name = state.each.name
+        raise refused(f"{share.name} is the last volume of {name}: remove the set, quorate storage delete {name}")
+    check_can_stop(state)
+
+    def change(staged: StagedCib) -> None:
+        _tell_keeper(staged, share, lambda places: [place for place in places if place != share.directory])
+
+    return [share.export, share.mount], change
+
+
+def check_can_stop(state: SetState) -> None:
+    """Refuse a set whose files cannot be stopped safely. A file system that a client has in use could not be unmounted, and the controller
+    would be fenced. Raises CommandFailed."""
+    if any(not share.keeper for share in state.each.shares):
+        why = f"while a client has a file open, the files of {state.each.name} cannot be stopped, and the controller would be fenced"
+        raise refused(f"{why}. `quorate doctor` shows the two commands that change this; type them first", Exit.UNSAFE)
+
+
+def _tell_keeper(staged: StagedCib, share: Share, change: Callable[[Sequence[str]], Collection[str]]) -> None:
+    """Change the directories of the resource that keeps the clients' state. It must know all of them."""
+    if share.keeper:
+        places = change(_given(staged, share.keeper).get("directories", "").split())
+        give(staged, share.keeper, "directories", " ".join(places))
+
+
+def _given(staged: StagedCib, resource: str) -> dict[str, str]:
+    found: Element | None = staged.cib.find_id(resource)
+    if found is None:
+        raise refused(f"{resource} is not in the configuration any more", Exit.NOSUCH)
+    return written_parameters(found)

@@ -29,15 +29,15 @@ class Export(enum.Enum):
 
 
 class Volume(msgspec.Struct, frozen=True, kw_only=True):
-    """`size` as lvcreate takes it; "": all that is left."""
+    """A volume that is asked for. `size` as lvcreate takes it; "": all that is left."""
 
     name: str
     size: str = ""
 
 
 class Wanted(msgspec.Struct, frozen=True, kw_only=True):
-    """`address`: of the service, with the length of its network's prefix; None for iSCSI, where each controller has its own: `portals`,
-    by controller, nothing for all that it has."""
+    """A set that is asked for. `address`: of the service, with the length of its network's prefix; None for iSCSI, where each controller
+    has its own: `portals`, by controller, nothing for all that it has."""
 
     name: str
     disks: tuple[str, ...]
@@ -72,7 +72,7 @@ def set_of(name: str) -> str:
 
 
 def words_of(given: Iterable[str]) -> tuple[str, ...]:
-    """Of an option that is given several times, or once with commas or blanks."""
+    """The words of an option that is given several times, or once with commas or blanks."""
     return tuple(word for text in given for word in text.replace(",", " ").split())
 
 

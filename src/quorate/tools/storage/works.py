@@ -1,4 +1,4 @@
-"""Work on the array and the volumes of a set that runs: commands of this machine, shown first, and taken back if one of them fails."""
+"""This controller's disks and arrays: looking at them, and work on them by commands that are shown first and taken back if one fails."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import os
 import shlex
 import subprocess
 from collections.abc import Callable, Sequence
+from pathlib import Path
 
 import msgspec
 
@@ -22,7 +23,8 @@ _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
 class Work(msgspec.Struct, frozen=True):
-    """`back`: the command that takes it back; nothing where that cannot be done. `may_stay`: nobody needs it to be taken back."""
+    """One command of this machine. `back`: the command that takes it back; nothing where that cannot be done. `may_stay`: nobody needs it
+    to be taken back."""
 
     command: tuple[str, ...]
     back: tuple[str, ...] = ()
@@ -30,7 +32,7 @@ class Work(msgspec.Struct, frozen=True):
 
 
 def execute(command: Sequence[str]) -> None:
-    """As long as it takes. Raises CommandFailed with what the program said last."""
+    """Run a command, for as long as it takes. Raises CommandFailed with what the program said last."""
     environment = {**os.environ, "LC_ALL": "C", "PATH": _PATH}
     try:
         done = subprocess.run(
@@ -46,8 +48,9 @@ def execute(command: Sequence[str]) -> None:
 def carry_out(
     works: Sequence[Work], after: Sequence[str], *, dry_run: bool, yes: bool, last: Callable[[], None] | None = None, again: str = ""
 ) -> int:
-    """`last`: what is done after the commands, such as a change of the configuration. `after`: what people should know then. `again`:
-    how to do what is left, if not command by command. Raises CommandFailed, when all that could be taken back was."""
+    """Show commands, ask, and run them. `last`: what is done after the commands, such as a change of the configuration. `after`: what
+    people should know then. `again`: how to do what is left, if not command by command. Raises CommandFailed, when all that could be taken
+    back was."""
     if works:
         echo(["On this controller:", *(f"  {shlex.join(work.command)}" for work in works), ""])
     if dry_run:
@@ -72,7 +75,7 @@ def carry_out(
 
 
 def _taken_back(done: Sequence[Work], left: Sequence[Work], again: str = "") -> list[str]:
-    """What to say of it. From a step on that has no way back, the rest is left to people."""
+    """Take back what was done, and return what to say of it. From a step on that has no way back, the rest is left to people."""
     done = [work for work in done if not work.may_stay]
     if any(not work.back for work in done):
         return ["what is left to do: " + (again or "; ".join(shlex.join(work.command) for work in left))]
@@ -105,3 +108,65 @@ def state_of(backend: Backend, name: str, now: int) -> SetState:
     return state
 
 
+# ---- looking ---------------------------------------------------------------------------------------------------------
+# Disks and network interfaces of this machine, as far as looking at them changes nothing.
+
+
+class Devices:
+    """The block devices and network interfaces of this machine. `root`: where the machine's files are."""
+
+    def __init__(self, root: str = "/") -> None:
+        self._root = Path(root)
+
+    def _path(self, name: str) -> Path:
+        return self._root / name.lstrip("/")
+
+    def kernel_name(self, device: str) -> str:
+        """The kernel's name of a disk: one for each disk, by whatever name it is given; "" for one that is not here."""
+        path = self._path(device)
+        return path.resolve().name if path.exists() else ""
+
+    def size(self, device: str) -> int | None:
+        """The size of a disk in bytes; None where the kernel does not tell."""
+        try:
+            return int(self._path(f"sys/class/block/{self.kernel_name(device)}/size").read_text()) * 512  # its unit, whatever the disk has
+        except (OSError, ValueError):
+            return None
+
+    def sector(self, device: str) -> int | None:
+        """The size of a disk's smallest request in bytes; None where the kernel does not tell."""
+        try:
+            return int(self._path(f"sys/class/block/{self.kernel_name(device)}/queue/logical_block_size").read_text())
+        except (OSError, ValueError):
+            return None
+
+    def array(self, name: str, about: str) -> str:
+        """What md says of an array that runs here; "" where it does not."""
+        try:
+            return self._path(f"sys/block/{name}/md/{about}").read_text().strip()
+        except OSError:
+            return ""
+
+    def missing(self, array: str) -> int:
+        return int(self.array(array, "degraded") or 0)
+
+    def member(self, array: str, device: str) -> list[str]:
+        """The words of a disk's state in the array; nothing for a disk that is not in it."""
+        known = self.kernel_name(device)
+        return [word for word in self.array(array, f"dev-{known}/state").split(",") if word] if known else []
+
+    def mounted_at(self, device: str) -> str:
+        """The mount point of a device; "" for one that is not mounted."""
+        try:
+            mounts = self._path("proc/self/mounts").read_text(errors="replace").splitlines()
+        except OSError:
+            return ""
+        name = self.kernel_name(device)
+        return next((words[1] for line in mounts if name and self.kernel_name((words := line.split())[0]) == name), "")
+
+    def interfaces(self) -> list[str]:
+        """The names of the network interfaces. Nothing where there is no way to know."""
+        try:
+            return sorted(os.listdir(self._path("sys/class/net")))
+        except OSError:
+            return []

@@ -11,13 +11,13 @@ import click
 
 from quorate.model.settings import Settings
 from quorate.model.store import requests
+from quorate.tools.staging import told
 
 from ..failure import CommandFailed, Exit
 from ..monitor.words import plural
 from ..node_files import config_path, has_left, read_settings
 from . import backups, patroni
 from .client import StoreConnection, failure, sentence
-from .saying import told
 
 _HELP = {"help_option_names": ["-h", "--help"]}
 RELEASE_SECONDS = 15.0  # for the other node to go on alone

@@ -7,11 +7,11 @@ import os
 import click
 
 from quorate.model.store import requests
+from quorate.tools.staging import told
 
 from ..failure import CommandFailed, Exit
 from . import holding
 from .client import StoreConnection, failure
-from .saying import told
 
 _HELP = {"help_option_names": ["-h", "--help"]}
 NAME_MAX = 200

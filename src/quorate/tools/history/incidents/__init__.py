@@ -1,5 +1,5 @@
 """The account of incidents, for everybody who tells of one: `quorate explain --incident`, the console, `quorate what-if`.
 
-`entries` says what has happened by the log's entries; `remembered` has those of which the cluster still knows. `configured` is what is to
-run, `serving` follows what runs, and `account` says what belongs together, what the first cause was, and whether it is over.
+`entries` says what is to run, and what has happened by the log's entries; `remembered` has those of which the cluster still knows.
+`serving` follows what runs, and `account` says what belongs together, what the first cause was, and whether it is over.
 """

@@ -19,8 +19,7 @@ from quorate.model.cib.failures import is_asked
 from quorate.model.ids import SECOND
 
 from ...monitor.words import RC_TEXT
-from .configured import plain
-from .entries import RUNS, RUNS_NOT, RUNS_PROMOTED, EntryKind, Fact, is_order
+from .entries import RUNS, RUNS_NOT, RUNS_PROMOTED, EntryKind, Fact, is_order, plain
 from .serving import Gap, Interruption, Serving, in_order
 
 # ---- the first cause -------------------------------------------------------------------------------------------------

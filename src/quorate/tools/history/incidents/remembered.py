@@ -22,8 +22,7 @@ from quorate.model.messages.protocol import FenceRecord, Loss, StatusReply
 from quorate.model.state.fencings import MANUAL
 
 from .account import SETTLED
-from .configured import Placement, configured
-from .entries import CHANGES, EntryKind, Fact, facts_of
+from .entries import CHANGES, EntryKind, Fact, Placement, configured, facts_of
 
 TAKEOVER_NS = 120 * SECOND  # what is started elsewhere so soon after the loss of a node belongs to the takeover
 _LEAVES = frozenset({"stop", "demote", "monitor"})

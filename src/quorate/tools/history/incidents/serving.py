@@ -12,8 +12,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from .configured import Configured, Placement, plain
-from .entries import RUNS, RUNS_NOT, RUNS_PROMOTED, EntryKind, Fact
+from .entries import RUNS, RUNS_NOT, RUNS_PROMOTED, Configured, EntryKind, Fact, Placement, plain
 
 Service = tuple[str, bool]
 """A primitive, and whether its promoted role is meant."""

@@ -13,8 +13,7 @@ from lxml import etree
 from quorate.model.patterns import lazy_pattern
 
 from . import constraints, others, resources
-from .ids import REFERENCES
-from .kinds import BY_KEYWORD, Element, ObjectKind
+from .kinds import BY_KEYWORD, REFERENCES, Element, ObjectKind
 from .lexer import LanguageError, Words
 from .sets import Context
 

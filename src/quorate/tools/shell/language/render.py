@@ -14,7 +14,7 @@ from lxml import etree
 
 from quorate.model.harmless import in_xml, one_line
 
-from . import render_constraints, render_sets
+from . import render_sets
 from .kinds import RESOURCE_TAGS, Element, Object, members
 from .lexer import LanguageError, lines_of, quoted, split, word
 from .others import SHORTCUTS
@@ -276,10 +276,10 @@ _RENDERERS: dict[str, Callable[[Element, Rendering], tuple[str, list[str]]]] = {
     "ms": _container,
     "clone": _container,
     "tag": _tag,
-    "location": render_constraints.location,
-    "colocation": render_constraints.colocation,
-    "order": render_constraints.order,
-    "rsc_ticket": render_constraints.ticket,
+    "location": render_sets.location,
+    "colocation": render_sets.colocation,
+    "order": render_sets.order,
+    "rsc_ticket": render_sets.ticket,
     "fencing_topology": _topology,
     "property": _options,
     "rsc_defaults": _options,

@@ -22,8 +22,8 @@ from ... import overview
 from ...doctor.gathering import gather
 from ...doctor.text import verdict
 from ...failure import CommandFailed, Exit
+from ...installation.places import UNIT, has_systemd
 from ...node_files import LEAVING_SECONDS, has_left, is_running, read_settings, who_stays
-from ...service import UNIT, has_systemd
 from ...setup.check import faulty_arbiters
 from .. import completions
 from ..session import Session

@@ -7,8 +7,7 @@ from lxml import etree
 from ...failure import CommandFailed, Exit
 from .. import completions
 from ..agents import spec_of
-from ..language.ids import assign, taken_ids, unique
-from ..language.kinds import RESOURCE_TAGS, Element, Object
+from ..language.kinds import RESOURCE_TAGS, Element, Object, assign, taken_ids, unique
 from ..language.lexer import LanguageError
 from ..session import Session
 from ..structure import did_you_mean, erase, erase_nodes, find, require

@@ -13,13 +13,13 @@ from quorate.model.values import is_true
 from ...commands.cib import upgrade
 from ...failure import CommandFailed, Exit
 from .. import completions
+from ..agent_checks import Remark
 from ..agents import spec_of
 from ..configuration import HIDDEN_DEFAULT
 from ..language.kinds import listed, objects
 from ..language.lexer import LanguageError
 from ..language.render import render
 from ..language.render_sets import Rendering
-from ..remark import Remark
 from ..session import Session
 from ..structure import did_you_mean, find
 from . import Command

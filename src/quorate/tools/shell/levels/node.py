@@ -9,7 +9,7 @@ from lxml import etree
 from quorate.model.cib.remotes import names_in
 from quorate.model.node_names import same
 
-from ...commands.standby_effects import is_standby_wanted
+from ...commands.nodes import is_standby_wanted
 from ...failure import CommandFailed, Exit
 from .. import completions
 from ..language.kinds import Element, objects

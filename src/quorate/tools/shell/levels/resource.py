@@ -14,8 +14,7 @@ from quorate.model.values import boolean, is_true
 from ...commands import parameters, resources
 from ...failure import CommandFailed, Exit
 from .. import completions
-from ..language.ids import assign, taken_ids
-from ..language.kinds import CLONES, RESOURCE_TAGS, Element, Object
+from ..language.kinds import CLONES, RESOURCE_TAGS, Element, Object, assign, taken_ids
 from ..language.lexer import LanguageError
 from ..session import Session
 from ..structure import did_you_mean, find
