@@ -7,6 +7,9 @@ be abbreviated while that is unambiguous. Words that are no options are kept in 
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from functools import partial
+
 import msgspec
 
 from .failure import CommandFailed, Exit
@@ -230,14 +233,18 @@ class _Parser:
         return index
 
 
-def begin(call: Invocation, table: OptionTable) -> Parsed | None:
-    """Parse; serve --help and --version. None: done, exit with 0."""
-    parsed = table.parse(call.args)
-    if "help" in parsed:
-        call.out.write(table.help())
-        return None
-    if "version" in parsed:
-        call.print(f"Pacemaker {VERSION}")
-        call.print("Written by the quorate contributors (a replacement with Pacemaker's command line)")
-        return None
-    return parsed
+def with_options(table: OptionTable) -> Callable[[Callable[[Invocation, Parsed], int]], Callable[[Invocation], int]]:
+    """Make a command's `main` of a function that gets the parsed options. --help and --version are served here."""
+
+    def main(run: Callable[[Invocation, Parsed], int], call: Invocation) -> int:
+        parsed = table.parse(call.args)
+        if "help" in parsed:
+            call.out.write(table.help())
+        elif "version" in parsed:
+            call.print(f"Pacemaker {VERSION}")
+            call.print("Written by the quorate contributors (a replacement with Pacemaker's command line)")
+        else:
+            return run(call, parsed)
+        return 0
+
+    return lambda run: partial(main, run)

@@ -49,10 +49,12 @@ def is_agreed() -> bool:
 
 
 _P = ParamSpec("_P")
+CONFIG_HELP = "This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate."
+config_option = click.option("--config", metavar="PATH", help=CONFIG_HELP)
 
 
 def told(command: Callable[_P, int]) -> Callable[_P, int]:
-    """Make a command say whatever ends it on standard error."""
+    """Make a command say whatever ends it on standard error, behind `error:`."""
 
     @functools.wraps(command)
     def run(*given: _P.args, **named: _P.kwargs) -> int:
@@ -64,5 +66,19 @@ def told(command: Callable[_P, int]) -> Callable[_P, int]:
             message, code = str(error.mistakes[0]), Exit.CONFIG
         click.echo(f"error: {message}", err=True)
         return code
+
+    return run
+
+
+def told_plainly(command: Callable[_P, int]) -> Callable[_P, int]:
+    """Make a command say its CommandFailed on standard error, behind `quorate:`."""
+
+    @functools.wraps(command)
+    def run(*given: _P.args, **named: _P.kwargs) -> int:
+        try:
+            return command(*given, **named)
+        except CommandFailed as failure:
+            click.echo(f"quorate: {failure.message}", err=True)
+            return failure.code
 
     return run

@@ -24,6 +24,7 @@ from .commands.parameters import set_parameter
 from .commands.resources import UTILIZATION
 from .failure import CommandFailed, Exit
 from .invocation import from_process
+from .staging import told_plainly
 
 MEMORY = "memory"  # the name that Pacemaker's documents use; in MiB
 SOUND, WARNED = 0, 1
@@ -33,20 +34,17 @@ NOTHING = "No node has told yet what its services need: ask again in a minute"
 @click.command(epilog="Exit codes: 0 the services of each node would find enough memory elsewhere; 1 they would not.")
 @click.option("--json", "as_data", is_flag=True, help="Print JSON.")
 @click.option("--fill", is_flag=True, help="Write the memory into the utilization attributes of nodes and resources.")
+@told_plainly
 def usage(as_data: bool, fill: bool) -> int:
     """Show how much memory and processor time each service needs, and whether there is room for it on another node."""
     if as_data and fill:
         raise click.UsageError("--json and --fill exclude each other")
     call = from_process("quorate", sys.argv[1:])
-    try:
-        with closing(open_backend(call)) as backend:
-            reply = backend.status()
-            cib = backend.cib()
-            if fill:
-                return _fill(backend, cib, call.now(), reply.usage)
-    except CommandFailed as failure:
-        click.echo(f"quorate: {failure.message}", err=True)
-        return int(failure.code)
+    with closing(open_backend(call)) as backend:
+        reply = backend.status()
+        cib = backend.cib()
+        if fill:
+            return _fill(backend, cib, call.now(), reply.usage)
     found = tuple(crowded(cib, call.now(), reply.usage))
     click.echo(_as_json(reply.usage, found) if as_data else "\n".join(lines(reply.usage, found)))
     return WARNED if found else SOUND

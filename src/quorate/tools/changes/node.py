@@ -19,6 +19,7 @@ from quorate.model.words import in_words
 from ..enrolment.invite import hold
 from ..failure import CommandFailed, Exit
 from ..overview import node_state
+from ..staging import config_option
 from .cluster import ChangedCluster, end_of, known_settings, show_table
 from .proposal import Wishes, changing, check_removable, confirmed, propose, told
 
@@ -33,7 +34,7 @@ def node() -> None:
 
 @node.command("list")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-@click.option("--config", metavar="PATH", help="This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate.")
+@config_option
 def list_nodes(as_json: bool, config: str | None) -> int:
     """Show each node with its id, votes, addresses and state."""
     return told(lambda: show_table(_rows(config), as_json))

@@ -22,6 +22,7 @@ from quorate.model.settings.raw import ChangeError
 from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit
+from ..staging import config_option
 from ..when import CLOCK_MS_MAX, CLOCK_MS_WISE, time_words
 from .cluster import Answers, ChangedCluster
 
@@ -42,7 +43,7 @@ def changing(command: Callable[Concatenate[ChangedCluster, Wishes, _P], int]) ->
     @click.option("-y", "--yes", is_flag=True, help="Do not ask.")
     @click.option("-n", "--dry-run", is_flag=True, help="Only show what would change.")
     @click.option("--force", is_flag=True, help="Make the change even if the cluster loses quorum, or if an arbiter does not answer.")
-    @click.option("--config", metavar="PATH", help="This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate.")
+    @config_option
     @functools.wraps(command)
     def run(*arguments: Any, yes: bool, dry_run: bool, force: bool, config: str | None, **given: Any) -> int:  # noqa: ANN401
         return told(lambda: command(ChangedCluster(config), Wishes(yes=yes, dry_run=dry_run, force=force), *arguments, **given))

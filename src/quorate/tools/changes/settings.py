@@ -18,13 +18,9 @@ from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit
 from ..setup import corosync
+from ..staging import config_option
 from .cluster import ChangedCluster, end_of, known_settings, show_table
 from .proposal import Wishes, changing, confirmed, propose, told
-
-_config = click.option(
-    "--config", metavar="PATH",
-    help="This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate.",
-)
 
 
 @click.group(invoke_without_command=True)
@@ -37,7 +33,7 @@ def settings(context: click.Context) -> int:
 
 
 @settings.command()
-@_config
+@config_option
 def show(config: str | None) -> int:
     """Print the settings that the nodes share, in the format of quorate.toml."""
     return told(lambda: _show(config))
@@ -51,7 +47,7 @@ def _show(config: str | None) -> int:
 
 
 @settings.command()
-@_config
+@config_option
 def diff(config: str | None) -> int:
     """Show where a quorate.toml differs from the shared settings. The exit code is 1 if one differs."""
     return told(lambda: _diff(config))
@@ -121,7 +117,7 @@ def link() -> None:
 
 @link.command("list")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-@click.option("--config", metavar="PATH", help="This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate.")
+@config_option
 def list_links(as_json: bool, config: str | None) -> int:
     """Show the kind, the port and the addresses of each link. `quorate links` shows which links are up."""
     return told(lambda: show_table(_rows(config), as_json))

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from contextlib import closing
+
 from ..backends import Backend, open_backend
 from ..commands import attributes
 from ..commands.attributes import Selection
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
-from .output import Output, run_with_output
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt
+from .output import Output, with_output
 from .times import given_ms
 
 _COMMAND, _MORE = "Command", "Additional Options"
@@ -61,14 +63,8 @@ TABLE = OptionTable(
 )
 
 
-def main(call: Invocation) -> int:
-    parsed = begin(call, TABLE)
-    if parsed is None:
-        return 0
-    return run_with_output(call, parsed, lambda output: _run(call, parsed, output))
-
-
-def _run(call: Invocation, parsed: Parsed, output: Output) -> int:
+@with_output(TABLE)
+def main(call: Invocation, parsed: Parsed, output: Output) -> int:
     command = parsed.last_of("update", "v", "update-both", "update-delay", "query", "delete", "refresh")
     if command is None:
         raise CommandFailed(Exit.USAGE, "Must specify a command: one of -U, -B, -Y, -Q, -D or -R")
@@ -80,8 +76,7 @@ def _run(call: Invocation, parsed: Parsed, output: Output) -> int:
     if kind in ("update-both", "update-delay") and delay_ms is None:
         raise CommandFailed(Exit.USAGE, f"--{kind} requires --delay")
     node = parsed.get("node") or call.node_of_attributes
-    backend = open_backend(call)
-    try:
+    with closing(open_backend(call)) as backend:
         if kind == "query":
             return _query(parsed, output, str(name), "" if "all" in parsed else node, backend)
         if kind == "refresh" or kind == "update-delay":
@@ -103,8 +98,6 @@ def _run(call: Invocation, parsed: Parsed, output: Output) -> int:
             delay_ms=delay_ms or 0,
         )
         return 0
-    finally:
-        backend.close()
 
 
 def _delay(parsed: Parsed) -> int | None:

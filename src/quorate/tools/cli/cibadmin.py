@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import re
 from collections.abc import Iterator
+from contextlib import closing
 
 from lxml import etree
 
@@ -20,7 +21,7 @@ from ..backends import Backend, groups_of, open_backend
 from ..commands import cib
 from ..failure import CommandFailed, Exit, errno_text
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt, with_options
 from .output import Output, run_with_output
 from .times import check_times
 
@@ -183,10 +184,8 @@ _KINDS = (
 )
 
 
-def main(call: Invocation) -> int:
-    parsed = begin(call, TABLE)
-    if parsed is None:
-        return 0
+@with_options(TABLE)
+def main(call: Invocation, parsed: Parsed) -> int:
     if parsed.words:
         call.err.write(TABLE.help())
         return Exit.USAGE
@@ -232,8 +231,7 @@ def _run(call: Invocation, parsed: Parsed, kind: str) -> int:
         return _digest(call, kind, xml)
     if "user" in parsed and "show-access" not in parsed:
         call.environ = {**call.environ, "CIB_user": parsed.text("user")}
-    backend = open_backend(call)
-    try:
+    with closing(open_backend(call)) as backend:
         if kind == "query":
             return _query(call, parsed, backend)
         if xml is None and kind not in ("upgrade", "erase", "bump") and parsed.get("xpath") is None:
@@ -241,8 +239,6 @@ def _run(call: Invocation, parsed: Parsed, kind: str) -> int:
                 Exit.SOFTWARE, f"{_prefix(backend, kind)}: Invalid argument (give XML with -x, -X or -p)"
             )
         return _change(parsed, backend, kind, xml)
-    finally:
-        backend.close()
 
 
 def _prefix(backend: Backend, kind: str) -> str:

@@ -20,7 +20,7 @@ from ..backends import Backend, open_backend
 from ..commands import parameters, resources
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OptionTable, begin, opt
+from ..options import APPLICATION_OPTIONS, OptionTable, Parsed, opt, with_options
 from ..peer_requests import ask_peers, keep_secret
 
 TABLE = OptionTable(
@@ -37,10 +37,8 @@ TABLE = OptionTable(
 _WORDS = {"set": 3, "get": 2, "check": 2, "stash": 2, "unstash": 2, "delete": 2, "sync": 0}
 
 
-def main(call: Invocation) -> int:
-    parsed = begin(call, TABLE)
-    if parsed is None:
-        return 0
+@with_options(TABLE)
+def main(call: Invocation, parsed: Parsed) -> int:
     verb, *words = parsed.words or [""]
     if _WORDS.get(verb) != len(words):
         known = "set, get, check, stash, unstash, delete, sync"

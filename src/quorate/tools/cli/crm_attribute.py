@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from contextlib import closing
+
 from ..backends import Backend, open_backend
 from ..commands import attributes
 from ..commands.attributes import FoundAttribute, Selection
 from ..failure import CommandFailed, Exit, NoSuchNode, errno_text
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
-from .output import Output, run_with_output
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt
+from .output import Output, with_output
 
 _SELECT, _COMMAND, _MORE = "Selecting attributes", "Commands", "Additional options"
 TABLE = OptionTable(
@@ -80,14 +82,8 @@ TABLE = OptionTable(
 )
 
 
-def main(call: Invocation) -> int:
-    parsed = begin(call, TABLE)
-    if parsed is None:
-        return 0
-    return run_with_output(call, parsed, lambda output: _run(call, parsed, output))
-
-
-def _run(call: Invocation, parsed: Parsed, output: Output) -> int:
+@with_output(TABLE)
+def main(call: Invocation, parsed: Parsed, output: Output) -> int:
     if (listed := parsed.get("list-options")) is not None:
         if listed != "cluster":
             raise CommandFailed(Exit.USAGE, f"Invalid --list-options value '{listed}'. Allowed values: cluster")
@@ -100,8 +96,7 @@ def _run(call: Invocation, parsed: Parsed, output: Output) -> int:
         raise CommandFailed(Exit.USAGE, "Error: pattern can only be used with query, or to update or delete node attributes")
     if command is not None and command[0] == "delete" and not selection.name and not selection.pattern:
         raise CommandFailed(Exit.USAGE, "Error: must specify attribute name or pattern to delete")
-    backend = open_backend(call)
-    try:
+    with closing(open_backend(call)) as backend:
         if command is None or command[0] == "query":
             return _query(parsed, output, backend, selection)
         if command[0] == "update":
@@ -111,8 +106,6 @@ def _run(call: Invocation, parsed: Parsed, output: Output) -> int:
             if "quiet" not in parsed and "Q" not in parsed and not output.xml:
                 output.line(f"Deleted {selection.section} {kind}: id={found.id} name={found.name}")
         return 0
-    finally:
-        backend.close()
 
 
 def _tell_odd_option(call: Invocation, backend: Backend, name: str, value: str, set_id: str | None) -> None:

@@ -6,7 +6,7 @@ from quorate.model.cib import Cib, CibError, diff, parse_fragment, patch
 
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OptionTable, Parsed, begin, opt
+from ..options import APPLICATION_OPTIONS, OptionTable, Parsed, opt, with_options
 from .output import serialize
 
 TABLE = OptionTable(
@@ -45,10 +45,8 @@ TABLE = OptionTable(
 _WHICH = {"original": "first XML fragment", "new": "second XML fragment", "patch": "second XML fragment"}
 
 
-def main(call: Invocation) -> int:
-    parsed = begin(call, TABLE)
-    if parsed is None:
-        return 0
+@with_options(TABLE)
+def main(call: Invocation, parsed: Parsed) -> int:
     if "cib" in parsed and "no-version" in parsed:
         raise CommandFailed(Exit.USAGE, "-u/--no-version incompatible with -c/--cib")
     original = _read(call, parsed, "original", "Could not parse the first XML fragment")

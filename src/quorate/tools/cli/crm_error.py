@@ -14,8 +14,8 @@ from quorate.model.reports import EXIT_DESCRIPTIONS, exit_name
 
 from ..failure import CommandFailed, Exit, exit_description
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
-from .output import Output, run_with_output
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt
+from .output import Output, with_output
 
 TABLE = OptionTable(
     "crm_error",
@@ -32,14 +32,8 @@ TABLE = OptionTable(
 )
 
 
-def main(call: Invocation) -> int:
-    parsed = begin(call, TABLE)
-    if parsed is None:
-        return 0
-    return run_with_output(call, parsed, lambda output: _run(parsed, output))
-
-
-def _run(parsed: Parsed, output: Output) -> int:
+@with_output(TABLE)
+def main(call: Invocation, parsed: Parsed, output: Output) -> int:
     kind = parsed.last_of("exit", "rc")
     meanings, otherwise = _KINDS["" if kind is None else kind[0]]
     listing = "list" in parsed or not parsed.words

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import closing
+
 from quorate.model.time import parse_interval_ms
 from quorate.model.values import parse_integer
 
@@ -10,7 +12,7 @@ from ..commands import attributes
 from ..commands.attributes import Selection
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OptionTable, Parsed, begin, opt
+from ..options import APPLICATION_OPTIONS, OptionTable, Parsed, opt, with_options
 from . import crm_resource
 
 INFINITY = 1_000_000
@@ -36,10 +38,8 @@ TABLE = OptionTable(
 )
 
 
-def main(call: Invocation) -> int:
-    parsed = begin(call, TABLE)
-    if parsed is None:
-        return 0
+@with_options(TABLE)
+def main(call: Invocation, parsed: Parsed) -> int:
     command = parsed.last_of("query", "delete", "attr-value")
     if command is None or (command[0] == "attr-value" and command[1] != "0"):
         raise CommandFailed(Exit.USAGE, "must specify a command: --query or --delete")
@@ -49,13 +49,10 @@ def main(call: Invocation) -> int:
     interval = parse_interval_ms(parsed.text("interval", "0"))
     if interval is None:
         raise CommandFailed(Exit.USAGE, f"--interval {parsed.text('interval')!r} is not a time")
-    backend = open_backend(call)
-    try:
+    with closing(open_backend(call)) as backend:
         node = parsed.get("node") or parsed.get("U") or backend.local_node()
         if command[0] == "query":
             return _query(call, parsed, backend, node, resource, interval)
-    finally:
-        backend.close()
     args = ["--cleanup", "-N", node, "-r", resource]
     if (operation := parsed.get("operation")) is not None:
         args += ["-n", operation, "-I", f"{interval}ms"]

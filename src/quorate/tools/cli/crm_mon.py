@@ -6,6 +6,7 @@ import os
 import sys
 import time
 from collections.abc import Callable
+from contextlib import closing
 from pathlib import Path
 
 from lxml import etree
@@ -20,7 +21,7 @@ from ..invocation import Invocation
 from ..monitor import html, json, options, text, xml
 from ..monitor.options import TEXT_DEFAULT, XML_DEFAULT, ShownParts, choose
 from ..monitor.status import ClusterStatus, build
-from ..options import APPLICATION_OPTIONS, VERSION, OptionTable, Parsed, begin, opt
+from ..options import APPLICATION_OPTIONS, VERSION, OptionTable, Parsed, opt, with_options
 from ..terminal import ALARM, BOLD, GREEN, RED, YELLOW, paint, rule
 from .output import Redirected, finish_result, new_result, serialize
 from .times import check_times
@@ -151,9 +152,11 @@ REFRESH_MS = 5_000
 def main(call: Invocation) -> int:
     if call.name.endswith(".cgi"):
         call.args = [*call.args, "--output-as=html", "--html-cgi"]
-    parsed = begin(call, TABLE)
-    if parsed is None:
-        return 0
+    return _run(call)
+
+
+@with_options(TABLE)
+def _run(call: Invocation, parsed: Parsed) -> int:
     if parsed.words:
         raise CommandFailed(Exit.USAGE, f"'{parsed.words[0]}' is not an option; see --help")
     check_times(parsed, "interval")
@@ -241,8 +244,7 @@ def _fence_level(value: str) -> int:
 
 def _look(call: Invocation, shown: ShownParts) -> ClusterStatus:
     """One consistent look at the cluster or the offline CIB."""
-    backend = open_backend(call)
-    try:
+    with closing(open_backend(call)) as backend:
         if not backend.live:
             return build(backend.cib().root, call.now(), shown=shown)
         reply = backend.status()
@@ -251,8 +253,6 @@ def _look(call: Invocation, shown: ShownParts) -> ClusterStatus:
         except CibError as error:
             raise CommandFailed(Exit.PROTOCOL, f"The manager has no usable configuration: {error}") from None
         return build(root, call.now(), reply=reply, shown=shown)
-    finally:
-        backend.close()
 
 
 def _render(call: Invocation, parsed: Parsed, shape: str, status: ClusterStatus) -> str:

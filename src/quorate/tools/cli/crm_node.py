@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from contextlib import closing
+
 from lxml import etree
 
 from ..backends import Backend, open_backend
 from ..commands import nodes
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt, with_options
 from .output import Output, run_with_output
 
 API_VERSION = "2.32"  # of the output schema: the first that knows this command
@@ -43,10 +45,8 @@ TABLE = OptionTable(
 )
 
 
-def main(call: Invocation) -> int:
-    parsed = begin(call, TABLE)
-    if parsed is None:
-        return 0
+@with_options(TABLE)
+def main(call: Invocation, parsed: Parsed) -> int:
     command = parsed.last_of("cluster-id", "list", "name", "partition", "quorum", "name-for-id", "remove")
     if command is None:
         call.err.write(TABLE.help())
@@ -62,13 +62,10 @@ def _answer(call: Invocation, parsed: Parsed, output: Output, kind: str, value: 
         return _name(output, name)
     if kind == "name-for-id" and (not value.isdecimal() or int(value) == 0):
         raise CommandFailed(Exit.USAGE, f"Invalid node ID '{value}'")
-    backend = open_backend(call)
-    try:
+    with closing(open_backend(call)) as backend:
         if not backend.live and kind != "name":
             return _refused(output, "error: Could not connect to controller: Connection refused", Exit.DISCONNECT)
         return _run(call, parsed, output, backend, kind, value)
-    finally:
-        backend.close()
 
 
 def _refused(output: Output, text: str, code: int) -> int:

@@ -23,7 +23,7 @@ from quorate.model.messages import courier
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..masks import MaskError
-from ..options import APPLICATION_OPTIONS, OptionTable, Parsed, begin, opt
+from ..options import APPLICATION_OPTIONS, OptionTable, Parsed, opt, with_options
 from ..peer_requests import ask_peers
 from ..report import material
 from ..report.material import MASKED_NAMES, masked_names, timeline
@@ -166,10 +166,8 @@ TABLE = OptionTable(
 )
 
 
-def main(call: Invocation) -> int:
-    parsed = begin(call, TABLE)
-    if parsed is None:
-        return 0
+@with_options(TABLE)
+def main(call: Invocation, parsed: Parsed) -> int:
     now = call.wall()
     given = parsed.get("from")
     if given is None:

@@ -15,7 +15,7 @@ from ..commands.resources import META
 from ..failure import CommandFailed, Exit, NotFound, exit_description
 from ..invocation import Invocation
 from ..monitor.resources import bundle_parts, nodes_of
-from ..options import Parsed, begin
+from ..options import Parsed, with_options
 from . import resource_agents, resource_changes, resource_lists
 from .output import Output, run_with_output
 from .resource_changes import forget_all, forget_failures
@@ -59,10 +59,8 @@ _OLD = {
 }  # fmt: skip
 
 
-def main(call: Invocation) -> int:
-    parsed = begin(call, TABLE)
-    if parsed is None:
-        return 0
+@with_options(TABLE)
+def main(call: Invocation, parsed: Parsed) -> int:
     check_times(parsed, "timeout")
     for word in call.args:
         old = word.partition("=")[0]

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import closing
+
 from lxml import etree
 
 from quorate.model.cib import Cib, CibError, parse_fragment
@@ -13,8 +15,8 @@ from quorate.model.zones import LocalTime
 from ..backends import open_backend
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
-from .output import Output, run_with_output
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt
+from .output import Output, with_output
 
 TABLE = OptionTable(
     "crm_rule",
@@ -32,14 +34,8 @@ TABLE = OptionTable(
 )
 
 
-def main(call: Invocation) -> int:
-    parsed = begin(call, TABLE)
-    if parsed is None:
-        return 0
-    return run_with_output(call, parsed, lambda output: _run(call, parsed, output))
-
-
-def _run(call: Invocation, parsed: Parsed, output: Output) -> int:
+@with_output(TABLE)
+def main(call: Invocation, parsed: Parsed, output: Output) -> int:
     if "check" not in parsed:
         raise CommandFailed(Exit.USAGE, "No mode operation given: use --check")
     ids = parsed.all("rule")
@@ -66,11 +62,8 @@ def _run(call: Invocation, parsed: Parsed, output: Output) -> int:
 def _document(call: Invocation, parsed: Parsed, output: Output) -> etree._Element:
     text = parsed.get("xml-text")
     if text is None:
-        backend = open_backend(call)
-        try:
+        with closing(open_backend(call)) as backend:
             return backend.cib().root
-        finally:
-            backend.close()
     try:
         data = call.read_input() if text == "-" else text.encode(errors="surrogateescape")
         return Cib(parse_fragment(data)).root

@@ -20,8 +20,8 @@ from ..backends import Backend, open_backend, shadow_path
 from ..commands import cib as cib_commands
 from ..failure import CommandFailed, Exit, errno_text
 from ..invocation import Invocation, bounded, write_private
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
-from .output import Output, run_with_output, serialize
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt
+from .output import Output, serialize, with_output
 
 _QUERY, _COMMAND, _MORE = "Queries", "Commands", "Additional Options"
 TABLE = OptionTable(
@@ -67,14 +67,8 @@ _COMMANDS = (
 )
 
 
-def main(call: Invocation) -> int:
-    parsed = begin(call, TABLE)
-    if parsed is None:
-        return 0
-    return run_with_output(call, parsed, lambda output: _run(call, parsed, output))
-
-
-def _run(call: Invocation, parsed: Parsed, output: Output) -> int:
+@with_output(TABLE)
+def main(call: Invocation, parsed: Parsed, output: Output) -> int:
     command = parsed.last_of(*_COMMANDS)
     if command is None:
         raise CommandFailed(Exit.USAGE, "Must specify a query or command option: see --help")

@@ -23,7 +23,7 @@ from quorate.model.zones import LocalTime
 from ..cib_text import root_of
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt, with_options
 from ..simulate import summary as simulate_summary
 from ..simulate import xml as simulate_xml
 from ..simulate.execution import Execution
@@ -93,18 +93,16 @@ class _Session(msgspec.Struct):
             self.call.line(text)
 
 
-def main(call: Invocation) -> int:
-    parsed = begin(call, TABLE)
-    if parsed is None:
-        return Exit.OK
+@with_options(TABLE)
+def main(call: Invocation, parsed: Parsed) -> int:
     if parsed.get("profile") is not None:
         return _profile(call, parsed)
     if call.interactive:
         gc.disable()  # the process ends with the call: looking for cycles among a million live objects is a fifth of its time
-    return run_with_output(call, parsed, lambda output: _with_output(call, parsed, output))
+    return run_with_output(call, parsed, lambda output: _begin(call, parsed, output))
 
 
-def _with_output(call: Invocation, parsed: Parsed, output: Output) -> int:
+def _begin(call: Invocation, parsed: Parsed, output: Output) -> int:
     root = _read(call, parsed)
     now, notice = _time(call, parsed, root)
     return _run(_Session(call, parsed, root, now, notice, "quiet" in parsed or "json" in parsed, output.root))

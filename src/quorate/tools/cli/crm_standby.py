@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import sys
+from contextlib import closing
 
 from quorate.model.values import is_true
 
@@ -11,7 +12,7 @@ from ..backends import open_backend
 from ..commands.nodes import is_standby_wanted
 from ..failure import CommandFailed, Exit, NoSuchNode
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OptionTable, begin, opt
+from ..options import APPLICATION_OPTIONS, OptionTable, Parsed, opt, with_options
 from . import crm_attribute
 
 TABLE = OptionTable(
@@ -34,10 +35,8 @@ TABLE = OptionTable(
 )
 
 
-def main(call: Invocation) -> int:
-    parsed = begin(call, TABLE)
-    if parsed is None:
-        return 0
+@with_options(TABLE)
+def main(call: Invocation, parsed: Parsed) -> int:
     if parsed.words:
         raise CommandFailed(Exit.USAGE, f"unexpected '{parsed.words[0]}'")
     node = parsed.get("node") or parsed.get("U") or _this_node(call)
@@ -65,22 +64,16 @@ def main(call: Invocation) -> int:
 
 def _may_be_set_until_reboot(call: Invocation, node: str) -> bool:
     """Asked on a cluster, where access lists may allow to change the permanent entry only."""
-    backend = open_backend(call)
-    try:
+    with closing(open_backend(call)) as backend:
         return not backend.live or bool(backend.attributes("standby", node=node))
-    finally:
-        backend.close()
 
 
 def _agreed(call: Invocation, node: str, value: str, forced: bool) -> bool:
     if not is_true(value):
         return True
     ask = _ask if call.interactive and call.stdin_is_tty and not forced else None
-    backend = open_backend(call)
-    try:
+    with closing(open_backend(call)) as backend:
         return is_standby_wanted(backend, [node], int(call.wall()), call.error, ask)
-    finally:
-        backend.close()
 
 
 def _ask(question: str) -> bool:
@@ -107,8 +100,5 @@ def _attribute(call: Invocation, args: list[str]) -> int:
 
 
 def _this_node(call: Invocation) -> str:
-    backend = open_backend(call)
-    try:
+    with closing(open_backend(call)) as backend:
         return backend.local_node()
-    finally:
-        backend.close()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import closing
 
 import msgspec
 from lxml import etree
@@ -17,8 +18,8 @@ from ..failure import CommandFailed, Exit, NotFound, errno_text
 from ..invocation import Invocation
 from ..monitor.status import tickets as monitored_tickets
 from ..monitor.words import calendar
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
-from .output import Output, run_with_output, serialize
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt
+from .output import Output, serialize, with_output
 
 _QUERY, _COMMAND, _ADVANCED, _MORE = "Queries", "Commands", "Advanced Options", "Additional Options"
 TABLE = OptionTable(
@@ -63,14 +64,8 @@ _GRANTS = {
 }
 
 
-def main(call: Invocation) -> int:
-    parsed = begin(call, TABLE)
-    if parsed is None:
-        return 0
-    return run_with_output(call, parsed, lambda output: _run(call, parsed, output))
-
-
-def _run(call: Invocation, parsed: Parsed, output: Output) -> int:
+@with_output(TABLE)
+def main(call: Invocation, parsed: Parsed, output: Output) -> int:
     kind, value = parsed.last_of(*_ONE_OF) or ("", "")
     order = order_of(parsed)
     is_order = bool(order.values or order.deleted)
@@ -79,8 +74,7 @@ def _run(call: Invocation, parsed: Parsed, output: Output) -> int:
     if kind and is_order:
         raise CommandFailed(Exit.USAGE, f"--{kind} changes or shows a ticket by itself; give the other orders in a call of their own")
     ticket = parsed.get("ticket")
-    backend = open_backend(call)
-    try:
+    with closing(open_backend(call)) as backend:
         if kind in ("info", "details", "raw"):
             return _show(call, output, backend, ticket, kind)
         if kind == "query-xml":
@@ -98,8 +92,6 @@ def _run(call: Invocation, parsed: Parsed, output: Output) -> int:
         if kind:
             return _answer(output, parsed, backend, ticket, kind, value)
         return _change(output, parsed, backend, ticket, order)
-    finally:
-        backend.close()
 
 
 def _show(call: Invocation, output: Output, backend: Backend, ticket: str | None, kind: str) -> int:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import closing
 
 from lxml import etree
 
@@ -19,8 +20,8 @@ from ..backends import open_backend
 from ..commands.retired import retired
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
-from .output import Output, run_with_output
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt
+from .output import Output, with_output
 
 # what the scheduler says of the moment, not of the configuration
 _OF_NOW = frozenset(("cannot-fence", "no-integrity", "no-quorum-fencing", "shutdown-blocked", "unplaced-action", "node-state"))
@@ -45,14 +46,8 @@ TABLE = OptionTable(
 )
 
 
-def main(call: Invocation) -> int:
-    parsed = begin(call, TABLE)
-    if parsed is None:
-        return 0
-    return run_with_output(call, parsed, lambda output: _run(call, parsed, output))
-
-
-def _run(call: Invocation, parsed: Parsed, output: Output) -> int:
+@with_output(TABLE)
+def main(call: Invocation, parsed: Parsed, output: Output) -> int:
     data = _source(call, parsed)
     if (name := parsed.get("save-xml")) is not None:
         with open(call.path(name), "wb") as file:
@@ -89,11 +84,8 @@ def _source(call: Invocation, parsed: Parsed) -> bytes:
         return data
     if "live-check" not in parsed:
         raise CommandFailed(Exit.ERROR, "No configuration source specified. Use --help for usage information.")
-    backend = open_backend(call)
-    try:
+    with closing(open_backend(call)) as backend:
         return backend.cib().serialize()
-    finally:
-        backend.close()
 
 
 def findings(data: bytes, now: float) -> tuple[list[str], list[str], list[str]]:

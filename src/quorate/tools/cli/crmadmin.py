@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import closing
+
 from lxml import etree
 
 from ..backends import Backend, open_backend
@@ -9,7 +11,7 @@ from ..commands import nodes, resources
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..monitor.words import iso
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt, with_options
 from .output import Output, run_with_output
 from .times import check_times
 
@@ -52,10 +54,8 @@ TABLE = OptionTable(
 )
 
 
-def main(call: Invocation) -> int:
-    parsed = begin(call, TABLE)
-    if parsed is None:
-        return 0
+@with_options(TABLE)
+def main(call: Invocation, parsed: Parsed) -> int:
     check_times(parsed, "timeout")
     return run_with_output(call, parsed, lambda output: _run(call, parsed, output))
 
@@ -65,8 +65,7 @@ def _run(call: Invocation, parsed: Parsed, output: Output) -> int:
     if command is None:
         raise CommandFailed(Exit.USAGE, "No command given: see --help")
     kind, value = command
-    backend = open_backend(call)
-    try:
+    with closing(open_backend(call)) as backend:
         if kind == "nodes":
             return _nodes(parsed, output, backend, value)
         if not backend.live:
@@ -79,8 +78,6 @@ def _run(call: Invocation, parsed: Parsed, output: Output) -> int:
             backend.request("shutdown", node=value)
             return 0
         return _daemon(call, output, backend)
-    finally:
-        backend.close()
 
 
 def _dc(parsed: Parsed, output: Output, backend: Backend) -> int:

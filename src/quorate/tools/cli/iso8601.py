@@ -13,8 +13,8 @@ from quorate.model.zones import UTC, Zone
 
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
-from .output import Output, run_with_output
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt
+from .output import Output, with_output
 
 YEAR_ZERO = 62_135_596_800  # seconds from the first day of year 1 to 1970, as the peer counts them
 ERROR_INVALID = 2
@@ -48,14 +48,8 @@ TABLE = OptionTable(
 )  # fmt: skip
 
 
-def main(call: Invocation) -> int:
-    parsed = begin(call, TABLE)
-    if parsed is None:
-        return 0
-    return run_with_output(call, parsed, lambda output: _run(call, parsed, output))
-
-
-def _run(call: Invocation, parsed: Parsed, output: Output) -> int:
+@with_output(TABLE)
+def main(call: Invocation, parsed: Parsed, output: Output) -> int:
     given = _moment(call, parsed)
     shown = ""
     if given is not None:

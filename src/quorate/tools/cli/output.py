@@ -12,7 +12,7 @@ from lxml import etree
 
 from ..failure import CommandFailed, Exit, exit_description
 from ..invocation import Invocation
-from ..options import Parsed
+from ..options import OptionTable, Parsed, with_options
 
 API_VERSION = "2.25"  # of the output schema (api-result.rng) that is printed
 
@@ -120,3 +120,8 @@ def run_with_output(
     finally:
         if redirected is not None:
             redirected.close()
+
+
+def with_output(table: OptionTable) -> Callable[[Callable[[Invocation, Parsed, Output], int]], Callable[[Invocation], int]]:
+    """`with_options` for a function that also gets its output, as in `run_with_output`."""
+    return lambda run: with_options(table)(lambda call, parsed: run_with_output(call, parsed, lambda output: run(call, parsed, output)))

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import closing
+
 from lxml import etree
 
 from quorate.core.scheduler import WorkingSet
@@ -170,8 +172,7 @@ def ban(context: Context) -> int:
 
 def clear_expired(call: Invocation, output: Output, node: str | None) -> int:
     """Remove the expired moves and bans of all resources."""
-    backend = open_backend(call)
-    try:
+    with closing(open_backend(call)) as backend:
         ws = resources.look(backend, call.now())
         if node is not None:
             node = constraints.require_node(ws, node)
@@ -179,8 +180,6 @@ def clear_expired(call: Invocation, output: Output, node: str | None) -> int:
             for id in constraints.clear(backend, ws, rsc.id, node=None, force=False, expired=True):
                 if not output.xml:
                     output.line(f"Removing constraint: {id}")
-    finally:
-        backend.close()
     return 0
 
 

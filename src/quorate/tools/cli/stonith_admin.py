@@ -12,7 +12,7 @@ from ..failure import CommandFailed, Exit, errno_text
 from ..invocation import Invocation
 from ..monitor.words import iso, plural, settled_later
 from ..monitor.xml import fence_element
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, begin, opt
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt, with_options
 from .output import Output, run_with_output
 from .times import check_times, given_ms
 
@@ -109,10 +109,8 @@ TIMEOUT_MS = 120_000
 NO_DELAYS = -1  # --delay=-1: not even those of the devices
 
 
-def main(call: Invocation) -> int:
-    parsed = begin(call, TABLE)
-    if parsed is None:
-        return 0
+@with_options(TABLE)
+def main(call: Invocation, parsed: Parsed) -> int:
     check_times(parsed, "timeout", "tolerance")
     return run_with_output(call, parsed, lambda output: _run(call, parsed, output))
 

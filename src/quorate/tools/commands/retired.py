@@ -111,13 +111,14 @@ def _roles(configuration: etree._Element) -> Iterator[Retired]:
         owner = holder.getparent() if holder is not None else None
         if owner is None or owner.tag == "template" or (pair.get("value") or "").lower() not in _PROMOTED:
             continue
-        if not any(_is_promotable(each) for each in (owner, *owner.iterancestors("clone", "master", "bundle"))):
+        if not any(is_promotable(each) for each in (owner, *owner.iterancestors("clone", "master", "bundle"))):
             yield _wrong(
                 pair, f"{owner.get('id')}: target-role={pair.get('value')} makes sense for a promotable clone only"
             )
 
 
-def _is_promotable(element: etree._Element) -> bool:
+def is_promotable(element: etree._Element) -> bool:
+    """A clone with instances that can be promoted (of a bundle nothing is known here)."""
     if element.tag in ("master", "bundle"):
         return True
     pair = element.find("meta_attributes/nvpair[@name='promotable']")

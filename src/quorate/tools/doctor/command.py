@@ -14,6 +14,7 @@ from quorate.model.words import in_words
 
 from ..invocation import from_process
 from ..node_files import config_path
+from ..staging import CONFIG_HELP
 from ..terminal import paint
 from . import text
 from .gathering import gather
@@ -24,10 +25,7 @@ from .gathering import gather
     epilog="Exit codes, as for monitoring plugins: 0 no problems; 1 warnings or advice; 2 unsafe, or this node cannot run; 3 some checks "
     "were not possible.",
 )
-@click.option(
-    "--config", type=click.Path(dir_okay=False),
-    help="This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate.",
-)
+@click.option("--config", type=click.Path(dir_okay=False), help=CONFIG_HELP)
 @click.option(
     "--cib", "file", metavar="FILE", help="Check the configuration in this file ('-': standard input) instead of the cluster's."
 )

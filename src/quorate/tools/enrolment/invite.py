@@ -23,6 +23,7 @@ from quorate.model.settings import SerialLink, Settings, SettingsError, text_of_
 
 from ..failure import CommandFailed, Exit
 from ..node_files import config_path, read_settings, running_status
+from ..staging import config_option
 from .keys import Carried, carried
 from .talk import SECONDS, Talk, TalkBroken
 
@@ -213,7 +214,7 @@ def is_among(peer: str, addresses: Collection[str]) -> bool:
 @click.option(
     "--port", type=click.IntRange(1, 65535), default=enrolment.PORT, show_default=True, help="The TCP port to listen on."
 )
-@click.option("--config", metavar="PATH", help="This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate.")
+@config_option
 def invite(nodes: tuple[str, ...], minutes: int, port: int, config: str | None) -> int:
     """Give quorate.toml and the key to new nodes.
 

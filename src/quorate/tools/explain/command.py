@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import sys
+from contextlib import closing
 
 import click
 import msgspec
@@ -34,11 +35,8 @@ def read_cib(call: Invocation, file: str | None) -> etree._Element:
         except OSError as error:
             raise CommandFailed(Exit.NOINPUT, f"{file}: {error.strerror or error}") from None
     else:
-        backend = open_backend(call)
-        try:
+        with closing(open_backend(call)) as backend:
             found = backend.query()
-        finally:
-            backend.close()
         if found is None:
             raise CommandFailed(Exit.NOINPUT, "the cluster has no CIB")
         data = found
@@ -49,11 +47,8 @@ def status(call: Invocation, file: str | None) -> protocol.StatusReply | None:
     """What the manager of a running cluster says beside its CIB, such as what it waits for; None for a file."""
     if file is not None or is_offline(call):
         return None
-    backend = open_backend(call)
-    try:
+    with closing(open_backend(call)) as backend:
         return backend.status(cib=False)
-    finally:
-        backend.close()
 
 
 def standstill(call: Invocation, file: str | None) -> tuple[protocol.Waiting, ...]:
@@ -118,11 +113,6 @@ def _lost_node(waiting: protocol.Waiting) -> object:
     return waiting.text.partition(" ")[0] if waiting.said is None else waiting.said.fields.get("node")
 
 
-def _end(failure: CommandFailed) -> None:
-    click.echo(f"quorate: {failure.message}", err=True)
-    sys.exit(failure.code)
-
-
 @click.command(context_settings={"help_option_names": ["-h", "--help"]})
 @click.argument("resource", required=False)
 @click.option("-N", "--node", help="Say only why RESOURCE is not on this node, and what would move it there.")
@@ -152,6 +142,7 @@ def explain(resource: str | None, node: str | None, as_json: bool, file: str | N
             if reply is not None and not as_json and any(is_of(resource, name) for name in reply.polled):
                 click.echo(in_words(say("services.polled", resource=resource, node=reply.node)))
     except CommandFailed as failure:
-        _end(failure)
+        click.echo(f"quorate: {failure.message}", err=True)
+        sys.exit(failure.code)
     except BrokenPipeError:
         os._exit(141)

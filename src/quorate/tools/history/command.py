@@ -23,7 +23,7 @@ from ..failure import CommandFailed, Exit
 from ..invocation import Invocation, from_process
 from ..node_files import config_path, read_settings
 from ..peer_requests import ask_peers
-from ..staging import document, echo, is_agreed, show_change
+from ..staging import CONFIG_HELP, document, echo, is_agreed, show_change, told_plainly
 from ..when import parse_time
 from . import restore as restoring
 from . import text
@@ -64,11 +64,8 @@ class HistorySource:
         return latest[0].cib
 
     def live(self) -> Cib:
-        backend = open_backend(self.call)
-        try:
+        with closing(open_backend(self.call)) as backend:
             return backend.cib()
-        finally:
-            backend.close()
 
     def entry(self, words: str) -> Entry:
         """Find an entry by number or time. CommandFailed with what there is."""
@@ -125,20 +122,13 @@ class HistorySource:
         return Cib.parse(self.fork(words).document) if FORK_NAME.fullmatch(words) else self.entry(words).cib
 
 
-def _end(failure: CommandFailed) -> int:
-    click.echo(f"quorate: {failure.message}", err=True)
-    return int(failure.code)
-
-
 @click.group(context_settings=_HELP, invoke_without_command=True)
-@click.option(
-    "--config", type=click.Path(dir_okay=False),
-    help="This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate.",
-)
+@click.option("--config", type=click.Path(dir_okay=False), help=CONFIG_HELP)
 @click.option("-n", "count", type=click.IntRange(1), default=SHOWN_DEFAULT, show_default=True, help="How many entries to show.")
 @click.option("-a", "--all", "everything", is_flag=True, help="Show all entries.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @click.pass_context
+@told_plainly
 def history(context: click.Context, config: str | None, count: int, everything: bool, as_json: bool) -> int:
     """Show who changed the configuration, when, and with which command.
 
@@ -147,14 +137,11 @@ def history(context: click.Context, config: str | None, count: int, everything: 
     context.obj = config
     if context.invoked_subcommand is not None:
         return 0
-    try:
-        place = HistorySource(config)
-        if everything:
-            place.book.read_all()
-        entries = place.book.changes if everything else place.book.latest(count)
-        forks = forks_here(place.state)
-    except CommandFailed as failure:
-        return _end(failure)
+    place = HistorySource(config)
+    if everything:
+        place.book.read_all()
+    entries = place.book.changes if everything else place.book.latest(count)
+    forks = forks_here(place.state)
     if as_json:
         found = [{"name": fork.name, "at": fork.at, "lost": fork.note is not None, "seen": not fork.is_unseen} for fork in forks]
         click.echo(json.dumps({"entries": [text.values(entry) for entry in entries], "forks": found}, indent=2))
@@ -169,27 +156,25 @@ def history(context: click.Context, config: str | None, count: int, everything: 
 @click.argument("entry", nargs=-1, required=True)
 @click.option("--xml", "as_xml", is_flag=True, help="Print the whole configuration as XML, for cibadmin and crm_simulate.")
 @click.pass_obj
+@told_plainly
 def show(config: str | None, entry: tuple[str, ...], as_xml: bool) -> int:
     """Show what ENTRY changed.
 
     For a fork, the command shows the changes that the cluster does not have. This also ends the warning about the fork in crm_mon."""
     words = " ".join(entry)
-    try:
-        place = HistorySource(config)
-        if as_xml:
-            document(place.document(words).serialize(pretty=True))
-            return 0
-        if FORK_NAME.fullmatch(words):
-            fork = place.fork(words)
-            base = Cib.parse(fork.base) if fork.base else place.present()
-            lines = difference(base, Cib.parse(fork.document))
-            since = "What was changed there and is not in the cluster" if fork.base else "It differs from the present configuration"
-            echo([f"{since}:", *lines] if lines else [f"{words} says the same as the present configuration"])
-            return 0
-        found = place.entry(words)
-        echo([text.head(found), *(text.changes_of(found) or ["(nothing that can be shown)"])])
-    except CommandFailed as failure:
-        return _end(failure)
+    place = HistorySource(config)
+    if as_xml:
+        document(place.document(words).serialize(pretty=True))
+        return 0
+    if FORK_NAME.fullmatch(words):
+        fork = place.fork(words)
+        base = Cib.parse(fork.base) if fork.base else place.present()
+        lines = difference(base, Cib.parse(fork.document))
+        since = "What was changed there and is not in the cluster" if fork.base else "It differs from the present configuration"
+        echo([f"{since}:", *lines] if lines else [f"{words} says the same as the present configuration"])
+        return 0
+    found = place.entry(words)
+    echo([text.head(found), *(text.changes_of(found) or ["(nothing that can be shown)"])])
     return 0
 
 
@@ -197,15 +182,13 @@ def show(config: str | None, entry: tuple[str, ...], as_xml: bool) -> int:
 @click.argument("old")
 @click.argument("new", default=_NOW)
 @click.pass_obj
+@told_plainly
 def diff(config: str | None, old: str, new: str) -> int:
     """Show what changed from entry OLD to entry NEW.
 
     Without NEW, OLD is compared with the present configuration. The exit code is 1 if there is a difference."""
-    try:
-        place = HistorySource(config)
-        lines = difference(place.document(old), place.document(new))
-    except CommandFailed as failure:
-        return _end(failure)
+    place = HistorySource(config)
+    lines = difference(place.document(old), place.document(new))
     echo(lines or ["Both are the same"])
     return 1 if lines else 0
 
@@ -220,6 +203,7 @@ def diff(config: str | None, old: str, new: str) -> int:
 @click.option("--dry-run", is_flag=True, help="Only show what would change.")
 @click.option("-y", "--yes", "--force", "yes", is_flag=True, help="Do not ask.")
 @click.pass_obj
+@told_plainly
 def restore(config: str | None, entry: tuple[str, ...], only: tuple[str, ...], whole: bool, dry_run: bool, yes: bool) -> int:
     """Restore the configuration of ENTRY, or the changes of a fork.
 
@@ -250,37 +234,32 @@ def restore(config: str | None, entry: tuple[str, ...], only: tuple[str, ...], w
         if not yes and not is_agreed():
             return 1
         _commit(place, found.patch)
-    except CommandFailed as failure:
-        return _end(failure)
     except CibError as error:
-        return _end(CommandFailed(Exit.DATAERR, f"{words} cannot be read: {error}"))
+        raise CommandFailed(Exit.DATAERR, f"{words} cannot be read: {error}") from None
     click.echo("Done")
     return 0
 
 
 @history.command(context_settings=_HELP)
 @click.pass_obj
+@told_plainly
 def drills(config: str | None) -> int:
     """List the takeovers that were tried with `quorate drill`."""
     try:
         known = read_drills(HistorySource(config).state).drills
-    except CommandFailed as failure:
-        return _end(failure)
     except OSError as error:
-        return _end(CommandFailed(Exit.INSUFFICIENT_PRIV, f"The record of drills cannot be read: {error.strerror}"))
+        raise CommandFailed(Exit.INSUFFICIENT_PRIV, f"The record of drills cannot be read: {error.strerror}") from None
     echo([text.of_drill(each) for each in known] or ["No takeover was tried yet; `quorate drill SERVICE` does it"])
     return 0
 
 
 @history.command(context_settings=_HELP)
 @click.pass_obj
+@told_plainly
 def updates(config: str | None) -> int:
     """List the last runs of `quorate update`."""
-    try:
-        with closing(open_backend(HistorySource(config).call)) as backend:
-            known = backend.status().updates or Updates()
-    except CommandFailed as failure:
-        return _end(failure)
+    with closing(open_backend(HistorySource(config).call)) as backend:
+        known = backend.status().updates or Updates()
     runs = [*known.earlier, *([known.run] if known.run is not None and known.run.is_agreed else [])]
     echo([line for run in runs for line in text.of_update(run)] or ["No update has run yet; `quorate update` does it"])
     return 0

@@ -12,6 +12,7 @@ import os
 import sys
 import time
 from collections.abc import Iterator, Sequence
+from contextlib import closing
 from pathlib import Path
 
 from quorate import __version__, directories
@@ -264,14 +265,11 @@ def _check_held(settings: Settings) -> None:
     """Check that quorate leaves the services alone, or does not run. Raises CommandFailed."""
     if not is_running(settings):
         return
-    backend = open_backend(_own_call(settings))
-    try:
+    with closing(open_backend(_own_call(settings))) as backend:
         if not options_at(backend.cib(), int(time.time())).maintenance_mode:
             raise CommandFailed(
                 Exit.UNSAFE, "quorate manages the services and would stop them with itself; run `quorate import manage --undo` first"
             )
-    finally:
-        backend.close()
 
 
 def _exchange(ended: Sequence[str], started: Sequence[str]) -> list[str]:
@@ -299,8 +297,7 @@ def manage(config: Path, undo: bool, forced: bool) -> list[str]:
     """Let quorate manage the services, or undo that. It is run once, on any node, when all have switched."""
     settings = own_settings(config)
     call = _own_call(settings)
-    backend = open_backend(call)
-    try:
+    with closing(open_backend(call)) as backend:
         if undo:
             _set_option(call, "maintenance-mode", "true")
             return ["quorate leaves the services alone (maintenance-mode=true). They run on, and nobody watches them."]
@@ -316,8 +313,6 @@ def manage(config: Path, undo: bool, forced: bool) -> list[str]:
             )
         _end_pause(call, former_cib(settings))
         return ["quorate manages the services."]
-    finally:
-        backend.close()
 
 
 def _not_found(settings: Settings, present: dict[str, set[str]], away: Sequence[str]) -> list[str]:

@@ -24,7 +24,6 @@ from quorate.model.sentences import Said
 from quorate.model.values import parse_integer, parse_score, whole
 from quorate.model.words import in_words
 
-from ..failure import NotFound
 from .headlines import first_lines, headlines
 from .options import ShownParts
 from .resources import bundle_parts, display_id, masked_code
@@ -516,15 +515,3 @@ def fences(
     for record in all_fences(status):
         by_state.setdefault(record.state, []).append(record)
     return by_state["failed"], by_state["pending"], by_state["success"]
-
-
-def require_known(status: ClusterStatus) -> None:
-    """A filter that names nothing is a mistake of the caller."""
-    name = status.shown.only_resource
-    if (
-        name is not None
-        and name not in status.ws.resource_by_id
-        and name not in status.ws.tags
-        and (name not in status.ws.resource_by_history)
-    ):
-        raise NotFound(f"Resource '{name}' not found")

@@ -12,7 +12,7 @@ from quorate.model.options import FENCING
 from quorate.model.time import parse_interval_ms
 from quorate.model.values import is_true
 
-from .agents import AgentBook, spec_of
+from .agents import AgentBook, interval_text, spec_of
 from .language.kinds import Element, Object
 from .structure import did_you_mean
 
@@ -169,7 +169,7 @@ def _operations(
             continue
         if (_milliseconds(default) or 0) < advised.timeout_ms:
             yield warning(f"{found.id}: default timeout {default} for {name} is smaller than the advised "
-                           f"{_seconds(advised.timeout_ms)}")  # fmt: skip
+                           f"{interval_text(advised.timeout_ms)}")  # fmt: skip
 
 
 def _operation(found: Object, op: Element, known: Metadata, seen: set[tuple[str, str, str]]) -> Iterator[Remark]:
@@ -191,7 +191,7 @@ def _operation(found: Object, op: Element, known: Metadata, seen: set[tuple[str,
             yield unknown_name(f"{found.id}: {pair.get('name')} of {name} is given to the agent and is no option of the operation", hint)
     if name == "monitor":
         length = _milliseconds(interval)
-        advice = _seconds(advised.interval_ms) if advised is not None and advised.interval_ms else "None"
+        advice = interval_text(advised.interval_ms) if advised is not None and advised.interval_ms else "None"
         if length == 0:
             yield warning(f"{found.id}: interval in monitor should be larger than 0, advised is {advice}")
         key = (name, str(length), "")
@@ -202,7 +202,7 @@ def _operation(found: Object, op: Element, known: Metadata, seen: set[tuple[str,
     if timeout is not None and advised is not None and advised.timeout_ms is not None:
         if (_milliseconds(timeout) or 0) < advised.timeout_ms:
             yield warning(f"{found.id}: specified timeout {timeout} for {name} is smaller than the advised "
-                           f"{_seconds(advised.timeout_ms)}")  # fmt: skip
+                           f"{interval_text(advised.timeout_ms)}")  # fmt: skip
 
 
 def _timeout(op: Element) -> str | None:
@@ -216,10 +216,6 @@ def _milliseconds(text: str) -> int | None:
     if not re.match(r"\s*\d", text):
         return None
     return parse_interval_ms(text, None)
-
-
-def _seconds(milliseconds: int) -> str:
-    return f"{milliseconds // 1000}s" if milliseconds % 1000 == 0 else f"{milliseconds}ms"
 
 
 # ---- capabilities ----------------------------------------------------------------------------------------------------

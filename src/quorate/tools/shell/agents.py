@@ -89,3 +89,8 @@ def spec_of(element: Element) -> str:
     """`ocf:heartbeat:IPaddr2` of a primitive or template."""
     parts = (element.get("class"), element.get("provider"), element.get("type"))
     return ":".join(part for part in parts if part)
+
+
+def interval_text(milliseconds: int) -> str:
+    """A time of an operation as it is typed: `20s`, `500ms`."""
+    return f"{milliseconds // 1000}s" if milliseconds % 1000 == 0 else f"{milliseconds}ms"

@@ -28,7 +28,7 @@ from quorate.model.sentences import say
 from quorate.model.values import INFINITY, is_true
 from quorate.model.words import in_words
 
-from ..commands.retired import retired
+from ..commands.retired import is_promotable, retired
 from .agent_checks import (
     Remark,
     default_timeout,
@@ -370,11 +370,3 @@ def _target_role(found: Object, value: str) -> Iterator[Remark]:
         holders = (found.element, *found.element.iterancestors(*CLONES, "bundle"))
         if not any(is_promotable(each) for each in holders):
             yield error(f"{found.id}: target-role={value} makes sense for a promotable clone only; say Started or Stopped")
-
-
-def is_promotable(element: Element) -> bool:
-    """A clone with instances that can be promoted (of a bundle nothing is known here)."""
-    if element.tag in ("master", "bundle"):
-        return True
-    pair = element.find("meta_attributes/nvpair[@name='promotable']")
-    return element.tag == "clone" and pair is not None and is_true(pair.get("value"))

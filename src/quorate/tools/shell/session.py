@@ -109,6 +109,11 @@ class Session:
     def drop_staged(self) -> None:
         self._staged = None
 
+    def note_change(self) -> None:
+        """Note that a command has changed the cluster itself: `-w` waits for it, and what was read before is out of date."""
+        self.wants_wait = True
+        self.drop_staged()
+
     @property
     def has_staged_changes(self) -> bool:
         return self._staged is not None and self._staged.changed
@@ -185,8 +190,12 @@ class Session:
         self.reopen()
         return code
 
+    def run(self, name: str, *args: str) -> int:
+        """The same with the shell's own exit code: 0, or 1 where it failed."""
+        return 0 if self.command(name, *args) == 0 else 1
+
     def output_of(self, name: str, *args: str, stdin: bytes = b"", at_home: bool = False) -> tuple[int, str, str]:
-        """The same with its output caught: exit code, standard output, standard error. `at_home`: on the cluster (or
+        """`command` with its output caught: exit code, standard output, standard error. `at_home`: on the cluster (or
         file) behind the shadow configuration; which one is in use is still known."""
         out, err = io.StringIO(), io.StringIO()
         call = self.call.derived(name, list(args), out=out, err=err)

@@ -89,10 +89,6 @@ def _first(rsc: Resource, node: Node | None, task: str) -> Action | None:
     return actions[0] if actions else None
 
 
-def _optional(action: Action | None) -> bool:
-    return action is None or bool(action.flags & OPTIONAL)
-
-
 def _runnable(action: Action | None) -> bool:
     return action is not None and bool(action.flags & RUNNABLE)
 

@@ -16,6 +16,7 @@ from quorate.tools.staging import told
 from ..failure import CommandFailed, Exit
 from ..monitor.words import plural
 from ..node_files import config_path, has_left, read_settings
+from ..staging import config_option
 from . import backups, patroni
 from .client import StoreConnection, failure, sentence
 
@@ -72,7 +73,7 @@ def backup(file: str) -> int:
 
 @store.command(context_settings=_HELP)
 @click.argument("file", type=click.Path(path_type=Path))
-@click.option("--config", metavar="PATH", help="This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate.")
+@config_option
 @told
 def restore(file: Path, config: str | None) -> int:
     """Give the store the values of FILE, which `quorate store backup` has written, on both nodes and all at once.
@@ -133,7 +134,7 @@ def leave() -> int:
 
 
 @store.command(context_settings=_HELP)
-@click.option("--config", metavar="PATH", help="This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate.")
+@config_option
 @told
 def forget(config: str | None) -> int:
     """Put the store's files of this node aside, so that it begins with the values of the other one.

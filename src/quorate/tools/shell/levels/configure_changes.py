@@ -6,7 +6,7 @@ from lxml import etree
 
 from ...failure import CommandFailed, Exit
 from .. import completions
-from ..agents import spec_of
+from ..agents import interval_text, spec_of
 from ..language.kinds import RESOURCE_TAGS, Element, Object, assign, taken_ids, unique
 from ..language.lexer import LanguageError
 from ..session import Session
@@ -144,19 +144,15 @@ def _advised_timeouts(session: Session, found: Object) -> None:
     for op in operations if operations is not None else ():
         advised = known.action(op.get("name") or "", op.get("role"))
         if op.get("timeout") is None and advised is not None and advised.timeout_ms is not None:
-            op.set("timeout", _seconds(advised.timeout_ms))
+            op.set("timeout", interval_text(advised.timeout_ms))
     for name in ("start", "stop", "promote", "demote"):
         advised = known.action(name)
         present = operations is not None and any(op.get("name") == name for op in operations)
         if advised is None or advised.timeout_ms is None or present:
             continue
-        made = etree.Element("op", name=name, timeout=_seconds(advised.timeout_ms), interval="0")
+        made = etree.Element("op", name=name, timeout=interval_text(advised.timeout_ms), interval="0")
         add_operation(session.staged.configuration, found.element, made)
         operations = found.element.find("operations")
-
-
-def _seconds(milliseconds: int) -> str:
-    return f"{milliseconds // 1000}s" if milliseconds % 1000 == 0 else f"{milliseconds}ms"
 
 
 # ---- assist ---------------------------------------------------------------------------------------------------------

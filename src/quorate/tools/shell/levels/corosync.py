@@ -25,13 +25,13 @@ def _status(session: Session, words: list[str]) -> int:
     view = words[0] if words else "ring"
     if len(words) > 1 or view not in _VIEWS:
         raise LanguageError(f"there is no view {view}{did_you_mean(view, _VIEWS)}", remedy="one of " + ", ".join(_VIEWS))
-    return 0 if session.command(*_VIEWS[view]) == 0 else 1
+    return session.run(*_VIEWS[view])
 
 
 def _get(session: Session, words: list[str]) -> int:
     if len(words) != 1:
         raise session.usage("corosync get KEY")
-    return 0 if session.command("corosync-cmapctl", "-g", words[0]) == 0 else 1
+    return session.run("corosync-cmapctl", "-g", words[0])
 
 
 def _show(session: Session, words: list[str]) -> int:
@@ -44,7 +44,7 @@ def _show(session: Session, words: list[str]) -> int:
 def _reload(session: Session, words: list[str]) -> int:
     if _embedded(session):
         return session.error("the engine of this node is the embedded one; its settings are read at the start")
-    return 0 if session.command("corosync-cfgtool", "-R") == 0 else 1
+    return session.run("corosync-cfgtool", "-R")
 
 
 LEVEL = Level(

@@ -151,7 +151,7 @@ def takeover_lines(record: protocol.FenceRecord, starts: Iterable[tuple[int, str
 
 
 def _failures(session: Session, words: list[str]) -> int:
-    return 0 if session.command("crm_mon", "-1", "-f", "--include=none,failures,failcounts,fencing") == 0 else 1
+    return session.run("crm_mon", "-1", "-f", "--include=none,failures,failcounts,fencing")
 
 
 # ---- transitions ----------------------------------------------------------------------------------------------------
@@ -206,7 +206,7 @@ def _transition(session: Session, words: list[str]) -> int:
     if not words and not found:
         return session.error("this node has kept no inputs of the scheduler; the DC has them")
     path = _input(session, words[0]) if words else list(found.values())[-1]
-    return 0 if session.command("crm_simulate", "-S", "-x", path) == 0 else 1
+    return session.run("crm_simulate", "-S", "-x", path)
 
 
 def _diff(session: Session, words: list[str]) -> int:

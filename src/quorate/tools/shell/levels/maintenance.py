@@ -25,11 +25,11 @@ def _switch(value: str) -> Callable[[Session, list[str]], int]:
         if words:
             resource(session, words[0])
             arguments = ["-r", words[0], "--meta", "-p", "maintenance", "-v", value]
-            code = session.command("crm_resource", *arguments)
+            code = session.run("crm_resource", *arguments)
         else:
-            code = session.command("crm_attribute", "-t", "crm_config", "-n", "maintenance-mode", "-v", value)
+            code = session.run("crm_attribute", "-t", "crm_config", "-n", "maintenance-mode", "-v", value)
         session.drop_staged()
-        return 0 if code == 0 else 1
+        return code
 
     return run
 
@@ -56,7 +56,7 @@ def _action(session: Session, words: list[str]) -> int:
         raise session.usage(f"action RESOURCE {'|'.join(_ACTIONS)}")
     if not in_maintenance(session, words[0]):
         raise LanguageError(f"{words[0]} is managed by the cluster", remedy=f"first: crm maintenance on {words[0]}")
-    return 0 if session.command("crm_resource", f"--{_ACTIONS[words[1]]}", "-r", words[0]) == 0 else 1
+    return session.run("crm_resource", f"--{_ACTIONS[words[1]]}", "-r", words[0])
 
 
 _RESOURCE = completions.first(completions.resources)

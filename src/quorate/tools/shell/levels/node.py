@@ -40,10 +40,6 @@ def _element(session: Session, name: str) -> Element:
     raise LanguageError(f"{name} is no node of the cluster{did_you_mean(name, [*map(_name, found), *remote])}")
 
 
-def _ok(code: int) -> int:
-    return 0 if code == 0 else 1
-
-
 # ---- standby and maintenance ----------------------------------------------------------------------------------------
 
 
@@ -75,9 +71,8 @@ def _standby(session: Session, words: list[str]) -> int:
 def _set_on_all(session: Session, names: list[str], section: str, attribute: str, value: str) -> int:
     worst = 0
     for name in names:
-        worst = _ok(session.command("crm_attribute", "-t", section, "-N", name, "-n", attribute, "-v", value)) or worst
-    session.wants_wait = True
-    session.drop_staged()
+        worst = session.run("crm_attribute", "-t", section, "-N", name, "-n", attribute, "-v", value) or worst
+    session.note_change()
     return worst
 
 
@@ -108,8 +103,7 @@ def _maintenance(session: Session, words: list[str]) -> int:
     own = known.get("id") if known is not None else f"{pairs.get('id')}-maintenance"
     etree.SubElement(holder, "nvpair", id=own or "", name="maintenance", value="true")
     session.backend.change("modify", section="nodes", xml=etree.tostring(node))
-    session.wants_wait = True
-    session.drop_staged()
+    session.note_change()
     return 0
 
 
@@ -130,9 +124,9 @@ def _attributes(what: str, *options: str) -> Callable[[Session, list[str]], int]
         name, action, attribute = words[:3]
         arguments = [*options, "-N", name, "-n", attribute]
         arguments += ["-v", words[3]] if action == "set" else ["-G" if action == "show" else "-D"]
-        code = session.command("crm_attribute", *arguments)
+        code = session.run("crm_attribute", *arguments)
         session.drop_staged()
-        return _ok(code)
+        return code
 
     return run
 
@@ -172,7 +166,7 @@ def _fence(session: Session, words: list[str]) -> int:
         return session.error(f"nothing was done; to do it without a question: crm -F node fence {name}")
     if not session.live:
         return _set_on_all(session, [name], "status", "terminate", "true")
-    return _ok(session.command("stonith_admin", "--fence", name))
+    return session.run("stonith_admin", "--fence", name)
 
 
 def _clearstate(session: Session, words: list[str]) -> int:
@@ -183,7 +177,7 @@ def _clearstate(session: Session, words: list[str]) -> int:
         return session.error(f"nothing was done; to do it without a question: crm -F node clearstate {name}")
     if not session.live:
         raise CommandFailed(Exit.DISCONNECT, "this needs a running cluster; CIB_file or CIB_shadow is set")
-    return _ok(session.command("stonith_admin", "--confirm", name))
+    return session.run("stonith_admin", "--confirm", name)
 
 
 def _delete(session: Session, words: list[str]) -> int:
@@ -193,7 +187,7 @@ def _delete(session: Session, words: list[str]) -> int:
     name = _name(element)
     if session.live:
         arguments = ["--remove", name, *(["--force"] if session.options.force else [])]
-        return _ok(session.command("crm_node", *arguments))
+        return session.run("crm_node", *arguments)
     if not session.options.force:
         told = f"whether {name} is gone only a running cluster knows; to delete it all the same: crm -F node delete {name}"
         raise CommandFailed(Exit.DISCONNECT, told)

@@ -14,7 +14,7 @@ from quorate.model.agents import AgentAction, Metadata, Parameter
 from ...commands import agent_actions, agents
 from ...failure import CommandFailed
 from .. import completions
-from ..agents import AgentBook
+from ..agents import AgentBook, interval_text
 from ..language.lexer import LanguageError
 from ..session import Session
 from ..structure import did_you_mean
@@ -146,16 +146,12 @@ def _action(action: AgentAction) -> str:
     name = f"{action.name}_{action.role}" if action.role else action.name
     line = f"    {name:<13}"
     if action.timeout_ms is not None:
-        line += f" timeout={_seconds(action.timeout_ms)}"
+        line += f" timeout={interval_text(action.timeout_ms)}"
     if action.interval_ms:
-        line += f" interval={_seconds(action.interval_ms)}"
+        line += f" interval={interval_text(action.interval_ms)}"
     if action.depth:
         line += f" OCF_CHECK_LEVEL={action.depth}"
     return line.rstrip()
-
-
-def _seconds(milliseconds: int) -> str:
-    return f"{milliseconds // 1000}s" if milliseconds % 1000 == 0 else f"{milliseconds}ms"
 
 
 def _paragraphs(text: str, indent: str) -> list[str]:

@@ -35,10 +35,6 @@ def resource(session: Session, name: str) -> Object:
     return found
 
 
-def _ok(code: int) -> int:
-    return 0 if code == 0 else 1
-
-
 # ---- attributes -----------------------------------------------------------------------------------------------------
 
 
@@ -48,8 +44,7 @@ def set_meta(session: Session, names: list[str], attribute: str, value: str) -> 
         resource(session, name)
     for name in names:
         parameters.set_parameter(session.backend, name, attribute, value, kind=META)
-    session.wants_wait = True
-    session.drop_staged()
+    session.note_change()
     ws = resources.look(session.backend, session.call.now())
     for name in names:
         parameters.require_heeded(ws, name, attribute, value)
@@ -89,9 +84,9 @@ def _attribute(option: str | None, what: str) -> Callable[[Session, list[str]], 
             session.wants_wait = True
         else:
             arguments += ["--get-parameter" if action == "show" else "--delete-parameter", attribute]
-        code = session.command("crm_resource", *arguments)
+        code = session.run("crm_resource", *arguments)
         session.drop_staged()
-        return _ok(code)
+        return code
 
     return run
 
@@ -107,8 +102,8 @@ def _role(role: str) -> Callable[[Session, list[str]], int]:
         if not is_promotable(found.element):
             raise LanguageError(f"{words[0]} is not a promotable clone")
         session.wants_wait = True
-        return _ok(session.command("crm_resource", "--meta", "--resource", words[0], "--set-parameter", "target-role",
-                                   "--parameter-value", role))  # fmt: skip
+        return session.run("crm_resource", "--meta", "--resource", words[0], "--set-parameter", "target-role",
+                           "--parameter-value", role)  # fmt: skip
 
     return run
 
@@ -141,6 +136,13 @@ def _place_words(session: Session, words: list[str]) -> tuple[str, str | None, s
     return name, node, lifetime, force
 
 
+def _place_options(name: str, node: str | None, lifetime: str | None, force: bool) -> list[str]:
+    options = ["--resource", name]
+    options += ["--node", node] if node else []
+    options += ["--lifetime", lifetime] if lifetime else []
+    return options + (["--force"] if force else [])
+
+
 def _is_node(session: Session, name: str) -> bool:
     return any(each.keyword == "node" and same(each.id, name) for each in session.staged.objects())
 
@@ -154,16 +156,11 @@ def _move(session: Session, words: list[str]) -> int:
         raise LanguageError(f"there is no node {node}{did_you_mean(node, known)}")
     if node is None and not force:
         raise LanguageError("move needs a node, or force to ban the present one")
-    arguments = ["--quiet", "--move", "--resource", name]
-    arguments += ["--node", node] if node else []
-    arguments += ["--lifetime", lifetime] if lifetime else []
-    arguments += ["--force"] if force else []
-    if session.command("crm_resource", *arguments) != 0:
+    if session.run("crm_resource", "--quiet", "--move", *_place_options(name, node, lifetime, force)):
         return 1
     session.info(f"{name} goes to {node or 'another node'}; the move leaves a constraint"
                  + (f" until its lifetime {lifetime} is over" if lifetime else f" until `crm resource clear {name}`"))  # fmt: skip
-    session.wants_wait = True
-    session.drop_staged()
+    session.note_change()
     return 0
 
 
@@ -171,15 +168,10 @@ def _ban(session: Session, words: list[str]) -> int:
     if not words:
         raise session.usage("ban RESOURCE [NODE] [LIFETIME] [force]")
     name, node, lifetime, force = _place_words(session, words)
-    arguments = ["--ban", "--resource", name]
-    arguments += ["--node", node] if node else []
-    arguments += ["--lifetime", lifetime] if lifetime else []
-    arguments += ["--force"] if force else []
-    if session.command("crm_resource", *arguments) != 0:
+    if session.run("crm_resource", "--ban", *_place_options(name, node, lifetime, force)):
         return 1
     session.info(f"{name} is banned from {node or 'the present node'}; `crm resource clear {name}` takes the constraint out")
-    session.wants_wait = True
-    session.drop_staged()
+    session.note_change()
     return 0
 
 
@@ -190,8 +182,7 @@ def _clear(session: Session, words: list[str]) -> int:
     if session.command("crm_resource", "--quiet", "--clear", "--resource", words[0]) != 0:
         return 1
     session.info(f"constraints of moves and bans of {words[0]} are taken out")
-    session.wants_wait = True
-    session.drop_staged()
+    session.note_change()
     return 0
 
 
@@ -204,7 +195,7 @@ def _restart(session: Session, words: list[str]) -> int:
         raise CommandFailed(Exit.DISCONNECT, "a restart needs a running cluster; CIB_file or CIB_shadow is set")
     worst = 0
     for name in words:
-        worst = _ok(session.command("crm_resource", "--restart", "--resource", name)) or worst
+        worst = session.run("crm_resource", "--restart", "--resource", name) or worst
     return worst
 
 
@@ -213,10 +204,10 @@ def _restart(session: Session, words: list[str]) -> int:
 
 def _status(session: Session, words: list[str]) -> int:
     if not words:
-        return _ok(session.command("crm_resource", "--list"))
+        return session.run("crm_resource", "--list")
     worst = 0
     for name in words:
-        worst = _ok(session.command("crm_resource", "--locate", "--resource", name)) or worst
+        worst = session.run("crm_resource", "--locate", "--resource", name) or worst
     return worst
 
 
@@ -239,18 +230,18 @@ def _operations(session: Session, words: list[str]) -> int:
     arguments = ["--list-all-operations"]
     for option, word in zip(("--resource", "--node"), words, strict=False):
         arguments += [option, word]
-    return _ok(session.command("crm_resource", *arguments))
+    return session.run("crm_resource", *arguments)
 
 
 def _scores(session: Session, words: list[str]) -> int:
     if words:
         raise session.usage("scores")
-    return _ok(session.command("crm_simulate", "-sUL"))
+    return session.run("crm_simulate", "-sUL")
 
 
 def _why(session: Session, words: list[str]) -> int:
     arguments = ["--why", *(["--resource", words[0]] if words else [])]
-    return _ok(session.command("crm_resource", *arguments))
+    return session.run("crm_resource", *arguments)
 
 
 def _history(option: str) -> Callable[[Session, list[str]], int]:
@@ -261,7 +252,7 @@ def _history(option: str) -> Callable[[Session, list[str]], int]:
         for name, word in zip(("--resource", "--node"), rest, strict=False):
             arguments += [name, word]
         session.wants_wait = True
-        return _ok(session.command("crm_resource", *arguments))
+        return session.run("crm_resource", *arguments)
 
     return run
 
@@ -287,7 +278,7 @@ def _failcount(session: Session, words: list[str]) -> int:
         arguments.append("--query" if action == "show" else "--delete")
     for option, word in zip(("--operation", "--interval"), rest, strict=False):
         arguments += [option, word]
-    return _ok(session.command("crm_failcount", *arguments))
+    return session.run("crm_failcount", *arguments)
 
 
 # ---- trace ----------------------------------------------------------------------------------------------------------

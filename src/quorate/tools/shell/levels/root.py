@@ -32,11 +32,11 @@ def _status(session: Session, words: list[str]) -> int:
         else:
             known = [*_STATUS, "full", "xml", "simple"]
             raise LanguageError(f"status: {word!r} is unknown{did_you_mean(word, known)}", remedy=f"one of {', '.join(known)}")
-    return 0 if session.command("crm_mon", *arguments) == 0 else 1
+    return session.run("crm_mon", *arguments)
 
 
 def _report(session: Session, words: list[str]) -> int:
-    return 0 if session.command("crm_report", *words) == 0 else 1
+    return session.run("crm_report", *words)
 
 
 def _verify(session: Session, words: list[str]) -> int:

@@ -35,9 +35,9 @@ def _ticket(session: Session, words: list[str]) -> int:
     if question is not None and not session.confirm(f"{ticket}: {question}", default=True):
         return session.error("nothing was done")
     force = ["--force"] if question is not None else []  # it was asked for here
-    code = session.command("crm_ticket", "-t", ticket, *_ACTIONS[action], *force)
+    code = session.run("crm_ticket", "-t", ticket, *_ACTIONS[action], *force)
     session.wants_wait = action not in ("show", "time")
-    return 0 if code == 0 else 1
+    return code
 
 
 def _known(session: Session) -> list[str]:
