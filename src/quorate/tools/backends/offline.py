@@ -28,7 +28,7 @@ from .searching import limited
 class OfflineBackend:
     live = False
 
-    def __init__(self, call: Invocation, path: str, groups: tuple[str, ...], *, shadow: str = "") -> None:
+    def __init__(self, call: Invocation, path: str, groups: tuple[str, ...] = (), *, shadow: str = "") -> None:
         """Make the backend for a file. `groups`: of CIB_user. `shadow`: the name of the shadow configuration that the file holds."""
         self._call = call
         self.path = path
