@@ -1,11 +1,33 @@
-"""Timers by name for a driver: set again they move, the due ones come out in order of time."""
+"""Timers: those of an event loop, and those that a driver keeps by name."""
 
 from __future__ import annotations
 
 import heapq
+from collections.abc import Callable
+from typing import Any, Protocol
+
+
+class Timer(Protocol):
+    def cancel(self) -> None: ...
+
+
+class Loop(Protocol):
+    """What is needed of an event loop; asyncio's has it."""
+
+    def add_reader(self, fd: int, callback: Callable[..., Any], *args: Any) -> Any: ...
+
+    def remove_reader(self, fd: int) -> Any: ...
+
+    def call_later(self, delay: float, callback: Callable[..., Any], *args: Any) -> Timer: ...
+
+    def call_soon(self, callback: Callable[..., Any], *args: Any) -> Any: ...
+
+    def call_soon_threadsafe(self, callback: Callable[..., Any], *args: Any) -> Any: ...
 
 
 class Timers:
+    """Timers by name. One that is set again moves. The due ones come out in order of time."""
+
     def __init__(self) -> None:
         self._at: dict[str, int] = {}
         self._heap: list[tuple[int, str]] = []

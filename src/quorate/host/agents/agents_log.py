@@ -17,7 +17,9 @@ import shutil
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from .process import Exit, Loop, RunningProcess, SpawnError
+from quorate.host.timers import Loop
+
+from .process import Exit, RunningProcess, SpawnError
 
 VARIABLE = "HA_DEBUGLOG"
 BYTES_MAX = 1024 * 1024  # of the file; looked at before each action

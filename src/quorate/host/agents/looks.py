@@ -12,15 +12,15 @@ import signal
 import sys
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Protocol
 
 import msgspec
 
 import quorate
+from quorate.host.timers import Loop, Timer
 from quorate.model import python
 from quorate.model.agents.waits import WaitSample
 
-from .process import Loop, SpawnError, spawn
+from .process import SpawnError, spawn
 
 SHARE, LAST_SHARE = 0.7, 0.6  # of the time that an action has: for the first look, and the least for the last one
 LIMIT_S = 5.0  # on a busy machine Python needs most of it to start
@@ -34,10 +34,6 @@ _BYTES_MAX = 4 * 1024 * 1024
 _READ_BYTES = 64 * 1024
 _PROGRAM = "import sys; sys.path.append(sys.argv.pop(1)); from quorate.host.slowness.look import main; main(sys.argv[1:])"
 _LOOK = msgspec.json.Decoder(WaitSample)
-
-
-class Timer(Protocol):
-    def cancel(self) -> None: ...
 
 
 class Subject(msgspec.Struct, frozen=True):

@@ -13,11 +13,12 @@ import signal
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any
 
 import msgspec
 
 from quorate.host.realtime import with_ordinary_oom_score
+from quorate.host.timers import Loop
 from quorate.model.sentences import Said, say
 from quorate.model.words import SaidError
 
@@ -35,18 +36,6 @@ REASON_PREFIX = b"ocf-exit-reason:"
 _DEFAULT_SIGNALS = tuple(
     signal.Signals[f"SIG{name}"] for name in ("PIPE", "XFSZ", "HUP", "INT", "QUIT", "TERM", "CHLD", "USR1", "USR2")
 )
-
-
-class Loop(Protocol):
-    """What is needed of an event loop; asyncio's has it."""
-
-    def add_reader(self, fd: int, callback: Callable[..., Any], *args: Any) -> Any: ...
-
-    def remove_reader(self, fd: int) -> Any: ...
-
-    def call_later(self, delay: float, callback: Callable[..., Any], *args: Any) -> Any: ...
-
-    def call_soon(self, callback: Callable[..., Any], *args: Any) -> Any: ...
 
 
 class Exit(msgspec.Struct, frozen=True, kw_only=True):

@@ -15,10 +15,11 @@ from typing import Any
 
 import msgspec
 
+from quorate.host.timers import Loop
 from quorate.model import python
 
 from . import resident_program
-from .process import STDIN_BYTES_MAX, Exit, Loop, RunningProcess, SpawnError, spawn
+from .process import STDIN_BYTES_MAX, Exit, RunningProcess, SpawnError, spawn
 
 STAYS = b"# quorate: may stay loaded"
 RESIDENTS_MAX = 3  # of each agent

@@ -22,6 +22,7 @@ from quorate.core import events as ev
 from quorate.host.secrets import SecretError, SecretStore, with_secrets
 from quorate.host.services.known import BRINGING, Services
 from quorate.host.services.processes import Remains
+from quorate.host.timers import Loop
 from quorate.model.agents import AgentError, parse_metadata
 from quorate.model.agents.programs import NoSuchAgent, is_name
 from quorate.model.sentences import Sentence, say
@@ -50,7 +51,7 @@ from .plans import (
     ocf_metadata_plan,
     ocf_plan,
 )
-from .process import Exit, Loop, RunningProcess, SpawnError, keep_descriptors_private, spawn_error
+from .process import Exit, RunningProcess, SpawnError, keep_descriptors_private, spawn_error
 from .residents import Residents
 from .settings import AgentSettings
 from .shutdown import Shutdown

@@ -8,9 +8,10 @@ from collections.abc import Callable
 from pathlib import Path
 
 from quorate.host import clock
+from quorate.host.timers import Loop
 from quorate.model.ids import SECOND
 
-from .process import Exit, Loop, RunningProcess, SpawnError
+from .process import Exit, RunningProcess, SpawnError
 from .systemd import has_systemd
 
 PATIENCE_S = 2.0  # then it is taken for a machine that runs on

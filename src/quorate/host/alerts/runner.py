@@ -20,7 +20,6 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import Any, Protocol
 
 import msgspec
 
@@ -30,6 +29,7 @@ from quorate.host.agents.environment import PATH_DEFAULT
 from quorate.host.agents.ledger import MARK, Ledger
 from quorate.host.agents.process import Exit, RunningProcess, SpawnError
 from quorate.host.agents.settings import shipped
+from quorate.host.timers import Loop, Timer
 from quorate.model import alerts, python
 from quorate.model.agents.programs import chooses_code
 from quorate.model.alerts import answers
@@ -61,16 +61,6 @@ class _Silent(Exception):
 
 
 Then = Callable[[_Account | Exception], None]
-
-
-class Timer(Protocol):
-    def cancel(self) -> None: ...
-
-
-class Loop(Protocol):
-    def call_soon_threadsafe(self, callback: Callable[..., Any], *args: Any) -> Any: ...
-
-    def call_later(self, delay: float, callback: Callable[..., Any], *args: Any) -> Timer: ...
 
 
 def account_of(name: str) -> _Account:

@@ -15,12 +15,12 @@ import os
 import threading
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
-from typing import Any, Protocol
 
 import msgspec
 
 from quorate.core import events
 from quorate.host import clock
+from quorate.host.timers import Loop
 from quorate.model.ids import SECOND
 from quorate.model.mounts import Mount, holding, on_disks
 
@@ -33,12 +33,6 @@ SYSTEM = ("/", "/usr", "/var", "/tmp")
 _READS, _WRITES, _IN_FLIGHT, _DISCARDS, _FLUSHES = 0, 4, 8, 11, 15  # fields of a device's `stat`
 
 Tell = Callable[[str, str, dict[str, str]], None]
-
-
-class Loop(Protocol):
-    def call_later(self, delay: float, callback: Callable[..., Any], *args: Any) -> Any: ...
-
-    def call_soon_threadsafe(self, callback: Callable[..., Any], *args: Any) -> Any: ...
 
 
 class DiskTrouble(msgspec.Struct, frozen=True, kw_only=True):

@@ -11,7 +11,7 @@ import contextlib
 import threading
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Protocol
 
 from quorate import atomic_file
 from quorate.core import effects as fx
@@ -20,15 +20,12 @@ from quorate.core.fencing.watchdog_fencing import WATCHDOG
 from quorate.core.replication.apply import LAPSE
 from quorate.core.replication.refuted import RAN_ON
 from quorate.host import clock
+from quorate.host.timers import Loop
 from quorate.model.state import durations
 from quorate.model.state.fencings import MANUAL, NAME, Tried, merged, parse, render
 
 FIRST_S, EVERY_S, LAST_S = 300.0, 3600.0, 1.0
 GOOD = (0, 8)  # exit codes of an agent that has done what it was asked for: 8 of a monitor, it runs promoted
-
-
-class Loop(Protocol):
-    def call_later(self, delay: float, callback: Callable[..., Any], *args: Any) -> Any: ...
 
 
 class Runner(Protocol):

@@ -10,11 +10,11 @@ import os
 import threading
 from collections import deque
 from collections.abc import Callable, Mapping
-from typing import Any, Protocol
 
 from quorate.core import events
 from quorate.host import clock
 from quorate.host.services.usage import ServicePlace, Usage, room, usage_of
+from quorate.host.timers import Loop
 from quorate.model.ids import SECOND
 from quorate.model.state.usage import ATTRIBUTE, NodeUsage, ServiceUsage, written
 
@@ -24,12 +24,6 @@ FIRST_S, EVERY_S = 10.0, 60.0
 HOUR_NS, HOURS = 3600 * SECOND, 24
 SMALL_MIB, SMALL_PERCENT = 64, 25  # changes below this are not worth a word
 _KEPT = 0.7  # of the former processor time in the new one: a moment says little
-
-
-class Loop(Protocol):
-    def call_later(self, delay: float, callback: Callable[..., Any], *args: Any) -> Any: ...
-
-    def call_soon_threadsafe(self, callback: Callable[..., Any], *args: Any) -> Any: ...
 
 
 class Peak:

@@ -11,12 +11,12 @@ import os
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
-from typing import Any, Protocol
 
 import msgspec
 
 from quorate import atomic_file, directories
 from quorate.core.events import ServiceNews
+from quorate.host.timers import Loop
 from quorate.model import python
 
 from . import keeper_program
@@ -30,14 +30,6 @@ RESTLESS = 3
 WATCHED_MAX = 16  # first processes of a service, the oldest: each costs descriptors, of which the manager has 1024
 SETTLED_S = 3.0  # after a start: some agents end before their daemon has forked
 _KEEPER = Path(keeper_program.__file__).read_bytes()  # early: an upgrade may replace or remove the file before the next manager begins
-
-
-class Loop(Protocol):
-    def add_reader(self, fd: int, callback: Callable[..., Any], *args: Any) -> Any: ...
-
-    def remove_reader(self, fd: int) -> Any: ...
-
-    def call_later(self, delay: float, callback: Callable[..., Any], *args: Any) -> Any: ...
 
 
 class KeeperRecord(msgspec.Struct, frozen=True):

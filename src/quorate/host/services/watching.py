@@ -15,7 +15,8 @@ import struct
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from pathlib import Path
-from typing import Any, Protocol
+
+from quorate.host.timers import Loop
 
 from .processes import Process
 
@@ -27,12 +28,6 @@ _IFA_ADDRESS, _IFA_LOCAL = 1, 2
 _MESSAGES_MAX = 64  # read in one turn
 _SOCKET_BYTES = 64 * 1024
 _MOUNTS_BYTES_MAX = 4 * 1024 * 1024
-
-
-class Loop(Protocol):
-    def add_reader(self, fd: int, callback: Callable[..., Any], *args: Any) -> Any: ...
-
-    def remove_reader(self, fd: int) -> Any: ...
 
 
 class KernelWatch:
