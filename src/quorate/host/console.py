@@ -17,6 +17,10 @@ EXIT_USAGE, EXIT_CONFIG, EXIT_INTERRUPTED = 64, 78, 130
 
 _Settings = TypeVar("_Settings")
 
+config_option = click.option(
+    "--config", type=click.Path(dir_okay=False), help="This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate."
+)
+
 
 class TextStream:
     """A standard stream on which text is for people. Documents for programs go out as bytes, and stay as they are."""

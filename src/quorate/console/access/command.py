@@ -15,6 +15,7 @@ import click
 import msgspec
 
 from quorate.host import places
+from quorate.host.console import config_option
 from quorate.host.sockets.exchange import NotRunning, exchange
 from quorate.host.web.access import random_token, token_hash
 from quorate.model.messages import courier
@@ -38,10 +39,7 @@ P = ParamSpec("P")
 def _told(command: Callable[P, int]) -> Callable[P, int]:
     """Give a command the option --config, and turn its failure into a sentence and an exit code."""
 
-    @click.option(
-        "--config", type=click.Path(dir_okay=False),
-        help="This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate.",
-    )
+    @config_option
     @functools.wraps(command)
     def told(config: str | None, *args: P.args, **kwargs: P.kwargs) -> int:
         if config:

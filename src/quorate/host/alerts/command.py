@@ -9,21 +9,16 @@ from pathlib import Path
 import click
 
 from quorate.host import places
+from quorate.host.console import config_option
 from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning
 from quorate.model import settings
 from quorate.model.alerts import OWN_KINDS, answers
 from quorate.model.messages import protocol
+from quorate.model.reports import ExitCode
 
-_EXIT_FAILED = 1
-_EXIT_USAGE = 64
-_EXIT_CONFIGURATION = 78
 _SECONDS = 30
 _MAIL_BYTES_MAX = 1024 * 1024
-
-_config = click.option(
-    "--config", type=click.Path(dir_okay=False), help="This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate."
-)
 
 
 @click.command()
@@ -31,19 +26,19 @@ _config = click.option(
 @click.option(
     "--mail", is_flag=True, help="Read a mail from standard input, and use the token in it."
 )
-@_config
+@config_option
 def answer(token: str | None, mail: bool, config: str | None) -> int:
     """Answer an alert that asks for a decision.
 
     TOKEN is the text from the alert that stands for your answer. Each token works once."""
     if mail == (token is not None):
         click.echo("give the token, or --mail and the message on standard input", err=True)
-        return _EXIT_USAGE
+        return ExitCode.USAGE
     try:
         given = answers.find(sys.stdin.buffer.read(_MAIL_BYTES_MAX)) if mail else str(token)
     except answers.AnswerError as error:
         click.echo(str(error), err=True)
-        return _EXIT_USAGE
+        return ExitCode.USAGE
     return _send(config, protocol.AnswerGiven(serial=1, token=given, client="quorate answer"), "the answer is taken")
 
 
@@ -58,7 +53,7 @@ def _word_and_node(context: click.Context, parameter: click.Parameter, given: tu
 @click.command()
 @click.argument("said", nargs=2, metavar="now|no NODE", callback=_word_and_node)
 @click.option("--force", is_flag=True, help="Start it even if something shows that the node is alive.")
-@_config
+@config_option
 def takeover(said: tuple[str, str], force: bool, config: str | None) -> int:
     """Start the takeover of the lost NODE now, or forbid it (no).
 
@@ -77,7 +72,7 @@ def takeover(said: tuple[str, str], force: bool, config: str | None) -> int:
     "--kind", type=click.Choice(tuple(OWN_KINDS)), default="test", show_default=True, help="The kind of the event."
 )
 @click.option("--task", default="", help="What has happened, in one word (CRM_alert_task). Default: the kind.")
-@_config
+@config_option
 def alert(text: str, kind: str, task: str, config: str | None) -> int:
     """Send an alert with TEXT to all recipients of its kind.
 
@@ -93,13 +88,13 @@ def _send(config: str | None, request: protocol.Request, done: str) -> int:
         reply = ask(Path(where.manager_socket), request, _SECONDS)
     except (places.PlaceError, settings.SettingsError) as error:
         click.echo(str(error), err=True)
-        return _EXIT_CONFIGURATION
+        return ExitCode.CONFIG
     except NotRunning as error:
         click.echo(str(error), err=True)
-        return _EXIT_FAILED
+        return ExitCode.ERROR
     if not isinstance(reply, protocol.Reply):
         click.echo("the manager ended before it answered; ask `crm_mon -1` what has become of it", err=True)
-        return _EXIT_FAILED
+        return ExitCode.ERROR
     if reply.rc != 0:
         click.echo(reply.message, err=True)
         return reply.rc

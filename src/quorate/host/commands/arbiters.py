@@ -18,6 +18,7 @@ from quorate.core.quorum.rights import POLICIES, Electorate
 from quorate.host import places
 from quorate.host.arbiters import arbiter_client
 from quorate.host.arbiters.arbiter_client import surroundings
+from quorate.host.console import config_option
 from quorate.host.disk import command as disk_command
 from quorate.host.manager.daemon import manager_configuration
 from quorate.host.manager_client import ask
@@ -26,6 +27,7 @@ from quorate.model import settings
 from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.harmless import one_line
 from quorate.model.messages import protocol
+from quorate.model.reports import ExitCode
 from quorate.model.words import in_words
 
 # ---- the decision table ----------------------------------------------------------------------------------------------
@@ -73,16 +75,10 @@ def table_text(electorate: Electorate, arbiters: Sequence[Arbiter], policy: str 
 # What --table shows where no node is set up yet: the two natures of word that a row can hold.
 EXAMPLE = (Arbiter(name="lock", kind="lock"), Arbiter(name="gateway", kind="reference"))
 _ANSWER_SECONDS = 10
-_EXIT_FAILED = 1
-_EXIT_CONFIGURATION = 78
-_EXIT_DISCONNECTED = 102
 
 
 @click.command()
-@click.option(
-    "--config", type=click.Path(dir_okay=False),
-    help="This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate.",
-)
+@config_option
 @click.option("--table", is_flag=True, help="Show what each combination of answers leads to. Works without a running cluster.")
 @click.option(
     "--policy", type=click.Choice(POLICIES), default="stop", show_default=True, help="The no-quorum-policy for --table."
@@ -105,7 +101,7 @@ def arbiters(config: str | None, table: bool, policy: str, as_json: bool, is_tri
         chosen = places.load_settings(path)
     except (places.PlaceError, settings.SettingsError) as error:
         click.echo(str(error), err=True)
-        return _EXIT_CONFIGURATION
+        return ExitCode.CONFIG
     if table:
         configuration = manager_configuration(chosen)
         click.echo(table_text(configuration.electorate, configuration.arbiters, policy), nl=False)
@@ -116,12 +112,12 @@ def arbiters(config: str | None, table: bool, policy: str, as_json: bool, is_tri
         reply = ask(places.places(chosen).manager_socket, protocol.ArbitersQuery(serial=1), _ANSWER_SECONDS)
     except NotRunning as error:
         click.echo(str(error), err=True)
-        return _EXIT_DISCONNECTED
+        return ExitCode.DISCONNECT
     if not isinstance(reply, protocol.Reply) or reply.rc != 0:
         click.echo(reply.message if isinstance(reply, protocol.Reply) else "the manager gave no answer", err=True)
-        return _EXIT_FAILED
+        return ExitCode.ERROR
     click.echo(json.dumps(reply.data, indent=2) if as_json else describe(reply.data), nl=as_json)
-    return _EXIT_FAILED if any(row["last"] in ("silent", "objects") for row in reply.data["arbiters"]) else 0
+    return ExitCode.ERROR if any(row["last"] in ("silent", "objects") for row in reply.data["arbiters"]) else 0
 
 
 def faults(chosen: settings.Settings) -> dict[str, str]:
@@ -142,7 +138,7 @@ def _try(chosen: settings.Settings, as_json: bool) -> int:
     else:
         for arbiter in chosen.arbiters:
             click.echo(f"{arbiter.name} ({arbiter.kind}): {found.get(arbiter.name, 'nothing is wrong')}")
-    return _EXIT_FAILED if found else 0
+    return ExitCode.ERROR if found else 0
 
 
 def describe(data: dict[str, Any]) -> str:

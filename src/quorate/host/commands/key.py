@@ -7,12 +7,12 @@ from pathlib import Path
 import click
 
 from quorate.host import places
+from quorate.host.console import config_option
 from quorate.host.sockets.exchange import NotRunning, exchange
 from quorate.model import settings
 from quorate.model.engine import control as engine_control
+from quorate.model.reports import ExitCode
 
-_EXIT_FAILED = 1
-_EXIT_CONFIGURATION = 78
 _ANSWER_SECONDS = 10
 _FRAME_MAX = 1 << 20
 
@@ -23,31 +23,28 @@ class _NoAnswer(Exception):
 
 @click.command()
 @click.argument("what", type=click.Choice(["status", "reload"]))
-@click.option(
-    "--config", type=click.Path(dir_okay=False),
-    help="This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate.",
-)
+@config_option
 def key(what: str, config: str | None) -> int:
     """Show which key each node has (status), or read this node's key file again (reload)."""
     try:
         where = places.places(places.load_settings(places.config_path(config)))
     except (places.PlaceError, settings.SettingsError) as error:
         click.echo(str(error), err=True)
-        return _EXIT_CONFIGURATION
+        return ExitCode.CONFIG
     request = engine_control.KeysReload() if what == "reload" else engine_control.KeysAsked()
     try:
         answer = _ask(where.engine_socket, request)
     except _NoAnswer as error:
         click.echo(str(error), err=True)
-        return _EXIT_FAILED
+        return ExitCode.ERROR
     if isinstance(answer, engine_control.Unsupported):
         click.echo(answer.cause, err=True)
-        return _EXIT_FAILED
+        return ExitCode.ERROR
     for line in report(answer):
         click.echo(line)
     if answer.problem:
         click.echo(f"error: {answer.problem}; the running keys stay in use", err=True)
-        return _EXIT_CONFIGURATION
+        return ExitCode.CONFIG
     return 0
 
 

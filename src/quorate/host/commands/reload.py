@@ -15,15 +15,14 @@ import click
 
 from quorate import __version__
 from quorate.host import clock, places
+from quorate.host.console import config_option
 from quorate.host.kept_settings import node_settings
 from quorate.model import settings
 from quorate.model.ids import SECOND
+from quorate.model.reports import ExitCode
 
 _LOOK_SECONDS = 0.1
 _STEP_NS = 300 * SECOND  # none takes so long
-_EXIT_FAILED = 1
-_EXIT_TIMEOUT = 124
-_EXIT_CONFIGURATION = 78
 _OLD = (
     "The quorate that runs here cannot be replaced while it runs: it is older than `quorate reload`. Upgrade this node with maintenance "
     "once (docs/upgrade.md)"
@@ -35,10 +34,7 @@ class ReloadFailed(Exception):
 
 
 @click.command()
-@click.option(
-    "--config", type=click.Path(dir_okay=False),
-    help="This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate.",
-)
+@config_option
 @click.option("--timeout", "timeout_s", default=600, show_default=True, help="How many seconds to wait for a good moment.")
 @click.option("--force", is_flag=True, help="Do not wait for a good moment.")
 def reload(config: str | None, timeout_s: int, force: bool) -> int:
@@ -67,17 +63,17 @@ def reload(config: str | None, timeout_s: int, force: bool) -> int:
             moment.release()
     except (places.PlaceError, settings.SettingsError, trial.Unfit) as error:
         click.echo(f"{error}\nNothing has changed.", err=True)
-        return _EXIT_CONFIGURATION
+        return ExitCode.CONFIG
     except TimeoutError as error:
         click.echo(f"{error}\nNothing has changed. To go on all the same: quorate reload --force", err=True)
-        return _EXIT_TIMEOUT
+        return ExitCode.TIMEOUT
     except ReloadFailed as error:
         click.echo(str(error), err=True)
-        return _EXIT_FAILED
+        return ExitCode.ERROR
     for problem in problems:
         click.echo(f"Not done: {problem}", err=True)
     click.echo(_outcome(chosen.node, running.version))
-    return _EXIT_FAILED if problems else 0
+    return ExitCode.ERROR if problems else 0
 
 
 def _outcome(node: str, before: str) -> str:

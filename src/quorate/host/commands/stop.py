@@ -11,25 +11,20 @@ from pathlib import Path
 import click
 
 from quorate.host import clock, places
+from quorate.host.console import config_option
 from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning
 from quorate.model import settings
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
+from quorate.model.reports import ExitCode
 from quorate.model.words import in_words
 
 _POLL_SECONDS = 0.05
-_EXIT_FAILED = 1
-_EXIT_UNSAFE = 107
-_EXIT_TIMEOUT = 124
-_EXIT_CONFIGURATION = 78
 
 
 @click.command()
-@click.option(
-    "--config", type=click.Path(dir_okay=False),
-    help="This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate.",
-)
+@config_option
 @click.option("--node", default=None, help="Stop this node of the cluster. Default: the node where you run the command.")
 @click.option("--timeout", "timeout_s", default=300, show_default=True, help="How many seconds to wait until the node has left.")
 @click.option("--force", is_flag=True, help="Do not ask. Stop the node even if the cluster then loses quorum or a service.")
@@ -43,21 +38,21 @@ def stop(config: str | None, node: str | None, timeout_s: int, force: bool) -> i
         remote = node is not None and node != chosen.node
         if not is_worth_it(where.manager_socket, chosen, node or chosen.node, force, timeout_s):
             click.echo("nothing was done; to stop all the same: quorate stop --force", err=True)
-            return _EXIT_UNSAFE
+            return ExitCode.UNSAFE
         reply = ask(where.manager_socket, protocol.Shutdown(serial=1, request=_request_id(), node=node), timeout_s)
     except (places.PlaceError, settings.SettingsError) as error:
         click.echo(str(error), err=True)
-        return _EXIT_CONFIGURATION
+        return ExitCode.CONFIG
     except NotRunning as error:
         click.echo(str(error), err=True)
-        return _EXIT_FAILED
+        return ExitCode.ERROR
     if isinstance(reply, protocol.Reply) and reply.rc != 0:
         click.echo(reply.message, err=True)
         return reply.rc
     if wait_until_gone(where.manager_socket, str(node), timeout_s) if remote else wait_until_left(where.run, timeout_s):
         return 0
     click.echo(f"the node has not left within {timeout_s} s; see its log, or `crm_mon -1` on another node", err=True)
-    return _EXIT_TIMEOUT
+    return ExitCode.TIMEOUT
 
 
 def is_worth_it(path: Path, chosen: settings.Settings, leaving: str, forced: bool, timeout_s: int) -> bool:

@@ -15,18 +15,18 @@ from quorate.core.arbitration import disk_format, disk_timing
 from quorate.core.arbitration.disk_eviction import Eviction
 from quorate.core.arbitration.disk_format import NO_SLOT, Fault, Letter, Record
 from quorate.host import clock, places
+from quorate.host.console import config_option
 from quorate.model import settings
 from quorate.model.arbiters import Arbiter
 from quorate.model.files import authkey
 from quorate.model.ids import MILLISECOND
+from quorate.model.reports import ExitCode
 from quorate.model.words import in_words
 
 from . import setup as disk_setup
 from .access import DiskError, QuorumDisk, open_disk
 from .service import arbiter_of, disk_keys
 
-_EXIT_FAILED = 1
-_EXIT_CONFIGURATION = 78
 _LOOK_SECONDS = 0.4
 _SPEED_READS = 20
 _SLOW_MS = 100
@@ -57,10 +57,7 @@ class _Given:
 
 def _options(command: Any) -> Any:
     for option in (
-        click.option(
-            "--config", type=click.Path(dir_okay=False),
-            help="This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate.",
-        ),
+        config_option,
         click.option("--arbiter", default="", help="The name of the arbiter, if there are several of the kind disk."),
         click.option("--device", type=click.Path(), help="Use this device instead of the arbiter's."),
     ):
@@ -101,7 +98,7 @@ def init(config: str | None, arbiter: str, device: str | None, force: bool, add:
             )
     except (DiskError, places.PlaceError, settings.SettingsError, authkey.AuthKeyError) as error:
         click.echo(str(error), err=True)
-        return _EXIT_CONFIGURATION
+        return ExitCode.CONFIG
     return 0
 
 
@@ -120,10 +117,10 @@ def show(config: str | None, arbiter: str, device: str | None, as_json: bool) ->
         opened.file.close()
     except (DiskError, places.PlaceError, settings.SettingsError, authkey.AuthKeyError) as error:
         click.echo(str(error), err=True)
-        return _EXIT_CONFIGURATION
+        return ExitCode.CONFIG
     except OSError as error:
         click.echo(f"{given.path}: cannot be read: {error.strerror}; check the disk and its cables", err=True)
-        return _EXIT_FAILED
+        return ExitCode.ERROR
     for line in [json.dumps(facts, indent=2)] if as_json else _lines(facts):
         click.echo(line)
     return 0
@@ -235,7 +232,7 @@ def check(config: str | None, arbiter: str, device: str | None) -> int:
         opened = given.open()
     except (DiskError, places.PlaceError, settings.SettingsError, authkey.AuthKeyError) as error:
         click.echo(str(error), err=True)
-        return _EXIT_CONFIGURATION
+        return ExitCode.CONFIG
     try:
         found = _problems(given, opened)
     except OSError as error:
@@ -245,7 +242,7 @@ def check(config: str | None, arbiter: str, device: str | None) -> int:
         click.echo(line)
     if not found:
         click.echo(f"{given.path}: nothing is wrong")
-    return _EXIT_FAILED if found else 0
+    return ExitCode.ERROR if found else 0
 
 
 def faults(chosen: settings.Settings, arbiter: Arbiter) -> list[str]:
@@ -318,12 +315,12 @@ def evict(
         outcome = _evict(given, node, how, letter_wait, boot, cause)
     except (DiskError, places.PlaceError, settings.SettingsError, authkey.AuthKeyError) as error:
         click.echo(str(error), err=True)
-        return _EXIT_FAILED
+        return ExitCode.ERROR
     except OSError as error:
         click.echo(f"{given.path}: cannot be used: {error.strerror}; check the disk and its cables", err=True)
-        return _EXIT_FAILED
+        return ExitCode.ERROR
     click.echo(outcome[1], err=not outcome[0])
-    return 0 if outcome[0] else _EXIT_FAILED
+    return 0 if outcome[0] else ExitCode.ERROR
 
 
 def _evict(given: _Given, node: str, how: str, letter_ms: int, boot: str, cause: str) -> tuple[bool, str]:

@@ -14,6 +14,7 @@ from pathlib import Path
 import click
 
 from quorate.host import clock, kept_settings, keys, places, realtime, state_format
+from quorate.host.console import config_option
 from quorate.host.engine import corosync_process
 from quorate.host.log import Log
 from quorate.model import settings
@@ -88,10 +89,7 @@ def _check_keys(path: Path) -> None:
 
 
 @click.command()
-@click.option(
-    "--config", type=click.Path(dir_okay=False),
-    help="This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate.",
-)
+@config_option
 def run(config: str | None) -> int:
     """Run quorate on this node until it is told to stop.
 

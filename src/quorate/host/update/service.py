@@ -27,6 +27,7 @@ import msgspec
 from quorate import atomic_file, directories
 from quorate.core.update.updater import ClusterWord, Task, TaskResult, UpdateJob, Updater
 from quorate.host import clock, places
+from quorate.host.console import config_option
 from quorate.host.keys import read_private
 from quorate.host.log import Log
 from quorate.host.manager_client import ask
@@ -304,10 +305,7 @@ def _home(config: str | None, key: str) -> Home:
 
 
 @click.command()
-@click.option(
-    "--config", type=click.Path(dir_okay=False),
-    help="This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate.",
-)
+@config_option
 @click.option("--key", default=REMOTE_KEY, show_default=True, help="On a remote node: its key file.")
 def updater(config: str | None, key: str) -> int:
     """Do this node's part of `quorate update`, and let reboots wait for their turn.
