@@ -89,6 +89,15 @@ def load_settings(path: Path) -> Settings:
     return Settings.parse_bytes(data, str(path))
 
 
+def change_mark(path: Path) -> tuple[int, int]:
+    """A value that changes when a file is written or replaced; zeros without a file."""
+    try:
+        facts = path.stat()
+    except OSError:
+        return (0, 0)
+    return (facts.st_ino, facts.st_mtime_ns)
+
+
 def make_places(where: Places) -> None:
     """The run directory is open to look up sockets in (they check who asks), the state directory is private. One that somebody else has
     made is mended, unless others may use it, too."""

@@ -115,7 +115,7 @@ def test_entries_without_meaning_are_removed(tmp_path: Path, text: str) -> None:
 def test_what_survives_is_said(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     ledger = Ledger(tmp_path)
     monkeypatch.setattr(module, "END_GRACE_S", 0.05)
-    monkeypatch.setattr(module, "_kill_group", lambda pid: None)
+    monkeypatch.setattr(module, "kill_group", lambda pid: None)
     with subprocess.Popen(["sleep", "60"], process_group=0) as process:
         entry(ledger, f"k\t{boot_id()}\tm\tx start\n{process.pid}\t{start_time(process.pid)}\n")
         assert [orphan.outcome for orphan in ledger.end_orphans()] == ["survives"]
@@ -126,7 +126,7 @@ def test_a_mount_that_hangs_survives_the_first_process_of_its_action(tmp_path: P
     """The keeper of a start is ended at once, and the mount would still come."""
     ledger = Ledger(tmp_path)
     monkeypatch.setattr(module, "END_GRACE_S", 0.5)
-    monkeypatch.setattr(module, "_kill_group", lambda pid: os.kill(pid, signal.SIGKILL))
+    monkeypatch.setattr(module, "kill_group", lambda pid: os.kill(pid, signal.SIGKILL))
     with subprocess.Popen(["sh", "-c", "sleep 60 & wait"], process_group=0) as process:
         until(lambda: Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text())
         entry(ledger, f"k\t{boot_id()}\tm\tx start\n{process.pid}\t{start_time(process.pid)}\n")

@@ -88,7 +88,7 @@ def test_what_cannot_be_ended_is_reported_as_such(rig: AgentRig, monkeypatch: py
     rig.ocf("exec sleep 600")
     killed: list[int] = []
     monkeypatch.setattr(process_module, "KILL_GRACE_S", 0.1)
-    monkeypatch.setattr(process_module, "_kill_group", killed.append)
+    monkeypatch.setattr(process_module, "kill_group", killed.append)
     try:
         exited = rig.exited(agent(timeout_ms=100))
     except AssertionError:

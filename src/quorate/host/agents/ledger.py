@@ -9,7 +9,6 @@ fsync: they are about processes, which no more outlive the machine than files in
 from __future__ import annotations
 
 import os
-import signal
 import time
 from pathlib import Path
 
@@ -17,7 +16,7 @@ import msgspec
 
 from quorate import directories
 
-from .process import acts
+from .process import acts, kill_group
 
 MARK = "QUORATE_ACTION"  # environment variable by which a process is found whose number is not in the ledger yet
 END_GRACE_S = 5.0
@@ -69,7 +68,7 @@ class Ledger:
             if found is not None:
                 key, what, pid, started = found
                 if pid and is_same_process(pid, started):
-                    _kill_group(pid)
+                    kill_group(pid)
                     waiting.append(found)
                 else:
                     orphans.append(Orphan(key=key, what=what, pid=pid, outcome="gone"))
@@ -127,13 +126,6 @@ def _write(path: Path, text: str) -> None:
 
 def _plain(text: str) -> str:
     return text.replace("\t", " ").replace("\n", " ")
-
-
-def _kill_group(pid: int) -> None:
-    try:
-        os.killpg(pid, signal.SIGKILL)
-    except (ProcessLookupError, PermissionError):
-        pass
 
 
 def boot_id() -> str:

@@ -146,7 +146,7 @@ class RunningProcess:
         self._end_group()
 
     def _end_group(self) -> None:
-        _kill_group(self.pid)
+        kill_group(self.pid)
         self._timer.cancel()
         self._timer = self._loop.call_later(KILL_GRACE_S, self._survives)
 
@@ -160,7 +160,7 @@ class RunningProcess:
         self._loop.remove_reader(self._pidfd)
         os.close(self._pidfd)
         if self._timed_out or self._killed:
-            _kill_group(self.pid)  # children that were forked while the group was being ended
+            kill_group(self.pid)  # children that were forked while the group was being ended
         for pipe in list(self._open):
             for _ in range(DRAIN_READS_MAX):
                 if not self._readable(pipe):
@@ -229,7 +229,7 @@ def keep_descriptors_private() -> None:
                 pass  # the listing's own
 
 
-def _kill_group(pid: int) -> None:
+def kill_group(pid: int) -> None:
     try:
         os.killpg(pid, signal.SIGKILL)
     except (ProcessLookupError, PermissionError):

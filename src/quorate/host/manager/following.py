@@ -34,7 +34,7 @@ class Following:
         self._work_by = work_by
         self._post = post
         self._tell = tell
-        self._seen = self._mark()
+        self._seen = places.change_mark(self._config)
         self._next_look = asyncio.get_running_loop().call_later(LOOK_SECONDS, self._look)
         found = self._read()
         self._is_edited = found is None or found[1]
@@ -82,16 +82,9 @@ class Following:
             self._tell("warning", "file-edited", {"file": str(self._config)})
         self._work_by(chosen)
 
-    def _mark(self) -> tuple[int, int]:
-        try:
-            facts = self._config.stat()
-        except OSError:
-            return (0, 0)
-        return (facts.st_ino, facts.st_mtime_ns)
-
     def _look(self) -> None:
         self._next_look = asyncio.get_running_loop().call_later(LOOK_SECONDS, self._look)
-        if (mark := self._mark()) == self._seen or self._turn.locked():
+        if (mark := places.change_mark(self._config)) == self._seen or self._turn.locked():
             return
         self._seen = mark
         if (found := self._read()) is None:

@@ -3,7 +3,6 @@ limits."""
 
 from __future__ import annotations
 
-import grp
 import os
 import pwd
 import re
@@ -12,6 +11,8 @@ import time
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
+from quorate.host.accounts import group_name
+from quorate.host.sockets.credentials import group_id
 from quorate.model.readiness import Fact
 
 from .programs import output
@@ -115,7 +116,7 @@ def user_facts(names: Iterable[str], owners: Iterable[str]) -> Iterator[Fact]:
         user, _, group = owner.partition(":")
         users[user] = groups[group] = None
     for name in groups:
-        if name not in _NOBODY and (number := _group_number(name)) is not None:
+        if name not in _NOBODY and (number := group_id(name)) is not None:
             yield Fact("group", name, "present")
             yield Fact("group-number", name, str(number))
     for name in users:
@@ -129,25 +130,11 @@ def user_facts(names: Iterable[str], owners: Iterable[str]) -> Iterator[Fact]:
         yield Fact("user-number", name, str(found.pw_uid))
         yield Fact("shell", name, found.pw_shell)
         member = sorted(
-            {grp_name for number in os.getgrouplist(name, found.pw_gid) if (grp_name := _group_name(number))}
+            {grp_name for number in os.getgrouplist(name, found.pw_gid) if (grp_name := group_name(number))}
         )
         yield Fact("groups-of", name, " ".join(member))
         if _has_ended(name):
             yield Fact("account-ended", name, "ended")
-
-
-def _group_number(name: str) -> int | None:
-    try:
-        return grp.getgrnam(name).gr_gid
-    except KeyError:
-        return None
-
-
-def _group_name(number: int) -> str:
-    try:
-        return grp.getgrgid(number).gr_name
-    except KeyError:
-        return ""
 
 
 def _has_ended(name: str) -> bool:

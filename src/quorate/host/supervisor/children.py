@@ -17,6 +17,7 @@ from quorate.host.disk import coming
 from quorate.host.listening import ANSWERS, ETCD, METRICS, PAGES
 from quorate.host.log import Log
 from quorate.host.log_for_others import LogForOthers
+from quorate.host.places import change_mark
 from quorate.model import settings
 from quorate.model.settings.parts import ConsoleTable
 
@@ -73,17 +74,18 @@ class Renewal:
         self._chosen, self._config, self._log = chosen, config, log
         self._path = places.places(chosen).state / kept_settings.NAME
         self._run_dir = places.places(chosen).run
-        self._seen, self._file_seen, self._coming_seen = _mark(self._path), _mark(config), _mark(coming.place_of(self._run_dir))
+        self._seen, self._file_seen = change_mark(self._path), change_mark(config)
+        self._coming_seen = change_mark(coming.place_of(self._run_dir))
 
     def __call__(self) -> list[Child] | None:
-        if (mark := _mark(self._path)) != self._seen:
+        if (mark := change_mark(self._path)) != self._seen:
             self._seen = mark
             coming.forget(self._run_dir)
             return self._agreed()
-        if (mark := _mark(coming.place_of(self._run_dir))) != self._coming_seen:
+        if (mark := change_mark(coming.place_of(self._run_dir))) != self._coming_seen:
             self._coming_seen = mark
             return children_of(self._chosen, self._config)
-        if (mark := _mark(self._config)) != self._file_seen:
+        if (mark := change_mark(self._config)) != self._file_seen:
             self._file_seen = mark
             return self._own()
         return None
@@ -119,14 +121,6 @@ class Renewal:
         if msgspec.structs.replace(former, source="") == msgspec.structs.replace(chosen, source=""):
             return None
         return children_of(chosen, self._config)
-
-
-def _mark(path: Path) -> tuple[int, int]:
-    try:
-        facts = path.stat()
-    except OSError:
-        return (0, 0)
-    return (facts.st_ino, facts.st_mtime_ns)
 
 
 def names(chosen: settings.Settings) -> list[str]:

@@ -12,6 +12,7 @@ from typing import TypeVar
 import msgspec
 
 from quorate import __version__, atomic_file
+from quorate.host.places import change_mark
 
 FORMAT = 1  # of what one supervisor hands to the next (`handover`); one that does not know it cannot take over
 _ASKED, _TOLD = "reload", "supervisor"
@@ -48,7 +49,7 @@ class Reloads:
 
     def __init__(self, run: Path) -> None:
         self._run = run
-        self._mark = _mark(run / _ASKED)  # what a former run was asked
+        self._mark = change_mark(run / _ASKED)  # what a former run was asked
         self.told = SupervisorStatus(os.getpid())
 
     def begin(self) -> None:
@@ -57,7 +58,7 @@ class Reloads:
 
     def asked(self) -> ReloadRequest | None:
         """What was not asked before."""
-        mark = _mark(self._run / _ASKED)
+        mark = change_mark(self._run / _ASKED)
         if mark == self._mark:
             return None
         self._mark = mark
@@ -81,14 +82,6 @@ def ask(run: Path, asked: ReloadRequest) -> None:
 def told(run: Path) -> SupervisorStatus | None:
     """Read the supervisor's report. None where a supervisor runs that cannot be reloaded, or none."""
     return _read(run / _TOLD, SupervisorStatus)
-
-
-def _mark(path: Path) -> tuple[int, int]:
-    try:
-        facts = path.stat()
-    except OSError:
-        return (0, 0)
-    return (facts.st_ino, facts.st_mtime_ns)
 
 
 def _read(path: Path, kind: type[_T]) -> _T | None:

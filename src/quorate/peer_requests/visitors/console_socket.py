@@ -135,7 +135,7 @@ ALL_REQUESTS_MAX = 2_048  # of a connection
 SMALL_BYTES, HELD_BYTES_MAX = 64 * 1024, 128 * 2**20  # of all requests under way; there is always room for small ones
 LARGE_MAX = 8  # answers with a document that the console has not read yet
 ANSWER_SECONDS = 330.0
-RC_BUSY, RC_USAGE, RC_SILENT, RC_INTERNAL, RC_NO_SUCH = 11, 64, 102, 70, ExitCode.NOSUCH.value
+RC_BUSY, RC_SILENT, RC_INTERNAL, RC_NO_SUCH = 11, 102, 70, ExitCode.NOSUCH.value
 LISTS = "/cib/configuration/crm_config//nvpair[@id-ref or @name='enable-acl']"
 BUSY = say("entry.busy")
 

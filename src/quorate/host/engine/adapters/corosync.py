@@ -17,7 +17,7 @@ from quorate.core.corosync.interface import Event, MembersChanged, QuorumChanged
 PACKAGES = "corosync libcpg4 libquorum5 libcmap4"
 _CPG, _QUORUM, _CMAP = "libcpg.so.4", "libquorum.so.5", "libcmap.so.4"
 
-OK, LIBRARY, TIMEOUT, TRY_AGAIN, EXIST = 1, 2, 5, 6, 14
+OK, TIMEOUT, TRY_AGAIN, EXIST = 1, 5, 6, 14
 _WORDS = {  # cs_error_t of corotypes.h
     2: "the library lost its connection to Corosync", 3: "wrong version", 4: "cannot be set up", 5: "timeout", 6: "try again",
     7: "invalid parameter", 8: "no memory", 9: "bad handle", 10: "busy", 11: "access denied", 12: "does not exist", 13: "name too long",
@@ -31,7 +31,6 @@ _INITIAL_TOTEM_CONF = 1
 _TRACK_CURRENT_AND_CHANGES = 3
 _AGREED = 2
 _NAME_MAX = 128
-_STATS_MAP = 1
 
 
 class CorosyncError(Exception):

@@ -100,7 +100,6 @@ _AHEAD_BYTES_MIN = 256
 _READ_BYTES = 4096
 _PRIORITIES = 4
 _PACKET_BYTES_MAX = 8192 + 64
-_GONE = (errno.EIO, errno.ENODEV, errno.ENXIO, errno.EBADF)
 
 
 def make_raw(descriptor: int, speed: int) -> None:
