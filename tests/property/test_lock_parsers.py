@@ -65,7 +65,7 @@ def test_a_configuration_that_was_damaged(at: int, length: int, put: bytes):
 @given(BODIES)
 def test_any_body_is_refused_or_a_valid_request(body: bytes):
     try:
-        ask = api._decode(body)
+        ask = msgspec.json.decode(body, type=api.Ask)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return
     assert ask.operation in ("acquire", "renew", "release", "look")
