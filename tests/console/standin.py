@@ -15,9 +15,9 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from quorate.console.api.routes import routes as api
 from quorate.console.cluster import Refused, Visitor
-from quorate.console.pages import routes
+from quorate.console.pages.routes import routes
 from quorate.console.values import Act, Change, Done, Effects, Fencing, Proof, Status, Text, TimeLine, Why
-from quorate.console.web import refusal
+from quorate.console.web.page import refusal
 from quorate.model.messages.protocol import StatusReply
 
 from . import samples

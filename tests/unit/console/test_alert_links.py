@@ -17,8 +17,8 @@ from quorate.console.access import alert_links
 from quorate.console.access.entry import Entry
 from quorate.console.cluster import Cluster, Refused
 from quorate.console.values import Incident, Text
-from quorate.console.web import refusal
 from quorate.console.web.guard import Guard
+from quorate.console.web.page import refusal
 from quorate.host.alerts import answering
 from quorate.host.alerts.alert_links import Links
 from quorate.model.alerts import AlertEvent, answers

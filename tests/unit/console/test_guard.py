@@ -13,9 +13,8 @@ from starlette.responses import PlainTextResponse, Response, StreamingResponse
 from starlette.routing import Route
 
 from quorate.console.cluster import Refused, Visitor
-from quorate.console.web import FORM_TOKEN, form_of, form_token
 from quorate.console.web import guard as guards
-from quorate.console.web.guard import Guard, Visit
+from quorate.console.web.guard import FORM_TOKEN, Guard, Visit, form_of, form_token
 from tests.waiting import PATIENCE_SECONDS
 
 from .asking import ask, asked, scope_of

@@ -15,7 +15,8 @@ from prometheus_client.parser import text_string_to_metric_families
 from starlette.applications import Starlette
 
 from quorate.console.cluster import Refused
-from quorate.console.metrics import drbd, own, pacemaker, page, quorum, routes
+from quorate.console.metrics import drbd, own, pacemaker, page, quorum
+from quorate.console.metrics.routes import routes
 from quorate.console.metrics.sheet import Family, Sheet
 from quorate.host import clock
 from quorate.model.cib import parse_fragment

@@ -16,8 +16,9 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from quorate.console import api, manager
+from quorate.console import manager
 from quorate.console.api.reads import events
+from quorate.console.api.routes import routes
 from quorate.console.cluster import Refused, Visitor
 from quorate.console.live.workers import WAITING_MAX
 from quorate.console.manager import LiveCluster
@@ -42,7 +43,7 @@ async def _refused(request: Request, error: Exception) -> Response:
 
 def app(found: LiveCluster, who: Visitor = ROOT) -> ASGIApp:
     """The API as behind the door."""
-    inner = Starlette(routes=api.routes(found), exception_handlers={Refused: _refused})
+    inner = Starlette(routes=routes(found), exception_handlers={Refused: _refused})
 
     async def outer(scope: Scope, receive: Receive, send: Send) -> None:
         scope.setdefault("state", {})["visitor"] = who

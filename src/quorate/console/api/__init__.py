@@ -2,5 +2,3 @@
 
 Within v1 there are additions only. Errors are `application/problem+json` (`console/web`).
 """
-
-from .routes import routes as routes

@@ -1,3 +1,1 @@
 """What Prometheus scrapes: `/metrics`, under the names of ClusterLabs' ha_cluster_exporter, and quorate's own beside them."""
-
-from .routes import routes as routes

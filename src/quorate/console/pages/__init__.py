@@ -3,9 +3,3 @@
 The server makes each page complete; a browser without JavaScript can do everything. With it the page follows the cluster
 (`static/page.js`). Pages are trees, never strings, so a text of the configuration or of an agent stays text.
 """
-
-from __future__ import annotations
-
-from .routes import routes
-
-__all__ = ["routes"]

@@ -14,8 +14,8 @@ from quorate.host.clock import wall
 
 from ..cluster import Cluster, Refused, Visitor
 from ..values import Done, Proof, Status, Text
-from ..web import FORM_TOKEN, form_of, form_token
-from ..web import refusal as plain_refusal
+from ..web.guard import FORM_TOKEN, form_of, form_token
+from ..web.page import refusal as plain_refusal
 from ..web.elements import Element, element, html
 from ..web.page import language_of
 from . import files, language, paths

@@ -4,8 +4,3 @@ A form that acts has a hidden field `FORM_TOKEN` with the value `form_token(requ
 guard refuses a browser's POST without it, so no page has to look. `form_of(request)` gives the fields. Paths below `/static/` are for
 everybody; each other one has `request.state.visitor`. A `Refused` that leaves a route becomes an answer by `refusal`.
 """
-
-from .guard import FORM_TOKEN as FORM_TOKEN
-from .guard import form_of as form_of
-from .guard import form_token as form_token
-from .page import refusal as refusal
