@@ -43,7 +43,7 @@ class Borrowing:
         self._patterns: dict[str, tuple[str, str]] = {}  # owner -> a record's file and text, with NAME for that of the target
 
     def find(self, owner: str) -> None:
-        """Raises StepFailed when `owner` does not lend. Quick also where it is dead."""
+        """Find the target by which `owner` lends the volume. Raises StepFailed when it lends none. Quick also where it is dead."""
         portal = self._portal(owner)
         address, _, port = portal.rpartition(":")
         self._found = ""
@@ -57,7 +57,7 @@ class Borrowing:
         self._found = names[-1]
 
     def _introduce(self) -> None:
-        """The lender lets in only whom it knows by name."""
+        """Set this controller's name as an initiator. The lender lets in only whom it knows by name."""
         record = ("iscsiadm", "-m", "iface", "-I", INTERFACE)
         try:
             self._system.run(*record)
@@ -66,7 +66,7 @@ class Borrowing:
         self._system.run(*record, "-o", "update", "-n", "iface.initiatorname", "-v", self._volume.borrower_of(self._node))
 
     def prepare(self) -> None:
-        """For a later login at any of the others. Raises StepFailed."""
+        """Make the patterns of records for a later login at any of the others. Raises StepFailed."""
         for owner in self._volume.nodes:
             if owner != self._node and owner not in self._patterns:
                 name = self._volume.lending_of(owner, "pattern")
@@ -117,7 +117,7 @@ class Borrowing:
                 self._patterns[owner] = f"{folder}/NAME/{address.strip('[]')},{port}", text.replace(name, "NAME")
 
     def _write_record(self, owner: str) -> bool:
-        """False: there is no pattern for it."""
+        """Write the record for a login from its pattern. False: there is no pattern for it."""
         if owner not in self._patterns:
             return False
         path, text = (each.replace("NAME", self._found) for each in self._patterns[owner])
@@ -126,7 +126,7 @@ class Borrowing:
         return True
 
     def log_out(self) -> None:
-        """Also of what an earlier keeper has left."""
+        """End the sessions of this volume, also those that an earlier keeper has left."""
         for name in sorted(set(self._sessions().values())):
             record = ("iscsiadm", "-m", "node", "-T", name, "-I", INTERFACE)
             self._system.run(*record, "--logout")
@@ -143,11 +143,11 @@ class Borrowing:
         return "", False
 
     def disk(self) -> str:
-        """sdX: the kernel's own name, because links of udev come late on a busy controller."""
+        """The lent disk by the kernel's own name (sdX), because links of udev come late on a busy controller."""
         return next((disk for session in self._sessions() if (disk := self._disk_of(session))), "")
 
     def _sessions(self) -> dict[str, str]:
-        """Session -> name of its target, of this volume's lendings."""
+        """The sessions of this volume's lendings, each with the name of its target."""
         begin = tuple(self._volume.lending_of(node) for node in self._volume.nodes if node != self._node)
         found = {each: self._system.read(f"{SESSIONS}/{each}/targetname") for each in self._system.list(SESSIONS)}
         return {session: name for session, name in found.items() if begin and name.startswith(begin)}

@@ -77,7 +77,7 @@ def _keep(directory: Path, writer: int | None = None) -> None:
 
 
 def _guard(directory: Path, writer: int) -> None:
-    """The forked process; never returns."""
+    """Be the guardian, in the forked process; never returns."""
     try:
         os.setsid()
         leave()  # it keeps the fronts of all volumes, and was started for the first
@@ -116,7 +116,8 @@ def _work(directory: Path, writer: int | None) -> None:
 
 
 def completed(volume: Volume, node: str) -> Volume:
-    """Addresses that the agent was not given: between the controllers the first heartbeat network, for clients all. Raises StepFailed."""
+    """The volume with the addresses that the agent was not given: between the controllers the first heartbeat network, for clients all.
+    Raises StepFailed."""
     inner = dict(volume.inner) or _heartbeat_addresses()
     if node not in inner:
         raise StepFailed(f"inner= has no address of {node}; it names {', '.join(sorted(inner))}")

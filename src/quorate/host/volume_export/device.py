@@ -37,7 +37,7 @@ _ALONE = ("--noudevrules", "--noudevsync")
 
 
 def kernel_name(system: System, name: str) -> str:
-    """dm-N of a device-mapper device, "" if there is none."""
+    """The kernel's name (dm-N) of a device-mapper device; "" if there is none."""
     for each in system.list("/sys/block"):
         if each.startswith("dm-") and system.read(f"/sys/block/{each}/dm/name") == name:
             return each
@@ -45,14 +45,14 @@ def kernel_name(system: System, name: str) -> str:
 
 
 def table_of(target: str | None, sectors: int, *, waits: bool) -> str:
-    """`target`: the device behind it, None for nothing. A lost path lets requests wait."""
+    """The table of a front, as dmsetup takes it. `target`: the device behind it, None for nothing. A lost path lets requests wait."""
     features = "3 queue_if_no_path queue_mode bio" if waits else "2 queue_mode bio"
     paths = f"1 1 round-robin 0 1 1 {target} 1" if target else "0 0"
     return f"0 {sectors} multipath {features} 0 {paths}\n"
 
 
 class Device:
-    """`name`: front-...; `volume`: the logical volume, as device-mapper calls it."""
+    """The device-mapper device of one front. `name`: front-...; `volume`: the logical volume, as device-mapper calls it."""
 
     def __init__(self, system: System, name: str, volume: str) -> None:
         self._system, self._name, self._volume = system, name, volume
@@ -76,7 +76,8 @@ class Device:
         self._system.run("dmsetup", "mknodes", self._name)
 
     def recover(self) -> None:
-        """A keeper that died within `put` leaves a device that stands still, perhaps with a table that nobody has approved."""
+        """Resume the device with its former table. A keeper that died within `put` leaves a device that stands still, perhaps with a
+        table that nobody has approved."""
         if self.exists():
             self._system.mapper("clear", self._name)
             self._system.mapper("resume", self._name)
@@ -86,7 +87,8 @@ class Device:
             self._system.run("dmsetup", "remove", *_ALONE, self._name)
 
     def put(self, table: Table, remote: str, may_go_on: Callable[[], bool]) -> bool:
-        """Whether it was done. `remote`: the disk that the peer lends, sdX. `may_go_on` is asked last, before what waits is sent on."""
+        """Change the table, and return whether that was done. `remote`: the disk that the peer lends, sdX. `may_go_on` is asked last,
+        before what waits is sent on."""
         name, mapper = self._name, self._system.mapper
         text = self._text(table, remote)
         mapper("suspend", name)
@@ -118,8 +120,8 @@ class Device:
         return table_of(None, self._sectors(kernel_name(self._system, self._name)), waits=table is Table.WAIT)
 
     def _check_sectors(self, block: str) -> None:
-        """LIO tells clients the sector size that the front has without a volume. Smaller requests than its disks take would make md
-        throw them out."""
+        """Refuse a volume with another sector size. LIO tells clients the sector size that the front has without a volume. Smaller
+        requests than its disks take would make md throw them out."""
         size = self._system.read(f"/sys/class/block/{block}/queue/logical_block_size")
         if size not in ("", str(SECTOR_BYTES)):
             raise StepFailed(f"the disks of {self._volume} have sectors of {size} bytes, and clients can be given {SECTOR_BYTES} only")
@@ -134,13 +136,13 @@ class Device:
         self._system.write(f"/sys/class/block/{remote}/device/rescan", "1")
 
     def is_sized(self, table: Table, remote: str) -> bool:
-        """As the volume behind it, or, while there is none, as one that was."""
+        """Whether the front has the size of the volume behind it. While there is none: whether it has had the size of one."""
         own = self._sectors(kernel_name(self._system, self._name))
         behind = {Table.REAL: kernel_name(self._system, self._volume), Table.REMOTE: remote}.get(table)
         return own == self._sectors(behind) if behind else own != SECTORS_AT_FIRST
 
     def state(self) -> tuple[Table, bool]:
-        """What is behind it, and whether that works."""
+        """What is behind the front, and whether that works."""
         text = self._system.mapper("table", self._name)
         match = re.search(r" 1 (\d+:\d+) 1\s*$", text)
         if match is None:
@@ -158,6 +160,6 @@ def flowing(system: System) -> dict[str, bool]:
 
 
 def _flows(status: str) -> bool | None:
-    """None: there is no path."""
+    """Whether a path works, by the status of a device. None: there is no path."""
     states = [state for _, state in _PATH.findall(f"{status} ")]
     return "A" in states if states else None

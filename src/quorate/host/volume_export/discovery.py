@@ -27,7 +27,8 @@ class NoAnswer(Exception):
 
 
 def targets(address: str, port: int, initiator: str, reach_seconds: float, seconds: float) -> list[str]:
-    """Names of those that `initiator` is told. `reach_seconds`: to connect, `seconds`: for each answer. Raises OSError, NoAnswer."""
+    """The names of the targets that a machine offers to `initiator`. `reach_seconds`: to connect, `seconds`: for each answer. Raises
+    OSError, NoAnswer."""
     with socket.create_connection((address, port), reach_seconds) as connection:
         connection.settimeout(seconds)
         talk = _Talk(connection)

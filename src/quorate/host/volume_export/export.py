@@ -29,7 +29,7 @@ _HIDDEN = {"authentication": "0", "generate_node_acls": "0", "demo_mode_discover
 
 
 class Export:
-    """`node`: this one."""
+    """The LIO object and the targets of one front. `node`: this one."""
 
     def __init__(self, system: System, volume: Volume, node: str, device: str) -> None:
         self._system, self._volume, self._node, self._device = system, volume, node, device
@@ -41,7 +41,7 @@ class Export:
     # ---- the object and its clients' target ---------------------------------------------------------------------------
 
     def load(self) -> None:
-        """What the kernel needs for a front. A kernel without a module is named here; dmsetup would only say "Invalid argument"."""
+        """Load the kernel modules that a front needs. A missing one is named here; dmsetup would only say "Invalid argument"."""
         self._system.run("modprobe", "-a", *MODULES)
 
     def create(self) -> None:
@@ -102,14 +102,14 @@ class Export:
     # ---- who may log in -----------------------------------------------------------------------------------------------
 
     def admit(self, access: Access) -> None:
-        """Those who are connected and may be go on; the others lose their sessions."""
+        """Set who may log in. Those who are connected and may be go on; the others lose their sessions."""
         self._access = access
         if self._system.exists(f"{self._target}/tpgt_1"):
             self._admit()
 
     def _admit(self) -> None:
-        """With a list, the kernel lets in whom it knows by name; else it gets to know everybody who comes. Those who may come are made
-        known before the others are shut out."""
+        """Tell the kernel who may log in. With a list, it lets in whom it knows by name; else it gets to know everybody who comes. Those
+        who may come are made known before the others are shut out."""
         system, access, group = self._system, self._access, f"{self._target}/tpgt_1"
         self._ask_for(group, access)
         for client in access.clients:
@@ -148,7 +148,8 @@ class Export:
     # ---- sessions -----------------------------------------------------------------------------------------------------
 
     def is_open(self) -> bool:
-        """The kernel says that a target is enabled until the last of its requests has ended, though nobody can use it any more."""
+        """Whether clients can log in. The kernel says that a target is enabled until the last of its requests has ended, though nobody
+        can use it any more."""
         if self._closing is not None:
             return False
         return self._system.read(f"{self._target}/tpgt_1/enable") == "1"
@@ -162,7 +163,8 @@ class Export:
         self._system.write(f"{self._target}/tpgt_1/enable", "1")
 
     def close(self) -> None:
-        """The kernel waits for each session's requests, and those may wait in the front: they fail next, and then this ends too."""
+        """End the clients' sessions. The kernel waits for each session's requests, and those may wait in the front: they fail next, and
+        then this ends too."""
         if self._closing is None or not self._closing.is_alive():
             self._closing = self._disable(self._target)
         self._closing.join(CLOSING_SECONDS)
@@ -181,12 +183,12 @@ class Export:
     # ---- lending ------------------------------------------------------------------------------------------------------
 
     def lendings(self) -> list[str]:
-        """Names of targets."""
+        """The names of the targets by which this node lends the volume."""
         begin = self._volume.lending_of(self._node)
         return [each for each in self._system.list(f"{ROOT}/iscsi") if each.startswith(begin)]
 
     def lend(self) -> None:
-        """To the other controllers alone: clients that ask for targets are not told of it."""
+        """Lend the volume to the other controllers alone: clients that ask for targets are not told of it."""
         system, volume = self._system, self._volume
         group = f"{ROOT}/iscsi/{volume.lending_of(self._node, f'{time.time_ns():x}')}/tpgt_1"
         self._make_target(group.removesuffix("/tpgt_1"), [volume.inner[self._node]], _HIDDEN)
@@ -207,7 +209,7 @@ class Export:
     # ---- which path is the best ---------------------------------------------------------------------------------------
 
     def best(self) -> str:
-        """"" until somebody has said it."""
+        """"The node with the optimized path; "" until somebody has said it."""
         states = {node: self._system.read(f"{self._core}/alua/{node}/alua_access_state") for node in self._volume.nodes}
         best = [node for node, state in states.items() if state == OPTIMIZED]
         return best[0] if len(best) == 1 else ""

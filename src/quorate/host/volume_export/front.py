@@ -26,8 +26,8 @@ Post = Callable[[Callable[[], None]], None]
 
 
 class KeptFront:
-    """All but the steps themselves runs in the keeper's main thread; `post` brings something there. `access`: who may log in; None as
-    long as the kernel has not taken it."""
+    """Drives the state machine of one front. All but the steps themselves runs in the keeper's main thread; `post` brings something there.
+    `access`: who may log in; None as long as the kernel has not taken it."""
 
     def __init__(self, volume: Volume, node: str, kernel: Kernel, callers: Callers, post: Post, access: Access) -> None:
         self.volume, self._kernel, self.callers, self._post = volume, kernel, callers, post
@@ -61,21 +61,22 @@ class KeptFront:
         self._tell(msgspec.structs.replace(event, number=self._number))
 
     def looked(self, changes: int, flows: bool | None, client_lost: bool, borrower_silent: bool) -> None:
-        """`changes`: as they were when the look began."""
+        """Take the result of a look at the kernel. `changes`: as they were when the look began."""
         seen = flows if changes == self.changes and self._machine.step is None else None
         # An array that starts or stops gives no answer for as long as its slowest disk needs.
         copies = self._kernel.copies() if self._machine.state is State.REAL else None
         self._tell(events.Looked(flows=seen, client_lost=client_lost, borrower_silent=borrower_silent, copies=copies))
 
     def _measure(self) -> None:
-        """In a thread: the other controller is asked, too. A failure is found by others."""
+        """Find out whether the volume has a new size. In a thread: the other controller is asked, too. A failure is found by others."""
         with contextlib.suppress(StepFailed):
             if self._kernel.is_resized():
                 self._post(lambda: self._tell(events.Resized()))
         self._is_measuring = False
 
     def admit(self, access: Access) -> None:
-        """In a thread: the kernel waits for the requests of those that it sends away. After a failure, the agent's next call tries anew."""
+        """Set who may log in. In a thread: the kernel waits for the requests of those that it sends away. After a failure, the agent's
+        next call tries anew."""
 
         def work() -> None:
             try:
@@ -88,7 +89,7 @@ class KeptFront:
         threading.Thread(target=work, daemon=True, name=f"{self.volume.name} clients").start()
 
     def tick(self, now: int) -> None:
-        """Once a second, and when a timer is due."""
+        """Fire the timers that are due. Called once a second, and when a timer is due."""
         if now >= self._measures_at and self.flows and not self._is_measuring and self._machine.step is None:
             self._measures_at, self._is_measuring = now + MEASURE_NS, True
             threading.Thread(target=self._measure, daemon=True, name=f"{self.volume.name} size").start()
@@ -116,7 +117,7 @@ class KeptFront:
                     threading.Thread(target=self._take, args=(effect,), daemon=True, name=self.volume.name).start()
 
     def _take(self, step: effects.Step) -> None:
-        """In a thread of its own. Clients may wait for it, so the log says how long it took."""
+        """Carry out a step, in a thread of its own. Clients may wait for it, so the log says how long it took."""
         why, is_done, facts, began = "", True, None, clock.now()
         try:
             is_done = self._kernel.carry_out(step, self._has_lost_client)

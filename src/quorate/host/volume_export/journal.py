@@ -14,7 +14,7 @@ class Journal:
         self._system, self._array = system, array
 
     def _block(self) -> str:
-        """mdN: the array's own name, or what /dev/md/NAME leads to."""
+        """The kernel's name (mdN) of the array: its own name, or what /dev/md/NAME leads to."""
         if self._system.exists(f"/sys/block/{self._array}/md"):
             return self._array
         link = self._system.path(f"/dev/md/{self._array}")
@@ -33,8 +33,9 @@ class Journal:
         self._system.write(f"/sys/block/{self._block()}/md/journal_mode", "write-back" if on else "write-through")
 
     def copies(self) -> int | None:
-        """Good ones; None without a journal, and with a DRBD that does not tell them in /proc: version 9. Then the set's agent alone
-        switches, which asks drbdadm. One at most where the array lacks a disk: md refuses to write back then, and so does the agent."""
+        """The number of good copies of the journal. One at most where the array lacks a disk: md refuses to write back then, and so does
+        the agent. None without a journal, and with a DRBD that does not tell them in /proc: version 9. Then the set's agent alone switches,
+        which asks drbdadm."""
         if not self._mode():
             return None
         mirrors = [each for each in self._system.list(f"/sys/block/{self._block()}/slaves") if each.startswith("drbd")]

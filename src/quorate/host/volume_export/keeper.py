@@ -41,7 +41,8 @@ Completed = Callable[[Volume, str], Volume]
 
 
 class Keeper:
-    """`directory`: for the socket and the fronts' files, private. `completed`: with what the agent leaves to the cluster's settings."""
+    """Keeps the fronts of a node. `directory`: for the socket and the fronts' files, private. `completed`: adds to a volume what the agent
+    leaves to the cluster's settings."""
 
     def __init__(self, directory: Path, kernel_of: KernelOf, sight: Sight, completed: Completed) -> None:
         self._directory, self._kernel_of, self._sight, self._completed = directory, kernel_of, sight, completed
@@ -53,7 +54,7 @@ class Keeper:
         self._is_looking = False
 
     def open(self) -> socket.socket:
-        """The listener, and the fronts that a former keeper has left."""
+        """Open the listener, and take over the fronts that a former keeper has left."""
         listener = listen(self._directory / "socket", 0o600, backlog=16)
         listener.setblocking(True)
         for file in sorted(self._directory.glob("*.front")):
@@ -101,7 +102,7 @@ class Keeper:
                 connection.close()
 
     def _serve(self, connection: socket.socket) -> None:
-        """One agent: it has gone when it was killed, and its action goes on."""
+        """Answer one agent. If the agent is killed meanwhile, its action goes on."""
         try:
             with connection:
                 connection.settimeout(REQUEST_SECONDS)
@@ -144,7 +145,8 @@ class Keeper:
         self._ends_at = clock.now() + IDLE_NS
 
     def _front_of(self, request: Request) -> KeptFront:
-        """Raises StepFailed. A front keeps the parameters of its start, but for who may log in."""
+        """The front that a request names, made if it is new. It keeps the parameters of its start, but for who may log in. Raises
+        StepFailed."""
         name = request.volume.name
         if name in self._fronts:
             if request.access is not None and request.access != self._fronts[name].access:
@@ -161,7 +163,7 @@ class Keeper:
         return self._fronts[name]
 
     def _keep(self, request: Request) -> None:
-        """For a keeper that comes after this one."""
+        """Write a front's file, for a keeper that comes after this one."""
         kept = msgspec.structs.replace(request, action="monitor", environment={})
         atomic_file.write(self._directory / f"{request.volume.name}.front", encode(kept), 0o600, durable=False)
 
@@ -173,7 +175,7 @@ class Keeper:
     # ---- looking ----------------------------------------------------------------------------------------------------
 
     def _look(self) -> None:
-        """In a thread, because a command may hang. Each front hears something every second all the same."""
+        """Look at the kernel. In a thread, because a command may hang. Each front hears something every second all the same."""
         now = clock.now()
         for front in self._fronts.values():
             front.tick(now)

@@ -1,4 +1,4 @@
-"""Device-mapper asked directly: each command would be a process, and a takeover waits for a dozen of them.
+"""The ioctl calls of device-mapper. With `dmsetup` each would be a process, and a takeover waits for a dozen of them.
 
 Source: Linux, include/uapi/linux/dm-ioctl.h. What is done once in a front's life is left to `dmsetup`.
 """
@@ -23,17 +23,17 @@ _BUFFER_BYTES = 1024
 
 
 def suspend(name: str) -> None:
-    """What cannot be finished goes back into the queue. Raises OSError, as all here."""
+    """Suspend a device. What cannot be finished goes back into the queue. Raises OSError, as all here."""
     _ask(DEV_SUSPEND, name, SUSPEND | NOFLUSH | SKIP_LOCKFS)
 
 
 def resume(name: str) -> None:
-    """With the table that was loaded, if any."""
+    """Resume a device, with the table that was loaded, if any."""
     _ask(DEV_SUSPEND, name, event=_LEFT_ALONE)
 
 
 def load(name: str, table: str) -> None:
-    """`table`: one line, as dmsetup takes it."""
+    """Load a table for the next `resume`. `table`: one line, as dmsetup takes it."""
     start, length, kind, arguments = table.strip().split(" ", 3)
     text = arguments.encode() + b"\0"
     size = (_TARGET.size + len(text) + 7) & ~7
@@ -41,7 +41,7 @@ def load(name: str, table: str) -> None:
 
 
 def clear(name: str) -> None:
-    """The table that is loaded and not in use."""
+    """Drop the table that is loaded and not in use."""
     _ask(TABLE_CLEAR, name)
 
 
@@ -54,7 +54,7 @@ def status(name: str) -> str:
 
 
 def _ask(command: int, name: str, flags: int = 0, *, event: int = 0, targets: int = 0, data: bytes = b"") -> str:
-    """The first target as dmsetup shows it, where the kernel tells one."""
+    """Make one call. Returns the first target as dmsetup shows it, where the kernel tells one."""
     size = max(_HEADER.size + len(data), _BUFFER_BYTES)
     buffer = bytearray(size)
     _HEADER.pack_into(buffer, 0, *_VERSION, size, _HEADER.size, targets, 0, flags, event, 0, 0, name.encode(), b"")

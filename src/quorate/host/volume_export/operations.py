@@ -41,7 +41,7 @@ class Operations:
         self._journal = Journal(system, volume.set)
 
     def recover(self) -> None:
-        """Before anything else: what a keeper that died has left half done."""
+        """Undo what a keeper that died has left half done. Called before anything else."""
         self._device.recover()
 
     def facts(self) -> Facts:
@@ -76,7 +76,7 @@ class Operations:
         return not self._device.is_sized(table, remote)
 
     def admit(self, access: Access) -> None:
-        """Also before there is a target. Raises StepFailed."""
+        """Set who may log in, also before there is a target. Raises StepFailed."""
         self._export.admit(access)
 
     def carry_out(self, step: effects.Step, has_lost_client: Callable[[], bool]) -> bool:

@@ -34,7 +34,7 @@ class Volume(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
 
     @property
     def name(self) -> str:
-        """Of the front; a set's name has no hyphen, so that two volumes never share one."""
+        """The name of the front. A set's name has no hyphen, so that two volumes never share one."""
         return f"{self.set}-{self.volume}"
 
     @property
@@ -43,7 +43,7 @@ class Volume(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
 
     @property
     def logical_volume(self) -> str:
-        """As device-mapper calls it."""
+        """The name of the logical volume, as device-mapper calls it."""
         return "-".join(part.replace("-", "--") for part in (self.group or f"v{self.set}", self.volume))
 
     def target_of(self, node: str) -> str:
@@ -59,13 +59,13 @@ class Volume(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
 
     @property
     def file_names(self) -> tuple[str, ...]:
-        """Under which the kernel has files for it."""
+        """The names under which the kernel has files for this volume."""
         portals = (portal for each in self.portals.values() for portal in each)
         return (self.name, *self.nodes, *map(self.target_of, self.portals), *portals, *self.inner.values())
 
     @property
     def nodes(self) -> tuple[str, ...]:
-        """Those that may export it, in an order that is the same everywhere."""
+        """The nodes that may export it, in an order that is the same everywhere."""
         return tuple(sorted(self.inner))
 
 
@@ -78,8 +78,8 @@ class Access(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Request(msgspec.Struct, frozen=True, kw_only=True):
-    """`node`: this one, as the cluster calls it. `environment`: CRM_meta_notify_*, with its prefix. `is_known`: the volume has its names
-    alone, which is enough if the keeper has this front; else the answer is UNKNOWN. `access` None: as it was."""
+    """An action of the agent. `node`: this one, as the cluster calls it. `environment`: CRM_meta_notify_*, with its prefix. `is_known`: the
+    volume has its names alone, which is enough if the keeper has this front; else the answer is UNKNOWN. `access` None: as it was."""
 
     action: str
     node: str
@@ -90,7 +90,7 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Reply(msgspec.Struct, frozen=True, kw_only=True):
-    """`admits`: to a request with `access`, which the keeper of 0.1.0 does not know."""
+    """The keeper's answer. `admits`: to a request with `access`, which the keeper of 0.1.0 does not know."""
 
     code: int
     reason: str = ""
@@ -102,7 +102,7 @@ _ENCODER = msgspec.json.Encoder()
 
 
 def decode(line: bytes) -> Request:
-    """Raises msgspec.MsgspecError."""
+    """Read a request. Raises msgspec.MsgspecError."""
     return _REQUEST.decode(line)
 
 

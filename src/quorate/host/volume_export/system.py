@@ -14,7 +14,7 @@ _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
 class StepFailed(Exception):
-    """One sentence: what did not work, and why."""
+    """A step has failed. One sentence says what did not work, and why."""
 
 
 class System:
@@ -24,7 +24,7 @@ class System:
     # ---- commands ---------------------------------------------------------------------------------------------------
 
     def run(self, *command: str, data: str = "", seconds: float = COMMAND_SECONDS) -> str:
-        """Its output. Raises StepFailed."""
+        """Run a command, and return its output. Raises StepFailed."""
         environment = {**os.environ, "LC_ALL": "C", "PATH": _PATH}
         try:
             done = subprocess.run(command, input=data, capture_output=True, text=True, errors="replace", timeout=seconds,
@@ -39,7 +39,7 @@ class System:
         return done.stdout
 
     def mapper(self, action: str, name: str, table: str = "") -> str:
-        """`suspend`, `resume`, `load`, `clear`, `table` or `status` of a device-mapper device. Raises StepFailed."""
+        """Call `suspend`, `resume`, `load`, `clear`, `table` or `status` of a device-mapper device. Raises StepFailed."""
         given = (name, table) if action == "load" else (name,)
         try:
             return getattr(mapper, action)(*given) or ""
@@ -61,14 +61,14 @@ class System:
         return self.root / name.lstrip("/")
 
     def read(self, name: str) -> str:
-        """Without the end of the line; "" where there is none."""
+        """The text of a file, without the end of the line; "" where there is none."""
         try:
             return self.path(name).read_text(errors="replace").strip()
         except OSError:
             return ""
 
     def write(self, name: str, value: str) -> None:
-        """In one piece, as configfs wants it."""
+        """Write a file in one piece, as configfs wants it."""
         try:
             descriptor = os.open(self.path(name), os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o644)
             try:
@@ -79,7 +79,7 @@ class System:
             raise StepFailed(f"{value!r} cannot be written to {name}: {error.strerror}") from None
 
     def write_secret(self, name: str, value: str) -> None:
-        """As `write`; the value is in no message."""
+        """Write as `write` does; the value is in no message."""
         try:
             self.write(name, value)
         except StepFailed as failure:
@@ -89,7 +89,7 @@ class System:
         return self.path(name).exists()
 
     def list(self, name: str) -> list[str]:
-        """Sorted; empty where there is no such folder."""
+        """The names in a folder, sorted; empty where there is no such folder."""
         try:
             return sorted(os.listdir(self.path(name)))
         except OSError:
@@ -102,7 +102,7 @@ class System:
             raise StepFailed(f"{name} cannot be made: {error.strerror}") from None
 
     def remove(self, name: str) -> None:
-        """An object of configfs, with what the kernel has put into it. Nothing where there is none."""
+        """Remove an object of configfs, with what the kernel has put into it. Nothing where there is none."""
         try:
             self.path(name).rmdir()
         except FileNotFoundError:

@@ -19,7 +19,7 @@ BORROWER_NS = 1500 * MILLISECOND  # a controller that borrows says something eve
 
 
 class Seen(msgspec.Struct, frozen=True, kw_only=True):
-    """`flows`: device -> whether its path works."""
+    """What was seen of all fronts. `flows`: device -> whether its path works."""
 
     flows: Mapping[str, bool] = {}
     connections: Sequence[TcpConnection] = ()
@@ -30,11 +30,11 @@ class Sight:
         self._system = system
 
     def paths(self) -> Mapping[str, bool]:
-        """Raises StepFailed."""
+        """Whether the path of each front works. Raises StepFailed."""
         return flowing(self._system)
 
     def connections(self, ports: frozenset[int]) -> Sequence[TcpConnection]:
-        """Raises OSError."""
+        """The TCP connections to these ports. Raises OSError."""
         return connections(ports)
 
 
@@ -68,6 +68,6 @@ class Callers:
 
 
 def port_of(portal: str, default: int) -> int:
-    """Of ADDRESS:PORT."""
+    """The port of ADDRESS:PORT."""
     port = portal.rpartition(":")[2]
     return int(port) if port.isdigit() else default
