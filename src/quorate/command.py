@@ -18,7 +18,7 @@ from quorate.host.console import carry_out
 SUBCOMMANDS: dict[str, tuple[str, str, str]] = {
     "run": ("quorate.host.supervisor.run", "run", "Run quorate on this node until it is told to stop."),
     "remote": ("quorate.host.remote.daemon", "run", "Run services on this machine for a cluster of which it is no member."),
-    "remote-key": ("quorate.host.commands.remote_key", "remote_key_command", "Make the key file of a remote node."),
+    "remote-key": ("quorate.host.commands.key", "remote_key_command", "Make the key file of a remote node."),
     "dot": ("quorate.tools.picture", "dot", "Draw the actions that the cluster would do now."),
     "history": ("quorate.tools.history.command", "history", "Show who changed the configuration, and restore an old one."),
     "explain": ("quorate.analysis.incidents.command", "explain", "Explain where a resource runs, or what happened in an incident."),

@@ -1,6 +1,7 @@
 """Where a node's sockets and files are, from its settings and the environment; the directories are made here.
 
-`QUORATE_CONFIG` names the settings' file, `QUORATE_RUN` another run directory."""
+`QUORATE_CONFIG` names the settings' file, `QUORATE_RUN` another run directory.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +10,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import directories
+from quorate import atomic_file, directories
 from quorate.model.settings import CONFIG_FILE_DEFAULT, FILE_BYTES_MAX, Settings
 
 _SOCKET_PATH_MAX = 107  # sun_path
@@ -118,3 +119,20 @@ def make_places(where: Places) -> None:
 def _is_ours(state: Path) -> bool:
     """Whether nobody else has a folder there: `state_dir = "/data"` may name a disk on which others have theirs. Raises OSError."""
     return "quorate" in state.name or not state.exists() or all(each.name in _IN_STATE for each in state.iterdir() if each.is_dir())
+
+
+# ---- the file of facts -----------------------------------------------------------------------------------------------
+# What a process that is started again must know of its former run: a file in the run directory, which does not survive the boot.
+
+
+def save_facts(path: Path, data: bytes) -> None:
+    """Write the file of facts, whole or not at all. Raises OSError."""
+    atomic_file.write(path, data, 0o600, durable=False)  # agents' parameters are in it
+
+
+def load_facts(path: Path) -> bytes:
+    """Read the file of facts. It gives b"" when there is none."""
+    try:
+        return path.read_bytes()
+    except FileNotFoundError:
+        return b""

@@ -8,7 +8,7 @@ import signal
 import time
 from collections.abc import Callable
 
-from quorate.host.manager.at_work import AtWork
+from quorate.host.stamp import AtWork
 from quorate.model.ids import MILLISECOND, SECOND
 
 

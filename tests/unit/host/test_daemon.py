@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from quorate.core import effects, events
-from quorate.host import clock, facts_file, places
+from quorate.host import clock, places
 from quorate.host.log import Log
 from quorate.host.manager import daemon
 from quorate.host.sockets import listen
@@ -143,7 +143,7 @@ def test_a_start_brings_boot_id_clock_and_facts_and_the_next_manager_gets_what_w
         assert isinstance(started, events.Started)
         assert (started.boot_id, started.stored, started.facts) == (clock.boot_id(), NOTHING_STORED, b"")
         assert isinstance(house.script.events[0], events.WallClock)
-        assert facts_file.load(house.daemon._facts_file) == b"facts"
+        assert places.load_facts(house.daemon._facts_file) == b"facts"
 
     inside(test, tmp_path, monkeypatch)
 

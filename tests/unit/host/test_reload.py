@@ -18,8 +18,8 @@ from quorate.host.commands.reload import reload
 from quorate.host.manager.storage import Storage
 from quorate.host.stamp import StampReader, StampWriter
 from quorate.host.supervisor import handover, reloading, trial
-from quorate.host.supervisor.child import Child
-from quorate.host.supervisor.replacement import Replacement
+from quorate.host.supervisor.children import Child
+from quorate.host.supervisor.succession import Replacement
 from quorate.model.entries import Position
 from tests import build
 from tests.waiting import PATIENCE_SECONDS, until

@@ -52,8 +52,8 @@ chosen = Settings.parse({SETTINGS!r}, "test")
 for module in preloading.shared_by(chosen):
     importlib.import_module(module)
 before = set(sys.modules)
-scheduling = importlib.import_module("quorate.host.scheduler.scheduling")
-graph, _ = scheduling.schedule({CIB!r}, clock.wall())
+worker = importlib.import_module("quorate.host.scheduler.worker")
+graph, _ = worker.schedule({CIB!r}, clock.wall())
 assert len(graph.synapses) > 3, graph
 importlib.import_module("quorate.host.arbiters.reference")
 assert in_words(say("manager.no-answer")) == "no answer"

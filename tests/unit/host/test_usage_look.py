@@ -13,7 +13,7 @@ import pytest
 
 from quorate.core import events
 from quorate.host import clock
-from quorate.host.manager.usage_look import HOUR_NS, Peak, UsageLook
+from quorate.host.manager.own_attributes import HOUR_NS, Peak, UsageLook
 from quorate.host.services import usage
 from quorate.host.services.usage import ServicePlace, Usage, room, usage_of
 from quorate.model.ids import SECOND

@@ -3,7 +3,7 @@
 asyncio, because agents (processes, D-Bus) and many clients wait here at once; nothing in this process is bound to the
 heartbeat's punctuality. What takes long is elsewhere: fsync in the storage thread, scheduling in the worker, heartbeats
 in the engine. The loop stamps shared memory every 250 ms; when it has stalled too long the engine reports the manager
-absent and the supervisor kills it. No turn of the loop is longer than that but for a single event, and `at_work` stamps during a long one.
+absent and the supervisor kills it. No turn of the loop is longer than that but for a single event, and `AtWork` stamps during a long one.
 
 Events are queued and handled one after the other; the effects of one are carried out, in order, before the next event.
 
@@ -31,14 +31,14 @@ from quorate.core import effects, events
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.manager.settings.meeting import Meeting
 from quorate.core.quorum.conditions import is_bound
-from quorate.host import clock, facts_file, places, realtime
+from quorate.host import clock, places, realtime
 from quorate.host.alerts.service import AlertService
 from quorate.host.arbiters.arbiter_client import ArbiterClient, surroundings
 from quorate.host.ending import at_once, end_node
 from quorate.host.ipc import IpcServer
 from quorate.host.kept_settings import PASSED, is_written, kept, kept_engines, node_settings
 from quorate.host.log import Log
-from quorate.host.stamp import STAMP_EVERY_NS, StampWriter
+from quorate.host.stamp import STAMP_EVERY_NS, AtWork, StampWriter
 from quorate.host.timers import Timers
 from quorate.model import settings
 from quorate.model.cib.remotes import remote_names
@@ -51,18 +51,16 @@ from quorate.model.state.recording import DIRECTORY as RECORDING
 
 from . import reserve
 from .absent_nodes import LifeLook, Refusals
-from .at_work import AtWork
 from .disk_health import DiskHealth, Disks
 from .engine_client import EngineClient
 from .experience import AgentTimes, FencingRecord
 from .following import Following
 from .inbox import Inbox, of_remote
 from .link_watch import LinkWatch, Troubles
-from .own_attributes import DiskGuardLook, LocalCheck, LossLook, WatchdogLook
+from .own_attributes import DiskGuardLook, LocalCheck, LossLook, UsageLook, WatchdogLook
 from .recorder import Recorder
 from .scheduler_client import KilledInputs, SchedulerClient
 from .storage import Storage, StorageError
-from .usage_look import UsageLook
 from .writer import History, StateStore, Writer
 
 if TYPE_CHECKING:
@@ -181,7 +179,7 @@ class Daemon:
                 stored=stored,
                 wall=clock.wall(),
                 zone=clock.zone(),
-                facts=facts_file.load(self._facts_file),
+                facts=places.load_facts(self._facts_file),
                 alert_records=self._alerts.load(),
             )
         )
@@ -444,7 +442,7 @@ class Daemon:
 
     def _save_facts(self, data: bytes) -> None:
         try:
-            facts_file.save(self._facts_file, data)
+            places.save_facts(self._facts_file, data)
         except OSError as error:
             self._tell("error", "storage-failed", {"what": "What a restart must know", "error": str(error.strerror)})
 

@@ -23,7 +23,7 @@ from quorate.core import effects, events
 from quorate.core.remotes import RemoteNode
 from quorate.core.remotes.hosts import port_of
 from quorate.core.remotes.node import LetRemoteStop, Out, Say
-from quorate.host import clock, facts_file, places
+from quorate.host import clock, places
 from quorate.host.agents import AgentRunner, AgentSettings, bundle_keys
 from quorate.host.ipc import IpcServer
 from quorate.host.keys import read_private
@@ -127,7 +127,7 @@ class Daemon:
         for number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(number, self._asked_to_stop)
         nothing = events.StoredState(promised=0, position=msgspec.UNSET, cib=None)  # type: ignore[arg-type]
-        boot, facts = self._node.greeting.boot_id, facts_file.load(self._facts_file)
+        boot, facts = self._node.greeting.boot_id, places.load_facts(self._facts_file)
         self._handle(events.Started(boot_id=boot, incarnation=0, stored=nothing, wall=clock.wall(), facts=facts))
         try:
             server = await asyncio.start_server(self._accept, address, port)
@@ -197,7 +197,7 @@ class Daemon:
 
     def _save_facts(self, data: bytes) -> None:
         try:
-            facts_file.save(self._facts_file, data)
+            places.save_facts(self._facts_file, data)
         except OSError as error:
             self._log.write("error", "storage-failed", {"what": "What a restart must know", "error": str(error.strerror)})
 

@@ -25,6 +25,7 @@ from pathlib import Path
 import msgspec
 
 from quorate import atomic_file, directories, frames
+from quorate.core.scheduler import schedule_bytes
 from quorate.host import clock, memory, places
 from quorate.host.log import Log
 from quorate.host.sockets import listen
@@ -33,6 +34,7 @@ from quorate.model import settings
 from quorate.model.graph import Graph
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
+from quorate.model.zones import LocalTime
 
 INPUTS_MAX = 4_000  # whatever the option says
 KEPT = 400
@@ -189,6 +191,14 @@ def _run(work: SchedulerJob, schedule: Schedule, inputs: Inputs) -> SchedulerRes
     )
 
 
+def schedule(cib: bytes, wall: int) -> tuple[Graph, tuple[str, ...]]:
+    """Run the scheduler, and return the graph with its warnings and errors. Raises what the CIB or the scheduler raises; the worker turns
+    it into an answer."""
+    result = schedule_bytes(cib, LocalTime(wall, clock.zone()))
+    told = (message for message in result.messages if message.level in ("error", "warning"))
+    return result.graph, tuple(f"{message.text} ({message.place})" if message.place else message.text for message in told)
+
+
 def bound_memory() -> None:
     machine = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
     limit = min(_MEMORY_MAX, max(512 * 1024**2, machine // 2))
@@ -198,8 +208,6 @@ def bound_memory() -> None:
 
 def run(chosen: settings.Settings) -> int:
     """The process, once forked or started."""
-    from .scheduling import schedule
-
     where = places.places(chosen)
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
     signal.signal(signal.SIGINT, signal.SIG_IGN)

@@ -16,7 +16,7 @@ import msgspec
 
 from quorate.model.python import options
 
-from .child import STOPS, Child
+from .children import STOPS, Child
 from .listeners import Handed
 
 NAME = "handover"

@@ -37,7 +37,6 @@ _SHARED = (
     "quorate.peer_requests.service",
     "quorate.host.agents",
     "quorate.host.manager.daemon",
-    "quorate.host.scheduler.scheduling",
     "quorate.host.scheduler.worker",
     "quorate.model.words.english.agents",
     "quorate.model.words.english.answers",

@@ -37,8 +37,7 @@ from quorate.model import settings
 from quorate.model.ids import MILLISECOND, SECOND
 
 from . import engine_switch, preloading
-from .child import STOPS, Child, send
-from .children import WITHOUT_RIGHTS, holds_settings
+from .children import STOPS, WITHOUT_RIGHTS, Child, holds_settings, send
 from .handover import HELD
 from .listeners import Listeners
 from .notify import Notifier
