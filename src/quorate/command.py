@@ -59,7 +59,7 @@ SUBCOMMANDS: dict[str, tuple[str, str, str]] = {
     "storage": ("quorate.tools.storage.command", "storage", "Create, show, change and give back the RAID sets of two controllers."),
     "claim": ("quorate.tools.store.claim", "claim", "Claim a name for this node, or run a command on one node at a time."),
     "store": ("quorate.tools.store.administration", "store", "Show the store of two nodes, or open it after the loss of a disk."),
-    "fronts": ("quorate.host.volume_export.command", "fronts", "Serve the volumes that two controllers export (an agent starts this)."),
+    "fronts": ("quorate.host.volume_export.keeper", "fronts", "Serve the volumes that two controllers export (an agent starts this)."),
     "disk": ("quorate.host.disk.command", "disk", "Create, show and check a quorum disk."),
     "demo": ("quorate.lab.command", "demo", "Show a takeover on this machine: start three nodes, kill the active one."),
     "lab": ("quorate.lab.command", "lab", "Run test clusters on this machine, to rehearse failures."),

@@ -133,9 +133,9 @@ def test_the_guardian_of_the_fronts_has_loaded_what_reads_the_settings(tmp_path:
     """It outlives the next upgrade too."""
     script = """
 import sys
-from quorate.host.volume_export import command
+from quorate.host.volume_export import keeper
 loaded = set(sys.modules)
-command._heartbeat_addresses()
+keeper._heartbeat_addresses()
 print([name for name in sys.modules if name.startswith("quorate") and name not in loaded])
 """
     (tmp_path / "quorate.toml").write_text(TOML)

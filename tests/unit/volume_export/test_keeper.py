@@ -17,8 +17,7 @@ import pytest
 
 from quorate.host import clock
 from quorate.host.volume_export import requests
-from quorate.host.volume_export.command import completed
-from quorate.host.volume_export.keeper import Keeper
+from quorate.host.volume_export.keeper import Keeper, completed
 from quorate.host.volume_export.operations import Operations
 from quorate.host.volume_export.requests import Reply, Volume
 from quorate.host.volume_export.system import StepFailed

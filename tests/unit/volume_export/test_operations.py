@@ -12,8 +12,7 @@ from quorate.core.volume_export import effects
 from quorate.core.volume_export.facts import Table
 from quorate.host.sockets.connections import connections
 from quorate.host.volume_export.device import flowing
-from quorate.host.volume_export.journal import Journal
-from quorate.host.volume_export.operations import Operations
+from quorate.host.volume_export.operations import Journal, Operations
 from quorate.host.volume_export.requests import Volume
 from quorate.host.volume_export.system import StepFailed, System
 
