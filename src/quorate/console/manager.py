@@ -22,8 +22,7 @@ from .live.workers import Workers
 from .reading import status as reading
 from .reading.incidents import cases, timeline
 from .reading.look import ClusterSnapshot
-from .reading.resources import resources
-from .reading.why import why
+from .reading.resources import resources, why
 from .values import Act, Change, Done, Effects, Fencing, Incident, Proof, Status, TimeLine, Why
 
 

@@ -27,7 +27,7 @@ import asyncio, os, signal, sys
 from pathlib import Path
 import msgspec
 from quorate.third_party.witness import config, power
-from quorate.third_party.witness.switchboard import Switchboard
+from quorate.third_party.witness.power import Switchboard
 
 folder = Path(sys.argv[1])
 power.SETTINGS = msgspec.structs.replace(power.SETTINGS, fence_directories=(folder,))

@@ -13,9 +13,8 @@ from msgspec.structs import replace
 from quorate.console.cluster import Refused, Visitor
 from quorate.console.reading.incidents import cases, timeline
 from quorate.console.reading.look import look
-from quorate.console.reading.resources import resources
+from quorate.console.reading.resources import resources, why
 from quorate.console.reading.status import status
-from quorate.console.reading.why import why
 from quorate.console.values import Fault, Proof, TimeLine, Why
 from quorate.core.events import AgentExited
 from quorate.core.executor.results import outcome

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from quorate.console.cluster import Visitor
-from quorate.console.live import proofs
+from quorate.console.live import workers
 from quorate.console.manager import LiveCluster
 from quorate.console.values import Fault, Proof
 from quorate.simulation.life.cluster import first_settings
@@ -35,7 +35,7 @@ runpy.run_module("quorate.console.proving.worker", run_name="__main__")
 
 
 def proved(monkeypatch: pytest.MonkeyPatch, directory: Path, program: str, work: Callable[[LiveCluster], Awaitable[None]]) -> None:
-    monkeypatch.setattr(proofs, "WORKER", (sys.executable, "-c", program))
+    monkeypatch.setattr(workers, "PROOF_WORKER", (sys.executable, "-c", program))
 
     async def inner() -> None:
         async with live(cluster(2), directory, settings=first_settings(["n1", "n2"])) as found:
@@ -91,7 +91,7 @@ def test_what_does_not_end_well_is_told(monkeypatch: pytest.MonkeyPatch, tmp_pat
         proof = await ended(found)
         assert proof.state == "failed" and problem in proof.problem and "`quorate prove`" in proof.problem
 
-    monkeypatch.setattr(proofs, "SECONDS_MAX", 0.5 if "sleep" in program else PATIENCE_SECONDS)
+    monkeypatch.setattr(workers, "PROOF_SECONDS_MAX", 0.5 if "sleep" in program else PATIENCE_SECONDS)
     proved(monkeypatch, tmp_path, program, work)
 
 

@@ -12,9 +12,8 @@ from lxml import etree
 from quorate.console.actions.plan import foreseen
 from quorate.console.reading.incidents import cases, timeline
 from quorate.console.reading.look import document, look
-from quorate.console.reading.resources import resources
+from quorate.console.reading.resources import resources, why
 from quorate.console.reading.status import status
-from quorate.console.reading.why import why
 from quorate.console.values import Status
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say

@@ -33,9 +33,8 @@ from ..reading.status import digest
 from ..reading.texts import effect
 from ..values import Act, Answer, Change, Done, Effects, Proof
 from .connection import CLIENT, OWN, ManagerConnection, ManagerSilent, refused, refused_with
-from .proofs import Proofs
 from .visible_status import StatusViewer, VisibleStatus, local_now, only_its_incident, person, require, seconds
-from .workers import Bench, Workers
+from .workers import Bench, Proofs, Workers
 
 # ---- submitting ------------------------------------------------------------------------------------------------------
 # What was decided is given to the manager, once.

@@ -22,7 +22,7 @@ from quorate.tools.monitor.status import (
     weights_of,
 )
 
-from ..reading.nodes import shown_attributes
+from ..reading.status import shown_attributes
 from .sheet import Family, Sheet
 
 INFINITY = 1_000_000  # Pacemaker's

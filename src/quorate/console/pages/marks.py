@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from functools import reduce
 from typing import Literal
 
-from ..reading.nodes import POSTPONING
+from ..reading.status import POSTPONING
 from ..values import Arbiter, Failure, Level, Node, Resource, Text
 from ..web.elements import Child, Element, element
 from .language import Words

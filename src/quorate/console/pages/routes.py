@@ -14,10 +14,10 @@ from quorate.host.clock import wall
 
 from ..cluster import Cluster, Refused, Visitor
 from ..values import Done, Proof, Status, Text
-from ..web.guard import FORM_TOKEN, form_of, form_token
-from ..web.page import refusal as plain_refusal
 from ..web.elements import Element, element, html
+from ..web.guard import FORM_TOKEN, form_of, form_token
 from ..web.page import language_of
+from ..web.page import refusal as plain_refusal
 from . import files, language, paths
 from .acts import COMMIT, DROP, ask, change, page_of, read_act
 from .document import PageView, document, refusal
