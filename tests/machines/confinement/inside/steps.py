@@ -24,7 +24,7 @@ import quorate.third_party.witness.server
 from quorate.host import confinement, realtime
 from quorate.model.confinement import ROLES, TRIAL_NAME
 from quorate.model.words import in_words
-from quorate.third_party.lock_service import certificate
+from quorate.third_party.lock_service.command import write_certificate
 from quorate.tools.confinement import problems
 
 SHARED, ETC, NODE = Path("/mnt"), Path("/etc/quorate"), os.environ["node"]
@@ -165,7 +165,7 @@ def set_up() -> None:
         file.parent.mkdir(exist_ok=True)
         file.write_text(text)
         file.chmod(0o755 if text.startswith("#!") else 0o600)
-    certificate.write(ETC / "third.crt", ETC / "third.key", ("localhost",))
+    write_certificate(ETC / "third.crt", ETC / "third.key", ("localhost",))
 
 
 def start() -> None:
