@@ -15,7 +15,7 @@ from lxml import etree
 
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Said
-from quorate.model.time import parse_interval_ms
+from quorate.model.time import interval_text, parse_interval_ms
 
 
 class ActionKind(enum.Enum):
@@ -82,14 +82,10 @@ FEATURE_SET = "3.20.0"
 _NAME = lazy_pattern(r"[A-Za-z_][A-Za-z0-9_.-]*")  # what may stand as an attribute's name; others become <param>
 
 
-def _seconds(ms: int) -> str:
-    return f"{ms // 1000}s" if ms % 1000 == 0 else f"{ms}ms"
-
-
 def to_element(graph: Graph) -> etree._Element:
     root = etree.Element("transition_graph")
-    root.set("cluster-delay", _seconds(graph.cluster_delay_ms))
-    root.set("fencing-timeout", _seconds(graph.stonith_timeout_ms))
+    root.set("cluster-delay", interval_text(graph.cluster_delay_ms))
+    root.set("fencing-timeout", interval_text(graph.stonith_timeout_ms))
     root.set("failed-stop-offset", graph.failed_stop_offset)
     root.set("failed-start-offset", graph.failed_start_offset)
     if graph.batch_limit:
@@ -100,9 +96,9 @@ def to_element(graph: Graph) -> etree._Element:
     if graph.recheck_at is not None:
         root.set("recheck-by", str(graph.recheck_at))
     if graph.node_pending_timeout_ms:
-        root.set("node-pending-timeout", _seconds(graph.node_pending_timeout_ms))
+        root.set("node-pending-timeout", interval_text(graph.node_pending_timeout_ms))
     if graph.shutdown_lock_ms:
-        root.set("shutdown-lock-limit", _seconds(graph.shutdown_lock_ms))
+        root.set("shutdown-lock-limit", interval_text(graph.shutdown_lock_ms))
     by_id = {action.id: action for synapse in graph.synapses for action in synapse.actions}
     for synapse in graph.synapses:
         element = etree.SubElement(root, "synapse", {"id": str(synapse.id)})

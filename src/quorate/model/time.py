@@ -268,6 +268,11 @@ def parse_interval_ms(text: str | None, default: int | None = None) -> int | Non
     return int(max(-INTERVAL_MS_MAX, min(INTERVAL_MS_MAX, (parse_integer(match[1]) or 0) * factor)))
 
 
+def interval_text(ms: int) -> str:
+    """A time as the configuration has it: "10s", or "1500ms" if it is no whole number of seconds."""
+    return f"{ms // 1000}s" if ms % 1000 == 0 else f"{ms}ms"
+
+
 def in_calendar(moment: float) -> float:
     """The same, or the end of the calendar: others write such numbers, and no program can show a date beyond."""
     return max(_FIRST, min(_END, moment))

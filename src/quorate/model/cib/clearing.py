@@ -8,7 +8,7 @@ from __future__ import annotations
 from quorate.model.entries import HistoryCleared
 from quorate.model.patterns import lazy_pattern
 
-from .document import Cib, Element
+from .document import Cib, Element, detach
 from .holdings import forget, found_running
 from .status import PENDING, has_failed
 from .status_marks import is_sought
@@ -113,7 +113,7 @@ _failure_name = lazy_pattern(r"(?:fail-count|last-failure)-(?P<resource>.+?)(?:#
 def _clear_failcounts(state: Element, cleared: HistoryCleared) -> bool:
     doomed = _failcounts(state, cleared)
     for pair in doomed:
-        _drop(pair)
+        detach(pair)
     return bool(doomed)
 
 
@@ -128,9 +128,3 @@ def _failcounts(state: Element, cleared: HistoryCleared) -> list[Element]:
 
     pairs = state.findall("transient_attributes/instance_attributes/nvpair")
     return [pair for pair in pairs if is_meant(pair.get("name", ""))]
-
-
-def _drop(element: Element) -> None:
-    parent = element.getparent()
-    if parent is not None:
-        parent.remove(element)

@@ -359,6 +359,13 @@ def line_of(element: Element) -> int | None:
     return cast("int | None", element.sourceline)
 
 
+def detach(element: Element) -> None:
+    """Take the element out of its parent, if it has one."""
+    parent = element.getparent()
+    if parent is not None:
+        parent.remove(element)
+
+
 def is_comment(node: Element) -> bool:
     return cast(object, node.tag) is etree.Comment
 

@@ -12,7 +12,7 @@ from quorate.model.sentences import Said, Sentence, say
 from quorate.model.words import in_words
 
 from .document import Cib, Element
-from .holdings import NEVER_BEGUN
+from .holdings import NEVER_BEGUN, number_in
 from .status import COMPLETE, TIMEOUT, find_node_state, has_failed
 from .status_marks import exit_reason
 
@@ -42,7 +42,7 @@ def failure_on(cib: Cib, node: str, resource: str = "") -> Said:
     found = state.iterfind("lrm/lrm_resources/lrm_resource") if state is not None else ()
     wanted = (resource, resource.partition(":")[0])
     failed = [
-        (record.get("operation") == "stop", _number(record, "last-rc-change"), history.get("id", ""), record)
+        (record.get("operation") == "stop", number_in(record, "last-rc-change"), history.get("id", ""), record)
         for history in found
         if not resource or history.get("id") in wanted
         for record in history.iterchildren("lrm_rsc_op")
@@ -55,7 +55,7 @@ def failure_on(cib: Cib, node: str, resource: str = "") -> Said:
 
 
 def _has_failed(record: Element) -> bool:
-    counts = has_failed(_number(record, "rc-code"), _number(record, "op-status"), record.get("transition-key", ""))
+    counts = has_failed(number_in(record, "rc-code"), number_in(record, "op-status"), record.get("transition-key", ""))
     return counts and record.get(NEVER_BEGUN) != "true"
 
 
@@ -70,17 +70,10 @@ def _said(resource: str, record: Element) -> Sentence:
 
 
 def _why(record: Element) -> Said:
-    reason, status = exit_reason(record), _number(record, "op-status")
+    reason, status = exit_reason(record), number_in(record, "op-status")
     text = in_words(reason)
     reason = reason if len(text) <= _REASON_CHARACTERS_MAX else shortened(text, _REASON_CHARACTERS_MAX)
     if status == COMPLETE and "exit code " not in text:
         code = record.get("rc-code", "")
         return say("reasons.exit-code-why", code=code, why=reason) if reason else say("reasons.exit-code", code=code)
     return reason or (say("reasons.late") if status == TIMEOUT else "")
-
-
-def _number(record: Element, name: str) -> int:
-    try:
-        return int(record.get(name, "0"))
-    except ValueError:
-        return 0

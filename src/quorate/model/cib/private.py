@@ -14,7 +14,7 @@ from lxml import etree
 from quorate.model.posix import PatternError, compiled
 
 from . import status
-from .document import Cib, Element
+from .document import Cib, Element, detach
 
 
 def known_attribute(cib: Cib, node: str, name: str, set_type: str = "instance_attributes") -> str | None:
@@ -74,12 +74,12 @@ def private_aside(cib: Cib) -> Iterator[None]:
     """The status section as others see it. Back they go to where they were, on the nodes that are still there."""
     own = [(state.get("uname", ""), state.index(part), part) for state in cib.status for part in state.iterchildren(status.PRIVATE)]
     for _, _, part in own:
-        _drop(part)
+        detach(part)
     try:
         yield
     finally:
         for part in [part for state in cib.status for part in state.iterchildren(status.PRIVATE)]:
-            _drop(part)
+            detach(part)
         for node, place, part in own:
             state = status.find_node_state(cib, node)
             if state is not None:
@@ -96,9 +96,3 @@ def _holder(cib: Cib, node: str) -> Element:
     state = status.made_node_state(cib, node)
     found = state.find(status.PRIVATE)
     return etree.SubElement(state, status.PRIVATE) if found is None else found
-
-
-def _drop(part: Element) -> None:
-    parent = part.getparent()
-    if parent is not None:
-        parent.remove(part)

@@ -23,7 +23,7 @@ from quorate.model.time import parse_interval_ms
 
 from . import bundles, status_marks
 from .digests import META_TIMEOUT, operation_digest
-from .document import Cib, Element, parse_fragment
+from .document import Cib, Element, detach, parse_fragment
 from .options import options_at
 from .status_marks import ORIGIN, is_sought, note_record, seek
 
@@ -292,7 +292,7 @@ def _forget_record(record: Element) -> None:
     if resource is not None and record.get("id", "").endswith("_last_0"):
         seek(resource)
     else:
-        _remove(record)
+        detach(record)
 
 
 def pending_keys(cib: Cib, node: str) -> tuple[str, ...]:
@@ -398,7 +398,7 @@ def put_history(cib: Cib, node: str, history: Element) -> Element:
     state, _ = _node_state(cib, node)
     former = _resource_in(cib, state, node, history.get("id", ""))
     if former is not None:
-        _remove(former)
+        detach(former)
     _resources(state, node).append(history)
     return history
 
@@ -462,7 +462,7 @@ def drop_pending_monitors(cib: Cib, node: str, resource: str) -> None:
     element = find_history(cib, node, resource)
     for record in list(element) if element is not None else ():
         if record.get("op-status") == str(PENDING) and record.get("interval", "0") != "0":
-            _remove(record)
+            detach(record)
 
 
 def _drop_pending(resource: Element, identity: str) -> bool:
@@ -470,12 +470,6 @@ def _drop_pending(resource: Element, identity: str) -> bool:
     for record in found:
         resource.remove(record)
     return bool(found)
-
-
-def _remove(element: Element) -> None:
-    parent = element.getparent()
-    if parent is not None:
-        parent.remove(element)
 
 
 # ---- failures -------------------------------------------------------------------------------------------------------

@@ -162,3 +162,9 @@ def _meant(kind: inspect.Type | None, path: Path) -> inspect.Type | None:
 def _is_table(kind: inspect.Type | None) -> bool:
     """An array of tables."""
     return isinstance(kind, inspect.VarTupleType | inspect.ListType) and isinstance(kind.item_type, inspect.StructType)
+
+
+def toml_text(text: str) -> str:
+    """The text in quotation marks, as TOML writes it."""
+    escaped = text.replace("\\", "\\\\").replace('"', '\\"')
+    return '"' + "".join(char if char >= " " and char != "\x7f" else f"\\u{ord(char):04x}" for char in escaped) + '"'

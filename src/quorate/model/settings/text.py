@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from quorate.model.files.toml import values_of
+from quorate.model.files.toml import toml_text, values_of
 from quorate.model.patterns import lazy_pattern
 
 from . import Settings, SettingsError
@@ -240,16 +240,11 @@ def _spelled(value: Any) -> str:  # noqa: ANN401 - what TOML has
         case dict():
             return "{ " + ", ".join(f"{_key(key)} = {_spelled(each)}" for key, each in value.items()) + " }"
         case _:
-            return _quoted(str(value))
+            return toml_text(str(value))
 
 
 def _key(name: str) -> str:
-    return name if name.replace("-", "").replace("_", "").isalnum() and name.isascii() else _quoted(name)
-
-
-def _quoted(text: str) -> str:
-    escaped = text.replace("\\", "\\\\").replace('"', '\\"')
-    return '"' + "".join(char if char >= " " and char != "\x7f" else f"\\u{ord(char):04x}" for char in escaped) + '"'
+    return name if name.replace("-", "").replace("_", "").isalnum() and name.isascii() else toml_text(name)
 
 
 def _anew(text: str, present: Settings, agreed: Agreed) -> str:

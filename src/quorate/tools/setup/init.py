@@ -8,6 +8,7 @@ from pathlib import Path
 
 import click
 
+from quorate.model.files.toml import toml_text
 from quorate.model.settings import BAUD_RATES, SerialLink, Settings, SettingsError, UdpLink
 from quorate.model.words import in_words
 from quorate.tools.node_files import config_path, write_whole
@@ -162,15 +163,15 @@ def first_configuration(
     engine: str = "heartbeat",
 ) -> str:
     """The text of a new file. Ids are written out, 1, 2, ..., so that a change of address changes nobody's id."""
-    lines = [f"cluster = {_quoted(cluster)}", f"node = {_quoted(this)}  # the only line that differs from node to node"]
-    lines += [f"{name} = {_quoted(value)}" for name, value in places.items()]
+    lines = [f"cluster = {toml_text(cluster)}", f"node = {toml_text(this)}  # the only line that differs from node to node"]
+    lines += [f"{name} = {toml_text(value)}" for name, value in places.items()]
     if engine != "heartbeat":
-        lines.append(f"engine = {_quoted(engine)}")
+        lines.append(f"engine = {toml_text(engine)}")
     lines.append(f"token_ms = {token_ms}")
     if len(members) == 2:
         lines += ["", "[quorum]", "two_node = true  # one of two may go on alone once the other is fenced"]
     for number, (name, _) in enumerate(members, start=1):
-        lines += ["", "[[nodes]]", f"name = {_quoted(name)}", f"id = {number}"]
+        lines += ["", "[[nodes]]", f"name = {toml_text(name)}", f"id = {number}"]
     for network in range(max((len(addresses) for _, addresses in members), default=0)):
         table = {name: addresses[network] for name, addresses in members if network < len(addresses)}
         lines += [
@@ -207,10 +208,5 @@ def _parse_serial(text: str) -> dict[str, str]:
     return ends
 
 
-def _quoted(text: str) -> str:
-    escaped = text.replace("\\", "\\\\").replace('"', '\\"')
-    return '"' + "".join(char if char >= " " and char != "\x7f" else f"\\u{ord(char):04x}" for char in escaped) + '"'
-
-
 def _inline(table: dict[str, str]) -> str:
-    return "{ " + ", ".join(f"{_quoted(key)} = {_quoted(value)}" for key, value in table.items()) + " }"
+    return "{ " + ", ".join(f"{toml_text(key)} = {toml_text(value)}" for key, value in table.items()) + " }"

@@ -9,7 +9,7 @@ import msgspec
 
 from quorate.model.agents import Metadata
 from quorate.model.options import FENCING
-from quorate.model.time import parse_interval_ms
+from quorate.model.time import interval_text, parse_interval_ms
 from quorate.model.values import is_true
 
 from .agents import AgentBook, interval_text, spec_of

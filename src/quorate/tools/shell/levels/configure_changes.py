@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from lxml import etree
 
+from quorate.model.time import interval_text
+
 from ...failure import CommandFailed, Exit
 from .. import completions
 from ..agents import interval_text, spec_of

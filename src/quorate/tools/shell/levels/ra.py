@@ -10,6 +10,7 @@ import textwrap
 from collections.abc import Iterable
 
 from quorate.model.agents import AgentAction, Metadata, Parameter
+from quorate.model.time import interval_text
 
 from ...commands import agent_actions, agents
 from ...failure import CommandFailed
