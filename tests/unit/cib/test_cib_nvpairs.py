@@ -9,14 +9,10 @@ from quorate.model.cib.nvpairs import (
     PairPlace,
     cluster_options_place,
     defaults_place,
-    delete_pair,
     find_pairs,
-    node_place,
     resource_place,
     sanitize_id,
     set_pair,
-    tickets_place,
-    transient_place,
     values,
 )
 from quorate.model.reports import ExitCode
@@ -39,25 +35,18 @@ def resource_meta() -> PairPlace:
         (cluster_options_place(), "no-quorum-policy", "cib-bootstrap-options-no-quorum-policy"),
         (defaults_place("rsc_defaults"), "resource-stickiness", "rsc_defaults-options-resource-stickiness"),
         (defaults_place("op_defaults"), "timeout", "op_defaults-options-timeout"),
-        (node_place("1"), "foo", "nodes-1-foo"),
-        (node_place("1"), "#health-x", "nodes-1-.health-x"),
-        (node_place("1", utilization=True), "cpu", "nodes-1-utilization-cpu"),
-        (transient_place("1", uname="n1"), "tr", "status-1-tr"),
-        (tickets_place(), "tk", "status-tickets-tk"),
+        (resource_meta(), "#health-x", "r-meta_attributes-.health-x"),
         (resource_meta(), "target-role", "r-meta_attributes-target-role"),
     ],
 )
-def test_a_pair_is_set_changed_and_deleted_in_each_place(place: PairPlace, name: str, id: str) -> None:
+def test_a_pair_is_set_and_changed_in_each_place(place: PairPlace, name: str, id: str) -> None:
     cib = Cib.parse(TEXT)
     for value in ("1", "2", "a'<>&\""):
         outcome = apply(cib, set_pair(cib, place, name, value))
         assert outcome.rc == 0, outcome
         assert values(cib, place) == {name: value}
         assert [pair.get("id") for pair in find_pairs(cib, place, name)] == [id]
-    assert outcome.config_changed == (place.section != "status")
-    operation = delete_pair(cib, place, name)
-    assert operation is not None and apply(cib, operation).rc == 0
-    assert delete_pair(cib, place, name) is None
+    assert outcome.config_changed
 
 
 def test_a_pair_stays_where_it_is() -> None:
@@ -82,10 +71,8 @@ def test_several_pairs_of_one_name_need_an_id() -> None:
     with pytest.raises(CibError, match="x-a, y-a") as caught:
         set_pair(cib, cluster_options_place(), "a", "3")
     assert caught.value.report.exit_code == ExitCode.MULTIPLE
-    operation = delete_pair(cib, cluster_options_place(), "a", set_id="x")
-    assert operation is not None
-    apply(cib, operation)
-    assert values(cib, cluster_options_place()) == {"a": "y"}
+    apply(cib, set_pair(cib, cluster_options_place(), "a", "3", set_id="x"))
+    assert [pair.get("value") for pair in find_pairs(cib, cluster_options_place(), "a")] == ["3", "y"]
 
 
 def test_the_bootstrap_set_and_then_the_score_decide() -> None:

@@ -9,7 +9,8 @@ from hypothesis import strategies as st
 from lxml import etree
 from msgspec.structs import replace
 
-from quorate.model.graph import Action, ActionKind, Graph, Synapse, from_element, to_bytes, to_element
+from quorate.model.graph import Action, ActionKind, Graph, Synapse, to_bytes, to_element
+from tests.unit.scheduler.graph_reading import from_element
 
 TEXT = st.text(st.characters(codec="utf-8", exclude_categories=("Cc", "Cs"), exclude_characters="\ufffe\uffff")
                | st.sampled_from("&<>\"'\t\n\r"), max_size=8)

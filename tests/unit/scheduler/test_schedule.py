@@ -6,9 +6,10 @@ from lxml import etree
 
 from quorate.core.scheduler import schedule, schedule_bytes, unpack
 from quorate.core.scheduler.working_set import Role
-from quorate.model.graph import from_element, to_element
+from quorate.model.graph import to_element
 from quorate.model.values import INFINITY, add_scores, parse_score, score_text
 from tests.build import NOW, history, live_cib, primitive
+from tests.unit.scheduler.graph_reading import from_element
 
 DUMMY = 'class="ocf" provider="pacemaker" type="Dummy"'
 

@@ -1,4 +1,4 @@
-"""Name-value pairs of a CIB: reading them plainly, and the operations that set or delete one.
+"""Name-value pairs of a CIB: reading them plainly, and the operation that sets one.
 
 The ids are those that crm_attribute and crm_resource generate: the set's, a dash, the name. What is written is read here, and a set with
 a rule passed over, never when writing. The cluster's options, with their rules and typed, are in `options`.
@@ -22,14 +22,13 @@ BOOTSTRAP = "cib-bootstrap-options"
 
 
 class PairPlace(msgspec.Struct, frozen=True, kw_only=True):
-    """Where sets of pairs stand: the section for operations, the path below it as (tag, id), the set's tag and the id
-    that a new set gets."""
+    """Where sets of pairs stand: the section for operations, the resource in it as (tag, id) if they belong to one, the set's tag and the
+    id that a new set gets."""
 
     section: str
-    holders: tuple[tuple[str, str | None], ...] = ()
+    resource: tuple[str, str] | None = None
     set_tag: str
     set_id: str
-    uname: str | None = None  # for a node_state that has to be made
 
 
 def cluster_options_place() -> PairPlace:
@@ -41,25 +40,6 @@ def defaults_place(section: str) -> PairPlace:
     return PairPlace(section=section, set_tag="meta_attributes", set_id=f"{section}-options")
 
 
-def node_place(node_id: str, *, utilization: bool = False) -> PairPlace:
-    tag, ending = ("utilization", "-utilization") if utilization else ("instance_attributes", "")
-    return PairPlace(section="nodes", holders=(("node", node_id),), set_tag=tag, set_id=f"nodes-{node_id}{ending}")
-
-
-def transient_place(node_id: str, *, uname: str | None = None, utilization: bool = False) -> PairPlace:
-    tag, ending = ("utilization", "-utilization") if utilization else ("instance_attributes", "")
-    return PairPlace(
-        section="status", holders=(("node_state", node_id), ("transient_attributes", node_id)), set_tag=tag,
-        set_id=f"status-{node_id}{ending}", uname=uname,
-    )  # fmt: skip
-
-
-def tickets_place() -> PairPlace:
-    return PairPlace(
-        section="status", holders=(("tickets", None),), set_tag="instance_attributes", set_id="status-tickets"
-    )
-
-
 def resource_place(cib: Cib, resource: str, set_tag: str) -> PairPlace:
     """Where the pairs of a resource stand. `set_tag`: meta_attributes, instance_attributes or utilization. CibError when there is no such
     resource."""
@@ -69,9 +49,7 @@ def resource_place(cib: Cib, resource: str, set_tag: str) -> PairPlace:
             Flaw(code="cib-no-resource", what=say("configuration.no-resource", resource=resource), exit_code=ExitCode.NOSUCH,
                  place=ReportPlace(id=resource), remedy=say("configuration.list-resources"))
         )  # fmt: skip
-    return PairPlace(
-        section="resources", holders=((str(element.tag), resource),), set_tag=set_tag, set_id=f"{resource}-{set_tag}"
-    )
+    return PairPlace(section="resources", resource=(str(element.tag), resource), set_tag=set_tag, set_id=f"{resource}-{set_tag}")
 
 
 # ---- reading --------------------------------------------------------------------------------------------------------
@@ -134,14 +112,7 @@ def _first_of_each(cib: Cib, place: PairPlace) -> dict[str, str | None]:
 
 def _holder(cib: Cib, place: PairPlace) -> Element | None:
     holder = cib.section(place.section)
-    for tag, id in place.holders:
-        if holder is None:
-            return None
-        if place.section == "resources":
-            holder = cib.find_id(str(id))
-        else:
-            holder = next((child for child in holder.iterchildren(tag) if child.get("id") == id), None)
-    return holder
+    return holder if holder is None or place.resource is None else cib.find_id(place.resource[1])
 
 
 # ---- writing --------------------------------------------------------------------------------------------------------
@@ -157,7 +128,6 @@ def set_pair(
     matches = find_pairs(cib, place, name, set_id=set_id, pair_id=pair_id)
     if len(matches) > 1:
         raise _several(name, matches)
-    top, holder = _skeleton(place)
     if matches:
         parent = matches[0].getparent()
         assert parent is not None
@@ -165,49 +135,20 @@ def set_pair(
     else:
         chosen_set = set_id or place.set_id
         chosen_id = pair_id or sanitize_id(f"{chosen_set}-{name}")
-    pairs = etree.Element(place.set_tag, id=chosen_set)
-    if holder is None or top is None:
-        top = pairs
-    else:
-        holder.append(pairs)
+    top = pairs = etree.Element(place.set_tag, id=chosen_set)
+    if place.resource is not None:
+        top = etree.Element(place.resource[0], id=place.resource[1])
+        top.append(pairs)
     pair = etree.SubElement(pairs, "nvpair", id=chosen_id)
     pair.set("name", name)
     pair.set("value", value)
     return Operation(kind="modify", section=place.section, xml=etree.tostring(top, encoding="utf-8"), allow_create=True)
 
 
-def delete_pair(
-    cib: Cib, place: PairPlace, name: str, *, set_id: str | None = None, pair_id: str | None = None
-) -> Operation | None:
-    """The operation that removes the pair; None when there is none. CibError (109) as for `set_pair`."""
-    matches = find_pairs(cib, place, name, set_id=set_id, pair_id=pair_id)
-    if not matches:
-        return None
-    if len(matches) > 1:
-        raise _several(name, matches)
-    pair = etree.Element("nvpair", id=matches[0].get("id", ""))
-    pair.set("name", name)
-    return Operation(kind="delete", section=place.section, xml=etree.tostring(pair, encoding="utf-8"))
-
-
 def sanitize_id(text: str) -> str:
     """An id that XML accepts: whatever may not stand in one becomes a dot."""
     safe = re.sub(r"[^\w.-]", ".", text)
     return safe if re.match(r"[^\W\d]", safe) else f"_{safe}"
-
-
-def _skeleton(place: PairPlace) -> tuple[Element | None, Element | None]:
-    """The holders as nested elements for a modify: the outermost and the innermost."""
-    top: Element | None = None
-    inner: Element | None = None
-    for tag, id in place.holders:
-        made = etree.Element(tag) if inner is None else etree.SubElement(inner, tag)
-        if id is not None:
-            made.set("id", id)
-        if tag == "node_state" and place.uname is not None:
-            made.set("uname", place.uname)
-        top, inner = (made if top is None else top), made
-    return top, inner
 
 
 def _several(name: str, matches: list[Element]) -> CibError:
