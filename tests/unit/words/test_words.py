@@ -42,7 +42,7 @@ PARTS = {
         "tools/enrolment/keys.py",
     ),
     "leases": ("model/arbiters",),
-    "machine": ("tools/setup", "tools/doctor/machine.py", "tools/doctor/machine.py", "tools/doctor/storage_files.py"),
+    "machine": ("tools/setup", "tools/node_files.py", "tools/doctor/machine.py", "tools/doctor/storage_files.py"),
     "manager": ("core/manager", "core/controller"),
     "migration": ("model/migration", "tools/migration/command.py"),
     "mistakes": ("model/settings", "model/arbiters", "model/files/saved_text.py", "model/files/toml.py"),
