@@ -8,6 +8,7 @@ from typing import Any
 
 import click
 
+from quorate.model.cib.remotes import remote_nodes
 from quorate.model.harmless import one_line
 from quorate.model.settings import SettingsError
 from quorate.model.words import in_words
@@ -15,7 +16,7 @@ from quorate.model.words import in_words
 from . import pictures
 from .cases import cases, pairs
 from .children import carried_out
-from .configured import guests, remote_nodes
+from .configured import guests
 from .inputs import Inputs, NothingToProve, read, read_other
 from .proof import NO_FAULT, Proof, formed, prove
 from .remedies import Remedy, remedies

@@ -13,7 +13,7 @@ from quorate.core.quorum.conditions import operations_of
 from quorate.model.cib import Cib, bundles
 from quorate.model.cib.document import Element
 from quorate.model.cib.nvpairs import ordered_sets, pair_value
-from quorate.model.cib.remotes import CONNECTION, GUEST, connected_in
+from quorate.model.cib.remotes import CONNECTION, GUEST
 from quorate.model.fencing.devices import Device
 from quorate.model.patterns import lazy_pattern
 from quorate.model.time import parse_interval_ms
@@ -202,12 +202,6 @@ def machine_of(device: Device, names: Sequence[str]) -> str:
         return listed[0] if len(listed) == 1 else banned[0]
     named = [name for name in sorted(names, key=len, reverse=True) if name in device.id]
     return next(iter(named or listed), "")
-
-
-def remote_nodes(cib: Cib) -> tuple[str, ...]:
-    """The names of the remote nodes, without guests."""
-    resources = cib.section("resources")
-    return tuple(connected_in(resources)) if resources is not None else ()
 
 
 def containers(cib: Cib) -> dict[str, str]:

@@ -18,6 +18,7 @@ from quorate.core.doctor.bonds import bonds_to_devices
 from quorate.core.quorum.conditions import longest_stop_ms
 from quorate.model.arbiters import Nature, Verdict
 from quorate.model.cib import Cib
+from quorate.model.cib.remotes import remote_nodes
 from quorate.model.fencing.devices import Device, read_devices
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
@@ -40,7 +41,6 @@ from .configured import (
     guests,
     machines,
     monitor_ms,
-    remote_nodes,
     services,
 )
 from .places import hosts_of, network_of, places

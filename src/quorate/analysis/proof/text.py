@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from quorate.model.cib.remotes import remote_nodes
 from quorate.model.fencing.devices import read_devices
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.words import in_words
 from quorate.tools.explain.causes import Because
 from quorate.tools.explain.text import said
 
-from .configured import guests, remote_nodes
+from .configured import guests
 from .inputs import Inputs
 from .proof import NO_FAULT, Proof
 from .remedies import Remedy, is_unseen

@@ -20,10 +20,10 @@ from typing import TYPE_CHECKING, Concatenate, ParamSpec
 import click
 from msgspec.structs import replace
 
-from quorate.core.update.sight import remote_nodes
 from quorate.core.update.telling import cause_of, standing
 from quorate.host import clock
 from quorate.model.cib import Cib
+from quorate.model.cib.remotes import remote_nodes
 from quorate.model.harmless import one_line
 from quorate.model.ids import SECOND
 from quorate.model.node_names import as_known

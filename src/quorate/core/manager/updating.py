@@ -17,8 +17,9 @@ from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.replication.guard import CLIENT
 from quorate.core.replication.output import Output
 from quorate.core.update import steps, telling, wishes
-from quorate.core.update.sight import UpdateFacts, remote_nodes, sight_of, words_in
+from quorate.core.update.sight import UpdateFacts, sight_of, words_in
 from quorate.model import entries
+from quorate.model.cib.remotes import remote_nodes
 from quorate.model.cib.update_marks import holder, updates_in
 from quorate.model.ids import SECOND
 from quorate.model.messages.update import UpdateChange

@@ -23,7 +23,7 @@ import msgspec
 
 from quorate.model import entries
 from quorate.model.cib import Cib
-from quorate.model.cib.nvpairs import pair_value
+from quorate.model.cib.nvpairs import own_set_value
 
 if TYPE_CHECKING:
     from .rights import Electorate
@@ -56,11 +56,7 @@ def parse(text: str) -> Voters | None:
 
 def text_in(cib: Cib) -> str:
     """The list of voters as it stands in its own property set, whatever other sets say. It is empty if all nodes vote."""
-    options = cib.section("crm_config")
-    for each in options.iterchildren("cluster_property_set") if options is not None else ():
-        if each.get("id") == SET:
-            return pair_value([each], NAME) or ""
-    return ""
+    return own_set_value(cib, SET, NAME)
 
 
 def current(electorate: Electorate, cib: Cib) -> Electorate:

@@ -11,7 +11,7 @@ from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import Cib, options_at
 from quorate.model.cib.holdings import held
 from quorate.model.cib.private import known_attribute
-from quorate.model.cib.remotes import connected_in, is_connected
+from quorate.model.cib.remotes import is_connected, remote_nodes
 from quorate.model.update import DAY_MINUTES, WORD, OrderResult, read_word
 from quorate.model.zones import zone_of
 
@@ -40,12 +40,6 @@ class UpdateFacts(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def serving(self) -> tuple[str, ...]:
         return tuple(sorted({name for names in self.active.values() for name in names}))
-
-
-def remote_nodes(cib: Cib) -> tuple[str, ...]:
-    """The names of the remote nodes, without guest nodes, which are services."""
-    resources = cib.section("resources")
-    return tuple(connected_in(resources)) if resources is not None else ()
 
 
 def failures_in(cib: Cib) -> tuple[tuple[str, str], ...]:

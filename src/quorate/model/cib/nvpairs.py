@@ -69,6 +69,15 @@ def pair_value(sets: list[Element], name: str) -> str | None:
     return None
 
 
+def own_set_value(cib: Cib, set_id: str, name: str) -> str:
+    """A value that the cluster keeps in a property set of its own, whatever other sets say; "" if there is none."""
+    options = cib.section("crm_config")
+    for each in options.iterchildren("cluster_property_set") if options is not None else ():
+        if each.get("id") == set_id:
+            return pair_value([each], name) or ""
+    return ""
+
+
 def written_parameters(primitive: Element, template: Element | None = None) -> dict[str, str]:
     """What is written, without rules; the resource's own value counts before its template's."""
     found: dict[str, str] = {}

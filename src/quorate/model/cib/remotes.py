@@ -60,6 +60,12 @@ def connected_in(resources: Element) -> list[str]:
     return [each.get("id", "") for each in primitives if is_connection_element(each) or each.get("template") in templates]
 
 
+def remote_nodes(cib: Cib) -> tuple[str, ...]:
+    """The names of the remote nodes, without guest nodes, which are services."""
+    resources = cib.section("resources")
+    return tuple(connected_in(resources)) if resources is not None else ()
+
+
 def names_in(resources: Element) -> list[str]:
     """The names of remote nodes, guests and the nodes of bundles, each in the order of the document. `resources`: the section, or anything
     above it."""

@@ -176,13 +176,9 @@ def has_place(cib: Cib, name: str) -> bool:
 
 def _text_in(cib: Cib) -> str:
     """The line itself; empty: there is none."""
-    from quorate.model.cib.nvpairs import pair_value
+    from quorate.model.cib.nvpairs import own_set_value
 
-    options = cib.section("crm_config")
-    for each in options.iterchildren("cluster_property_set") if options is not None else ():
-        if each.get("id") == SET:
-            return pair_value([each], NAME) or ""
-    return ""
+    return own_set_value(cib, SET, NAME)
 
 
 # ---- on the disk -----------------------------------------------------------------------------------------------------
