@@ -12,7 +12,7 @@ from quorate.model.options import FENCING
 from quorate.model.time import interval_text, parse_interval_ms
 from quorate.model.values import is_true
 
-from .agents import AgentBook, interval_text, spec_of
+from .agents import AgentBook, spec_of
 from .language.kinds import Element, Object
 from .structure import did_you_mean
 

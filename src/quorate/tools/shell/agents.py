@@ -91,6 +91,3 @@ def spec_of(element: Element) -> str:
     return ":".join(part for part in parts if part)
 
 
-def interval_text(milliseconds: int) -> str:
-    """A time of an operation as it is typed: `20s`, `500ms`."""
-    return f"{milliseconds // 1000}s" if milliseconds % 1000 == 0 else f"{milliseconds}ms"

@@ -8,7 +8,7 @@ from quorate.model.time import interval_text
 
 from ...failure import CommandFailed, Exit
 from .. import completions
-from ..agents import interval_text, spec_of
+from ..agents import spec_of
 from ..language.kinds import RESOURCE_TAGS, Element, Object, assign, taken_ids, unique
 from ..language.lexer import LanguageError
 from ..session import Session

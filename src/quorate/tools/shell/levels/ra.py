@@ -15,7 +15,7 @@ from quorate.model.time import interval_text
 from ...commands import agent_actions, agents
 from ...failure import CommandFailed
 from .. import completions
-from ..agents import AgentBook, interval_text
+from ..agents import AgentBook
 from ..language.lexer import LanguageError
 from ..session import Session
 from ..structure import did_you_mean
