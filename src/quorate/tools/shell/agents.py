@@ -89,5 +89,3 @@ def spec_of(element: Element) -> str:
     """`ocf:heartbeat:IPaddr2` of a primitive or template."""
     parts = (element.get("class"), element.get("provider"), element.get("type"))
     return ":".join(part for part in parts if part)
-
-
