@@ -14,7 +14,7 @@ from typing import Final
 from lxml import etree
 
 from quorate.core.scheduler import schedule_bytes
-from quorate.core.scheduler.facts.digests import digest_of
+from quorate.core.scheduler.facts.operations import digest_of
 from quorate.model.graph import Action, ActionKind
 
 NOW: Final = 1_795_261_900

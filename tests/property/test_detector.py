@@ -6,7 +6,7 @@ import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.core.detector.judgement import AddressSeen, NodeSeen, Observation, PluginState, Role, Truth, judge, worst
+from quorate.core.detector import AddressSeen, NodeSeen, Observation, PluginState, Role, Truth, judge, worst
 from quorate.core.detector.keepalived import compare
 from quorate.model.files import keepalived as keepalived_conf
 

@@ -8,12 +8,12 @@ from typing import Any
 
 from quorate.core import events as ev
 from quorate.core import slowness
-from quorate.core.executor import Executor, slow
+from quorate.core.executor import Executor, queue
 from quorate.model.agents.waits import WaitSample
 from quorate.model.ids import SECOND
 
 
-def _first_look_counts(look: WaitSample, before: slow.Slow | None, after_ns: int) -> slow.Slow:
+def _first_look_counts(look: WaitSample, before: queue.Slow | None, after_ns: int) -> queue.Slow:
     return before or _judged(look, before, after_ns)
 
 
@@ -23,15 +23,15 @@ def _looks_of_any_run(self: Executor, event: ev.AgentSlow, now: int) -> None:
             instance.current.slow = _judged(event.look, instance.current.slow, now - instance.current.begun_at)
 
 
-_judged = slow.judged
+_judged = queue.judged
 # name: where, which name there, what stands in its place
 BUGS: Mapping[str, tuple[Any, str, Any]] = {
     "stopped-disk-is-slow": (slowness, "_STOPPED_STORAGE", frozenset()),
-    "silent-service-is-slow": (slow, "is_alive", lambda look, found: found.code in slowness._SLOW),
-    "first-look-counts": (slow, "judged", _first_look_counts),
+    "silent-service-is-slow": (queue, "is_alive", lambda look, found: found.code in slowness._SLOW),
+    "first-look-counts": (queue, "judged", _first_look_counts),
     "looks-of-any-run": (Executor, "_looked_at", _looks_of_any_run),
-    "told-for-ever": (slow, "TOLD_NS", 1_000_000 * SECOND),
-    "never-told": (slow, "is_alive", lambda look, found: False),
+    "told-for-ever": (queue, "TOLD_NS", 1_000_000 * SECOND),
+    "never-told": (queue, "is_alive", lambda look, found: False),
 }
 
 

@@ -17,7 +17,7 @@ from quorate.core.controller.absence import Absence
 from quorate.core.controller.backoff import Backoff
 from quorate.core.controller.firing import Firing
 from quorate.core.controller.transition import Transition
-from quorate.core.executor import activity, awaiting_metadata, results
+from quorate.core.executor import activity, results
 from quorate.core.fencing import last_owners, plan, race
 from quorate.core.manager.engine_restarts import EngineRestarts
 from quorate.core.manager.updating import Updating
@@ -293,7 +293,7 @@ def reload_of_what_cannot() -> list[Any]:
     def told(event: Any, request: Any) -> results.Outcome:
         return (0, 0, "") if request.operation in ("reload", "reload-agent") else outcome(event, request)
 
-    return [mock.patch.object(awaiting_metadata, "read_facts", read_facts), mock.patch.object(results, "outcome", told)]
+    return [mock.patch.object(results, "read_facts", read_facts), mock.patch.object(results, "outcome", told)]
 
 
 # ---- time ---------------------------------------------------------------------------------------------------------------

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Union
 
 import msgspec
 
+from quorate.core import events as ev
 from quorate.model import alerts, entries
 from quorate.model.agents import for_log
 from quorate.model.arbiters import Question
@@ -317,3 +318,5 @@ def agent_reports(errors: str, *, failed: bool, **about: str) -> list[Report]:
     """One report for each line. `about`: which agent, in the fields of a sentence of "agent-says"."""
     severity = "warning" if failed else "info"
     return [Report(severity=severity, code="agent-says", fields={**about, "text": line}) for line in for_log(errors)]
+# What the machines of a manager give out. The last is of a connection to a remote node.
+Output = Effect | ev.Inner | ev.AgentExited

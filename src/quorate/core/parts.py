@@ -13,7 +13,7 @@ from typing import ClassVar
 import msgspec
 
 from quorate.core import events as ev
-from quorate.core.replication.output import Output
+from quorate.core.effects import Output
 from quorate.core.replication.state import ReplicatedState
 
 

@@ -17,10 +17,9 @@ from quorate.core.membership.links import FailureDetector
 from quorate.core.membership.steadiness import Steadiness
 from quorate.core.messaging.changeover import Changeover
 from quorate.core.messaging.conversation import Conversation
-from quorate.core.messaging.order import OrderLog, Sequencer
+from quorate.core.messaging.order import OrderLog, Sequencer, SubmissionQueue
 from quorate.core.messaging.replay import Gatekeeper
 from quorate.core.messaging.rounds import ViewChanges
-from quorate.core.messaging.submissions import SubmissionQueue
 from quorate.model.engine import wire
 from quorate.simulation.group_changes import run_changes
 from quorate.simulation.group_run import GroupRun, run_group

@@ -8,9 +8,8 @@ import pytest
 
 from quorate.core.arbitration import disk, disk_timing
 from quorate.core.arbitration import disk_format as form
-from quorate.core.arbitration.disk_eviction import UNGUARDED_MS, Eviction, EvictionResult
 from quorate.core.arbitration.disk_format import Fault, Header, Letter, Record
-from quorate.core.arbitration.disk_timing import Times
+from quorate.core.arbitration.disk_timing import UNGUARDED_MS, Eviction, EvictionResult, Times
 from quorate.model.arbiters import Operation, Question, Verdict
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import say

@@ -11,7 +11,7 @@ import msgspec
 import pytest
 from click.testing import CliRunner
 
-from quorate.core.detector.judgement import AddressSeen, NodeSeen, Observation, ProbeFailure, Role, Truth, judge
+from quorate.core.detector import AddressSeen, NodeSeen, Observation, ProbeFailure, Role, Truth, judge
 from quorate.host.detector import command, report
 from quorate.host.detector.command import detect
 from quorate.host.detector.probes import ProbeRound, addresses_in, dc_in, read_keepalived

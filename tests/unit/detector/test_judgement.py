@@ -6,7 +6,7 @@ import itertools
 
 import pytest
 
-from quorate.core.detector.judgement import (
+from quorate.core.detector import (
     AddressSeen,
     Confirmation,
     Judgement,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.core.doctor import verdict
-from quorate.core.doctor.fit import Crowded, crowded
+from quorate.core.doctor.next_loss import Crowded, crowded
 from quorate.model.state.usage import NodeUsage, ServiceUsage
 from quorate.model.words import in_words
 

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from quorate.console.reading.look import look
 from quorate.console.reading.status import status
 from quorate.core.doctor import Point, as_line, in_full, verdict
-from quorate.core.doctor.point import remark
+from quorate.core.doctor.findings import remark
 from quorate.core.quorum.conditions import Presence
 from quorate.core.quorum.rights import Electorate, QuorumFacts, Standing, rights
 from quorate.core.scheduler import schedule

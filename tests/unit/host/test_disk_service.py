@@ -448,7 +448,7 @@ def test_a_node_that_comes_to_the_disk_late_is_not_taken_for_off(house: House) -
 def test_silence_of_a_node_without_an_armed_watchdog_proves_nothing(
     house: House, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("quorate.core.arbitration.disk_eviction.UNGUARDED_MS", 300)
+    monkeypatch.setattr("quorate.core.arbitration.disk_timing.UNGUARDED_MS", 300)
     house.start("n2")
     house.until(lambda: house.asked("n2", Operation.LOOK).verdict is Verdict.FREE)
     house.stop("n2")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.core.messaging.submissions import SubmissionQueue
+from quorate.core.messaging.order import SubmissionQueue
 from quorate.model.engine import wire
 from tests.examples import at_least
 

@@ -1,4 +1,4 @@
-"""core/replication/lost_changes: what is a loss and what is merely old."""
+"""core/replication/saving: what is a loss and what is merely old."""
 
 from __future__ import annotations
 

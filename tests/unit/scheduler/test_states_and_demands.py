@@ -6,9 +6,8 @@ import pytest
 from lxml import etree
 
 from quorate.core.scheduler import schedule, unpack
-from quorate.core.scheduler.facts.digests import digest_of
-from quorate.core.scheduler.facts.operations import operation_settings
-from quorate.core.scheduler.graph.remote import router_node
+from quorate.core.scheduler.actions.remote import router_node
+from quorate.core.scheduler.facts.operations import digest_of, operation_settings
 from quorate.core.scheduler.working_set import Action, OnFail, Requires, Role, WorkingSet
 from quorate.model.sentences import Said, say
 from tests.build import NOW, history, live_cib, primitive

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.core.volume_export import effects, events
-from quorate.core.volume_export.facts import Facts, Table
+from quorate.core.volume_export import interface
+from quorate.core.volume_export.interface import Facts, Notice, Table
 from quorate.core.volume_export.machine import Front
-from quorate.core.volume_export.notices import Notice
 from quorate.model.ids import SECOND
 
 
@@ -28,71 +27,71 @@ class Driven:
     def ask(self, action: str, owner: str = "", notice: Notice | None = None, successor: str = "") -> int | None:
         """The agent's code; None while it waits."""
         self._number += 1
-        self.tell(events.Asked(number=self._number, action=action, owner=owner, successor=successor, notice=notice))
+        self.tell(interface.Asked(number=self._number, action=action, owner=owner, successor=successor, notice=notice))
         return self.answers.get(self._number)
 
     def notify(self, kind: str, operation: str, node: str, successor: str = "") -> int | None:
         return self.ask("notify", notice=Notice(is_before=kind == "pre", operation=operation, nodes=(node,)), successor=successor)
 
     def look(self, **seen: object) -> None:
-        self.tell(events.Looked(**{"flows": self.front.facts.flows, **seen}))  # type: ignore[arg-type]
+        self.tell(interface.Looked(**{"flows": self.front.facts.flows, **seen}))  # type: ignore[arg-type]
 
     def wait(self, seconds: int) -> None:
         for _ in range(seconds):
             self.now += SECOND
             self.look()
-            self.tell(events.TimerFired(name="some"))
+            self.tell(interface.TimerFired(name="some"))
 
-    def tell(self, event: events.Event) -> None:
+    def tell(self, event: interface.Event) -> None:
         for effect in self.front.handle(event, self.now):
             match effect:
-                case effects.AgentAnswer():
+                case interface.AgentAnswer():
                     self.answers[effect.number] = effect.code
                     self.reasons[effect.number] = effect.reason
-                case effects.LogLine():
+                case interface.LogLine():
                     self.reports.append(effect.text)
-                case effects.SetTimer():
+                case interface.SetTimer():
                     pass
                 case _:
                     self._take(effect)
 
-    def _take(self, step: effects.Step) -> None:
-        name = type(step).__name__ + (f" {step.table.value}" if isinstance(step, effects.Put) else "")
+    def _take(self, step: interface.Step) -> None:
+        name = type(step).__name__ + (f" {step.table.value}" if isinstance(step, interface.Put) else "")
         self.steps.append(name)
         facts = self.front.facts
-        if self.client_lost and isinstance(step, effects.Put) and step.checked:
+        if self.client_lost and isinstance(step, interface.Put) and step.checked:
             self.client_lost = False
-            self.tell(events.Done(facts=facts, client_lost=True))
+            self.tell(interface.Done(facts=facts, client_lost=True))
         elif name in self.fails:
-            self.tell(events.Done(facts=facts, why=self.fails[name]))
+            self.tell(interface.Done(facts=facts, why=self.fails[name]))
         else:
-            self.tell(events.Done(facts=_after(step, facts)))
+            self.tell(interface.Done(facts=_after(step, facts)))
 
 
-def _after(step: effects.Step, facts: Facts) -> Facts:
+def _after(step: interface.Step, facts: Facts) -> Facts:
     changes: dict[str, object] = {}
     match step:
-        case effects.Create():
+        case interface.Create():
             changes = {"exists": True}
-        case effects.Remove():
+        case interface.Remove():
             return Facts()
-        case effects.Put(table=table):
+        case interface.Put(table=table):
             changes = {"table": table, "flows": True, "is_sized": facts.is_sized or table in (Table.REAL, Table.REMOTE)}
-        case effects.OpenSessions():
+        case interface.OpenSessions():
             changes = {"is_open": True}
-        case effects.CloseSessions():
+        case interface.CloseSessions():
             changes = {"is_open": False}
-        case effects.Lend():
+        case interface.Lend():
             changes = {"lends": True}
-        case effects.TakeBack():
+        case interface.TakeBack():
             changes = {"lends": False}
-        case effects.LogIn(owner=owner):
+        case interface.LogIn(owner=owner):
             changes = {"session": owner, "session_works": True}
-        case effects.LogOut():
+        case interface.LogOut():
             changes = {"session": "", "session_works": False}
-        case effects.Prefer(node=node):
+        case interface.Prefer(node=node):
             changes = {"best": node}
-        case effects.SetWriteBack(on=on):
+        case interface.SetWriteBack(on=on):
             changes = {"write_back": on}
     return msgspec.structs.replace(facts, **changes)
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.volume_export import effects
+from quorate.core.volume_export import interface
 from quorate.host.volume_export.operations import Operations
 from quorate.host.volume_export.requests import Access
 from tests.waiting import until
@@ -33,15 +33,15 @@ def front(tmp_path: Path) -> tuple[FakeSystem, Operations]:
 def test_a_target_is_never_open_to_those_who_are_not_on_the_list(front: tuple[FakeSystem, Operations]) -> None:
     system, operations = front
     operations.admit(Access(clients=(ONE,)))
-    take(operations, effects.Create())
+    take(operations, interface.Create())
     assert settings(system) == ("0", "0") and system.list(f"{GROUP}/acls") == [ONE]
-    take(operations, effects.Remove())
+    take(operations, interface.Remove())
     assert not system.exists(GROUP)
 
 
 def test_who_is_taken_off_the_list_loses_the_session(front: tuple[FakeSystem, Operations], monkeypatch: pytest.MonkeyPatch) -> None:
     system, operations = front
-    take(operations, effects.Create())
+    take(operations, interface.Create())
     assert settings(system) == ("1", "0")
     system.write(f"{GROUP}/dynamic_sessions", f"{ONE}\0\n{OTHER}\0\n")
     forgotten: list[str] = []
@@ -55,7 +55,7 @@ def test_who_is_taken_off_the_list_loses_the_session(front: tuple[FakeSystem, Op
 
 def test_chap_asks_all_who_come(front: tuple[FakeSystem, Operations]) -> None:
     system, operations = front
-    take(operations, effects.Create())
+    take(operations, interface.Create())
     operations.admit(Access(clients=(ONE,), user="web", password="twelve-signs"))
     assert settings(system) == ("0", "1")
     assert {system.read(f"{place}/auth/password") for place in (GROUP, f"{GROUP}/acls/{ONE}")} == {"twelve-signs"}

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.core.volume_export import events
-from quorate.core.volume_export.facts import State
-from quorate.core.volume_export.notices import Notice, notice_in, owner_in
+from quorate.core.volume_export import interface
+from quorate.core.volume_export.interface import Notice, State, notice_in, owner_in
 
 from .driver import REAL, REMOTE, Driven
 
@@ -236,9 +235,9 @@ def test_what_notifications_say() -> None:
 def test_a_volume_that_was_extended_is_put_anew_on_both_controllers() -> None:
     for facts, name in ((REAL, "Put real"), (REMOTE, "Put remote")):
         front = Driven(facts)
-        front.tell(events.Resized())
+        front.tell(interface.Resized())
         assert front.steps == [name] and front.front.facts.is_sized
-        front.tell(events.Resized())
+        front.tell(interface.Resized())
         assert front.steps == [name] * 2 and front.reports == []
 
 

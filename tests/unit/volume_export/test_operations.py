@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.volume_export import effects
-from quorate.core.volume_export.facts import Table
+from quorate.core.volume_export import interface
+from quorate.core.volume_export.interface import Table
 from quorate.host.sockets.connections import connections
 from quorate.host.volume_export.device import flowing
 from quorate.host.volume_export.operations import Journal, Operations
@@ -32,7 +32,7 @@ def pair(tmp_path: Path) -> tuple[FakeSystem, FakeSystem]:
     return one, other
 
 
-def take(operations: Operations, *steps: effects.Step) -> None:
+def take(operations: Operations, *steps: interface.Step) -> None:
     for step in steps:
         assert operations.carry_out(step, lambda: False)
 
@@ -42,8 +42,8 @@ def test_a_volume_is_served_and_lent_and_borrowed(pair: tuple[FakeSystem, FakeSy
     first, second = Operations(one, VOLUME, "c1"), Operations(other, VOLUME, "c2")
     one.add_block("dm-5", mapped="vmd11-lun")
     one.add_block("253:5", mapped="vmd11-lun")
-    real = effects.Put(table=Table.REAL)
-    take(first, effects.Create(), real, effects.Prefer(node="c1"), effects.OpenSessions(), effects.Lend())
+    real = interface.Put(table=Table.REAL)
+    take(first, interface.Create(), real, interface.Prefer(node="c1"), interface.OpenSessions(), interface.Lend())
     facts = first.facts()
     assert (facts.table, facts.is_open, facts.lends, facts.best) == (Table.REAL, True, True, "c1")
     assert one.tables["front-md11-lun"].startswith("0 1048576 multipath 3 queue_if_no_path queue_mode bio 0 1 1 round-robin")
@@ -52,7 +52,7 @@ def test_a_volume_is_served_and_lent_and_borrowed(pair: tuple[FakeSystem, FakeSy
     assert one.exists("/var/target/pr")
     assert all("DISABLE_DISK_RULES" in one.read(f"/run/udev/rules.d/{number}-quorate-front.rules") for number in (12, 56))
 
-    take(second, effects.Create(), effects.Find(owner="c1"), effects.LogIn(owner="c1"), effects.Put(table=Table.REMOTE))
+    take(second, interface.Create(), interface.Find(owner="c1"), interface.LogIn(owner="c1"), interface.Put(table=Table.REMOTE))
     facts = second.facts()
     assert (facts.table, facts.session, facts.session_works, facts.is_open) == (Table.REMOTE, "c1", True, False)
 
@@ -62,11 +62,11 @@ def test_a_volume_is_served_and_lent_and_borrowed(pair: tuple[FakeSystem, FakeSy
     assert any(line.endswith("iface.initiatorname -v iqn.2003-01.org.linux-iscsi:borrower.c2") for line in other.log)
     assert any(" -o update -n node.startup -v manual " in line for line in other.log)
 
-    take(first, effects.TakeBack(), effects.Put(table=Table.WAIT))
+    take(first, interface.TakeBack(), interface.Put(table=Table.WAIT))
     assert not first.facts().lends and first.facts().table is Table.WAIT
     with pytest.raises(StepFailed, match="does not lend"):
-        second.carry_out(effects.Find(owner="c1"), lambda: False)
-    take(second, effects.CloseSessions(), effects.Put(table=Table.FAIL), effects.LogOut(), effects.Remove())
+        second.carry_out(interface.Find(owner="c1"), lambda: False)
+    take(second, interface.CloseSessions(), interface.Put(table=Table.FAIL), interface.LogOut(), interface.Remove())
     assert not second.facts().exists and other.list(f"{LIO}/iscsi") == []
 
 
@@ -74,15 +74,15 @@ def test_what_the_other_controller_lends_is_looked_at_again_when_it_has_its_volu
     """Size and cache are read at the login, and the lender may not have its volume then. It lends nothing before it knows the size."""
     one, other = pair
     first, second = Operations(one, VOLUME, "c1"), Operations(other, VOLUME, "c2")
-    take(first, effects.Create())
+    take(first, interface.Create())
     assert not first.facts().is_sized
     one.add_block("dm-5", mapped="vmd11-lun")
     one.add_block("253:5", mapped="vmd11-lun")
-    take(first, effects.Put(table=Table.REAL), effects.Lend())
+    take(first, interface.Put(table=Table.REAL), interface.Lend())
     assert first.facts().is_sized
-    take(second, effects.Create(), effects.Find(owner="c1"), effects.LogIn(owner="c1"))
+    take(second, interface.Create(), interface.Find(owner="c1"), interface.LogIn(owner="c1"))
     assert other.read("/sys/class/block/sdz/device/rescan") == ""
-    take(second, effects.Put(table=Table.REMOTE))
+    take(second, interface.Put(table=Table.REMOTE))
     assert other.read("/sys/class/block/sdz/device/rescan") == "1"
 
 
@@ -91,10 +91,10 @@ def test_nothing_is_read_from_a_lender_before_requests_go_there(pair: tuple[Fake
     front, for which the promotion waits: a controller that goes into standby would be fenced."""
     one, other = pair
     first, second = Operations(one, VOLUME, "c1"), Operations(other, VOLUME, "c2")
-    take(first, effects.Create(), effects.Put(table=Table.WAIT), effects.Lend())
-    take(second, effects.Create(), effects.Find(owner="c1"), effects.LogIn(owner="c1"))
+    take(first, interface.Create(), interface.Put(table=Table.WAIT), interface.Lend())
+    take(second, interface.Create(), interface.Find(owner="c1"), interface.LogIn(owner="c1"))
     assert second.facts().session_works and "read sdz" not in other.log
-    take(second, effects.Put(table=Table.REMOTE), effects.Put(table=Table.REMOTE))
+    take(second, interface.Put(table=Table.REMOTE), interface.Put(table=Table.REMOTE))
     assert second.facts().table is Table.REMOTE and other.log.count("read sdz") == 1
 
 
@@ -107,28 +107,28 @@ def test_what_another_machine_calls_its_target_is_no_path(
     told = [VOLUME.lending_of("c1") + more]
     monkeypatch.setattr(other, "targets", lambda *asked: told)
     with pytest.raises(StepFailed, match="does not lend"):
-        Operations(other, VOLUME, "c2").carry_out(effects.Find(owner="c1"), lambda: False)
+        Operations(other, VOLUME, "c2").carry_out(interface.Find(owner="c1"), lambda: False)
 
 
 def test_a_login_takes_one_command(pair: tuple[FakeSystem, FakeSystem]) -> None:
     """Clients wait for it."""
     one, other = pair
     first, second = Operations(one, VOLUME, "c1"), Operations(other, VOLUME, "c2")
-    take(first, effects.Create(), effects.Lend())
-    take(second, effects.Create())
+    take(first, interface.Create(), interface.Lend())
+    take(second, interface.Create())
     for _ in range(2):
         other.log.clear()
-        take(second, effects.Find(owner="c1"), effects.LogIn(owner="c1"))
+        take(second, interface.Find(owner="c1"), interface.LogIn(owner="c1"))
         assert second.facts().session == "c1"
         assert [line.rpartition(" ")[2] for line in other.log if line.startswith("iscsiadm")] == ["--login"]
-        take(second, effects.LogOut())
-        take(first, effects.TakeBack(), effects.Lend())
-    take(second, effects.Find(owner="c1"), effects.LogIn(owner="c1"))
-    take(second, effects.LogOut(), effects.Find(owner="c1"))
+        take(second, interface.LogOut())
+        take(first, interface.TakeBack(), interface.Lend())
+    take(second, interface.Find(owner="c1"), interface.LogIn(owner="c1"))
+    take(second, interface.LogOut(), interface.Find(owner="c1"))
     other.broken = ("iscsiadm -m node",)
     for _ in range(2):  # the second time all is written anew
         with pytest.raises(StepFailed):
-            second.carry_out(effects.LogIn(owner="c1"), lambda: False)
+            second.carry_out(interface.LogIn(owner="c1"), lambda: False)
     assert other.log[-1].endswith("-o new")
 
 
@@ -137,7 +137,7 @@ def test_a_node_with_capital_letters_may_borrow(pair: tuple[FakeSystem, FakeSyst
     one, _ = pair
     names = {"C1": "10.1.0.1:3261", "Controller-B": "10.1.0.2:3261"}
     volume = Volume(set="md11", volume="lun", serial="5e711000", inner=names, portals={"C1": ("10.0.0.1:3260",)})
-    take(Operations(one, volume, "C1"), effects.Create(), effects.Lend())
+    take(Operations(one, volume, "C1"), interface.Create(), interface.Lend())
     (lent,) = (name for name in one.list(f"{LIO}/iscsi") if "lent" in name)
     assert one.list(f"{LIO}/iscsi/{lent}/tpgt_1/acls") == ["iqn.2003-01.org.linux-iscsi:borrower.controller-b"]
 
@@ -147,9 +147,9 @@ def test_each_lending_has_a_name_of_its_own(pair: tuple[FakeSystem, FakeSystem])
     first = Operations(one, VOLUME, "c1")
     names = set()
     for _ in range(3):
-        take(first, effects.Create(), effects.Lend())
+        take(first, interface.Create(), interface.Lend())
         names |= {name for name in one.list(f"{LIO}/iscsi") if "lent" in name}
-        take(first, effects.TakeBack())
+        take(first, interface.TakeBack())
     assert len(names) == 3
 
 
@@ -157,21 +157,21 @@ def test_what_waits_stays_where_a_client_was_lost(pair: tuple[FakeSystem, FakeSy
     one, _ = pair
     first = Operations(one, VOLUME, "c1")
     one.add_block("dm-5", mapped="vmd11-lun")
-    take(first, effects.Create(), effects.Put(table=Table.WAIT))
-    assert not first.carry_out(effects.Put(table=Table.REAL, checked=True), lambda: True)
+    take(first, interface.Create(), interface.Put(table=Table.WAIT))
+    assert not first.carry_out(interface.Put(table=Table.REAL, checked=True), lambda: True)
     assert first.facts().table is Table.WAIT and one.log[-3].startswith("clear")
 
 
 def test_a_table_that_cannot_be_loaded_leaves_the_device_running(pair: tuple[FakeSystem, FakeSystem]) -> None:
     one, _ = pair
     first = Operations(one, VOLUME, "c1")
-    take(first, effects.Create())
+    take(first, interface.Create())
     with pytest.raises(StepFailed, match="volume vmd11-lun is not active"):
-        first.carry_out(effects.Put(table=Table.REAL), lambda: False)
+        first.carry_out(interface.Put(table=Table.REAL), lambda: False)
     assert not any(line.startswith("suspend") for line in one.log)
     one.broken = ("load",)
     with pytest.raises(StepFailed):
-        first.carry_out(effects.Put(table=Table.WAIT), lambda: False)
+        first.carry_out(interface.Put(table=Table.WAIT), lambda: False)
     assert one.log[-1].startswith("resume")
 
 
@@ -179,18 +179,18 @@ def test_disks_with_large_sectors_are_not_served(pair: tuple[FakeSystem, FakeSys
     one, _ = pair
     first = Operations(one, VOLUME, "c1")
     one.add_block("dm-5", mapped="vmd11-lun")
-    take(first, effects.Create())
+    take(first, interface.Create())
     one.write("/sys/class/block/dm-5/queue/logical_block_size", "4096\n")
     with pytest.raises(StepFailed, match="vmd11-lun have sectors of 4096 bytes, and clients can be given 512 only"):
-        first.carry_out(effects.Put(table=Table.REAL), lambda: False)
+        first.carry_out(interface.Put(table=Table.REAL), lambda: False)
     one.write("/sys/class/block/dm-5/queue/logical_block_size", "512\n")
-    take(first, effects.Put(table=Table.REAL))
+    take(first, interface.Put(table=Table.REAL))
 
 
 def test_a_keeper_that_died_within_a_change_leaves_no_table_that_nobody_approved(pair: tuple[FakeSystem, FakeSystem]) -> None:
     one, _ = pair
     first = Operations(one, VOLUME, "c1")
-    take(first, effects.Create(), effects.Put(table=Table.WAIT))
+    take(first, interface.Create(), interface.Put(table=Table.WAIT))
     one.loaded["front-md11-lun"] = "0 2048 multipath 3 queue_if_no_path queue_mode bio 0 1 1 round-robin 0 1 1 253:5 1"
     Operations(one, VOLUME, "c1").recover()
     assert first.facts().table is Table.WAIT and one.log[-2].startswith("resume")
@@ -200,7 +200,7 @@ def test_sessions_that_end_late_count_as_closed(pair: tuple[FakeSystem, FakeSyst
     """The kernel says that the target is enabled while requests wait, and they wait until the next step."""
     one, _ = pair
     first, released = Operations(one, VOLUME, "c1"), threading.Event()
-    take(first, effects.Create(), effects.OpenSessions())
+    take(first, interface.Create(), interface.OpenSessions())
     original = one.write
 
     def write(name: str, value: str) -> None:
@@ -209,10 +209,10 @@ def test_sessions_that_end_late_count_as_closed(pair: tuple[FakeSystem, FakeSyst
         original(name, value)
 
     monkeypatch.setattr(one, "write", write)
-    take(first, effects.CloseSessions())
+    take(first, interface.CloseSessions())
     assert not first.facts().is_open
     released.set()
-    take(first, effects.OpenSessions())
+    take(first, interface.OpenSessions())
     assert first.facts().is_open
 
 
@@ -221,7 +221,7 @@ def test_a_front_that_cannot_be_made_whole_leaves_nothing(pair: tuple[FakeSystem
     for broken in ("dmsetup mknodes", "modprobe"):
         one.broken, one.log = (broken,), []
         with pytest.raises(StepFailed, match=broken):
-            Operations(one, VOLUME, "c1").carry_out(effects.Create(), lambda: False)
+            Operations(one, VOLUME, "c1").carry_out(interface.Create(), lambda: False)
         assert one.tables == {}
     assert not any(line.startswith("dmsetup") for line in one.log)  # a kernel without a module is told first
 

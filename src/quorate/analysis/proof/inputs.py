@@ -12,7 +12,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.core.doctor.fit import Crowded, crowded
+from quorate.core.doctor.next_loss import Crowded, crowded
 from quorate.model.cib import Cib, CibError, options_at, status, validate
 from quorate.model.cib.document import Element
 from quorate.model.fencing.agents import lack_of_agent, meant_by

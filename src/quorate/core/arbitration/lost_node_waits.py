@@ -129,7 +129,7 @@ def rejoin_until(planned_at: int, dc_deadtime_ms: int) -> int:
     return planned_at + dc_deadtime_ms * MILLISECOND
 
 
-# ---- late order (fencing/late_orders) --------------------------------------------------------------------------------
+# ---- late order (fencing/race) ---------------------------------------------------------------------------------------
 
 HANGS_MS, HANGS_TIMES = 15_000, 2  # an order hangs after the longer of: this time, and so many times what its device may need
 
@@ -140,7 +140,7 @@ def late_order_until(begun_at: int, device_ms: int, delay_ms: int) -> int:
     return begun_at + (max(HANGS_MS, HANGS_TIMES * device_ms) + max(0, delay_ms)) * MILLISECOND
 
 
-# ---- boot after a late order (fencing/late_orders) -------------------------------------------------------------------
+# ---- boot after a late order (fencing/race) --------------------------------------------------------------------------
 
 NOTICE_TOKENS, NOTICE_NS = 3, 2 * SECOND
 BOOT_RESERVE_NS = 5 * SECOND

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from quorate.core.detector.judgement import Judgement, PluginState
+from quorate.core.detector import Judgement, PluginState
 from quorate.model.files.keepalived import Instance, KeepalivedConf
 from quorate.model.sentences import Said, Sentence, say
 

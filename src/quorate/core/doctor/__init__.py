@@ -1,16 +1,23 @@
-"""How the cluster stands (`verdict`), and what is missing for it to be safe: findings with remedies. Pure: others gather the facts."""
+"""The doctor: how the cluster stands (`verdict`), and what is missing for it to be safe (`examine`). Pure: others gather the facts.
+
+`examine(facts)` goes through all rules in turn. It gives what was found, first what is down, then the worst, without what the operator has
+accepted. Every code stands in `CODES`; what it means is in `quorate.model.words`, and the page docs/doctor.md is checked against it.
+"""
 
 from __future__ import annotations
 
+import msgspec
+
+from quorate.model.sentences import Sentence, say
+
+from . import bonds, fencing, live, outages, quorum, services, storage, timing
 from .bonds import left_behind
 from .condition import UNDER_WAY, State, serves, state_of, with_failures
 from .departure import Cost, cost_of_leaving, objection_to_reload, services_lost_by_rest
-from .examination import CODES, Diagnosis, examine, meaning
-from .facts import Card, Facts, MachineFacts, MachineProblem, Peer, Running
-from .findings import Finding, Severity
-from .fit import Crowded, crowded, sizes_of
+from .facts import Card, Facts, MachineFacts, MachineProblem, Peer, Running, stance_of
+from .findings import Finding, Point, Rank, Severity, as_line, in_full
 from .live import problem_of_room
-from .point import Point, Rank, as_line, in_full
+from .next_loss import Crowded, crowded, sizes_of
 from .seen import NodeState, being_fenced, state_beside, state_of_node
 from .services import unwatched
 from .standing import verdict
@@ -53,3 +60,137 @@ __all__ = [
     "verdict",
     "with_failures",
 ]
+
+CODES = (
+    *outages.CODES,
+    *outages.DRILL_CODES,
+    "cannot-run",
+    "machine",
+    live.DISK_FULL,
+    "no-service-groups",
+    "port-closed",
+    "unconfined",
+    "denied",
+    "watchdog-missing",
+    "watchdog-unfit",
+    "no-fencing",
+    "fencing-disabled",
+    "no-watchdog",
+    "node-without-device",
+    "device-for-anybody",
+    "device-stopped",
+    "fencing-options",
+    "fencing-failed",
+    "fencing-untested",
+    "fencing-test-old",
+    "head-start-short",
+    "shared-power",
+    "policy-ignore",
+    "policy-overrides-arbiter",
+    "no-deciding-arbiter",
+    "no-majority-of-two",
+    "no-wait-for-all",
+    "last-man-without-wait",
+    "even-votes",
+    "one-node",
+    "one-path",
+    "store-nodes",
+    *quorum.STORE_CODES,
+    "addresses-crossed",
+    "shared-path",
+    "arbiter-shares-path",
+    "arbiter-faulty",
+    "arbiter-is-node",
+    "grace-short",
+    "watchdog-short",
+    "watchdog-wait-short",
+    "watchdog-wait-unused",
+    "lease-long",
+    "disk-times",
+    "odd-value",
+    "no-monitor",
+    *timing.CODES,
+    "address-twice",
+    "needs-dlm",
+    *bonds.CODES,
+    bonds.DATA_STAYS,
+    "lock-guards-nothing",
+    "lock-lease-short",
+    "move-left",
+    "not-interleaved",
+    "no-stickiness",
+    "waiting",
+    "node-absent",
+    live.UNHEALTHY,
+    "changes-lost",
+    "path-down",
+    "settings-differ",
+    "versions-differ",
+    "clocks-differ",
+    "zones-differ",
+    *storage.CODES,
+    storage.NFS_CLIENTS,
+    "accepted-unknown",
+)
+OF_THE_LOG = ("wire-", "cause-")  # codes of troubles on the network, as in the log
+
+
+def meaning(code: str) -> Sentence:
+    return say(f"findings.{code}", days=fencing.TEST_DAYS_MAX)
+
+
+class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
+    """All findings of one examination. `accepted` has the findings that somebody lives with, each with the reason."""
+
+    findings: tuple[Finding, ...]
+    accepted: tuple[tuple[Finding, str], ...] = ()
+
+    @property
+    def worst(self) -> Severity | None:
+        return max((finding.severity for finding in self.findings), default=None)
+
+
+def examine(facts: Facts) -> Diagnosis:
+    facts = storage.relevant(facts)
+    stance, points = stance_of(facts), outages.points(facts)
+    found = [
+        *live.waiting(facts, points),
+        *outages.findings(facts, points),
+        *outages.copies(facts, points),
+        *live.nodes(facts, points),
+        *live.unhealthy_nodes(facts),
+        *live.machine(facts, points),
+        *fencing.findings(facts, stance),
+        *quorum.findings(facts, stance),
+        *quorum.shared_paths(facts),
+        *quorum.store_findings(facts, stance),
+        *timing.findings(facts, stance),
+        *services.findings(facts),
+        *timing.timeouts(facts),
+        *bonds.findings(facts),
+        *bonds.data_left_behind(facts),
+        *services.placing_findings(facts),
+        *outages.drill_findings(facts),
+        *storage.findings(facts),
+        *storage.nfs_exports(facts),
+        *live.findings(facts),
+        *live.time_zones(facts),
+    ]
+    reasons = facts.settings.accepted
+    accepted = [finding for finding in found if finding.code in reasons and finding.severity < Severity.BROKEN]
+    left = [finding for finding in found if finding not in accepted]
+    unknown = [code for code in reasons if code not in CODES and not code.startswith(OF_THE_LOG)]
+    left += [
+        Finding(
+            code="accepted-unknown",
+            severity=Severity.ADVICE,
+            what=say("doctor.accepted-unknown", name=code),
+            where=facts.settings.source,
+            remedy=say("doctor.correct-accepted"),
+        )
+        for code in unknown
+    ]
+    return Diagnosis(
+        findings=tuple(sorted(left, key=lambda finding: (not finding.is_down, -finding.severity))),  # stable: the rules' own order within
+        accepted=tuple((finding, reasons[finding.code]) for finding in accepted),
+    )

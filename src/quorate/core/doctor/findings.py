@@ -1,13 +1,14 @@
-"""A finding: what is wrong, where, and what to do about it."""
+"""What the doctor says: findings with their remedies, and the points of the verdict."""
 
 from __future__ import annotations
 
 import enum
 from collections.abc import Collection
+from typing import Literal
 
 import msgspec
 
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.sentences import Field, Said, Sentence, say
 
 
 class Severity(enum.IntEnum):
@@ -59,3 +60,72 @@ def parted(text: str, names: Collection[str] = (), marks: str = ";:") -> tuple[s
     """What and remedy of a sentence that says the remedy last, after one of the marks; remedy "" if there is none."""
     at = max(text.rfind(f"{mark} ") for mark in marks)
     return (begun(text[:at], names), begun(text[at + 2 :], names)) if at > 0 else (begun(text, names), "")
+
+
+# ---- points of the verdict -------------------------------------------------------------------------------------------
+
+_CONDITIONS = ("cluster.if-over", "cluster.if-unwanted", "cluster.on-other-site")
+Level = Literal["ok", "notice", "warning", "error"]
+
+
+class Rank(enum.IntEnum):
+    DOWN = 1
+    NEXT = 2  # the next loss is an outage
+    REST = 3
+
+
+class Point(msgspec.Struct, frozen=True, kw_only=True):
+    """One thing to say. `why`: of the first of `services`. `since`: wall seconds, None where it is not known. `commands`: they help, or say
+    more. `step`: what to do, where a command by itself could do harm."""
+
+    level: Level
+    said: Sentence
+    rank: Rank = Rank.DOWN
+    services: tuple[str, ...] = ()
+    why: Said = ""
+    since: int | None = None
+    commands: tuple[str, ...] = ()
+    step: Said = ""
+
+    @property
+    def line(self) -> str:
+        """The first command; all of them where they take back together what somebody has set."""
+        return "; ".join(self.commands) if self.has_condition else next(iter(self.commands), "")
+
+    @property
+    def has_condition(self) -> bool:
+        """`step` says when or where `commands` are right, and ends with a colon."""
+        return isinstance(self.step, Sentence) and self.step.code in _CONDITIONS
+
+    @property
+    def code(self) -> str:
+        """The code of the sentence, without the part of the program: "down", "next-failed"."""
+        return self.said.code.partition(".")[2]
+
+
+def remark(level: Level, name: str, /, **fields: Field) -> Point:
+    """A sentence of `quorate.model.words.english.cluster`."""
+    return Point(level=level, said=say(f"cluster.{name}", **fields))
+
+
+def in_full(point: Point, now: int) -> Sentence:
+    """A point as a sentence with its reason, how long ago it began, and what to do."""
+    found = _since_when(say("cluster.because", problem=point.said, why=point.why) if point.why else point.said, point, now)
+    return say("cluster.because", problem=found, why=point.step) if point.step else found
+
+
+def _since_when(found: Sentence, point: Point, now: int) -> Sentence:
+    minutes = (now - point.since) // 60 if point.since else 0
+    if minutes >= 2 * 24 * 60:
+        return say("cluster.since-days", problem=found, days=minutes // (24 * 60))
+    if minutes >= 2 * 60:
+        return say("cluster.since-hours", problem=found, hours=minutes // 60)
+    return say("cluster.since-minutes", problem=found, minutes=minutes) if minutes > 0 else found
+
+
+def as_line(point: Point, now: int) -> Sentence:
+    """A point in full, with its first command."""
+    said = in_full(point, now)
+    if not point.commands:
+        return said
+    return say("cluster.then-do" if point.has_condition else "cluster.see", said=said, command=point.line)

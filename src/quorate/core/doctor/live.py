@@ -18,8 +18,7 @@ from quorate.model.state.history import LOST
 from quorate.model.words import LANGUAGES, has_words, in_words, problem_and_remedy
 
 from .facts import Facts, MachineProblem, Running
-from .findings import Finding, Severity, as_told, parted
-from .point import Point
+from .findings import Finding, Point, Severity, as_told, parted
 from .seen import being_fenced
 
 CLOCK_MS_MAX = 2_000  # beyond what the measurement may be wrong by

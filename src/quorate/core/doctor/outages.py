@@ -13,11 +13,9 @@ from quorate.model.cib.copies import copies as copies_of
 from quorate.model.sentences import Said, Sentence, say
 
 from .facts import Facts
-from .findings import Finding, Severity
-from .point import Point, Rank, in_full
-from .seen import being_fenced
+from .findings import Finding, Point, Rank, Severity, in_full
+from .seen import AT_REST, being_fenced
 from .standing import verdict
-from .why import AT_REST
 
 # by the code of the verdict. What is not here has findings of its own: nodes, links, arbiters, fencing, moves, and what the manager awaits
 _FOUND: Mapping[str, str] = {

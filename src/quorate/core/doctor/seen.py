@@ -1,4 +1,4 @@
-"""What is seen of a running cluster, before anything is said of it: nodes with their states, and the services that should run."""
+"""The states of the nodes and services of a running cluster, and what the status shows of the causes."""
 
 from __future__ import annotations
 
@@ -6,12 +6,24 @@ from collections.abc import Collection, Iterator
 from functools import cached_property
 from typing import Literal
 
-from quorate.core.scheduler import WorkingSet, schedule
-from quorate.core.scheduler.working_set import Node, Resource, Role
-from quorate.model.cib import Cib
-from quorate.model.messages.protocol import FenceRecord, NodeFacts, StatusReply
+from msgspec.structs import replace
 
-from .condition import State, is_disabled, parts_of, state_of, with_failures
+from quorate.core.scheduler import WorkingSet, schedule
+from quorate.core.scheduler.facts.unseen import Unseen, all_unseen
+from quorate.core.scheduler.outcome import will_run
+from quorate.core.scheduler.placement.colocations import node_available
+from quorate.core.scheduler.placement.promotable import agents_score
+from quorate.core.scheduler.working_set import Node, Operation, Resource, Role
+from quorate.core.scheduler.working_set.reasons import Cause
+from quorate.core.scheduler.working_set.terms import MultipleActive
+from quorate.model.cib import Cib
+from quorate.model.cib.status_marks import exit_reason
+from quorate.model.messages.protocol import FenceRecord, NodeFacts, StatusReply
+from quorate.model.sentences import Said, Sentence, say
+from quorate.model.values import INFINITY
+
+from .condition import State, is_disabled, lacks_promoted, parts_of, state_of, with_failures
+from .findings import Point, remark
 from .next_loss import Unfenceable, constrained, unfenceable
 
 NodeState = Literal["online", "joining", "absent", "fencing", "off"]
@@ -108,3 +120,153 @@ def primitives_of(rsc: Resource) -> Iterator[Resource]:
         yield from primitives_of(part)
     if not parts:
         yield rsc
+
+
+# ---- why a service is down -------------------------------------------------------------------------------------------
+# What is wrong with a service, as far as the status shows it: why it is down, and since when.
+
+EPISODE_S = 120  # failures and stops that follow each other so closely are one trouble
+AT_REST = ("cluster.no-node", "cluster.all-standby")  # why something is down: no node takes anything
+_TIMED_OUT = "2"  # op-status
+_ANSWERS = {  # by the exit code of an agent
+    "2": say("cluster.bad-parameter"),
+    "4": say("cluster.no-privileges"),
+    "5": say("cluster.not-installed"),
+    "6": say("cluster.not-configured"),
+    "7": say("cluster.not-running"),
+}
+
+
+def why_down(seen: ClusterStates, rsc: Resource) -> Said:
+    """Why a service is down; "" where only the scheduler's reasons say more."""
+    failed = [each for part in primitives_of(rsc) for each in part.failures if each.node.online]
+    if failed:
+        return _failure(failed)
+    if not any(node_available(node) for node in seen.ws.nodes):
+        rest = all(node.online and node.standby for node in seen.ws.nodes)
+        return say("cluster.all-standby") if rest else say("cluster.no-node")
+    if lacks_promoted(rsc) and any(part.running_on for part in primitives_of(rsc)):
+        return _unpromoted(seen, rsc)
+    places = [any(node_available(node, part.allowed.get(node.index, -1)) for node in seen.ws.nodes) for part in primitives_of(rsc)]
+    if any(places):
+        return _soon(seen, rsc)
+    reasons = [reason for part in primitives_of(rsc) for reason in part.reasons]
+    banned = [reason for reason in reasons if reason.cause is Cause.LOCATION and reason.score <= -INFINITY]
+    if {node.index for node in seen.ws.nodes if node_available(node)} <= {reason.node for reason in banned}:
+        return say("cluster.kept-away", constraints=tuple(dict.fromkeys(str(reason.subject) for reason in banned)))
+    return say("cluster.forbidden")
+
+
+def _failure(found: Collection[Operation]) -> Sentence:
+    """The last one, with all nodes on which the same has failed: one name alone would suggest that another node can do it."""
+    last = max(found, key=lambda each: (each.task == "stop", each.last_change or 0))
+    alike = sorted((each for each in found if each.task == last.task), key=lambda each: each.node.index)
+    nodes = tuple(dict.fromkeys(each.node.name for each in alike))
+    reason = reason_of(last)
+    is_everywhere = all(reason_of(each) == reason for each in alike)
+    return say("cluster.failed-there", operation=last.task, node=last.node.name, nodes=nodes, reason=reason,
+               last="" if is_everywhere else say("cluster.last-there", node=last.node.name))  # fmt: skip
+
+
+def reason_of(failed: Operation) -> Said:
+    """What its agent has said, or what its exit code means."""
+    reason = exit_reason(failed.xml)
+    reason = reason.rstrip(" .") if isinstance(reason, str) else reason  # other sentences follow
+    if reason:
+        return reason
+    rc = failed.xml.get("rc-code") or "?"
+    timed_out = failed.xml.get("op-status") == _TIMED_OUT
+    return say("cluster.timed-out") if timed_out else _ANSWERS.get(rc) or say("cluster.exit-code", rc=rc)
+
+
+def _unpromoted(seen: ClusterStates, rsc: Resource) -> Said:
+    """The agent says which instance may be promoted."""
+    scores = [agents_score(seen.ws, child, node) for child in rsc.children for part in primitives_of(child) for node in part.running_on]
+    if any(score is not None and score >= 0 for score in scores):
+        return ""
+    return say("cluster.promotion-refused") if any(score is not None for score in scores) else say("cluster.no-promotion-score")
+
+
+def _soon(seen: ClusterStates, rsc: Resource) -> Said:
+    """Nothing keeps it away: whether the cluster is about to start it."""
+    parts = [seen.planned.resource_by_id.get(part.id) for part in primitives_of(rsc) if not part.running_on]
+    node = next((part.assigned.name for part in parts if part is not None and part.assigned is not None and will_run(part)), "")
+    return say("cluster.starts-soon", node=node, dc=seen.reply.dc or seen.reply.node) if node else ""
+
+
+def more_time(rsc: Resource) -> Said:
+    """The advice for a service whose starts have all run out of time; else ""."""
+    failed = [each for part in primitives_of(rsc) for each in part.failures if each.node.online]
+    is_slow = bool(failed) and all(each.task == "start" and each.xml.get("op-status") == _TIMED_OUT for each in failed)
+    return say("cluster.more-time") if is_slow else ""
+
+
+def not_tried(seen: ClusterStates, rsc: Resource) -> tuple[str, ...]:
+    """Nodes that are off, might run it, and have no failure of it that is known. None where it has not failed."""
+    failed = {each.node.name for part in primitives_of(rsc) for each in part.failures}
+    away = [seen.ws.node_by_name[name] for name in seen.those("off") if name in seen.ws.node_by_name and name not in failed]
+    allowed = [node.name for node in away if all(part.allowed.get(node.index, -1) >= 0 for part in primitives_of(rsc))]
+    return tuple(allowed) if failed else ()
+
+
+def since(rsc: Resource) -> int | None:
+    """The time at which the last trouble began, as far as the histories say: they keep the last stop and the last failure on each node.
+    When a start is tried again and again, they forget its beginning."""
+    parts = list(primitives_of(rsc))
+    if any(_is_retried(part) for part in parts):
+        return None
+    ends = [each for part in parts for each in part.operations if each.failed or (each.task == "stop" and each.rc == 0)]
+    times = sorted((each.last_change for each in ends if each.last_change), reverse=True)
+    since = times[0] if times else None
+    for earlier in times[1:]:
+        if since is None or since - earlier > EPISODE_S:
+            break
+        since = earlier
+    return since
+
+
+def _is_retried(rsc: Resource) -> bool:
+    counts = {each.node.fail_counts.get(f"fail-count-{each.history_id}#start_0", 0) for each in rsc.failures}
+    return any(1 < count < INFINITY for count in counts)
+
+
+# ---- services that run twice -----------------------------------------------------------------------------------------
+# Services that run in two places at once, or may do so: what must run only once damages its data there.
+
+
+def found_twice(seen: ClusterStates) -> Iterator[Point]:
+    """A primitive has one place, and each instance of a clone too; a live migration has two."""
+    for rsc, _ in seen.services:
+        for part in primitives_of(rsc):
+            nodes = tuple(node.name for node in part.running_on if node.online)
+            if len(nodes) > 1 and part.partial_source is None and part.pending_task != "Migrating":
+                found = remark("error", "found-twice", name=part.id, nodes=nodes)
+                yield replace(found, services=(rsc.id,), step=_end(rsc, part), commands=(f"quorate explain {part.id}",))
+
+
+def _end(rsc: Resource, part: Resource) -> Sentence:
+    """Who ends it. What the cluster starts again may go on with the damaged data, so it is stopped before somebody has looked."""
+    if part.blocked:
+        return say("cluster.left-twice")
+    if not part.managed:
+        return say("cluster.unmanaged-twice", name=part.id)
+    is_spared = part.multiple_active is MultipleActive.STOP_UNEXPECTED
+    return say("cluster.ended-twice", name=rsc.id, ends=say("cluster.ends-others" if is_spared else "cluster.ends-all"))
+
+
+def perhaps_twice(seen: ClusterStates) -> Iterator[Point]:
+    """Where an agent only fails since the boot, the cluster has started nothing. The machine itself may have."""
+    found = [each for each in all_unseen(seen.ws) if each.is_served and each.is_lasting and each.node.online]
+    if not found:
+        return
+    names, nodes = tuple(dict.fromkeys(each.rsc.id for each in found)), tuple(dict.fromkeys(each.node.name for each in found))
+    here = tuple(dict.fromkeys(node.name for each in found for node in each.rsc.running_on if node.name not in nodes))
+    aside: Said = say("cluster.but-not-on", nodes=here) if here else ""
+    step = say("cluster.look-for-second", names=names, nodes=nodes, here=aside, name=names[0])
+    told = remark("warning", "perhaps-twice", names=names, nodes=nodes, why=_answer(found[0]))
+    yield replace(told, services=names, step=step, commands=(f"quorate explain {names[0]}",))
+
+
+def _answer(unseen: Unseen) -> Said:
+    """What its agent said last."""
+    return "" if unseen.is_under_way else say("cluster.as-answered", reason=reason_of(unseen.operations[-1]))

@@ -19,11 +19,19 @@ from quorate.model.sentences import Said, Sentence, say
 from quorate.model.words import problem_and_remedy
 
 from .condition import UNDER_WAY, culprit, is_disabled, lacks_promoted, serves
-from .fit import crowded
-from .next_loss import Bound, barred_by_failures, bound
-from .point import Level, Point, Rank, remark
-from .seen import ClusterStates, primitives_of
-from .why import AT_REST, found_twice, more_time, not_tried, perhaps_twice, since, why_down
+from .findings import Level, Point, Rank, remark
+from .next_loss import Bound, barred_by_failures, bound, crowded
+from .seen import (
+    AT_REST,
+    ClusterStates,
+    found_twice,
+    more_time,
+    not_tried,
+    perhaps_twice,
+    primitives_of,
+    since,
+    why_down,
+)
 
 _IF_OVER = say("cluster.if-over")  # before a command that takes back what somebody has set
 _ONES_WORD = ("stonith_admin --confirm", "quorate takeover")  # commands that only help where they say what is true

@@ -2,7 +2,7 @@
 
 Decided here: when each action begins (one at a time for each resource, different ones side by side), whether
 this node still has the right to it, when a monitor comes back and whether its result is news, and that each result is
-in the log exactly once. What may be running here is kept in `activity`; results that wait for metadata are in `awaiting_metadata`.
+in the log exactly once. What may be running here is kept in `activity`; results that wait for metadata are in `results`.
 Not decided here: which actions there are (scheduler, controller), how an agent is run (host), what runs on remote nodes (`core/remotes`).
 
 Source: Pacemaker's executor, as its users see it: a state change cancels the resource's monitors, and monitors report
@@ -33,11 +33,10 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
 
-from . import devices, news, results, slow
-from .activity import ENDING, Activity, stop_request
-from .awaiting_metadata import METADATA_TIMER, AwaitingMetadata
+from . import devices, news, queue, results
+from .activity import ENDING, GRANTING, STARTING, Activity, stop_request
 from .queue import AgentJob, Name, Recurring, ResourceQueue
-from .rights import GRANTING, STARTING
+from .results import METADATA_TIMER, AwaitingMetadata
 
 PARALLEL_MAX = 64  # agents at once; what stops or demotes is not counted
 SEEN_MAX = 8192  # transition keys remembered, so that a request runs once
@@ -145,7 +144,7 @@ class Executor(ManagerPart):
     def slow(self) -> tuple[tuple[str, Sentence], ...]:
         """Operations under way of which somebody has seen what they wait for: the resource, and a sentence."""
         jobs = [(each.current.request, each.current.slow) for each in self._instances.values() if each.current is not None]
-        return tuple((request.resource, slow.takes_long(request, seen)) for request, seen in jobs if seen is not None and seen.cause)
+        return tuple((request.resource, queue.takes_long(request, seen)) for request, seen in jobs if seen is not None and seen.cause)
 
     @property
     def activity_changes(self) -> int:
@@ -350,11 +349,11 @@ class Executor(ManagerPart):
         job = instance.current if instance is not None else None
         if job is None or job.run != event.key or job.given_up:
             return
-        found = slow.judged(event.look, job.slow, now - job.begun_at)
+        found = queue.judged(event.look, job.slow, now - job.begun_at)
         is_news = job.slow is None or found.subject != job.slow.subject
         job.slow = found
         if is_news:
-            self._effects += slow.reports(job.request, found, event.look)
+            self._effects += queue.reports(job.request, found, event.look)
 
     # ---- running ---------------------------------------------------------------------------------------------------
 
@@ -544,7 +543,7 @@ class Executor(ManagerPart):
         is_late = event.timed_out and not event.alive and monitor.last is not None and monitor.last[0] in results.ACTIVE_CODES
         if not is_late or job.slow is None or not job.slow.is_alive or not self._only_tells(instance.name[1]):
             return None
-        if since and now - since > slow.TOLD_NS:
+        if since and now - since > queue.TOLD_NS:
             return None
         monitor.told_since = since or now
         assert monitor.last is not None

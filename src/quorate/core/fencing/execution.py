@@ -35,8 +35,19 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import Said, say
 from quorate.model.words import in_words
 
-from .failures import REASON_CHARS_MAX, bounded, reason_of, together, why_nobody
-from .plan import FenceLevel, FenceStep, levels_for, may_end_itself, questions, steps_of
+from .plan import (
+    REASON_CHARS_MAX,
+    FenceLevel,
+    FenceStep,
+    bounded,
+    levels_for,
+    may_end_itself,
+    questions,
+    reason_of,
+    steps_of,
+    together,
+    why_nobody,
+)
 from .wall import WallTime
 from .watchdog_fencing import WATCHDOG_AGENT, Ways, ways
 

@@ -6,7 +6,7 @@ the next attempt, when a request whose executor is gone counts as of unknown out
 by the scheduler and the operator; devices and steps are in `plan`, their execution in `execution`.
 
 An order to a power switch cannot be called back. It may strike a target that has booted meanwhile: that one boots again, and need not be
-fenced for it (`late_orders`).
+fenced for it (`race`).
 
 What is owed is never given up: each failure doubles the pause (1 s to 60 s), and only success, a newer boot of the
 target or the operator's word ends it. A request names the target's boot id, so that a node that has booted since is
@@ -45,10 +45,9 @@ from . import race
 from .due_requests import DueRequest, Need, confirmation, need_of, pause_ns, serves
 from .execution import CONTROLLER, JOB_TIMER, FenceExecution
 from .last_owners import LastOwners
-from .late_orders import LateOrders, occupied, struck_by
 from .plan import FenceLevel, choose_executor, levels_for, may_end_itself, total_timeout_ms
 from .race import TIMER as LINKS_TIMER
-from .race import OwnLinks
+from .race import LateOrders, OwnLinks, occupied, struck_by
 from .takeover import Takeovers
 from .wall import WallTime
 from .watchdog_fencing import SELF_TIMER, SelfFence, counts_on_target, ways

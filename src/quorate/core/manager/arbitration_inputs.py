@@ -14,6 +14,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.arbitration.machine import Arbitration, ArbitrationFacts, LostNode
+from quorate.core.effects import Output
 from quorate.core.executor import Executor
 from quorate.core.fencing.last_owners import LastOwners
 from quorate.core.fencing.race import weight
@@ -23,7 +24,6 @@ from quorate.core.quorum.conditions import Presence, all_stops_ms, blocks_takeov
 from quorate.core.quorum.last_man import change_of_voters, next_voters
 from quorate.core.quorum.rights import Standing, present_votes
 from quorate.core.replication.guard import CLIENT
-from quorate.core.replication.output import Output
 from quorate.model import entries
 from quorate.model.cib import option_name
 from quorate.model.cib.handovers import ATTRIBUTE

@@ -11,10 +11,10 @@ from collections.abc import Iterable
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.effects import Output
 from quorate.core.quorum.agreement import electorate_in
 from quorate.core.quorum.rights import NO_RIGHTS, Electorate
 from quorate.core.replication.machine import Replication
-from quorate.core.replication.output import Output
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import reading_at
 from quorate.model.options import ClusterOptions

@@ -10,10 +10,10 @@ from collections.abc import Sequence
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.attributes import Attributes
+from quorate.core.effects import Output
 from quorate.core.executor import Executor
 from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.replication.outbox import FULL
-from quorate.core.replication.output import Output
 from quorate.core.scheduler.outcome import left_alone
 from quorate.model import entries
 from quorate.model.engine import group

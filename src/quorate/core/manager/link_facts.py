@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from quorate.core import events as ev
+from quorate.core.effects import Output
 from quorate.core.parts import ClusterMoment, ManagerPart
-from quorate.core.replication.output import Output
 from quorate.model.engine import group
 
 from .cluster import KnownCluster, Outputs

@@ -6,10 +6,10 @@ from collections.abc import Sequence
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.effects import Output
 from quorate.core.executor import Executor
 from quorate.core.fencing.last_owners import LastOwners
 from quorate.core.parts import ClusterMoment, ManagerPart
-from quorate.core.replication.output import Output
 from quorate.model import entries
 from quorate.model.engine import group
 

@@ -12,8 +12,8 @@ import msgspec
 
 from quorate.core import events as ev
 from quorate.core.arbitration.machine import Arbitration
+from quorate.core.effects import Output
 from quorate.core.parts import ClusterMoment, ManagerPart
-from quorate.core.replication.output import Output
 from quorate.model import entries
 from quorate.model.ids import SECOND
 from quorate.model.messages.protocol import Loss

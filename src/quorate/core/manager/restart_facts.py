@@ -8,13 +8,13 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.effects import Output
 from quorate.core.executor import Executor
 from quorate.core.fencing.watchdog_fencing import HadQuorum, SelfFence
 from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.quorum.agreement import Counts
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.apply import write_node_state
-from quorate.core.replication.output import Output
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.replication.stored import replayed
 from quorate.model import entries

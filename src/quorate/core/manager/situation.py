@@ -8,10 +8,10 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.effects import Output
 from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.quorum.rights import QuorumFacts, rights
-from quorate.core.replication.output import Output
 from quorate.model.cib import reading_at
 from quorate.model.ids import SECOND
 

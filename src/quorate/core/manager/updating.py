@@ -13,9 +13,9 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.controller import Controller
+from quorate.core.effects import Output
 from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.replication.guard import CLIENT
-from quorate.core.replication.output import Output
 from quorate.core.update import steps, telling, wishes
 from quorate.core.update.sight import UpdateFacts, sight_of, words_in
 from quorate.model import entries

@@ -8,11 +8,11 @@ from lxml import etree
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.effects import Output
 from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.quorum.conditions import is_bound, is_present, is_sound, settled_by
 from quorate.core.quorum.rights import one_may_take_over, sides_may_overlap
 from quorate.core.replication.guard import CLIENT, refusal, refusal_element
-from quorate.core.replication.output import Output
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.scheduler import refused_resources
 from quorate.core.scheduler.constraints.defence import ACCEPTED, REFUSED

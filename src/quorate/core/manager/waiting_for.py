@@ -19,13 +19,13 @@ from quorate.core import events as ev
 from quorate.core.arbitration.lost_node_waits import NEVER
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.controller import scheduler_runs
+from quorate.core.effects import Output
 from quorate.core.fencing import Fencer
 from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.quorum.agreement import told_apart
 from quorate.core.quorum.conditions import Presence, settled_by
 from quorate.core.quorum.rights import Electorate
 from quorate.core.replication.apply import LAPSE
-from quorate.core.replication.output import Output
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.agents import shortened
 from quorate.model.arbiters import Verdict

@@ -21,9 +21,8 @@ from quorate.core.membership.conclusion import Marks, came_with_most, packed_mar
 from quorate.core.membership.configuration import EngineConfiguration
 from quorate.core.membership.links import FailureDetector
 from quorate.core.messaging.interface import Priority
-from quorate.core.messaging.order import OrderLog, Sequencer
+from quorate.core.messaging.order import ITEM_OVERHEAD_BYTES, OrderLog, Sequencer, SubmissionQueue
 from quorate.core.messaging.outbox import Outbox
-from quorate.core.messaging.submissions import ITEM_OVERHEAD_BYTES, SubmissionQueue
 from quorate.model.engine import group, wire
 from quorate.model.ids import NodeId, ViewId
 

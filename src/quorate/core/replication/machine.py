@@ -22,6 +22,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.effects import Output
 from quorate.core.quorum.agreement import counted_by, gathered
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.model import entries
@@ -36,11 +37,9 @@ from . import apply as rules
 from .commits import ACK_DELAY_NS, ACK_RETRY_NS, ACK_TIMER
 from .entry_log import EntryLog
 from .establish import SyncPlan, establish, goes_down, make_plan, outdated, strangers
-from .lost_changes import keep_fork, version_of
 from .outbox import FLOW_TIMER
-from .output import Output
 from .replica import Phase
-from .saving import DISK_TIMER
+from .saving import DISK_TIMER, keep_fork, version_of
 from .state import ReplicatedState
 from .unseen import agree_on_marks
 

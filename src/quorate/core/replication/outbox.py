@@ -6,12 +6,11 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.effects import Output
 from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.entries import Message, Part, Snapshot
 from quorate.model.ids import MILLISECOND, ViewId
-
-from .output import Output
 
 WAITING_MAX = 20_000  # entries kept until this node may send
 FLOW_TIMER = "replication-flow"

@@ -12,6 +12,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.effects import Output
 from quorate.core.quorum.agreement import Counts, differing, electorate_in
 from quorate.core.quorum.conditions import writes_no_more
 from quorate.core.quorum.rights import Electorate
@@ -23,7 +24,6 @@ from quorate.model.settings.agreed import Agreed, agreed_in
 from .commits import Acknowledgements, Commits
 from .establish import SyncPlan, pick_dc
 from .outbox import Outbox
-from .output import Output
 from .saving import Saving
 from .state import ReplicatedState
 

@@ -7,20 +7,23 @@ cluster's (`dirty`, a fork), and of what runs on nodes that have left: nobody el
 from __future__ import annotations
 
 import msgspec
+from lxml import etree
 
 from quorate.core import effects as fx
+from quorate.core.effects import Output
 from quorate.core.quorum.conditions import Presence
 from quorate.core.scheduler.outcome import unmanaged
 from quorate.model import entries
 from quorate.model.cib import Cib, status
 from quorate.model.cib.holdings import holders, keep_only, mark_holding
 from quorate.model.cib.migrations import take_for_arrived
+from quorate.model.entries import Position
 from quorate.model.ids import SECOND
-from quorate.model.state.history import noted
+from quorate.model.state.history import changes_since, includes, noted, parted_at
 from quorate.model.values import parse_integer
 
 from .commits import ACK_DELAY_NS, ACK_TIMER
-from .output import Output
+from .guard import own_sets_aside
 from .state import ReplicatedState
 
 JOURNAL_BYTES_MAX = 4 * 1024 * 1024
@@ -223,3 +226,61 @@ class DiskWrites:
             self._doubted = key
             return 0, (fx.SetTimer(name=DISK_TIMER, at=now + SECOND),)
         return (now - oldest) // SECOND, ()
+
+
+# ---- lost changes ----------------------------------------------------------------------------------------------------
+# What a node had and the cluster did not choose is saved as a fork, and reported.
+
+
+def version_of(cib: Cib) -> tuple[int, int, int]:
+    version = cib.version
+    return (version.admin_epoch, version.epoch, version.num_updates)
+
+
+def keep_fork(mine: ReplicatedState, winner: ReplicatedState, *, dirty: bool, source: str) -> list[fx.Effect]:
+    """The effects that save and report this node's configuration before `winner`, the state of the node `source`, takes the place of
+    `mine`. `dirty`: `mine` holds changes that were never committed. There are none where both have the same configuration; nothing is kept
+    where the winner has all changes of `mine`."""
+    digest = mine.cib.config_digest()
+    if digest == winner.cib.config_digest():
+        return []
+    if mine.position == Position(0, 0) and not dirty:
+        return []  # a configuration that nobody has ever changed
+    has_all = None if mine.forked else includes(winner.lineages, mine.lineages)
+    if has_all:
+        return [_report("info", "configuration-behind", mine, winner, kept_as="", source=source)]
+    behind = has_all is None and mine.position < winner.position and not dirty and not mine.forked and not winner.forked
+    name = f"fork-{mine.position.lineage}-{mine.position.index}-{digest[:8]}"  # two forks may have come equally far
+    severity, code = ("info", "configuration-behind") if behind else ("warning", "configuration-lost")
+    base = parted_at(mine.lineages, winner.lineages)
+    # the one change that was under way when the view ended: nobody was told that it is done
+    was_promised = not dirty or bool(mine.forked) or base is None or changes_since(mine.lineages, base) > 1
+    lost = not behind and was_promised and _as_read(mine.cib) != _as_read(winner.cib)
+    return [
+        fx.SaveFork(name=name, cib=mine.cib.copy(), lost=lost, base=base),
+        _report(severity, code, mine, winner, kept_as=name, source=source),
+    ]
+
+
+def _as_read(cib: Cib) -> bytes:
+    """What people have configured: without the cluster's own sets."""
+    with own_sets_aside(cib):
+        text: bytes = etree.tostring(cib.configuration)
+    return text
+
+
+def _report(
+    severity: str, code: str, mine: ReplicatedState, winner: ReplicatedState, *, kept_as: str, source: str
+) -> fx.Report:
+    fields = {
+        "kept_as": kept_as,
+        "had": _dotted(mine.cib),
+        "chosen": _dotted(winner.cib),
+        "source": source,
+        "forked": mine.forked,
+    }
+    return fx.Report(severity=severity, code=code, fields=fields)
+
+
+def _dotted(cib: Cib) -> str:
+    return ".".join(str(number) for number in version_of(cib))

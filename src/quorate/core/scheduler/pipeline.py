@@ -7,10 +7,20 @@ import msgspec
 from quorate.model.graph import Graph
 
 from .actions import under_way
-from .actions.collectives import create_actions
+from .actions.collectives import (
+    bundle_flags,
+    clone_flags,
+    create_actions,
+    create_bundle_actions,
+    create_clone_actions,
+    create_group_actions,
+    group_flags,
+    primitive_flags,
+)
 from .actions.fencing import schedule_fencing_and_shutdowns
 from .actions.parameter_changes import check_history, clear_removed_fail_counts, deferred_checks
-from .actions.probes import schedule_probes
+from .actions.primitive import create_primitive_actions
+from .actions.probes import probe_bundle, probe_clone, probe_group, probe_primitive, schedule_probes
 from .actions.relations import apply_orderings
 from .actions.remote import order_connection_actions
 from .constraints import loops
@@ -19,13 +29,35 @@ from .constraints.defence import note_refused
 from .constraints.locations import apply_health, unpack_location, unpack_trials
 from .constraints.new_actions import demote_action, new_action, stop_action
 from .constraints.orders import unpack_order
-from .constraints.structure import internal_constraints
+from .constraints.structure import (
+    bundle_constraints,
+    clone_constraints,
+    group_constraints,
+    internal_constraints,
+    primitive_constraints,
+)
 from .constraints.tickets import unpack_ticket
 from .facts import configuration
 from .facts.fencing import fence_action
 from .graph import build_graph
 from .placement import utilization
-from .placement.assignment import assign, sort_nodes
+from .placement.assignment import (
+    assign,
+    assign_primitive,
+    attract_to_primitive,
+    follow_nobody,
+    follow_primary,
+    sort_nodes,
+)
+from .placement.collectives import (
+    assign_bundle,
+    assign_clone,
+    assign_group,
+    attract_to_bundle,
+    attract_to_clone,
+    attract_to_group,
+    follow_with_group,
+)
 from .placement.colocations import SELECT_THIS_WITH, add_colocated_scores
 from .placement.criteria import (
     apply_bans,
@@ -38,15 +70,11 @@ from .placement.criteria import (
     give_up_waiting,
     keep_off_remotes,
 )
-from .variants import KINDS
 from .working_set import Message, Node, Resource, Room, WorkingSet
 from .working_set.actions import order
-from .working_set.methods import METHODS
-from .working_set.parts import current_node
+from .working_set.parts import METHODS, Methods, current_node
 from .working_set.reasons import Reason
 from .working_set.terms import FIRST_IMPLIES_THEN
-
-METHODS[:] = KINDS  # from here on every layer can ask the kind of a resource
 
 
 class Schedule(msgspec.Struct, kw_only=True):
@@ -170,3 +198,46 @@ def schedule_actions(ws: WorkingSet) -> None:
         clear_removed_fail_counts(ws)
     for rsc in ws.resources:
         create_actions(ws, rsc)
+
+
+# ---- the four kinds of resources -------------------------------------------------------------------------------------
+# One row of methods for each, in the order of `ResourceVariant`. With the table every stage can ask the kind of a resource.
+
+METHODS[:] = [
+    Methods(  # primitive
+        internal_constraints=primitive_constraints,
+        assign=assign_primitive,
+        follow=follow_primary,
+        attract=attract_to_primitive,
+        create_actions=create_primitive_actions,
+        action_flags=primitive_flags,
+        probe=probe_primitive,
+    ),
+    Methods(  # group
+        internal_constraints=group_constraints,
+        assign=assign_group,
+        follow=follow_with_group,
+        attract=attract_to_group,
+        create_actions=create_group_actions,
+        action_flags=group_flags,
+        probe=probe_group,
+    ),
+    Methods(  # clone
+        internal_constraints=clone_constraints,
+        assign=assign_clone,
+        follow=follow_nobody,
+        attract=attract_to_clone,
+        create_actions=create_clone_actions,
+        action_flags=clone_flags,
+        probe=probe_clone,
+    ),
+    Methods(  # bundle
+        internal_constraints=bundle_constraints,
+        assign=assign_bundle,
+        follow=follow_nobody,
+        attract=attract_to_bundle,
+        create_actions=create_bundle_actions,
+        action_flags=bundle_flags,
+        probe=probe_bundle,
+    ),
+]

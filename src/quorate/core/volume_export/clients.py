@@ -1,4 +1,4 @@
-"""Whose requests may wait in a front: a client that is lost meanwhile has perhaps repeated them by its other path.
+"""The watch over a front's clients. One that is lost while its requests wait has perhaps repeated them by its other path.
 
 Nothing tells a target which requests are stuck, so a lost connection counts until requests have flowed for a while without it. A client
 that leaves in peace is counted too: then a hold that begins within these seconds ends with a new login, and nothing worse.
@@ -31,7 +31,7 @@ class Clients:
         self._looked_at = 0
 
     def look(self, connections: Mapping[str, int], now: int, *, flows: bool) -> bool:
-        """Whether one was lost. `connections`: those that are established, and for how long nothing has come from each."""
+        """Whether a client was lost. `connections`: those that are established, and for how long nothing has come from each."""
         if not flows or now - self._looked_at > GAP_NS:
             self._flows_since = now
         self._looked_at = now
@@ -47,5 +47,5 @@ class Clients:
         return any(client.lost_at is not None for client in self._known.values())
 
     def forget(self) -> None:
-        """All sessions were closed, and what waited has failed."""
+        """Forget all clients: their sessions were closed, and what waited has failed."""
         self._known.clear()

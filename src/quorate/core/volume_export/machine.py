@@ -1,4 +1,4 @@
-"""One front: what it should be by the agent's actions, and the way there, one step at a time.
+"""The state machine of one front: what it should be by the agent's actions, and the way there, one step at a time.
 
 Invariants (`quorate simulate --storage` checks them from ground truth):
 * Never two fronts real: only a promoted one opens the volume, and the volume is there for the owner of the disks alone. A front that was
@@ -24,11 +24,28 @@ import msgspec
 from quorate.model.ids import SECOND
 from quorate.model.reports import ExitCode
 
-from .actions import Waiting, is_reached, monitored
-from .effects import AgentAnswer, Effect, Find, LogIn, LogLine, LogOut, Put, SetTimer, Step, TakeBack
-from .events import Asked, Done, Event, Looked, Resized, TimerFired
-from .facts import Facts, State, Table
-from .steps import Goal, Known, Want, next_step
+from .interface import (
+    AgentAnswer,
+    Asked,
+    Done,
+    Effect,
+    Event,
+    Facts,
+    Find,
+    LogIn,
+    LogLine,
+    LogOut,
+    Looked,
+    Put,
+    Resized,
+    SetTimer,
+    State,
+    Step,
+    Table,
+    TakeBack,
+    TimerFired,
+)
+from .steps import Goal, Known, Waiting, Want, is_reached, monitored, next_step
 
 HOLD_LIMIT_NS = 20 * SECOND
 STILL_NS = 3 * SECOND  # without an event: this node stood still, and the others may have acted
@@ -42,7 +59,8 @@ _ENDING = ("stop", "demote")  # a stop that fails is a reason for fencing
 
 
 class Front:
-    """`handle` returns what to do. `facts`: what the kernel has when the keeper begins; what waits in it then has an unknown past."""
+    """The state machine of one front; `handle` returns what to do. `facts`: what the kernel has when the keeper begins; what waits in it
+    then has an unknown past."""
 
     def __init__(self, me: str, peers: Sequence[str], facts: Facts, now: int, *, hold_limit_ns: int = HOLD_LIMIT_NS) -> None:
         self.me = me
@@ -148,8 +166,8 @@ class Front:
     # ---- what happens -----------------------------------------------------------------------------------------------
 
     def _wake(self, slept_ns: int, now: int) -> None:
-        """Meanwhile the others may have taken the disks, and clients repeated what waits here, or what this node's kernel is just sending
-        on and the owner will refuse."""
+        """Go on after this node stood still. Meanwhile the others may have taken the disks, and clients repeated what waits here, or what
+        this node's kernel is just sending on and the owner will refuse."""
         self._doubts_until = now + DOUBT_NS
         self._former = None
         if self.goal.want is Want.REAL and self.state is not State.REAL:
@@ -254,7 +272,8 @@ class Front:
                 self._out.append(self.step)
 
     def _seek(self, now: int) -> Step | None:
-        """Nobody has said who owns the volume, or this keeper was not there to hear it. Who lends is the owner."""
+        """The step that looks for the volume's owner, if nobody has named it or this keeper was not there to hear it. Who lends is the
+        owner."""
         if self._former is not None and self._held_since is not None and self._waiting is None:
             return Find(owner=self._former.owner) if now - self._held_since >= RETURN_NS else None
         if not self.facts.is_closed or self.fault or self.goal.want not in (Want.CLOSED, Want.HOLD) or not self._peers:
@@ -263,7 +282,7 @@ class Front:
         return Find(owner=self._peers[-1])
 
     def _watch_hold(self, now: int, *, is_seen: bool) -> None:
-        """A hold is over when the front is closed, or is seen to serve: a path may fail at the first request."""
+        """Limit the time of a hold. It is over when the front is closed, or is seen to serve: a path may fail at the first request."""
         if self.state is not State.HELD:
             if self.state is State.CLOSED or is_seen:
                 self._held_since = None

@@ -15,7 +15,7 @@ import click
 import msgspec
 
 from quorate import atomic_file
-from quorate.core.detector.judgement import Confirmation, Judgement, Observation, PluginState, judge, worst
+from quorate.core.detector import Confirmation, Judgement, Observation, PluginState, judge, worst
 from quorate.host import clock
 from quorate.host.detector import report
 from quorate.host.detector.probes import Prober

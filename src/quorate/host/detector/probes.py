@@ -15,8 +15,8 @@ from urllib.parse import quote
 import h11
 import msgspec
 
+from quorate.core.detector import AddressSeen, Judgement, NodeSeen, Observation, ProbeFailure, Role, Truth
 from quorate.core.detector import keepalived as mismatches
-from quorate.core.detector.judgement import AddressSeen, Judgement, NodeSeen, Observation, ProbeFailure, Role, Truth
 from quorate.host.arbiters import tls
 from quorate.host.detector.programs import ProbePrograms
 from quorate.host.probes import ProbeError, echo, interface, neighbour

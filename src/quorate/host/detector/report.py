@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 
-from quorate.core.detector.judgement import Judgement, Observation, PluginState, Truth, holders, worst
+from quorate.core.detector import Judgement, Observation, PluginState, Truth, holders, worst
 from quorate.model.harmless import one_line
 from quorate.model.words import in_words
 

@@ -12,8 +12,8 @@ from typing import Any
 import click
 
 from quorate.core.arbitration import disk_format, disk_timing
-from quorate.core.arbitration.disk_eviction import Eviction
 from quorate.core.arbitration.disk_format import NO_SLOT, Fault, Letter, Record
+from quorate.core.arbitration.disk_timing import Eviction
 from quorate.host import clock, places
 from quorate.host.console import config_option
 from quorate.model import settings

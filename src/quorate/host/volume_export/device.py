@@ -12,7 +12,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 
-from quorate.core.volume_export.facts import Table
+from quorate.core.volume_export.interface import Table
 
 from .system import StepFailed, System
 

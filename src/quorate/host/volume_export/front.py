@@ -12,9 +12,9 @@ from collections.abc import Callable, Mapping, Sequence
 
 import msgspec
 
-from quorate.core.volume_export import effects, events
+from quorate.core.volume_export import interface
 from quorate.core.volume_export.clients import Clients
-from quorate.core.volume_export.facts import Facts, State
+from quorate.core.volume_export.interface import Facts, State
 from quorate.core.volume_export.machine import Front
 from quorate.host import clock
 from quorate.host.sockets.connections import TcpConnection, connections
@@ -125,7 +125,7 @@ class KeptFront:
     def state(self) -> str:
         return self._machine.state.value if self._machine.facts.exists else "stopped"
 
-    def ask(self, event: events.Asked, reply: Callable[[Reply], None]) -> None:
+    def ask(self, event: interface.Asked, reply: Callable[[Reply], None]) -> None:
         self._number += 1
         self._replies[self._number] = reply
         self._tell(msgspec.structs.replace(event, number=self._number))
@@ -135,13 +135,13 @@ class KeptFront:
         seen = flows if changes == self.changes and self._machine.step is None else None
         # An array that starts or stops gives no answer for as long as its slowest disk needs.
         copies = self._kernel.copies() if self._machine.state is State.REAL else None
-        self._tell(events.Looked(flows=seen, client_lost=client_lost, borrower_silent=borrower_silent, copies=copies))
+        self._tell(interface.Looked(flows=seen, client_lost=client_lost, borrower_silent=borrower_silent, copies=copies))
 
     def _measure(self) -> None:
         """Find out whether the volume has a new size. In a thread: the other controller is asked, too. A failure is found by others."""
         with contextlib.suppress(StepFailed):
             if self._kernel.is_resized():
-                self._post(lambda: self._tell(events.Resized()))
+                self._post(lambda: self._tell(interface.Resized()))
         self._is_measuring = False
 
     def admit(self, access: Access) -> None:
@@ -167,26 +167,26 @@ class KeptFront:
         for name in due:
             del self._timers[name]
         for name in due or ["tick"]:
-            self._tell(events.TimerFired(name=name))
+            self._tell(interface.TimerFired(name=name))
 
     @property
     def next_timer(self) -> int | None:
         return min(self._timers.values(), default=None)
 
-    def _tell(self, event: events.Event) -> None:
+    def _tell(self, event: interface.Event) -> None:
         for effect in self._machine.handle(event, clock.now()):
             match effect:
-                case effects.AgentAnswer(number=number, code=code, reason=reason):
+                case interface.AgentAnswer(number=number, code=code, reason=reason):
                     self._replies.pop(number)(Reply(code=int(code), reason=reason))
-                case effects.SetTimer(name=name, at=at):
+                case interface.SetTimer(name=name, at=at):
                     self._timers[name] = at
-                case effects.LogLine(severity=severity, text=text):
+                case interface.LogLine(severity=severity, text=text):
                     syslog.syslog(_PRIORITIES.get(severity, syslog.LOG_NOTICE), f"{self.volume.name}: {text}")
                 case _:
                     self.changes += 1
                     threading.Thread(target=self._take, args=(effect,), daemon=True, name=self.volume.name).start()
 
-    def _take(self, step: effects.Step) -> None:
+    def _take(self, step: interface.Step) -> None:
         """Carry out a step, in a thread of its own. Clients may wait for it, so the log says how long it took."""
         why, is_done, facts, began = "", True, None, clock.now()
         try:
@@ -200,7 +200,7 @@ class KeptFront:
         except StepFailed as failure:
             why = why or str(failure)
         took = (clock.now() - began) // MILLISECOND
-        if not isinstance(step, effects.Find):  # which is repeated until the other controller lends
+        if not isinstance(step, interface.Find):  # which is repeated until the other controller lends
             syslog.syslog(syslog.LOG_INFO, f"{self.volume.name}: {_name(step)} took {took} ms")
         self._post(lambda: self._taken(facts, why, client_lost=not is_done))
 
@@ -209,7 +209,7 @@ class KeptFront:
         self._facts = facts or self._facts
         if self._facts.is_closed:
             self.callers.forget()
-        self._tell(events.Done(facts=self._facts, why=why, client_lost=client_lost))
+        self._tell(interface.Done(facts=self._facts, why=why, client_lost=client_lost))
 
     def _has_lost_client(self) -> bool:
         try:
@@ -218,6 +218,6 @@ class KeptFront:
             return True  # not known: nothing old is sent on
 
 
-def _name(step: effects.Step) -> str:
-    table = f" {step.table.value}" if isinstance(step, effects.Put) else ""
+def _name(step: interface.Step) -> str:
+    table = f" {step.table.value}" if isinstance(step, interface.Put) else ""
     return f"{type(step).__name__}{table}"

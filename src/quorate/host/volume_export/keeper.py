@@ -22,8 +22,8 @@ import click
 import msgspec
 
 from quorate import atomic_file, directories
-from quorate.core.volume_export import events
-from quorate.core.volume_export.notices import notice_in, owner_in, successor_in
+from quorate.core.volume_export import interface
+from quorate.core.volume_export.interface import notice_in, owner_in, successor_in
 from quorate.host import clock, places
 from quorate.host.realtime import set_oom_score
 from quorate.host.services.groups import leave
@@ -161,7 +161,7 @@ class Keeper:
         notice = notice_in(request.environment) if request.action == "notify" else None
         owner = owner_in(request.environment, request.node)
         successor = successor_in(request.environment)
-        front.ask(events.Asked(number=0, action=request.action, owner=owner, successor=successor, notice=notice), reply)
+        front.ask(interface.Asked(number=0, action=request.action, owner=owner, successor=successor, notice=notice), reply)
 
     def _answered(self) -> None:
         self._waiting -= 1

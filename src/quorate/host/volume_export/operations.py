@@ -7,8 +7,8 @@ import re
 from collections.abc import Callable
 from typing import Protocol
 
-from quorate.core.volume_export import effects
-from quorate.core.volume_export.facts import Facts, Table
+from quorate.core.volume_export import interface
+from quorate.core.volume_export.interface import Facts, Table
 
 from .borrowing import Borrowing
 from .device import Device
@@ -24,7 +24,7 @@ class Kernel(Protocol):
 
     def facts(self) -> Facts: ...
 
-    def carry_out(self, step: effects.Step, has_lost_client: Callable[[], bool]) -> bool: ...
+    def carry_out(self, step: interface.Step, has_lost_client: Callable[[], bool]) -> bool: ...
 
     def copies(self) -> int | None: ...
 
@@ -79,12 +79,12 @@ class Operations:
         """Set who may log in, also before there is a target. Raises StepFailed."""
         self._export.admit(access)
 
-    def carry_out(self, step: effects.Step, has_lost_client: Callable[[], bool]) -> bool:
+    def carry_out(self, step: interface.Step, has_lost_client: Callable[[], bool]) -> bool:
         match step:
-            case effects.Put(table=table, checked=checked):
+            case interface.Put(table=table, checked=checked):
                 remote = self._borrowing.attach() if table is Table.REMOTE else ""
                 return self._device.put(table, remote, lambda: not (checked and has_lost_client()))
-            case effects.Create():
+            case interface.Create():
                 self._export.load()
                 try:
                     self._device.create()
@@ -94,25 +94,25 @@ class Operations:
                     raise
                 with contextlib.suppress(StepFailed):  # the login does it then, or says what is wrong
                     self._borrowing.prepare()
-            case effects.Remove():
+            case interface.Remove():
                 self._remove()
-            case effects.OpenSessions():
+            case interface.OpenSessions():
                 self._export.open()
-            case effects.CloseSessions():
+            case interface.CloseSessions():
                 self._export.close()
-            case effects.Lend():
+            case interface.Lend():
                 self._export.lend()
-            case effects.TakeBack():
+            case interface.TakeBack():
                 self._export.take_back()
-            case effects.Find(owner=owner):
+            case interface.Find(owner=owner):
                 self._borrowing.find(owner)
-            case effects.LogIn(owner=owner):
+            case interface.LogIn(owner=owner):
                 self._borrowing.log_in(owner)
-            case effects.LogOut():
+            case interface.LogOut():
                 self._borrowing.log_out()
-            case effects.Prefer(node=node):
+            case interface.Prefer(node=node):
                 self._export.prefer(node)
-            case effects.SetWriteBack(on=on):
+            case interface.SetWriteBack(on=on):
                 self._journal.set_write_back(on)
         return True
 

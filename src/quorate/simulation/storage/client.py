@@ -10,7 +10,7 @@ import random
 from collections.abc import Callable, Mapping
 from typing import Protocol
 
-from quorate.core.volume_export.facts import Facts
+from quorate.core.volume_export.interface import Facts
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.world import Computer, World
 

@@ -11,11 +11,10 @@ from collections.abc import Callable
 
 import msgspec
 
-from quorate.core.volume_export import effects, events
+from quorate.core.volume_export import interface
 from quorate.core.volume_export.clients import Clients
-from quorate.core.volume_export.facts import Facts, State, Table
+from quorate.core.volume_export.interface import Facts, Notice, State, Table
 from quorate.core.volume_export.machine import Front
-from quorate.core.volume_export.notices import Notice
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.world import Computer, Violation, World
 
@@ -117,44 +116,44 @@ class Kernel:
 
     # ---- steps ------------------------------------------------------------------------------------------------------
 
-    def blocks(self, step: effects.Step) -> bool:
+    def blocks(self, step: interface.Step) -> bool:
         """What is under way must end first."""
-        if isinstance(step, effects.Put):
+        if isinstance(step, interface.Put):
             return bool(self.under_way)
-        return isinstance(step, effects.TakeBack) and any(each.path is None for each in self.queue)
+        return isinstance(step, interface.TakeBack) and any(each.path is None for each in self.queue)
 
-    def carry_out(self, step: effects.Step) -> str:
+    def carry_out(self, step: interface.Step) -> str:
         """Why it failed, "" for success."""
         change: dict[str, object] = {}
         match step:
-            case effects.Create():
+            case interface.Create():
                 change = {"exists": True}
-            case effects.Remove():
+            case interface.Remove():
                 self.reset()
-            case effects.Put(table=table):
+            case interface.Put(table=table):
                 return self._put(table)
-            case effects.OpenSessions():
+            case interface.OpenSessions():
                 change = {"is_open": True}
-            case effects.CloseSessions():
+            case interface.CloseSessions():
                 change = {"is_open": False}
                 self._close()
-            case effects.Lend():
+            case interface.Lend():
                 self._number += 1
                 self.lending = self._number * 2 + (self.name > self.peer.name)
-            case effects.TakeBack():
+            case interface.TakeBack():
                 self.lending = 0
-            case effects.Find():
+            case interface.Find():
                 self.found = self.peer.lending if self.reaches_peer and not self.peer.computer.is_paused else 0
                 return "" if self.found else f"{step.owner} does not lend"
-            case effects.LogIn():
+            case interface.LogIn():
                 if not self.found or self.found != self.peer.lending or not self.reaches_peer:
                     return f"cannot log in at {step.owner}"
                 self.session = self.found
-            case effects.LogOut():
+            case interface.LogOut():
                 self.session = 0
-            case effects.Prefer(node=node):
+            case interface.Prefer(node=node):
                 change = {"best": node}
-            case effects.SetWriteBack(on=on):
+            case interface.SetWriteBack(on=on):
                 self.shelf.set_write_back(on)
         if change:
             self.facts = msgspec.structs.replace(self.facts, **change)
@@ -207,7 +206,7 @@ class Controller:
         self.failing = 0  # so many of the next steps
         self._replies: dict[int, Callable[[int], None]] = {}
         self._number = 0
-        self._step: effects.Step | None = None
+        self._step: interface.Step | None = None
         self._clients = Clients(SILENT_NS)
         self._peer_heard_at = 0
 
@@ -226,7 +225,7 @@ class Controller:
             self._start_keeper()
             self._number += 1
             self._replies[self._number] = reply
-            self._tell(events.Asked(number=self._number, action=action, owner=owner, successor=successor, notice=notice))
+            self._tell(interface.Asked(number=self._number, action=action, owner=owner, successor=successor, notice=notice))
 
         self.computer.receive(run)
 
@@ -239,45 +238,45 @@ class Controller:
             self._peer_heard_at = self.world.now
             self._look()
 
-    def _tell(self, event: events.Event) -> None:
+    def _tell(self, event: interface.Event) -> None:
         if self.front is None:
             return
         for effect in self.front.handle(event, self.world.now):
             match effect:
-                case effects.AgentAnswer(number=number, code=code):
+                case interface.AgentAnswer(number=number, code=code):
                     self._replies.pop(number)(code)
-                case effects.SetTimer(name=name, at=at):
-                    self.computer.set_timer(name, at, lambda name=name: self._tell(events.TimerFired(name=name)))  # type: ignore[misc]
-                case effects.LogLine(text=text):
+                case interface.SetTimer(name=name, at=at):
+                    self.computer.set_timer(name, at, lambda name=name: self._tell(interface.TimerFired(name=name)))  # type: ignore[misc]
+                case interface.LogLine(text=text):
                     self.world.note(self.name, text)
                 case _:
                     self._begin(effect)
 
-    def _begin(self, step: effects.Step) -> None:
+    def _begin(self, step: interface.Step) -> None:
         self._step, self.kernel.step_began_at = step, self.world.now
         took = self.luck.randint(5, 80) if self.world.now >= self.slow_until else self.luck.randint(300, 2_000)
         end = self.world.now + took * MILLISECOND
         self.computer.set_timer("step", end, lambda: self._end(step, self.world.now + DRAIN_NS))
 
-    def _end(self, step: effects.Step, longest: int) -> None:
+    def _end(self, step: interface.Step, longest: int) -> None:
         why, client_lost, is_done = "", False, True
         if self.kernel.blocks(step):
             if self.world.now < longest:
                 self.computer.set_timer("step", self.world.now + 100 * MILLISECOND, lambda: self._end(step, longest))
                 return
             why, is_done = "requests that are under way do not end", False
-        elif isinstance(step, effects.Put) and step.checked and self.has_lost_client():
+        elif isinstance(step, interface.Put) and step.checked and self.has_lost_client():
             client_lost, is_done = True, False
         if is_done and self.failing:
             self.failing -= 1
             why, is_done = "an error", self.luck.random() < 0.5
         if is_done:
             why = self.kernel.carry_out(step) or why
-            if isinstance(step, effects.Put) and step.table is Table.FAIL and not self.kernel.facts.is_open:
+            if isinstance(step, interface.Put) and step.table is Table.FAIL and not self.kernel.facts.is_open:
                 self._clients.forget()
         self._step = None
         self.world.note(self.name, f"{step} {why or ('client lost' if client_lost else '')}")
-        self._tell(events.Done(facts=self.kernel.seen(), why=why, client_lost=client_lost))
+        self._tell(interface.Done(facts=self.kernel.seen(), why=why, client_lost=client_lost))
 
     def has_lost_client(self) -> bool:
         now, kernel = self.world.now, self.kernel
@@ -289,8 +288,8 @@ class Controller:
         client_lost = self.has_lost_client()
         if kernel.reaches_peer and not peer.computer.is_paused or not kernel.lending or peer.session != kernel.lending:
             self._peer_heard_at = now
-        looked = events.Looked(
-            flows=None if isinstance(self._step, effects.Put) else kernel.facts.flows,
+        looked = interface.Looked(
+            flows=None if isinstance(self._step, interface.Put) else kernel.facts.flows,
             client_lost=client_lost,
             borrower_silent=now - self._peer_heard_at >= BORROWER_SILENT_NS,
             copies=self.shelf.copies,
@@ -311,7 +310,7 @@ class Controller:
             self.computer.cancel_timer(name)
         step, self._step = self._step, None
         if step is not None and not self.kernel.blocks(step) and self.luck.random() < 0.5:
-            if not (isinstance(step, effects.Put) and step.checked):
+            if not (isinstance(step, interface.Put) and step.checked):
                 self.kernel.carry_out(step)
         replies, self._replies = self._replies, {}
         for reply in replies.values():

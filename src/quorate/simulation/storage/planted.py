@@ -9,8 +9,7 @@ from unittest import mock
 import msgspec
 
 from quorate.core.volume_export import machine, steps
-from quorate.core.volume_export.effects import CloseSessions
-from quorate.core.volume_export.facts import Facts
+from quorate.core.volume_export.interface import CloseSessions, Facts
 from quorate.core.volume_export.machine import Front
 from quorate.model.ids import SECOND
 from quorate.simulation.campaigns import Bug, register

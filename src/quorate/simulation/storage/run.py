@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 
 import msgspec
 
-from quorate.core.volume_export.facts import State
+from quorate.core.volume_export.interface import State
 from quorate.core.volume_export.machine import HOLD_LIMIT_NS
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.world import Violation, World, violation_of

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from quorate.core.volume_export.notices import Notice
+from quorate.core.volume_export.interface import Notice
 from quorate.model.ids import SECOND
 
 from .controller import Controller

@@ -9,7 +9,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Generator, Mapping
 
-from quorate.core.volume_export.notices import Notice
+from quorate.core.volume_export.interface import Notice
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.reports import ExitCode
 from quorate.simulation.world import World

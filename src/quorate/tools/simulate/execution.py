@@ -7,8 +7,8 @@ from collections.abc import Callable
 import msgspec
 from lxml import etree
 
-from quorate.core.scheduler.facts.digests import digest_of
 from quorate.core.scheduler.facts.failcounts import strip_instance
+from quorate.core.scheduler.facts.operations import digest_of
 from quorate.core.scheduler.working_set import WorkingSet
 from quorate.model.graph import Action, ActionKind, Graph, Synapse
 from quorate.model.values import add_scores, parse_score, score_text

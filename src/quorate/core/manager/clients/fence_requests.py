@@ -10,9 +10,9 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.effects import Output
 from quorate.core.fencing import Fencer
 from quorate.core.fencing.due_requests import just_done, need_of, serves
-from quorate.core.replication.output import Output
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.ids import MILLISECOND, SECOND

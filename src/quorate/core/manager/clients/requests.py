@@ -18,11 +18,11 @@ from quorate.core.alerts import Alerts
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.attributes import Attributes
 from quorate.core.controller import Controller
+from quorate.core.effects import Output
 from quorate.core.fencing import Fencer
 from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.remotes import rights
 from quorate.core.replication.outbox import NO_ROOM
-from quorate.core.replication.output import Output
 from quorate.model import entries
 from quorate.model.alerts import OWN_KINDS
 from quorate.model.ids import MILLISECOND, SECOND

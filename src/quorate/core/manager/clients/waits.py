@@ -12,7 +12,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.controller import Controller
-from quorate.core.replication.output import Output
+from quorate.core.effects import Output
 from quorate.model import entries
 from quorate.model.ids import MILLISECOND, ViewId
 from quorate.model.messages import protocol

@@ -11,11 +11,11 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration.machine import Arbitration
+from quorate.core.effects import Output
 from quorate.core.quorum import agreement
 from quorate.core.quorum.conditions import Presence, is_present, writes_no_more
 from quorate.core.replication import membership
 from quorate.core.replication.guard import CLIENT
-from quorate.core.replication.output import Output
 from quorate.model import entries
 from quorate.model.cib.remotes import remote_names
 from quorate.model.ids import SECOND

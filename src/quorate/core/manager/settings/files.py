@@ -7,7 +7,7 @@ settings. `agreed` is in each method what holds now.
 from __future__ import annotations
 
 from quorate.core import effects as fx
-from quorate.core.replication.output import Output
+from quorate.core.effects import Output
 from quorate.model import entries
 from quorate.model.messages.settings import NodeSettings
 from quorate.model.settings.agreed import Agreed, AgreedError

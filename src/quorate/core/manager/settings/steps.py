@@ -12,13 +12,13 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core.arbitration.machine import Arbitration
+from quorate.core.effects import Output
 from quorate.core.quorum import agreement
 from quorate.core.quorum.conditions import settled_by
 from quorate.core.quorum.rights import QuorumFacts, is_quorate, present_votes
 from quorate.core.replication import membership
 from quorate.core.replication.guard import CLIENT
 from quorate.core.replication.machine import Replication
-from quorate.core.replication.output import Output
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND

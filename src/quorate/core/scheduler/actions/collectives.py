@@ -11,8 +11,7 @@ from ..placement import assignment
 from ..placement.instances import find_compatible_instance, place_all
 from ..working_set import Action, Node, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.actions import find_action, op_key, order, split_key
-from ..working_set.methods import METHODS
-from ..working_set.parts import containers_of, inside, instances_of, is_interleaved
+from ..working_set.parts import METHODS, containers_of, inside, instances_of, is_interleaved
 from ..working_set.terms import FIRST_IMPLIES_THEN, MIGRATABLE, OPTIONAL, PSEUDO, RUNNABLE, UNRUNNABLE_FIRST_BLOCKS
 from .notifications import create_promotion_operations, create_pseudo_operations
 

@@ -228,7 +228,7 @@ def _fence_guest(ws: WorkingSet, node: Node) -> None:
 # A lost node is fenced because it may still run what is started elsewhere. A service that was active on a healthy node, and of which the
 # lost node certainly has nothing, is no such case: its restart in place is free of the fencing. All that is unknown counts as "may run",
 # but for an agent that only failed there while the healthy node served: it did not stop the service before, either. The executor asks
-# again when the start's turn comes, and goes by what it has seen itself (`core/executor/rights`).
+# again when the start's turn comes, and goes by what it has seen itself (`core/executor/activity`).
 # Decided here: which starts and promotions these are. Their other orderings stay, also those behind what was on the lost node. In
 # Pacemaker's recorded decisions every start waits for every fencing.
 

@@ -5,10 +5,9 @@ from __future__ import annotations
 from ..constraints.new_actions import delete_action, new_action
 from ..constraints.orders import add_ordering, order_tasks
 from ..facts.activity import is_sought
-from ..facts.digests import DigestMatch, compare, needs_host_name
 from ..facts.failcounts import Count, fail_count
 from ..facts.history_entries import active_span, in_order
-from ..facts.operations import find_config
+from ..facts.operations import DigestMatch, compare, find_config, needs_host_name
 from ..placement.colocations import node_available
 from ..placement.criteria import clear_fail_count
 from ..working_set import Node, Operation, Resource, ResourceVariant, WorkingSet

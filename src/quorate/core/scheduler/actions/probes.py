@@ -12,8 +12,7 @@ from ..facts.fencing import fence_node
 from ..facts.nodes import is_looked_for, is_ours
 from ..working_set import Discovery, Node, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.actions import cluster_action, find_action, op_key
-from ..working_set.methods import METHODS
-from ..working_set.parts import assigned_nodes, guest_connection_in
+from ..working_set.parts import METHODS, assigned_nodes, guest_connection_in
 from ..working_set.terms import IF_ON_SAME_NODE, NESTED_REMOTE_PROBE, OPTIONAL, ORDERED, UNRUNNABLE_FIRST_BLOCKS
 from . import fencing
 from .remote import RemoteState, connection_state

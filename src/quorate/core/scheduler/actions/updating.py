@@ -13,8 +13,7 @@ from quorate.model.values import INFINITY
 from ..constraints.colocations import with_this
 from ..working_set import Action, Node, Relation, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.actions import find_action, op_key, order, split_key
-from ..working_set.methods import METHODS
-from ..working_set.parts import assigned_nodes, current_role, instances_of
+from ..working_set.parts import METHODS, assigned_nodes, current_role, instances_of
 from ..working_set.terms import (
     ALWAYS_IN_GRAPH,
     ASYMMETRIC,

@@ -7,8 +7,7 @@ from typing import TYPE_CHECKING
 from quorate.model.sentences import say
 from quorate.model.values import INFINITY, is_true, parse_score
 
-from ..facts.options import resolve
-from ..facts.resource_options import parse_role
+from ..facts.options import parse_role, resolve
 from ..working_set import Colocation, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.parts import replica_with_container
 from ..working_set.terms import IF_REQUIRED_ON_SAME_NODE

@@ -10,8 +10,7 @@ from quorate.model.rules import RuleInput, evaluate_rule
 from quorate.model.sentences import say
 from quorate.model.values import is_true, parse_score
 
-from ..facts.options import health_scores, resolve
-from ..facts.resource_options import parameters, parse_role
+from ..facts.options import health_scores, parameters, parse_role, resolve
 from ..working_set import Discovery, Location, Resource, Role, WorkingSet
 from .references import expand_reference, find_resource
 

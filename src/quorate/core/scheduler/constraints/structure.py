@@ -7,8 +7,7 @@ from quorate.model.values import INFINITY
 from ..facts.fencing import fence_action
 from ..working_set import Action, Node, Requires, Resource, Role, WorkingSet
 from ..working_set.actions import cluster_action, op_key
-from ..working_set.methods import METHODS
-from ..working_set.parts import guest_connection_in, is_colocated, is_ordered
+from ..working_set.parts import METHODS, guest_connection_in, is_colocated, is_ordered
 from ..working_set.terms import (
     FIRST_IMPLIES_SAME_NODE_THEN,
     FIRST_IMPLIES_THEN,

@@ -7,7 +7,7 @@ from quorate.model.sentences import Said
 from ..working_set import Action, Node, WorkingSet
 from ..working_set.actions import cluster_action
 from ..working_set.terms import OPTIONAL
-from .digests import add_fencing_digests
+from .operations import add_fencing_digests
 from .options import seconds
 
 

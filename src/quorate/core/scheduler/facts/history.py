@@ -12,7 +12,7 @@ from quorate.model.cib import status_marks
 from quorate.model.cib.holdings import FIRST, NEVER_BEGUN
 
 from ..working_set import Node, OnFail, Operation, Resource, ResourceVariant, Role, WorkingSet
-from . import resource_options, under_way, unseen
+from . import options, under_way, unseen
 from .activity import (
     apply_history,
     ban,
@@ -23,7 +23,6 @@ from .activity import (
     set_active,
     set_next_role,
 )
-from .digests import DigestMatch, compare, needs_host_name
 from .failcounts import Count, fail_count, parse_score_integer
 from .fencing import can_fence
 from .history_entries import (
@@ -51,14 +50,17 @@ from .history_entries import (
     RUNNING_PROMOTED,
     UNIMPLEMENTED,
     active_span,
+    find_resource,
     in_order,
     is_masked_probe,
     is_probe,
+    note_shutdown_lock,
     parse_operation,
+    removed_resource,
+    seek_removed,
 )
 from .history_migration import Migrations
-from .history_owner import find_resource, note_shutdown_lock, removed_resource, seek_removed
-from .operations import operation_settings
+from .operations import DigestMatch, compare, needs_host_name, operation_settings
 
 if TYPE_CHECKING:
     from lxml import etree
@@ -176,7 +178,7 @@ def _unpack_resource_history(
         if rsc.role is Role.UNKNOWN and node.index in ws.extra.get("holding", ()) and all(FIRST not in op.xml.attrib for op in ordered):
             set_active(rsc)  # it was being looked for when the node left
         apply_history(ws, rsc, node, reader.on_fail)
-    target = resource_options.target_role(rsc)
+    target = options.target_role(rsc)
     if target is not None and (rsc.next_role is Role.UNKNOWN or target < rsc.next_role):
         set_next_role(rsc, target, "target-role")
     if saved > rsc.role:

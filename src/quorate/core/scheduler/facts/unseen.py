@@ -20,8 +20,7 @@ from ..working_set import Node, OnFail, Operation, Resource, ResourceVariant, Wo
 from .activity import ban, concerned
 from .failcounts import parse_score_integer, strip_instance
 from .fencing import fence_node
-from .history_entries import PENDING, in_order, is_probe
-from .history_owner import find_member, named
+from .history_entries import PENDING, find_member, in_order, is_probe, named
 from .operations import operation_settings
 
 if TYPE_CHECKING:

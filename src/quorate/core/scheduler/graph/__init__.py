@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
+from quorate.core.scheduler.actions import remote
 from quorate.model import graph as model
 from quorate.model.cib import bundles
 from quorate.model.sentences import say
@@ -13,7 +14,7 @@ from ..actions.notifications import create_notifications
 from ..actions.under_way import is_awaited
 from ..actions.unseen import end_unseen
 from ..facts.failcounts import strip_instance
-from ..facts.resource_options import parameters
+from ..facts.options import parameters
 from ..working_set import Action, Node, Relation, Resource, ResourceVariant, WorkingSet
 from ..working_set.actions import notify_key, op_key
 from ..working_set.parts import current_node
@@ -33,7 +34,6 @@ from ..working_set.terms import (
     UNLESS_FIRST_MIGRATES,
     UNMIGRATABLE_THEN_BLOCKS,
 )
-from . import remote
 
 _CLUSTER_TASKS = frozenset(("stonith", "do_shutdown", "lrm_delete", "clear_failcount", "maintenance_nodes", "probe_complete"))
 

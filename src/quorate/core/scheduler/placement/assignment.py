@@ -1,4 +1,4 @@
-"""The choice of a node for any resource: asking its kind, and recording the answer."""
+"""The choice of a node: for any resource by asking its kind, and for a primitive by its scores."""
 
 from __future__ import annotations
 
@@ -6,12 +6,22 @@ import functools
 
 from quorate.model.values import INFINITY, score_text
 
+from ..constraints.colocations import this_with, with_this
 from ..facts.activity import set_next_role
-from ..working_set import Colocation, Node, Resource, Role, WorkingSet
-from ..working_set.methods import METHODS
+from ..working_set import Colocation, Node, QuorumPolicy, Resource, ResourceVariant, Role, WorkingSet
+from ..working_set.parts import METHODS, current_node
+from ..working_set.reasons import Cause, Reason
 from ..working_set.terms import OPTIONAL, RUNNABLE
-from .colocations import node_available
-from .utilization import compare_capacity, consume_capacity, release_capacity
+from .colocations import (
+    Effect,
+    add_dependent_scores,
+    any_available,
+    apply_to_priority,
+    apply_to_scores,
+    effect_of,
+    node_available,
+)
+from .utilization import ban_insufficient_capacity, compare_capacity, consume_capacity, release_capacity
 
 
 def show_scores(ws: WorkingSet, rsc: Resource, label: str) -> None:
@@ -121,3 +131,151 @@ def place(
 def node_may_come_up(node: Node) -> bool:
     """A guest that is not up yet comes with its container."""
     return not node.standby and not node.maintenance
+
+
+# ---- primitives ------------------------------------------------------------------------------------------------------
+
+
+def assign_primitive(ws: WorkingSet, rsc: Resource, prefer: Node | None, stop_if_fail: bool) -> Node | None:
+    if rsc.parent is not None and not rsc.parent.assigning and rsc.provisional and rsc.parent.provisional:
+        assign(ws, rsc.parent, prefer, stop_if_fail)
+    if not rsc.provisional:
+        return rsc.assigned
+    if rsc.assigning:
+        return None
+    rsc.assigning = True
+    _gather(ws, rsc)
+    if rsc.next_role is Role.STOPPED:
+        rsc.allowed = {node.index: -INFINITY for node in ws.nodes}
+        rsc.reasons.append(Reason(Cause.TARGET_ROLE, rsc.next_role_reason, -1, -INFINITY))
+    elif (
+        rsc.next_role > rsc.role and not ws.has_quorum and ws.quorum_policy is QuorumPolicy.FREEZE
+    ):
+        set_next_role(rsc, rsc.role, "no-quorum-policy=freeze")
+    show_scores(ws, rsc, "pcmk__primitive_assign")
+    if ws.fencing_enabled and not ws.have_fencing_device:
+        rsc.managed = False
+    if not rsc.managed:
+        set_next_role(rsc, rsc.role, "unmanaged")
+        rsc.reasons.append(Reason(Cause.UNMANAGED))
+        place(ws, rsc, current_node(rsc), True, stop_if_fail)
+    elif ws.stop_all:
+        rsc.reasons.append(Reason(Cause.OPTION, "stop-all-resources"))
+        place(ws, rsc, None, True, stop_if_fail)
+    else:
+        _choose(ws, rsc, prefer, stop_if_fail)
+    rsc.assigning = False
+    if rsc.is_remote_connection:
+        _connection_assigned(ws, rsc)
+    return rsc.assigned
+
+
+def _gather(ws: WorkingSet, rsc: Resource) -> None:
+    """Colocations count here: mandatory ones first, so that as many as possible are met."""
+    depends, depended = this_with(rsc), with_this(rsc)
+    if depends:
+        for constraint in depends:
+            if constraint.mandatory:
+                _apply_this_with(ws, constraint, rsc)
+    for constraint in depended:
+        if constraint.mandatory:
+            add_dependent_scores(ws, constraint, rsc)
+    for constraint in depends:
+        if not constraint.mandatory:
+            _apply_this_with(ws, constraint, rsc)
+    for constraint in depended:
+        if not constraint.mandatory:
+            add_dependent_scores(ws, constraint, rsc)
+    for constraint in depended:
+        if constraint.score <= -INFINITY:
+            _keep_away(rsc, constraint)
+
+
+def _keep_away(rsc: Resource, constraint: Colocation) -> None:
+    """Ban the primary from the node on which its dependent is placed already. Only where constraints lead in a circle does the dependent
+    have its place before the primary: the ban holds for both (docs/decisions/0112)."""
+    dependent = constraint.dependent
+    if (
+        dependent.kind is ResourceVariant.PRIMITIVE and not dependent.provisional and dependent.assigned is not None
+        and constraint.dependent_role is constraint.primary_role is Role.UNKNOWN and constraint.node_attribute == "#uname"
+        and dependent.assigned.index in rsc.allowed
+    ):
+        rsc.allowed[dependent.assigned.index] = -INFINITY
+
+
+def _apply_this_with(ws: WorkingSet, constraint: Colocation, rsc: Resource) -> None:
+    archive: dict[int, int] | None = None
+    if constraint.dependent_role >= Role.PROMOTED or -INFINITY < constraint.score < 0:
+        archive = dict(rsc.allowed)
+    primary = constraint.primary
+    if primary.provisional:
+        assign(ws, primary)
+    before = None if ws.ledger is None else dict(rsc.allowed)
+    apply_colocation(ws, rsc, primary, constraint, True)
+    if archive is not None and not any_available(ws, rsc.allowed):
+        rsc.allowed = archive
+    if ws.ledger is not None and before is not None:
+        ws.ledger.note(rsc, Cause.COLOCATION, constraint, before)
+
+
+def follow_primary(ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation) -> None:
+    """A primitive leaves it to the primary."""
+    METHODS[primary.kind].attract(ws, dependent, primary, constraint)
+
+
+def attract_to_primitive(ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation) -> None:
+    effect = effect_of(dependent, primary, constraint)
+    if effect == Effect.LOCATION:
+        apply_to_scores(ws, dependent, primary, constraint)
+    elif effect == Effect.ROLE:
+        apply_to_priority(dependent, primary, constraint)
+
+
+def _choose(ws: WorkingSet, rsc: Resource, prefer: Node | None, stop_if_fail: bool) -> None:
+    before = None if ws.ledger is None else dict(rsc.allowed)
+    limited = ban_insufficient_capacity(ws, rsc)
+    if ws.ledger is not None and before is not None:
+        ws.ledger.note(rsc, Cause.UTILIZATION, None, before)
+    if prefer is None and limited is not None:
+        prefer = limited
+    allowed = rsc.allowed
+    nodes = ws.nodes
+    ordered = sort_nodes(ws, list(allowed), allowed, current_node(rsc)) if allowed else []
+    chosen: Node | None = None
+    score = 0
+    if prefer is not None:
+        wanted = allowed.get(prefer.index)
+        if wanted is not None and ordered and wanted >= 0:
+            best = allowed[ordered[0]]
+            if wanted >= best and node_available(prefer):
+                chosen, score = prefer, wanted
+    if chosen is None and ordered:
+        index = ordered[0]
+        chosen, score = nodes[index], allowed[index]
+        clone = rsc.parent
+        unique_instance = clone is not None and clone.kind is ResourceVariant.CLONE and clone.unique
+        if not unique_instance and score > 0 and node_available(chosen):
+            running = current_node(rsc)
+            if running is not None and not node_available(running):
+                running = None
+            if running is not None:
+                for other in ordered[1:]:
+                    if allowed[other] != score:
+                        break
+                    if nodes[other] is running:
+                        chosen = running
+    place(ws, rsc, chosen, False, stop_if_fail, score)
+    rsc.reasons.append(Reason(Cause.BEST if rsc.assigned is not None else Cause.NO_NODE, None,
+                              rsc.assigned.index if rsc.assigned is not None else -1, score))
+
+
+def _connection_assigned(ws: WorkingSet, rsc: Resource) -> None:
+    remote = ws.node_by_name.get(rsc.id)
+    if remote is None:
+        return
+    if rsc.assigned is not None and rsc.next_role is not Role.STOPPED:
+        remote.online = True
+        if remote.unseen:
+            remote.unclean = False
+    else:
+        remote.shutdown = True

@@ -1,10 +1,14 @@
-"""What a resource consists of, and where it is."""
+"""What a resource consists of, where it is, and the table of what each kind does in its own way."""
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
+import msgspec
+
 from quorate.model.values import is_true
 
-from . import BundleReplica, Node, Resource, WorkingSet
+from . import Action, BundleReplica, Colocation, Node, Resource, WorkingSet
 from .terms import Requires, ResourceVariant, Role
 
 
@@ -161,3 +165,22 @@ def guest_connection_in(ws: WorkingSet, rsc: Resource) -> Resource | None:
         if filler.is_remote_connection:
             return filler
     return None
+
+
+# ---- the kinds of resources ------------------------------------------------------------------------------------------
+# One table for all stages, so that none imports one after it. `pipeline` fills it.
+
+
+class Methods(msgspec.Struct, frozen=True, kw_only=True, eq=False):
+    """One row of the table."""
+
+    internal_constraints: Callable[[WorkingSet, Resource], None]
+    assign: Callable[[WorkingSet, Resource, Node | None, bool], Node | None]
+    follow: Callable[[WorkingSet, Resource, Resource, Colocation], None]  # as the dependent of a colocation
+    attract: Callable[[WorkingSet, Resource, Resource, Colocation], None]  # as its primary
+    create_actions: Callable[[WorkingSet, Resource], None]
+    action_flags: Callable[[Resource, Action, Node | None], int]
+    probe: Callable[[WorkingSet, Resource, Node], bool]
+
+
+METHODS: list[Methods] = []  # by `ResourceVariant`
