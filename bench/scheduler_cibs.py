@@ -14,7 +14,7 @@ from typing import Final
 from lxml import etree
 
 from quorate.core.scheduler import schedule_bytes
-from quorate.core.scheduler.facts.operations import digest_of
+from quorate.model.cib.digests import parameters_digest
 from quorate.model.graph import Action, ActionKind
 
 NOW: Final = 1_795_261_900
@@ -159,4 +159,4 @@ def _record(places: dict[str, etree._Element], entries: dict[tuple[str, str], et
         "id": key, "operation_key": f"{action.resource}_{action.operation}_{interval}", "operation": action.operation,
         "crm_feature_set": "3.16.1", "transition-key": transition, "transition-magic": f"0:{target};{transition}",
         "exit-reason": "", "call-id": str(action.id), "rc-code": target, "op-status": "0", "interval": interval,
-        "last-rc-change": str(NOW - 60), "exec-time": "5", "queue-time": "0", "op-digest": digest_of(parameters)})
+        "last-rc-change": str(NOW - 60), "exec-time": "5", "queue-time": "0", "op-digest": parameters_digest(parameters)})

@@ -7,8 +7,9 @@ from lxml import etree
 
 from quorate.core.scheduler import schedule, unpack
 from quorate.core.scheduler.actions.remote import router_node
-from quorate.core.scheduler.facts.operations import digest_of, operation_settings
+from quorate.core.scheduler.facts.operations import operation_settings
 from quorate.core.scheduler.working_set import Action, OnFail, Requires, Role, WorkingSet
+from quorate.model.cib.digests import parameters_digest
 from quorate.model.sentences import Said, say
 from tests.build import NOW, history, live_cib, primitive
 from tests.unit.scheduler.test_guests import FENCER, FENCING, remote_state, with_remote
@@ -249,7 +250,7 @@ def failed_start(digest: str) -> etree._Element:
 
 def test_a_fail_count_that_is_about_to_be_cleared_drives_nothing_away() -> None:
     assert ("a_start_0", "n1") in actions(failed_start("0" * 32))
-    assert ("a_start_0", "n1") not in actions(failed_start(digest_of({})))
+    assert ("a_start_0", "n1") not in actions(failed_start(parameters_digest({})))
 
 
 def test_history_of_what_was_removed_while_it_failed_is_kept_until_it_is_stopped() -> None:

@@ -13,7 +13,7 @@ from quorate.model.sentences import Sentence, say
 from . import bonds, fencing, live, outages, quorum, services, storage, timing
 from .bonds import left_behind
 from .condition import UNDER_WAY, State, serves, state_of, with_failures
-from .departure import Cost, cost_of_leaving, objection_to_reload, services_lost_by_rest
+from .departure import cost_of_leaving, objection_to_reload, services_lost_by_rest
 from .facts import Card, Facts, MachineFacts, MachineProblem, Peer, Running, stance_of
 from .findings import Finding, Point, Rank, Severity, as_line, in_full
 from .live import problem_of_room
@@ -26,7 +26,6 @@ __all__ = [
     "CODES",
     "UNDER_WAY",
     "Card",
-    "Cost",
     "Crowded",
     "Diagnosis",
     "Facts",

@@ -62,7 +62,6 @@ class ClusterStates:
         self.nodes |= {node.name: state_beside(node, fenced) for node in beside}
         failures = with_failures(self.ws)
         known = [rsc for rsc in self.ws.resources if _is_service(rsc) and not rsc.removed]
-        self.has_services = bool(known)
         self.without_ticket = tuple(rsc for rsc in known if not is_disabled(rsc) and not _has_ticket(rsc))
         self.disabled = tuple(rsc.id for rsc in known if is_disabled(rsc))
         states = {rsc.id: state_of(rsc, failures) for rsc in known}

@@ -14,7 +14,6 @@ from __future__ import annotations
 from collections import OrderedDict, deque
 from collections.abc import Callable, Collection, Mapping, Sequence
 
-from quorate.core import effects
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.parts import ManagerPart, Moment
@@ -495,7 +494,7 @@ class Executor(ManagerPart):
             monitor.said = said
         failed = has_failed(ended[0], ended[1], job.request.key)
         about = {"resource": job.request.resource, "operation": job.request.operation}
-        self._effects += effects.agent_reports(event.errors, failed=failed, **about)
+        self._effects += fx.agent_reports(event.errors, failed=failed, **about)
 
     def _device_checked(self, name: Name, request: ActionRequest, ended: results.Outcome) -> results.Outcome:
         rc, status, reason = ended

@@ -13,7 +13,7 @@ from typing import TypeVar
 
 import msgspec
 
-from quorate.core.quorum.conditions import Presence, settled_by
+from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
 from quorate.model.agents import shortened
 from quorate.model.cib import Cib
@@ -124,11 +124,6 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
         return {name: record.presence for name, record in sorted(self.nodes.items())}
 
     @property
-    def absent_down(self) -> tuple[str, ...]:
-        """Absent nodes that certainly hold nothing, sorted."""
-        return tuple(name for name, record in sorted(self.nodes.items()) if settled_by(record.presence) is not None)
-
-    @property
     def fenced(self) -> tuple[tuple[str, str], ...]:
         """(node, boot id) of those that are off by a device's or a person's word."""
         return tuple(
@@ -143,12 +138,6 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
         requests = (fence.request for fence in self.fences.values() if fence.is_open)
         boots = self.boot_ids
         return frozenset(each.target for each in requests if each.action != "on" and each.boot_id == boots.get(each.target, ""))
-
-    @property
-    def shutting_down(self) -> tuple[str, ...]:
-        """Nodes with a committed shutdown that have been let go, sorted (those that wait carry the attribute
-        `shutdown`)."""
-        return tuple(name for name, record in sorted(self.nodes.items()) if record.leaving)
 
     def record(self, name: str) -> NodeRecord:
         """The record of a node, made if it was never heard of (remote nodes and removed ones have id 0)."""

@@ -8,8 +8,8 @@ import msgspec
 from lxml import etree
 
 from quorate.core.scheduler.facts.failcounts import strip_instance
-from quorate.core.scheduler.facts.operations import digest_of
 from quorate.core.scheduler.working_set import WorkingSet
+from quorate.model.cib.digests import parameters_digest
 from quorate.model.graph import Action, ActionKind, Graph, Synapse
 from quorate.model.values import add_scores, parse_score, score_text
 
@@ -45,7 +45,7 @@ def _digest(action: Action, interval: int) -> str:
     pairs.pop("pcmk_external_ip", None)
     if interval:
         pairs["CRM_meta_timeout"] = action.attributes.get("CRM_meta_timeout", "20000")
-    return digest_of(pairs)
+    return parameters_digest(pairs)
 
 
 class Execution:

@@ -1,6 +1,6 @@
 """What clients want changed, as entries of the log.
 
-Decided here: what is refused before it is logged, and what is logged in its place. `changes` judges a change of the configuration by its
+Decided here: what is refused before it is logged, and what is logged in its place. `access` judges a change of the configuration by its
 contents; `open_requests` sees an entry through.
 """
 

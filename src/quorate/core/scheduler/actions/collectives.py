@@ -9,10 +9,18 @@ from quorate.model.values import INFINITY
 from ..constraints.new_actions import new_action, pseudo_action
 from ..placement import assignment
 from ..placement.instances import find_compatible_instance, place_all
-from ..working_set import Action, Node, Resource, ResourceVariant, Role, WorkingSet
+from ..working_set import Action, Node, Resource, ResourceVariant, WorkingSet
 from ..working_set.actions import find_action, op_key, order, split_key
 from ..working_set.parts import METHODS, containers_of, inside, instances_of, is_interleaved
-from ..working_set.terms import FIRST_IMPLIES_THEN, MIGRATABLE, OPTIONAL, PSEUDO, RUNNABLE, UNRUNNABLE_FIRST_BLOCKS
+from ..working_set.terms import (
+    DONE_TASK,
+    FIRST_IMPLIES_THEN,
+    MIGRATABLE,
+    OPTIONAL,
+    PSEUDO,
+    RUNNABLE,
+    UNRUNNABLE_FIRST_BLOCKS,
+)
 from .notifications import create_promotion_operations, create_pseudo_operations
 
 STARTING, STOPPING, ACTIVE, RESTARTING = 1, 2, 4, 8
@@ -36,7 +44,7 @@ def clone_flags(clone: Resource, action: Action, node: Node | None) -> int:
     return _collective_flags(clone.children, action, node)
 
 
-_STARTED_TASK = {"running": "start", "stopped": "stop", "promoted": "promote", "demoted": "demote"}
+_STARTED_TASK = {done: task for task, done in DONE_TASK.items()}
 
 
 def _original_task(action: Action) -> str:
@@ -229,9 +237,9 @@ def update_interleaved(
     current = first.key.endswith(("_stopped_0", "_demoted_0"))  # where it was, not where it will be
     changed = 0
     for then_instance in instances_of(then.rsc):
-        first_instance = find_compatible_instance(ws, then_instance, first.rsc, Role.UNKNOWN, current)
+        first_instance = find_compatible_instance(ws, then_instance, first.rsc, current)
         if first_instance is None:
-            if _unassign_if_mandatory(updater, first, then, then_instance, kind, current):
+            if _unassign_if_mandatory(updater, then_instance, kind, current):
                 changed |= 2
             continue
         first_action = _instance_action(first, first_instance, None, True)
@@ -245,13 +253,9 @@ def update_interleaved(
         if result & 2:
             changed |= 2
             updater.push(then_action)
-            for after in reversed(then_action.after):
-                updater.push(after.action)
         if result & 1:
             changed |= 1
             updater.push(first_action)
-            for after in reversed(first_action.after):
-                updater.push(after.action)
     return changed
 
 
@@ -264,20 +268,16 @@ def _instance_action(action: Action, instance: Resource, node: Node | None, is_f
         if inner is not None and (task != "stop" if is_first else task in ("promote", "demote")):
             rsc, node = inner, None
     if rsc.children and is_first:
-        done = {"start": "running", "stop": "stopped", "promote": "promoted", "demote": "demoted"}.get(task, task)
+        done = DONE_TASK.get(task, task)
         found = find_action(rsc, None, done, None)
         if found is not None:
             return found
     return find_action(rsc, None, task, node)
 
 
-def _unassign_if_mandatory(
-    updater: UpdatesRelations, first: Action, then: Action, instance: Resource, kind: int, current: bool,
-) -> bool:
+def _unassign_if_mandatory(updater: UpdatesRelations, instance: Resource, kind: int, current: bool) -> bool:
     """An instance without a neighbour to wait for cannot start."""
-    if current:
-        return False
-    if not kind & (UNRUNNABLE_FIRST_BLOCKS | FIRST_IMPLIES_THEN):
+    if current or not kind & (UNRUNNABLE_FIRST_BLOCKS | FIRST_IMPLIES_THEN):
         return False
     ws = updater.ws
     before = _assigned_anywhere(instance)
@@ -291,8 +291,6 @@ def _unassign_if_mandatory(
         place_all(ws, instance)
     for action in _all_actions(instance):
         updater.push(action)
-        for after in reversed(action.after):
-            updater.push(after.action)
     return before
 
 

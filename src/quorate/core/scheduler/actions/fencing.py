@@ -117,8 +117,7 @@ def _order_resource(ws: WorkingSet, rsc: Resource, fencing: Action) -> None:
     assert target is not None
     for action in rsc.actions:
         # a migration is a start elsewhere
-        needs = rsc.requires if action.task in ("migrate_to", "migrate_from") else (
-            required_rights(ws, rsc, action.task, action.settings))
+        needs = rsc.requires if action.task in ("migrate_to", "migrate_from") else required_rights(rsc, action.task)
         if needs >= Requires.FENCING:
             if not is_free_of_fencing(ws, rsc, action.task, action.node):
                 order(fencing, action, ORDERED)
@@ -139,7 +138,7 @@ def _is_known(rsc: Resource, node: Node) -> bool:
 def _stops(ws: WorkingSet, rsc: Resource, fencing: Action, target: Node) -> None:
     top = rsc.top
     implicit = rsc.requires >= Requires.FENCING or target.is_guest
-    stops = [action for action in find_actions(rsc, op_key(rsc.id, "stop"), target)]
+    stops = find_actions(rsc, op_key(rsc.id, "stop"), target)
     parent_stop = find_action(top, None, "stop", None) if stops and implicit else None
     for action in stops:
         action.flags |= PSEUDO | RUNNABLE
@@ -154,9 +153,7 @@ def _stops(ws: WorkingSet, rsc: Resource, fencing: Action, target: Node) -> None
         assert node is not None
         if not node.online or node.unclean or rsc.failed:
             action.flags |= PSEUDO | RUNNABLE
-            if rsc.is_bundled:
-                continue
-            if implicit:
+            if implicit and not rsc.is_bundled:
                 order(fencing, action, GUEST_ALLOWED | ORDERED)
 
 
@@ -168,22 +165,10 @@ def _is_unfenced(node: Node) -> bool:
     return text is not None and parse_score_integer(text) != 0
 
 
-def trigger_unfencing(ws: WorkingSet, rsc: Resource | None, node: Node | None, reason: str, dependency: Action | None) -> None:
-    if not ws.enable_unfencing:
-        return
-    if rsc is not None and not rsc.is_unfencing_device and not rsc.is_fencing_device:
-        return
-    if node is not None:
-        if node.online and not node.unclean and not node.shutdown:
-            unfence = fence_action(ws, node, "on", False, reason)
-            if dependency is not None:
-                order(unfence, dependency, ORDERED)
-        return
-    if rsc is not None:
-        for index in sorted(rsc.allowed):
-            candidate = ws.nodes[index]
-            if candidate.online and not candidate.unclean and not candidate.shutdown:
-                trigger_unfencing(ws, rsc, candidate, reason, dependency)
+def trigger_unfencing(ws: WorkingSet, rsc: Resource | None, node: Node, reason: str) -> None:
+    """Have a node unfenced, if it is there. A change of `rsc` is a reason only if that is a fencing device."""
+    if ws.enable_unfencing and (rsc is None or rsc.is_fencing_device) and node.online and not node.unclean and not node.shutdown:
+        fence_action(ws, node, "on", False, reason)
 
 
 def order_vs_unfence(ws: WorkingSet, rsc: Resource, node: Node, action: Action, flags: int) -> None:
@@ -195,7 +180,7 @@ def order_vs_unfence(ws: WorkingSet, rsc: Resource, node: Node, action: Action, 
     unfence = fence_action(ws, node, "on", True, None)
     order(unfence, action, flags)
     if not _is_unfenced(node):
-        trigger_unfencing(ws, None, node, f"required by {rsc.id} {action.task}", None)
+        trigger_unfencing(ws, None, node, f"required by {rsc.id} {action.task}")
 
 
 def _fence_guest(ws: WorkingSet, node: Node) -> None:

@@ -74,8 +74,7 @@ def create_pseudo_operations(
         info.start_notifier = _notifier(ws, clone, "start", start, started)
     if info.stop_notifier is None:
         info.stop_notifier = _notifier(ws, clone, "stop", stop, stopped)
-        if info.start_notifier is not None and info.stop_notifier is not None:
-            order(info.stop_notifier.post_done, info.start_notifier.pre, ORDERED)
+        _order_notifiers(info.stop_notifier, info.start_notifier)
 
 
 def create_promotion_operations(
@@ -85,16 +84,17 @@ def create_promotion_operations(
     assert info is not None
     if info.promote_notifier is None:
         info.promote_notifier = _notifier(ws, clone, "promote", promote, promoted)
-        if info.promote_notifier is not None and info.start_notifier is not None:
-            order(info.start_notifier.post_done, info.promote_notifier.pre, ORDERED)
-        if info.promote_notifier is not None and info.stop_notifier is not None:
-            order(info.stop_notifier.post_done, info.promote_notifier.pre, ORDERED)
+        for earlier in (info.start_notifier, info.stop_notifier):
+            _order_notifiers(earlier, info.promote_notifier)
     if info.demote_notifier is None:
         info.demote_notifier = _notifier(ws, clone, "demote", demote, demoted)
-        if info.demote_notifier is not None:
-            for later in (info.stop_notifier, info.start_notifier, info.promote_notifier):
-                if later is not None:
-                    order(info.demote_notifier.post_done, later.pre, ORDERED)
+        for later in (info.stop_notifier, info.start_notifier, info.promote_notifier):
+            _order_notifiers(info.demote_notifier, later)
+
+
+def _order_notifiers(first: Notifier | None, then: Notifier | None) -> None:
+    if first is not None and then is not None:
+        order(first.post_done, then.pre, ORDERED)
 
 
 # ---- the notifications themselves -------------------------------------------------------------------------------
@@ -165,13 +165,12 @@ def _make_keys(ws: WorkingSet, rsc: Resource, notifier: Notifier) -> None:
     for name in ("unpromoted", "slave"):
         keys[f"notify_{name}_resource"], keys[f"notify_{name}_uname"] = unpromoted
     keys["notify_inactive_resource"] = _texts(entries.get("inactive", []))[0]
-    nodes = sorted((ws.nodes[index].name for index in notifier.allowed or {}), key=_node_order)
+    nodes = sorted(ws.nodes[index].name for index in notifier.allowed or {})
     keys["notify_available_uname"] = " ".join(nodes) or " "
-    everyone = [node for node in ws.nodes]
-    keys["notify_all_uname"] = " ".join(sorted((node.name for node in everyone), key=_node_order)) or " "
+    keys["notify_all_uname"] = " ".join(sorted(node.name for node in ws.nodes)) or " "
     if rsc.meta.get("container-attribute-target") == "host":
         hosts: list[str] = []
-        for node in sorted(everyone, key=lambda entry: _node_order(entry.name)):
+        for node in sorted(ws.nodes, key=lambda entry: entry.name):
             host = node.name
             if node.is_guest and node.remote_resource is not None and node.remote_resource.container is not None:
                 places = node.remote_resource.container.running_on
@@ -182,10 +181,6 @@ def _make_keys(ws: WorkingSet, rsc: Resource, notifier: Notifier) -> None:
         for made in (notifier.pre, notifier.pre_done, notifier.post, notifier.post_done):
             if made is not None:
                 made.flags &= ~OPTIONAL
-
-
-def _node_order(name: str) -> str:
-    return name
 
 
 def _make_actions(ws: WorkingSet, rsc: Resource, notifier: Notifier) -> None:
@@ -250,5 +245,4 @@ def order_after_fencing(ws: WorkingSet, stop: Action, rsc: Resource, fencing: Ac
     assert stop.node is not None
     notifier.keys["notify_stop_resource"] = rsc.id
     notifier.keys["notify_stop_uname"] = stop.node.name
-    top = rsc.top
-    _make_actions(ws, top, notifier)
+    _make_actions(ws, rsc.top, notifier)

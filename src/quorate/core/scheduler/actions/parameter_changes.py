@@ -93,7 +93,7 @@ def _agent_changed(
     history."""
     if agent == (rsc.agent_class or None, rsc.agent_provider or None, rsc.agent_type or None):
         return False
-    trigger_unfencing(ws, rsc, node, "Device definition changed", None)
+    trigger_unfencing(ws, rsc, node, "Device definition changed")
     if active:
         new_action(ws, rsc, op_key(rsc.id, "stop"), "stop", node, False)
         rsc.start_pending = True
@@ -121,7 +121,7 @@ def _changed(ws: WorkingSet, rsc: Resource, node: Node, op: Operation, expired: 
         _force(ws, rsc, node, op)
         return True
     if op.interval_ms:
-        trigger_unfencing(ws, rsc, node, "Device parameters changed (reschedule)", None)
+        trigger_unfencing(ws, rsc, node, "Device parameters changed (reschedule)")
         action = new_action(ws, rsc, op_key(rsc.id, op.task, op.interval_ms), op.task, node, True)
         action.flags |= RESCHEDULE
     elif op.xml.get("op-restart-digest") is not None:
@@ -137,7 +137,7 @@ def _force(ws: WorkingSet, rsc: Resource, node: Node, op: Operation) -> None:
     task = op.task if op.interval_ms else "start"
     action = new_action(ws, rsc, op_key(rsc.id, task, op.interval_ms), task, None, False)
     action.reason = "resource definition change"
-    trigger_unfencing(ws, rsc, node, "Device parameters changed", None)
+    trigger_unfencing(ws, rsc, node, "Device parameters changed")
 
 
 def _reload(ws: WorkingSet, rsc: Resource, node: Node) -> None:
@@ -167,14 +167,11 @@ def clear_removed_fail_counts(ws: WorkingSet) -> None:
 # Forgetting: history entries of removed resources.
 
 
-def schedule_cleanup(ws: WorkingSet, rsc: Resource, node: Node, optional: bool) -> bool:
+def schedule_cleanup(ws: WorkingSet, rsc: Resource, node: Node, optional: bool) -> None:
     """Remove the resource's history from the node."""
-    if rsc.failed:
-        return False
-    if node is None or node.unclean or not node.online:
-        return False
+    if rsc.failed or node.unclean or not node.online:
+        return
     delete_action(ws, rsc, node, optional)
     flags = FIRST_IMPLIES_THEN if optional else ORDERED
     order_tasks(ws, rsc, "stop", rsc, "delete", flags)
     order_tasks(ws, rsc, "delete", rsc, "start", flags)
-    return True

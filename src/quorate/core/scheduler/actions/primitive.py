@@ -42,15 +42,15 @@ def _step(ws: WorkingSet, rsc: Resource, role: Role, following: Role, node: Node
         return
     if following is Role.STOPPED:
         if role is not Role.PROMOTED:
-            _stop(ws, rsc, node, optional)
+            _stop(ws, rsc, optional)
     elif role is Role.STOPPED:
         _start(ws, rsc, node, optional)
     elif following is Role.PROMOTED:
         _promote(ws, rsc, node, optional)
     elif role is Role.PROMOTED:
-        _demote(ws, rsc, node, optional)
+        _demote(ws, rsc, optional)
     elif role is Role.UNPROMOTED and following is Role.STARTED:
-        _stop(ws, rsc, node, optional)
+        _stop(ws, rsc, optional)
 
 
 def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
@@ -140,7 +140,7 @@ def _expected_here(rsc: Resource, node: Node | None) -> bool:
     )
 
 
-def _stop(ws: WorkingSet, rsc: Resource, node: Node | None, optional: bool) -> None:
+def _stop(ws: WorkingSet, rsc: Resource, optional: bool) -> None:
     for current in list(rsc.running_on):
         if _expected_here(rsc, current):
             continue
@@ -180,9 +180,7 @@ def _runs_on(ws: WorkingSet, rsc: Resource, node: Node | None, action: Action) -
 
 
 def _promote(ws: WorkingSet, rsc: Resource, node: Node | None, optional: bool) -> None:
-    runnable = all(start.runnable for start in find_actions(rsc, op_key(rsc.id, "start"), node)) if node else all(
-        start.runnable for start in find_actions(rsc, op_key(rsc.id, "start")))
-    if runnable:
+    if all(start.runnable for start in find_actions(rsc, op_key(rsc.id, "start"), node)):
         promote = promote_action(ws, rsc, node, optional)
         if _expected_here(rsc, node):
             promote.flags |= PSEUDO
@@ -193,7 +191,7 @@ def _promote(ws: WorkingSet, rsc: Resource, node: Node | None, optional: bool) -
         promote.flags &= ~RUNNABLE
 
 
-def _demote(ws: WorkingSet, rsc: Resource, node: Node | None, optional: bool) -> None:
+def _demote(ws: WorkingSet, rsc: Resource, optional: bool) -> None:
     for current in list(rsc.running_on):
         if not _expected_here(rsc, current):
             demote_action(ws, rsc, current, optional)

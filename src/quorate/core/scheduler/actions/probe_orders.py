@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from ..facts.nodes import is_ours
 from ..placement.instances import find_compatible_instance
-from ..working_set import Action, Resource, ResourceVariant, Role, WorkingSet
+from ..working_set import Action, Resource, ResourceVariant, WorkingSet
 from ..working_set.actions import find_actions, op_key, order
 from ..working_set.parts import is_interleaved
 from ..working_set.terms import (
@@ -220,7 +220,7 @@ def _restarted(ws: WorkingSet, probed: Resource, start: Action, seen: set[int]) 
             if rsc.kind is ResourceVariant.CLONE:
                 interleave = is_interleaved(rsc)
                 if interleave:
-                    compatible = find_compatible_instance(ws, probed, rsc, Role.UNKNOWN, False)
+                    compatible = find_compatible_instance(ws, probed, rsc, False)
         for relation in list(after.after):
             if not relation.flags & FIRST_IMPLIES_THEN:
                 other = relation.action.rsc

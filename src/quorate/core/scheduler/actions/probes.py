@@ -88,11 +88,10 @@ def _wanted(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
             return False  # it is only emptied. A container that shares its machine's network would find that machine's addresses
         if rsc.is_fencing_device or rsc.is_remote_connection:
             return False
-        if node.is_guest and guest_connection_in(ws, rsc) is not None:
+        if node.is_guest and guest_connection_in(rsc) is not None:
             return False
-    if rsc.container is not None and not rsc.is_remote_connection:
-        if not rsc.is_bundled:
-            return False
+    if rsc.container is not None and not rsc.is_remote_connection and not rsc.is_bundled:
+        return False
     # in a bundle's own node nothing is looked for but what the bundle keeps there, whatever else a rule may let in
     discovery = rsc.discovery.get(node.index, Discovery.NEVER if node.exclusive else Discovery.ALWAYS)
     if rsc.exclusive_discovery or rsc.top.exclusive_discovery:

@@ -24,16 +24,14 @@ class _Recurring:
 
 def _configured(ws: WorkingSet, rsc: Resource) -> list[_Recurring]:
     found: list[_Recurring] = []
-    seen: set[tuple[str, int]] = set()
     places = [(op.name, op.interval_ms) for op in rsc.configured]
     for op in rsc.configured:
         interval, name = op.interval_ms, op.name
         if interval == 0 or name is None:
             continue
-        if (name, interval) in seen or places.count((name, interval)) > 1:
+        if places.count((name, interval)) > 1:
             ws.warn("op-twice", say("warnings.op-twice", operation=name, interval_ms=interval, resource=rsc.id), rsc.id, "error")
             continue
-        seen.add((name, interval))
         if name in _NOT_RECURRING:
             ws.warn("op-recurring", say("warnings.op-recurring", operation=name, resource=rsc.id), rsc.id)
             continue

@@ -183,19 +183,14 @@ def downed_by(ws: WorkingSet, action: Action) -> tuple[str, ...]:
 
 def maintenance_action(ws: WorkingSet) -> None:
     """Remote nodes that enter or leave maintenance are told: one cluster action for all."""
-    changed = [node for node in ws.ordered_nodes if node.is_remote_or_guest and node.maintenance != node.remote_maintenance]
-    if not changed:
-        return
-    action = cluster_action(ws, "maintenance_nodes", "maintenance_nodes", None, False)
-    action.flags |= PSEUDO | RUNNABLE
-    ws.extra["maintenance_changes"] = changed
+    if any(node.is_remote_or_guest and node.maintenance != node.remote_maintenance for node in ws.ordered_nodes):
+        action = cluster_action(ws, "maintenance_nodes", "maintenance_nodes", None, False)
+        action.flags |= PSEUDO | RUNNABLE
 
 
-def substitute_address(ws: WorkingSet, rsc: Resource, action: Action, attributes: dict[str, str]) -> None:
+def substitute_address(rsc: Resource, attributes: dict[str, str]) -> None:
     """The connection into a container without an address of its own goes to the container's host."""
     if rsc.is_remote_connection and attributes.get("addr") == "#uname" and rsc.container is not None:
         host = rsc.container.assigned or current_node(rsc.container)
-        if action.task == "stop" and rsc.container.running_on:
-            host = rsc.container.assigned or current_node(rsc.container)
         if host is not None:
             attributes["addr"] = host.name

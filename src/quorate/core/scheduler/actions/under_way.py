@@ -10,12 +10,10 @@ from ..constraints.new_actions import demote_action
 from ..facts.under_way import UNDOES, Begun, Place, all_begun
 from ..working_set import Action, Node, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.actions import find_actions, op_key, order
-from ..working_set.terms import OPTIONAL, ORDERED, PSEUDO, RUNNABLE
+from ..working_set.terms import DONE_TASK, OPTIONAL, ORDERED, PSEUDO, RUNNABLE
 
 if TYPE_CHECKING:
     from quorate.model.graph import Graph
-
-_ENDED = {"start": "running", "promote": "promoted"}  # the event of a group or a clone
 
 
 # ---- the second look --------------------------------------------------------------------------------------------
@@ -63,7 +61,7 @@ def _await(ws: WorkingSet, rsc: Resource, task: str) -> None:
     awaited: set[tuple[str, str]] = ws.extra.setdefault("awaited", set())
     holder: Resource | None = rsc
     while holder is not None:
-        awaited |= {(holder.id, each) for each in (task, _ENDED[task], "notify", "notified")}
+        awaited |= {(holder.id, each) for each in (task, DONE_TASK[task], "notify", "notified")}
         awaited |= {(fellow.id, "notify") for fellow in holder.children}
         holder = holder.parent
 
@@ -98,7 +96,7 @@ def adopt(ws: WorkingSet) -> None:
         if action is not None:
             adopted[action.id] = begun.op.xml.get("transition-key") or ""
     for begun in all_begun(ws):
-        if begun.op.task == "promote" and (clone := _clone(begun.rsc)) is not None:
+        if begun.op.task == "promote" and (clone := begun.rsc.enclosing_clone) is not None:
             _promote_one_after_another(adopted, _actions(clone, "promote"))
 
 
@@ -109,13 +107,6 @@ def _promote_one_after_another(adopted: dict[int, str], promotions: list[Action]
         for then in promotions:
             if first.id in adopted and then.id not in adopted:
                 order(first, then, ORDERED)
-
-
-def _clone(rsc: Resource) -> Resource | None:
-    holder = rsc.parent
-    while holder is not None and holder.kind is not ResourceVariant.CLONE:
-        holder = holder.parent
-    return holder
 
 
 def _again(begun: Begun) -> Action | None:

@@ -13,10 +13,11 @@ from quorate.model.values import INFINITY
 from ..constraints.colocations import with_this
 from ..working_set import Action, Node, Relation, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.actions import find_action, op_key, order, split_key
-from ..working_set.parts import METHODS, assigned_nodes, current_role, instances_of
+from ..working_set.parts import METHODS, assigned_nodes, current_role, instances_of, is_within
 from ..working_set.terms import (
     ALWAYS_IN_GRAPH,
     ASYMMETRIC,
+    DONE_TASK,
     FIRST_IMPLIES_SAME_NODE_THEN,
     FIRST_IMPLIES_THEN,
     FIRST_IMPLIES_THEN_GRAPHED,
@@ -52,17 +53,15 @@ def completion_key(key: str, rsc: Resource) -> str:
     _, task, interval = split_key(key)
     if interval:
         return key
-    remapped = {"start": "running", "stop": "stopped", "promote": "promoted", "demote": "demoted"}.get(task)
-    if remapped is None:
-        if task not in ("running", "stopped", "promoted", "demoted"):
-            return key
-        remapped = task
+    remapped = DONE_TASK.get(task, task)
+    if remapped not in DONE_TASK.values():
+        return key
     if rsc.notify and (rsc.kind is ResourceVariant.CLONE or rsc.top_with_bundle.kind is ResourceVariant.BUNDLE):
         return f"{rsc.id}_confirmed-post_notify_{remapped}_0"
     return op_key(rsc.id, remapped)
 
 
-def block_colocation_dependents(ws: WorkingSet, action: Action, updater: RelationUpdater | None = None) -> None:
+def block_colocation_dependents(ws: WorkingSet, action: Action, updater: RelationUpdater) -> None:
     """What must be with something that cannot start (or be promoted) does not start (or is not promoted) either.
 
     A collective fails its dependents only when none of its instances or members can do it.
@@ -83,14 +82,13 @@ def block_colocation_dependents(ws: WorkingSet, action: Action, updater: Relatio
         _block(ws, constraint.dependent, task, action.rsc, updater)
 
 
-def _block(ws: WorkingSet, rsc: Resource, task: str, cause: Resource, updater: RelationUpdater | None) -> None:
+def _block(ws: WorkingSet, rsc: Resource, task: str, cause: Resource, updater: RelationUpdater) -> None:
     for action in reversed(rsc.actions):
         if action.task == task and action.flags & RUNNABLE:
             action.block(f"colocation with {cause.id}")
             block_colocation_dependents(ws, action, updater)
-            if updater is not None:
-                updater.settle(action)
-                updater.blocked.append(action)
+            updater.settle(action)
+            updater.blocked.append(action)
     for child in rsc.children:
         _block(ws, child, task, cause, updater)
 
@@ -112,7 +110,10 @@ class RelationUpdater:
         self.budget = 200 * (len(ws.actions) + 100)
 
     def push(self, action: Action) -> None:
+        """Have a changed member looked at again, and what follows it."""
         self.moved.append(action)
+        for after in reversed(action.after):
+            self.moved.append(after.action)
 
     def run(self, actions: list[Action]) -> None:
         for action in actions:
@@ -209,7 +210,7 @@ class RelationUpdater:
                 first.rsc.reload = False
         original = first
         if first.rsc is not None and then.rsc is not None and first.rsc is not then.rsc and (
-            not _is_parent(then.rsc, first.rsc)
+            not is_within(then.rsc, first.rsc)
         ) and first.rsc.kind is not ResourceVariant.PRIMITIVE:
             expanded = find_action(first.rsc, completion_key(first.key, first.rsc), None, None)
             if expanded is not None:
@@ -316,8 +317,6 @@ class RelationUpdater:
                         result = self.apply(member, first, action, node, flags, mask, kind)
                         if result & THEN_CHANGED:
                             self.push(action)
-                            for after in reversed(action.after):
-                                self.push(after.action)
                         changed |= result
             return changed
         return self._collective(first, then, node, flags, mask, kind)
@@ -338,8 +337,6 @@ class RelationUpdater:
             changed |= result
             if result & THEN_CHANGED:
                 self.push(action)
-                for after in reversed(action.after):
-                    self.push(after.action)
         return changed
 
     def plain(self, first: Action, then: Action, flags: int, mask: int, kind: int) -> int:
@@ -432,12 +429,3 @@ def _asymmetric(first: Action, then: Action) -> None:
             return
     _lose(then, OPTIONAL, first)
     _lose(then, RUNNABLE, first)
-
-
-def _is_parent(child: Resource, candidate: Resource) -> bool:
-    holder = child.parent
-    while holder is not None:
-        if holder is candidate:
-            return True
-        holder = holder.parent
-    return False

@@ -7,12 +7,11 @@ from typing import TYPE_CHECKING
 from quorate.model.sentences import say
 from quorate.model.values import INFINITY, is_true, parse_score
 
-from ..facts.options import parse_role, resolve
 from ..working_set import Colocation, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.parts import replica_with_container
 from ..working_set.terms import IF_REQUIRED_ON_SAME_NODE
 from .orders import order_tasks
-from .references import expand_reference, find_resource, set_resources
+from .references import constraint_role, find_resource, names_of_side, resource_sets, set_resources
 
 if TYPE_CHECKING:
     from lxml import etree
@@ -68,26 +67,14 @@ def _keep_apart(ws: WorkingSet, first: Resource, first_role: Role, then: Resourc
 # ---- unpacking --------------------------------------------------------------------------------------------------
 
 
-def _influence(ws: WorkingSet, element: etree._Element, dependent: Resource, members: etree._Element | None = None) -> bool:
+def _influence(element: etree._Element, dependent: Resource) -> bool:
     text = element.get("influence")
-    if text is not None:
-        return is_true(text, True)
-    return dependent.critical
-
-
-def _role(ws: WorkingSet, text: str | None, place: str | None) -> Role:
-    if text is None:
-        return Role.UNKNOWN
-    role = parse_role(text)
-    if role is Role.UNKNOWN:
-        ws.warn("role", say("warnings.constraint-role", name=str(place), role=text), place, "error")
-    return role
+    return dependent.critical if text is None else is_true(text, True)
 
 
 def unpack_colocation(ws: WorkingSet, element: etree._Element) -> None:
     place = element.get("id") or ""
-    sets = [resolve(ws, child) for child in element if child.tag == "resource_set"]
-    members = [found for found in sets if found is not None]
+    members = resource_sets(ws, element)
     score = parse_score(element.get("score"), 0)
     if score is None:
         ws.warn("score", say("warnings.constraint-score", kind="colocation", name=place, score=str(element.get("score"))), place, "error")
@@ -100,8 +87,8 @@ def unpack_colocation(ws: WorkingSet, element: etree._Element) -> None:
                 _between_sets(ws, previous, member, element, score)
             previous = member
         return
-    dependents = _names(ws, element, "rsc")
-    primaries = _names(ws, element, "with-rsc")
+    dependents = names_of_side(ws, element, "colocation", "rsc")
+    primaries = names_of_side(ws, element, "colocation", "with-rsc")
     if dependents is None or primaries is None:
         return
     if _is_collection(ws, element.get("rsc")) and _is_collection(ws, element.get("with-rsc")):
@@ -116,43 +103,20 @@ def _is_collection(ws: WorkingSet, name: str | None) -> bool:
     return name is not None and name not in ws.resource_by_id and (name in ws.templates or name in ws.tags)
 
 
-def _names(ws: WorkingSet, element: etree._Element, side: str) -> list[str] | None:
-    name = element.get(side)
-    if name is None:
-        ws.warn(
-            "colocation-incomplete",
-            say("warnings.constraint-side", kind="colocation", name=str(element.get("id")), side=side),
-            element.get("id"),
-            "error",
-        )
-        return None
-    names = expand_reference(ws, name)
-    if names is None:
-        if find_resource(ws, name) is None:
-            ws.warn(
-                "constraint-resource",
-                say("warnings.constraint-resource", kind="colocation", name=str(element.get("id")), resource=name),
-                element.get("id"),
-            )
-            return None
-        return [name]
-    return names
-
-
 def _single(ws: WorkingSet, element: etree._Element, one: str, two: str, score: int) -> None:
     place = element.get("id") or ""
     dependent, primary = find_resource(ws, one), find_resource(ws, two)
     if dependent is None or primary is None:
         return
-    dependent_role = _role(ws, element.get("rsc-role"), place)
-    primary_role = _role(ws, element.get("with-rsc-role"), place)
+    dependent_role = constraint_role(ws, element.get("rsc-role"), place)
+    primary_role = constraint_role(ws, element.get("with-rsc-role"), place)
     if is_true(element.get("symmetrical")):
         ws.warn("colocation-symmetrical", say("warnings.colocation-symmetrical", name=place), place)
     add_colocation(ws, place, dependent, primary, score, dependent_role, primary_role, element.get("node-attribute"),
-                   _influence(ws, element, dependent), True)
+                   _influence(element, dependent), True)
 
 
-def _set_score(ws: WorkingSet, members: etree._Element, score: int) -> int:
+def _set_score(members: etree._Element, score: int) -> int:
     own = parse_score(members.get("score"), score)
     return score if own is None else own
 
@@ -162,24 +126,20 @@ def _within_set(ws: WorkingSet, members: etree._Element, element: etree._Element
     resources = set_resources(ws, members, element)
     if resources is None:
         return
-    local = _set_score(ws, members, score)
-    role = _role(ws, members.get("role"), place)
+    local = _set_score(members, score)
+    role = constraint_role(ws, members.get("role"), place)
     ordering = members.get("ordering", "group")
     if local == 0 or not is_true(members.get("sequential"), True):
         return
     if local > 0:
-        previous: Resource | None = None
-        for rsc in resources:
-            if previous is not None:
-                dependent, primary = (rsc, previous) if ordering == "group" else (previous, rsc)
-                add_colocation(ws, place, dependent, primary, local, role, role, None,
-                               _influence(ws, element, rsc), True)
-            previous = rsc
+        for previous, rsc in zip(resources, resources[1:], strict=False):
+            dependent, primary = (rsc, previous) if ordering == "group" else (previous, rsc)
+            add_colocation(ws, place, dependent, primary, local, role, role, None, _influence(element, rsc), True)
     else:
         # anti-colocated with every earlier one
         for position, rsc in enumerate(resources):
             for other in resources[:position]:
-                add_colocation(ws, place, rsc, other, local, role, role, None, _influence(ws, element, rsc), True)
+                add_colocation(ws, place, rsc, other, local, role, role, None, _influence(element, rsc), True)
 
 
 def _between_sets(
@@ -191,18 +151,16 @@ def _between_sets(
     primaries = set_resources(ws, second, element)
     if not dependents or not primaries or score == 0:
         return
-    dependent_role = _role(ws, first.get("role"), place)
-    primary_role = _role(ws, second.get("role"), place)
-    first_sequential = is_true(first.get("sequential"), True)
-    second_sequential = is_true(second.get("sequential"), True)
-    if first_sequential:
+    dependent_role = constraint_role(ws, first.get("role"), place)
+    primary_role = constraint_role(ws, second.get("role"), place)
+    if is_true(first.get("sequential"), True):
         dependents = dependents[:1]
-    if second_sequential:
+    if is_true(second.get("sequential"), True):
         primaries = primaries[-1:]
     for dependent in dependents:
         for primary in primaries:
             add_colocation(ws, place, dependent, primary, score, dependent_role, primary_role, None,
-                           _influence(ws, element, dependent), True)
+                           _influence(element, dependent), True)
 
 
 # ---- who is colocated -------------------------------------------------------------------------------------------
@@ -230,23 +188,19 @@ def _changes_with_roles(rsc: Resource) -> bool:
     return rsc.top.promotable and rsc.is_bundled
 
 
-def _add(found: list[Colocation], more: list[Colocation]) -> None:
-    found.extend(more)
-
-
 def _gather_this_with(rsc: Resource, origin: Resource, found: list[Colocation]) -> None:
     if rsc.kind is ResourceVariant.PRIMITIVE:
         if rsc is origin:
-            _add(found, rsc.this_with)
+            found += rsc.this_with
             if rsc.parent is not None:
                 _gather_this_with(rsc.parent, origin, found)
         else:
-            _add(found, [c for c in rsc.this_with if c.explicit])
+            found += [c for c in rsc.this_with if c.explicit]
     elif rsc.kind is ResourceVariant.GROUP:
         if not rsc.children:
             return
         if origin is rsc or origin is rsc.children[0]:
-            _add(found, rsc.this_with)
+            found += rsc.this_with
             if rsc.parent is not None:
                 _gather_this_with(rsc.parent, origin, found)
             for member in rsc.children:
@@ -257,39 +211,39 @@ def _gather_this_with(rsc: Resource, origin: Resource, found: list[Colocation]) 
             if member is origin:
                 break
             if not member.managed:
-                _add(found, [c for c in rsc.this_with if c.score >= INFINITY])
+                found += [c for c in rsc.this_with if c.score >= INFINITY]
                 break
     elif rsc.kind is ResourceVariant.CLONE:
-        _add(found, rsc.this_with)
+        found += rsc.this_with
         if rsc.parent is not None:
             _gather_this_with(rsc.parent, origin, found)
-    else:
-        _add(found, bundle_this_with(rsc, origin))
+    elif _speaks_for(rsc, origin):
+        found += rsc.this_with
 
 
 def _gather_with_this(rsc: Resource, origin: Resource, found: list[Colocation]) -> None:
     if rsc.kind is ResourceVariant.PRIMITIVE:
         if rsc is origin:
-            _add(found, rsc.with_this)
+            found += rsc.with_this
             if rsc.parent is not None:
                 _gather_with_this(rsc.parent, origin, found)
         else:
-            _add(found, [c for c in rsc.with_this if c.explicit])
+            found += [c for c in rsc.with_this if c.explicit]
     elif rsc.kind is ResourceVariant.GROUP:
         if not rsc.children or (origin is not rsc and origin is not rsc.children[-1]):
             return
-        _add(found, rsc.with_this)
+        found += rsc.with_this
         if rsc.parent is not None:
             _gather_with_this(rsc.parent, origin, found)
         for member in rsc.children:
             if member is not origin:
                 _gather_with_this(member, origin, found)
     elif rsc.kind is ResourceVariant.CLONE:
-        _add(found, rsc.with_this)
+        found += rsc.with_this
         if rsc.parent is not None:
             _gather_with_this(rsc.parent, origin, found)
-    else:
-        _add(found, bundle_with_this(rsc, origin))
+    elif _speaks_for(rsc, origin):
+        found += rsc.with_this
 
 
 def has_influence(constraint: Colocation, rsc: Resource | None = None) -> bool:
@@ -301,14 +255,6 @@ def has_influence(constraint: Colocation, rsc: Resource | None = None) -> bool:
     ):
         return False
     return constraint.influence or not subject.running_on
-
-
-def bundle_this_with(bundle: Resource, origin: Resource) -> list[Colocation]:
-    return bundle.this_with if _speaks_for(bundle, origin) else []
-
-
-def bundle_with_this(bundle: Resource, origin: Resource) -> list[Colocation]:
-    return bundle.with_this if _speaks_for(bundle, origin) else []
 
 
 def _speaks_for(bundle: Resource, origin: Resource) -> bool:

@@ -10,9 +10,9 @@ from quorate.model.rules import RuleInput, evaluate_rule
 from quorate.model.sentences import say
 from quorate.model.values import is_true, parse_score
 
-from ..facts.options import health_scores, parameters, parse_role, resolve
+from ..facts.options import health_scores, parameters, resolve
 from ..working_set import Discovery, Location, Resource, Role, WorkingSet
-from .references import expand_reference, find_resource
+from .references import constraint_role, expand_reference, find_resource, required_resource
 
 if TYPE_CHECKING:
     from lxml import etree
@@ -46,19 +46,9 @@ def unpack_location(ws: WorkingSet, element: etree._Element) -> None:
     if name is None:
         return
     names = expand_reference(ws, name)
-    if names is None:
-        only = find_resource(ws, name)
-        if only is None:
-            ws.warn("constraint-resource", say("warnings.constraint-resource", kind="location", name=place, resource=name), place)
-            return
-        unpack_single(ws, element, only, None, None)
-        return
-    for member in names:
-        chosen = find_resource(ws, member)
-        if chosen is None:
-            ws.warn("constraint-resource", say("warnings.constraint-resource", kind="location", name=place, resource=member), place)
-            continue
-        unpack_single(ws, element, chosen, None, None)
+    for member in [name] if names is None else names:
+        if (chosen := required_resource(ws, member, "location", place)) is not None:
+            unpack_single(ws, element, chosen, None, None)
 
 
 def unpack_trials(ws: WorkingSet) -> None:
@@ -77,15 +67,8 @@ def _location_set(ws: WorkingSet, element: etree._Element, members: etree._Eleme
         if reference.tag != "resource_ref":
             continue
         for name in expand_reference(ws, reference.get("id") or "") or [reference.get("id") or ""]:
-            rsc = find_resource(ws, name)
-            if rsc is None:
-                ws.warn(
-                    "constraint-resource",
-                    say("warnings.constraint-resource", kind="location", name=str(element.get("id")), resource=name),
-                    element.get("id"),
-                )
-                continue
-            unpack_single(ws, element, rsc, role, None, score)
+            if (rsc := required_resource(ws, name, "location", element.get("id"))) is not None:
+                unpack_single(ws, element, rsc, role, None, score)
 
 
 def _discovery(ws: WorkingSet, element: etree._Element) -> Discovery:
@@ -127,11 +110,7 @@ def unpack_single(
 
 
 def _role(ws: WorkingSet, text: str | None, place: str) -> Role:
-    if text is None:
-        return Role.UNKNOWN
-    role = parse_role(text)
-    if role is Role.UNKNOWN:
-        ws.warn("role", say("warnings.constraint-role", name=place, role=text), place, "error")
+    role = constraint_role(ws, text, place)
     # an instance is unpromoted before it is promoted: what holds for that role holds for all
     return Role.UNKNOWN if role in (Role.STARTED, Role.UNPROMOTED) else role
 
@@ -187,9 +166,6 @@ def apply_health(ws: WorkingSet) -> None:
         if node.health == 0:
             continue
         for rsc in ws.resources:
-            constrain = True
-            if node.health < 0:
-                constrain = not is_true(rsc.meta.get("allow-unhealthy-nodes"))
-            if constrain:
+            if node.health > 0 or not is_true(rsc.meta.get("allow-unhealthy-nodes")):
                 location = add_location(ws, strategy, rsc)
                 location.scores[node.index] = node.health

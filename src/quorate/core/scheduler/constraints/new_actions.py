@@ -6,7 +6,7 @@ from quorate.model.sentences import say
 
 from ..facts.fencing import can_fence, fence_node
 from ..facts.operations import operation_settings
-from ..working_set import Action, Node, OperationSettings, QuorumPolicy, Requires, Resource, Role, WorkingSet
+from ..working_set import Action, Node, QuorumPolicy, Requires, Resource, Role, WorkingSet
 from ..working_set.actions import made_already, op_key
 from ..working_set.parts import is_active_now
 from ..working_set.terms import ON_DC, OPTIONAL, PSEUDO, RUNNABLE
@@ -47,7 +47,7 @@ def pseudo_action(ws: WorkingSet, rsc: Resource, task: str, optional: bool, runn
     return action
 
 
-def required_rights(ws: WorkingSet, rsc: Resource, task: str, settings: OperationSettings | None) -> Requires:
+def required_rights(rsc: Resource, task: str) -> Requires:
     """What an action needs of the cluster."""
     if task not in ("start", "promote"):
         return Requires.NOTHING
@@ -74,7 +74,7 @@ def _update_runnable(ws: WorkingSet, action: Action, rsc: Resource) -> None:
     if not (action.flags & ON_DC) and node.pending:
         action.flags &= ~RUNNABLE
         return
-    if required_rights(ws, rsc, action.task, action.settings) is Requires.NOTHING:
+    if required_rights(rsc, action.task) is Requires.NOTHING:
         action.reason = None  # a cause of before is not the one of what is asked for now
         if node.is_guest and not can_fence(ws, node):
             action.flags &= ~RUNNABLE

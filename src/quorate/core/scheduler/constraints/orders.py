@@ -9,12 +9,13 @@ import msgspec
 from quorate.model.sentences import say
 from quorate.model.values import is_true, parse_score
 
-from ..facts.options import resolve
 from ..working_set import Action, Ordering, Resource, ResourceVariant, WorkingSet
 from ..working_set.actions import cluster_action, op_key, split_key
+from ..working_set.parts import is_within
 from ..working_set.terms import (
     ASYMMETRIC,
     FIRST_IMPLIES_THEN,
+    FIRST_IMPLIES_THEN_GRAPHED,
     MIN_RUNNABLE,
     MIN_RUNNABLE_FIRST,
     ORDERED,
@@ -25,7 +26,7 @@ from ..working_set.terms import (
     UNLESS_FIRST_MIGRATES,
     UNRUNNABLE_FIRST_BLOCKS,
 )
-from .references import expand_reference, find_resource, set_resources
+from .references import find_resource, names_of_side, resource_sets, set_resources
 
 if TYPE_CHECKING:
     from lxml import etree
@@ -45,27 +46,17 @@ def add_ordering(
     if then_rsc is None and then is not None:
         then_rsc = then.rsc
     ws.orderings.append(
-        Ordering(ws.next_order_id, first_rsc, first_key or (first.key if first is not None else None), first, then_rsc,
+        Ordering(first_rsc, first_key or (first.key if first is not None else None), first, then_rsc,
                  then_key or (then.key if then is not None else None), then, flags, constraint))
-    ws.next_order_id += 1
     if first_rsc is not None and then_rsc is not None and (first_rsc.migratable or then_rsc.migratable):
         _order_migrations(ws, ws.orderings[-1])
-
-
-def _is_inside(rsc: Resource, holder: Resource) -> bool:
-    parent = rsc.parent
-    while parent is not None:
-        if parent is holder:
-            return True
-        parent = parent.parent
-    return False
 
 
 def _order_migrations(ws: WorkingSet, ordering: Ordering) -> None:
     """What holds for start and stop holds for the migration that takes their place."""
     first, then = ordering.first_rsc, ordering.then_rsc
     assert first is not None and then is not None
-    if first is then or _is_inside(first, then) or _is_inside(then, first):
+    if first is then or is_within(first, then) or is_within(then, first):
         return
     if ordering.first_key is None or ordering.then_key is None:
         return
@@ -123,13 +114,10 @@ def _kind(ws: WorkingSet, element: etree._Element) -> str:
 
 def _symmetrical(ws: WorkingSet, element: etree._Element, parent_kind: str, set_symmetry: str | None = None) -> bool:
     text = set_symmetry if set_symmetry is not None else element.get("symmetrical")
-    if text is not None:
-        if is_true(text):
-            if parent_kind == SERIAL:
-                ws.warn("order-symmetrical", say("warnings.order-symmetrical", name=str(element.get("id"))), element.get("id"))
-                return False
-            return True
+    if text is not None and not is_true(text):
         return False
+    if text is not None and parent_kind == SERIAL:
+        ws.warn("order-symmetrical", say("warnings.order-symmetrical", name=str(element.get("id"))), element.get("id"))
     return parent_kind != SERIAL
 
 
@@ -150,44 +138,17 @@ def _flags(kind: str, first_task: str, symmetry: str) -> int:
 
 
 def unpack_order(ws: WorkingSet, element: etree._Element) -> None:
-    sets = [resolve(ws, child) for child in element if child.tag == "resource_set"]
-    members = [found for found in sets if found is not None]
+    members = resource_sets(ws, element)
     if members:
         _unpack_sets(ws, element, members)
         return
-    first_names = _expand(ws, element, "first")
-    then_names = _expand(ws, element, "then")
+    first_names = names_of_side(ws, element, "order", "first")
+    then_names = names_of_side(ws, element, "order", "then")
     if first_names is None or then_names is None:
-        return
-    if len(first_names) == 1 and len(then_names) == 1:
-        _simple(ws, element, first_names[0], then_names[0])
         return
     for first in first_names:
         for then in then_names:
             _simple(ws, element, first, then)
-
-
-def _expand(ws: WorkingSet, element: etree._Element, side: str) -> list[str] | None:
-    name = element.get(side)
-    if name is None:
-        ws.warn(
-            "order-incomplete",
-            say("warnings.constraint-side", kind="order", name=str(element.get("id")), side=side),
-            element.get("id"),
-            "error",
-        )
-        return None
-    names = expand_reference(ws, name)
-    if names is None:
-        if find_resource(ws, name) is None:
-            ws.warn(
-                "constraint-resource",
-                say("warnings.constraint-resource", kind="order", name=str(element.get("id")), resource=name),
-                element.get("id"),
-            )
-            return None
-        return [name]
-    return names
 
 
 def _instance_number(ws: WorkingSet, element: etree._Element, side: str, rsc: Resource) -> Resource | None:
@@ -242,23 +203,23 @@ def _minimum_order(
     minimum: int,
 ) -> None:
     """`then` waits until so many instances of the clone are up."""
-    task = f"clone-one-or-more:{place}"
-    gate = cluster_action(ws, task, task, None, True)
-    gate.flags |= PSEUDO | RUNNABLE | MIN_RUNNABLE
+    gate = _gate(ws, f"clone-one-or-more:{place}", first.children, first_task)
     gate.required_runnable_before = minimum
-    for child in first.children:
-        add_ordering(ws, child, op_key(child.id, first_task), None, None, None, gate,
-                     MIN_RUNNABLE_FIRST | FIRST_IMPLIES_THEN_GATE)
-    then_flags = FIRST_IMPLIES_THEN | UNRUNNABLE_FIRST_BLOCKS if kind != OPTIONAL else ORDERED
-    add_ordering(ws, None, None, gate, then, op_key(then.id, then_task), None, ORDERED | UNRUNNABLE_FIRST_BLOCKS
-                 if kind != OPTIONAL else then_flags, place)
+    flags = ORDERED if kind == OPTIONAL else ORDERED | UNRUNNABLE_FIRST_BLOCKS
+    add_ordering(ws, None, None, gate, then, op_key(then.id, then_task), None, flags, place)
 
 
-FIRST_IMPLIES_THEN_GATE = 0x80  # FIRST_IMPLIES_THEN_GRAPHED: the gate is drawn when an instance is
+def _gate(ws: WorkingSet, name: str, resources: list[Resource], task: str) -> Action:
+    """A pseudo action that is runnable when enough of the resources can do the task. It is drawn when one of them is."""
+    gate = cluster_action(ws, name, name, None, True)
+    gate.flags |= PSEUDO | RUNNABLE | MIN_RUNNABLE
+    for rsc in resources:
+        add_ordering(ws, rsc, op_key(rsc.id, task), None, None, None, gate, MIN_RUNNABLE_FIRST | FIRST_IMPLIES_THEN_GRAPHED)
+    return gate
 
 
 class _Set(msgspec.Struct):
-    """One resource_set with its gates: actions that stand for all (or any) of it."""
+    """One resource_set of an order."""
 
     element: etree._Element
     resources: list[Resource]
@@ -267,15 +228,13 @@ class _Set(msgspec.Struct):
     require_all: bool
     symmetrical: bool
     kind: str
-    begin: Action | None = None
-    end: Action | None = None
 
 
 def _unpack_sets(ws: WorkingSet, element: etree._Element, members: list[etree._Element]) -> None:
     kind = _kind(ws, element)
     sets: list[_Set] = []
     for member in members:
-        expanded = _expand_ordered_set(ws, member, element)
+        expanded = set_resources(ws, member, element)
         if expanded is None:
             return
         set_kind = _kind(ws, member) if member.get("kind") is not None else kind
@@ -289,10 +248,6 @@ def _unpack_sets(ws: WorkingSet, element: etree._Element, members: list[etree._E
         _between(ws, element, before, after, kind, _symmetrical(ws, element, kind))
 
 
-def _expand_ordered_set(ws: WorkingSet, member: etree._Element, element: etree._Element) -> list[Resource] | None:
-    return set_resources(ws, member, element)
-
-
 def _inner(ws: WorkingSet, element: etree._Element, group: _Set) -> None:
     """Order within a sequential set."""
     flags = _flags(group.kind, group.action, "symmetric" if group.symmetrical else "asymmetric")
@@ -304,8 +259,6 @@ def _inner(ws: WorkingSet, element: etree._Element, group: _Set) -> None:
     if group.sequential:
         for first, then in zip(group.resources, group.resources[1:], strict=False):
             order_tasks(ws, first, group.action, then, group.action, flags, element.get("id"))
-            if group.kind == SERIAL:
-                continue
         if group.kind == SERIAL:
             for position, first in enumerate(group.resources):
                 for then in group.resources[position + 2:]:
@@ -340,12 +293,7 @@ def _between_one_way(
     flags = _flags(kind, first_task, symmetry)
     place = element.get("id")
     if symmetry != "inverse" and not first.require_all:
-        gate = cluster_action(ws, f"one-or-more:{first.element.get('id')}", f"one-or-more:{first.element.get('id')}",
-                          None, True)
-        gate.flags |= PSEUDO | RUNNABLE | MIN_RUNNABLE
-        for rsc in first.resources:
-            add_ordering(ws, rsc, op_key(rsc.id, first_task), None, None, None, gate,
-                         MIN_RUNNABLE_FIRST | FIRST_IMPLIES_THEN_GATE)
+        gate = _gate(ws, f"one-or-more:{first.element.get('id')}", first.resources, first_task)
         for rsc in then.resources:
             add_ordering(ws, None, None, gate, rsc, op_key(rsc.id, then_task), None,
                          ORDERED | UNRUNNABLE_FIRST_BLOCKS, place)

@@ -1,4 +1,4 @@
-"""Resources as constraints name them: by id, by tag or by template."""
+"""What all kinds of constraints name alike: resources by id, tag or template, sets of them, and roles."""
 
 from __future__ import annotations
 
@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING
 
 from quorate.model.sentences import say
 
-from ..working_set import Resource, ResourceVariant, WorkingSet
+from ..facts.options import parse_role, resolve
+from ..working_set import Resource, ResourceVariant, Role, WorkingSet
 
 if TYPE_CHECKING:
     from lxml import etree
@@ -60,6 +61,35 @@ def _known_instance(ws: WorkingSet, name: str) -> Resource | None:
         elif rsc.history_id == name and rsc.operations:
             return rsc
     return None
+
+
+def required_resource(ws: WorkingSet, name: str, kind: str, place: str | None) -> Resource | None:
+    """`find_resource` with a warning where there is none. `kind` and `place` are those of the constraint."""
+    rsc = find_resource(ws, name)
+    if rsc is None:
+        ws.warn("constraint-resource", say("warnings.constraint-resource", kind=kind, name=str(place), resource=name), place)
+    return rsc
+
+
+def names_of_side(ws: WorkingSet, element: etree._Element, kind: str, side: str) -> list[str] | None:
+    """The ids of the resources on one side of an order or a colocation; None, with a warning, where it names nothing."""
+    name, place = element.get(side), element.get("id")
+    if name is None:
+        ws.warn(f"{kind}-incomplete", say("warnings.constraint-side", kind=kind, name=str(place), side=side), place, "error")
+        return None
+    names = expand_reference(ws, name)
+    return [name] if names is None and required_resource(ws, name, kind, place) is not None else names
+
+
+def constraint_role(ws: WorkingSet, text: str | None, place: str) -> Role:
+    role = parse_role(text)
+    if text is not None and role is Role.UNKNOWN:
+        ws.warn("role", say("warnings.constraint-role", name=place, role=text), place, "error")
+    return role
+
+
+def resource_sets(ws: WorkingSet, element: etree._Element) -> list[etree._Element]:
+    return [found for child in element if child.tag == "resource_set" and (found := resolve(ws, child)) is not None]
 
 
 def set_resources(ws: WorkingSet, members: etree._Element, element: etree._Element) -> list[Resource] | None:

@@ -75,7 +75,7 @@ def _container_constraints(ws: WorkingSet, rsc: Resource, container: Resource) -
     elif container.is_remote_connection:
         remote = container
     else:
-        remote = guest_connection_in(ws, container)
+        remote = guest_connection_in(container)
     if remote is not None:
         for index in rsc.allowed:
             if ws.nodes[index].remote_resource is not remote:
@@ -90,9 +90,9 @@ def _container_constraints(ws: WorkingSet, rsc: Resource, container: Resource) -
 def order_restart_vs_unfence(ws: WorkingSet, rsc: Resource, node: Node) -> None:
     """Stop before unfencing, start after it."""
     unfence = fence_action(ws, node, "on", True, None)
-    add_ordering(ws, rsc, op_key(rsc.id, "stop"), None, None, None, unfence, ORDERED | 0x400)
+    add_ordering(ws, rsc, op_key(rsc.id, "stop"), None, None, None, unfence, ORDERED | IF_ON_SAME_NODE)
     add_ordering(ws, None, None, unfence, rsc, op_key(rsc.id, "start"), None,
-                    FIRST_IMPLIES_SAME_NODE_THEN | 0x400)
+                    FIRST_IMPLIES_SAME_NODE_THEN | IF_ON_SAME_NODE)
 
 
 def _gate(ws: WorkingSet, node: Node) -> Action:

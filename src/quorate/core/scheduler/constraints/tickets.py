@@ -9,9 +9,9 @@ from quorate.model.values import INFINITY
 
 from ..facts.activity import adjust
 from ..facts.fencing import fence_node
-from ..facts.options import parse_role, resolve
+from ..facts.options import parse_role
 from ..working_set import Resource, Role, Ticket, TicketConstraint, WorkingSet
-from .references import expand_reference, find_resource, set_resources
+from .references import expand_reference, required_resource, resource_sets, set_resources
 
 if TYPE_CHECKING:
     from lxml import etree
@@ -27,8 +27,7 @@ def unpack_ticket(ws: WorkingSet, element: etree._Element) -> None:
         return
     ticket = ws.ticket(name)
     policy = element.get("loss-policy")
-    sets = [resolve(ws, child) for child in element if child.tag == "resource_set"]
-    members = [found for found in sets if found is not None]
+    members = resource_sets(ws, element)
     if members:
         for member in members:
             for rsc in set_resources(ws, member, element) or []:
@@ -36,11 +35,8 @@ def unpack_ticket(ws: WorkingSet, element: etree._Element) -> None:
         return
     reference = element.get("rsc") or ""
     for one in expand_reference(ws, reference) or [reference]:
-        found_rsc = find_resource(ws, one)
-        if found_rsc is None:
-            ws.warn("constraint-resource", say("warnings.constraint-resource", kind="ticket", name=place, resource=one), place)
-            continue
-        _add(ws, place, ticket, found_rsc, parse_role(element.get("rsc-role")), policy)
+        if (found := required_resource(ws, one, "ticket", place)) is not None:
+            _add(ws, place, ticket, found, parse_role(element.get("rsc-role")), policy)
 
 
 def _add(ws: WorkingSet, place: str, ticket: Ticket, rsc: Resource, role: Role, policy: str | None) -> None:
@@ -54,7 +50,6 @@ def _add(ws: WorkingSet, place: str, ticket: Ticket, rsc: Resource, role: Role, 
         ws.warn("loss-policy", say("warnings.loss-policy-fence", name=place), place)
         policy = "stop"
     constraint = TicketConstraint(place, ticket, rsc, role, policy)
-    ws.ticket_constraints.append(constraint)
     rsc.tickets.append(constraint)
     apply_ticket(ws, rsc, constraint)
 
@@ -71,23 +66,22 @@ def apply_ticket(ws: WorkingSet, rsc: Resource, constraint: TicketConstraint) ->
     if ticket.granted or not rsc.running_on:
         # nothing is lost: without its ticket it does not start; what needs it for the promotion only may run unpromoted
         if constraint.role is not Role.PROMOTED or policy == "stop":
-            _ban_all(ws, rsc, "__ticket_standby__" if ticket.granted else "__no_ticket__")
+            _ban_all(ws, rsc)
     elif policy == "stop":
-        _ban_all(ws, rsc, "__loss_of_ticket__")
+        _ban_all(ws, rsc)
     elif policy == "demote":
         if constraint.role is not Role.PROMOTED:
-            _ban_all(ws, rsc, "__loss_of_ticket__")
+            _ban_all(ws, rsc)
     elif constraint.role not in (Role.UNKNOWN, rsc.role):
         return
     elif policy == "fence":
-        _ban_all(ws, rsc, "__loss_of_ticket__")
+        _ban_all(ws, rsc)
         for node in rsc.running_on:
             fence_node(ws, node, say("reasons.ticket-lost"))
     elif policy == "freeze":
-        rsc.managed = False
-        rsc.blocked = True
+        rsc.leave_alone()
 
 
-def _ban_all(ws: WorkingSet, rsc: Resource, why: str) -> None:
+def _ban_all(ws: WorkingSet, rsc: Resource) -> None:
     for node in ws.nodes:
         adjust(rsc, node, -INFINITY)

@@ -33,13 +33,12 @@ def apply_history(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail) ->
     if active and not node.online and not node.maintenance and rsc.managed:
         reason = say("reasons.active", resource=rsc.id)
         if node.is_guest and is_looked_for(ws, node):
-            _leave_alone(rsc)
+            rsc.leave_alone()
         elif node.is_guest:
-            rsc.failed = True
-            rsc.stop_on_failure = True
+            rsc.fail()
             fence_node(ws, node, reason)
         elif node.index in ws.extra.get("awaited", ()):
-            _leave_alone(rsc)  # a device too: any node can use it, wherever it runs
+            rsc.leave_alone()  # a device too: any node can use it, wherever it runs
         elif ws.fencing_enabled:
             connection = node.remote_resource
             if node.is_remote and connection is not None and not connection.failed:
@@ -49,7 +48,7 @@ def apply_history(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail) ->
         elif node.index in ws.extra.get("holding", ()):
             _await_manager(ws, rsc, node)
     elif active and rsc.managed and node.index in ws.extra.get("joining", ()):
-        _leave_alone(rsc)  # it is back in a moment, and nobody makes room for what runs on there
+        rsc.leave_alone()  # it is back in a moment, and nobody makes room for what runs on there
     saved = on_fail
     if node.unclean:
         on_fail = OnFail.IGNORE
@@ -63,8 +62,7 @@ def apply_history(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail) ->
         if on_fail in (OnFail.DEMOTE, OnFail.BLOCK):
             rsc.failed = True
         elif on_fail is not OnFail.IGNORE:
-            rsc.failed = True
-            rsc.stop_on_failure = True
+            rsc.fail()
     elif ":" in rsc.history_id and not rsc.unique and rsc.parent is not None:
         rsc.history_id = rsc.id  # numbered by an older version
     elif (rsc.index, node.index) in ws.extra.get("stops_asked", ()):
@@ -77,13 +75,8 @@ def apply_history(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail) ->
 
 def _await_manager(ws: WorkingSet, rsc: Resource, node: Node) -> None:
     """The node left the cluster while this ran there, and nobody can fence it: it stays where it is."""
-    _leave_alone(rsc)
+    rsc.leave_alone()
     ws.warn("held", say("warnings.held", resource=rsc.id, node=node.name), rsc.id)
-
-
-def _leave_alone(rsc: Resource) -> None:
-    rsc.managed = False
-    rsc.blocked = True
 
 
 def who_left_with(ws: WorkingSet, rsc: Resource) -> Node | None:
@@ -108,7 +101,6 @@ def _demand(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail, active: 
         return
     if on_fail is OnFail.DEMOTE:
         rsc.failed = True
-        rsc.demote_promoted = True
         ws.early_actions.append(("demote", rsc, node, ""))
     elif on_fail is OnFail.FENCE:
         fence_node(ws, node, say("reasons.resource-failed", resource=rsc.id))
@@ -116,20 +108,17 @@ def _demand(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail, active: 
         node.standby = True
         node.standby_onfail = True
     elif on_fail is OnFail.BLOCK:
-        rsc.managed = False
-        rsc.blocked = True
+        rsc.leave_alone()
     elif on_fail is OnFail.BAN:
         ban(ws, rsc, node, "__action_migration_auto__")
     elif on_fail is OnFail.STOP:
         set_next_role(rsc, Role.STOPPED, "on-fail=stop")
     elif on_fail is OnFail.RESTART:
         if active:
-            rsc.failed = True
-            rsc.stop_on_failure = True
+            rsc.fail()
             require_stop_of(ws, rsc, node)
     elif on_fail is OnFail.RESTART_CONTAINER:
-        rsc.failed = True
-        rsc.stop_on_failure = True
+        rsc.fail()
         if rsc.container is not None and rsc.is_bundled:
             ws.extra.setdefault("containers_to_stop", []).append(rsc.container)
         elif rsc.container is not None:
@@ -137,8 +126,7 @@ def _demand(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail, active: 
         elif active:
             require_stop_of(ws, rsc, node)
     elif on_fail is OnFail.RESET_REMOTE:
-        rsc.failed = True
-        rsc.stop_on_failure = True
+        rsc.fail()
         if ws.fencing_enabled and rsc.is_remote_connection:
             remote = ws.node_by_name.get(rsc.id)
             if remote is not None and remote.is_remote and not remote.remote_was_fenced:
@@ -183,9 +171,7 @@ def add_running(ws: WorkingSet, rsc: Resource, node: Node, failed: bool = False)
         return
     rsc.running_on.append(node)
     node.running.append(rsc)
-    if rsc.kind is ResourceVariant.PRIMITIVE and not failed and rsc.priority and rsc.priority > 0:
-        _count_priority(ws, rsc, node)
-    elif rsc.kind is ResourceVariant.PRIMITIVE and not failed:
+    if rsc.kind is ResourceVariant.PRIMITIVE and not failed:
         _count_priority(ws, rsc, node)
     if node.maintenance:
         rsc.managed = False
@@ -226,21 +212,17 @@ def _recover_multiple(ws: WorkingSet, rsc: Resource) -> None:
         for index in rsc.allowed:
             rsc.allowed[index] = -INFINITY
     elif rsc.multiple_active is MultipleActive.BLOCK:
-        rsc.managed = False
-        rsc.blocked = True
+        rsc.leave_alone()
         if rsc.parent is not None and rsc.parent.kind in (ResourceVariant.GROUP, ResourceVariant.BUNDLE) and (
             rsc.parent.multiple_active is MultipleActive.BLOCK
         ):
             for sibling in rsc.parent.children:
-                sibling.managed = False
-                sibling.blocked = True
+                sibling.leave_alone()
 
 
 def _count_priority(ws: WorkingSet, rsc: Resource, node: Node) -> None:
-    if not ws.priority_fencing_delay_ms:
-        return
     points = rsc.priority
-    if points == 0:
+    if not ws.priority_fencing_delay_ms or points == 0:
         return
     if rsc.role is Role.PROMOTED:
         points += 1

@@ -67,7 +67,6 @@ def unpack_bundle(ws: WorkingSet, bundle: Resource, element: etree._Element) -> 
             info.mounts.append({"source-dir-root": bundles.LOGS, "target-dir": "/var/log", "options": "Z"})
         port = info.control_port or REMOTE_PORT
         info.ports.append({"port": port})
-        info.attribute_target = bundle.meta.get("container-attribute-target")
     _add_replicas(ws, bundle, info, address)
     return True
 
@@ -90,8 +89,7 @@ def _add_clone(ws: WorkingSet, bundle: Resource, info: BundleInfo, primitive: et
         meta["promoted-max"] = str(info.promoted_max)
     _pairs(clone, "meta_attributes", f"{bundle.id}-{suffix}-meta", meta)
     clone.append(deepcopy(primitive))
-    child = unpack_resource(ws, clone, bundle)
-    info.child = child
+    info.child = unpack_resource(ws, clone, bundle)
 
 
 def _add_replicas(ws: WorkingSet, bundle: Resource, info: BundleInfo, address: str | None) -> None:
@@ -108,10 +106,8 @@ def _add_replicas(ws: WorkingSet, bundle: Resource, info: BundleInfo, address: s
                 f" --add-host={bundle.id}-{offset}:{ip}" for offset, ip in enumerate(addresses) if ip is not None)
     children = sorted(info.child.children, key=lambda child: child.number) if info.child is not None else []
     for offset in range(info.replicas_max):
-        ip: Resource | None = None
         at = addresses[offset]
-        if at is not None:
-            ip = _address(ws, bundle, info, at)
+        ip = _address(ws, bundle, info, at) if at is not None else None
         container = _container(ws, bundle, info, offset, at, host_options)
         if container is None:
             continue
@@ -200,7 +196,6 @@ def _container(
         container.use_container_ip = True
         if info.replicas_per_host > 1:
             container.unique = True
-        container.number = -1
         if info.has_our_daemon:
             container.meta[bundles.NODE] = node
     return container
@@ -244,7 +239,6 @@ def _connection(ws: WorkingSet, bundle: Resource, info: BundleInfo, replica: Bun
     for index in list(remote.allowed):
         if ws.nodes[index].is_remote_or_guest:
             remote.allowed[index] = -1_000_000
-    remote.remote_node = node
     node.remote_resource = remote
     node.attributes["#kind"] = "container"
     if info.has_our_daemon:

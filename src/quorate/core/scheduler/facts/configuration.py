@@ -53,7 +53,7 @@ def unpack_configuration(ws: WorkingSet) -> None:
 # ---- nodes ------------------------------------------------------------------------------------------------------
 
 
-def _remote_spec(ws: WorkingSet, primitive: etree._Element) -> bool:
+def _is_connection(primitive: etree._Element) -> bool:
     return primitive.get("type") == "remote" and primitive.get("provider") == "pacemaker" and (
         primitive.get("class") == "ocf"
     )
@@ -66,15 +66,10 @@ def _create_remote_nodes(ws: WorkingSet, resources: etree._Element) -> None:
             list(element.iter("primitive")) if element.tag == "group" else []
         )
         for primitive in found:
-            name = None
-            if _remote_spec(ws, primitive):
-                name = primitive.get("id")
-            else:
-                name = guest_name(primitive)
+            name = primitive.get("id") if _is_connection(primitive) else guest_name(primitive)
             if name and name not in ws.node_by_name:
-                node = add_node(ws, name, name, NodeKind.REMOTE)
+                add_node(ws, name, name, NodeKind.REMOTE)
                 ws.have_remote_nodes = True
-                node.configured = True
 
 
 def _unpack_tags(ws: WorkingSet, tags: etree._Element | None) -> None:
@@ -113,7 +108,6 @@ def _unpack_resources(ws: WorkingSet, resources: etree._Element) -> None:
             leading = ws.resource_by_id.get(node.name)
             if leading is not None:
                 node.remote_resource = leading
-                leading.remote_node = node
     for node in ws.nodes:
         if node.is_guest:
             node.attributes["#kind"] = "container"
@@ -146,7 +140,6 @@ def _add_implied(ws: WorkingSet, connection: etree._Element) -> None:
     if implied is None:
         return
     node = ws.node_by_name.get(implied.id)
-    implied.remote_node = node
     if node is not None:
         node.remote_resource = implied
 

@@ -85,8 +85,7 @@ def fail_count(
     for candidate, entries in times.items():
         if candidate == name or (not rsc.unique and strip_instance(candidate) == name):
             for _, value in entries:
-                seconds = parse_score_integer(value)
-                last = max(last, seconds)
+                last = max(last, parse_score_integer(value))
     if count and rsc.failure_timeout_ms and blocks_on_failure(ws, rsc, node, operation):
         rsc.failure_timeout_ms = 0  # from then on none of its failures expires
     if count and last and Count.EFFECTIVE in flags and rsc.failure_timeout_ms:

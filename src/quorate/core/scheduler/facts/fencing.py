@@ -31,22 +31,17 @@ def fence_node(ws: WorkingSet, node: Node, reason: Said, priority_delay: bool = 
         assert container is not None
         if not container.failed and container.managed:
             node.remote_requires_reset = True
-            container.failed = True
-            container.stop_on_failure = True
+            container.fail()
         return
     if _is_dangling_guest(node):
         if node.remote_resource is not None:
-            node.remote_resource.failed = True
-            node.remote_resource.stop_on_failure = True
+            node.remote_resource.fail()
         return
     if node.is_remote_or_guest:
         connection = node.remote_resource
         if connection is None or connection.managed:
             node.remote_requires_reset = True
-        node.unclean = True
-        _note_fencing(ws, node, reason, priority_delay)
-        return
-    if node.unclean:
+    elif node.unclean:
         return
     node.unclean = True
     _note_fencing(ws, node, reason, priority_delay)
@@ -89,14 +84,10 @@ def fence_action(
     if ws.priority_fencing_delay_ms and (
         priority_delay or node.index in ws.extra.get("priority_delay", ()) and operation != "on"
     ):
-        delay = _priority_delay(ws, node)
-        if "priority-fencing-delay" not in action.meta:
-            action.meta["priority-fencing-delay"] = str(delay)
+        action.meta.setdefault("priority-fencing-delay", str(_priority_delay(ws, node)))
     if not optional and can_fence(ws, node):
         action.flags &= ~OPTIONAL
-        if reason is not None and action.reason is None:
-            action.reason = reason
-    elif reason is not None and action.reason is None:
+    if reason is not None and action.reason is None:
         action.reason = reason
     return action
 

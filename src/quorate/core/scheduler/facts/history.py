@@ -75,9 +75,7 @@ _PENDING_TEXT = {
 def unpack_node_history(ws: WorkingSet, node: Node, state: etree._Element) -> None:
     """Every resource's history on `node`."""
     lrm = state.find("lrm")
-    if lrm is None:
-        return
-    resources = lrm.find("lrm_resources")
+    resources = lrm.find("lrm_resources") if lrm is not None else None
     if resources is None:
         return
     entries = ws.extra.setdefault("histories", {})
@@ -92,10 +90,7 @@ def unpack_node_history(ws: WorkingSet, node: Node, state: etree._Element) -> No
             if operation is not None:
                 operations.append(operation)
         known = entries.get((node.name, identifier))
-        if known is None:
-            entries[(node.name, identifier)] = operations
-        else:
-            entries[(node.name, identifier)] = known + operations
+        entries[(node.name, identifier)] = operations if known is None else known + operations
         parsed.append((element, identifier, operations))
     ws.extra.setdefault("history_elements", {}).setdefault(node.name, []).extend(parsed)
     for element, identifier, operations in parsed:
@@ -150,12 +145,10 @@ def _unpack_resource_history(
                 return _take_for_active(ws, node, identifier)
         return None
     rsc = find_resource(ws, node, identifier)
+    if rsc is None and operations:
+        rsc = removed_resource(ws, element)
     if rsc is None:
-        if not operations:
-            return None
-        rsc = removed_resource(ws, node, element)
-        if rsc is None:
-            return None
+        return None
     if lock_time > 0:
         note_shutdown_lock(ws, rsc, node, lock_time)
     if operations and all(is_probe(op) and op.status == PENDING and under_way.is_ours(op) for op in operations):
@@ -282,8 +275,7 @@ class _Reader:
         if op.status == NOT_CONNECTED and node.is_remote_or_guest:
             connection = node.remote_resource
             if connection is not None and connection.managed:
-                connection.failed = True
-                connection.stop_on_failure = True
+                connection.fail()
         if demand is OnFail.IGNORE or (demand is OnFail.RESTART_CONTAINER and op.task == "stop"):
             self._settle(op, op.expected_rc)
             rsc.failure_ignored = True
@@ -357,13 +349,9 @@ class _Reader:
             op.status = ERROR
         elif op.rc == NOT_CONFIGURED:
             op.status = ERROR_FATAL
-        elif op.rc == UNIMPLEMENTED:
-            if op.interval_ms > 0:
-                op.status = NOT_SUPPORTED
-            else:
-                self._block_if_unrecoverable(op)
-                op.status = ERROR_HARD
-        elif op.rc in (NOT_INSTALLED, INVALID_PARAM, PRIVILEGE):
+        elif op.rc == UNIMPLEMENTED and op.interval_ms > 0:
+            op.status = NOT_SUPPORTED
+        elif op.rc in (UNIMPLEMENTED, NOT_INSTALLED, INVALID_PARAM, PRIVILEGE):
             self._block_if_unrecoverable(op)
             op.status = ERROR_HARD
         elif op.status == DONE:
@@ -372,8 +360,7 @@ class _Reader:
     def _block_if_unrecoverable(self, op: Operation) -> None:
         if op.expired or op.task != "stop" or can_fence(self.ws, self.node):
             return
-        self.rsc.managed = False
-        self.rsc.blocked = True
+        self.rsc.leave_alone()
 
     def _expired(self, op: Operation) -> bool:
         ws, rsc, node = self.ws, self.rsc, self.node
@@ -463,7 +450,7 @@ class _Reader:
                 clears = True
             if rsc.role < Role.STARTED:
                 set_active(rsc)
-        elif op.task == "start":
+        elif op.task in ("start", "migrate_from"):
             rsc.role = Role.STARTED
             clears = True
         elif op.task == "stop":
@@ -477,9 +464,6 @@ class _Reader:
         elif op.task == "demote":
             clears = self.on_fail is OnFail.DEMOTE
             rsc.role = Role.UNPROMOTED
-        elif op.task == "migrate_from":
-            rsc.role = Role.STARTED
-            clears = True
         elif op.task == "migrate_to":
             self.migrations.migrated_away(op)
         elif rsc.role < Role.STARTED:

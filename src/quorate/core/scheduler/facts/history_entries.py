@@ -7,13 +7,12 @@ from typing import TYPE_CHECKING
 
 from lxml import etree
 
-from quorate.model.patterns import lazy_pattern
 from quorate.model.values import INFINITY
 
 from ..working_set import Node, NodeKind, Operation, Requires, Resource, ResourceVariant, WorkingSet
 from . import nodes
 from .activity import note_sought
-from .failcounts import parse_score_integer
+from .failcounts import parse_score_integer, strip_instance
 from .options import seconds
 from .resources import create_instance, unpack_resource
 
@@ -138,10 +137,7 @@ def active_span(ordered: list[Operation]) -> tuple[int, int]:
         elif task in ("promote", "demote"):
             implied_clone = position
     if start == -1:
-        if implied_clone != -1:
-            start = implied_clone
-        elif implied_monitor != -1:
-            start = implied_monitor
+        start = implied_clone if implied_clone != -1 else implied_monitor
     return start, stop
 
 
@@ -156,15 +152,12 @@ def is_masked_probe(op: Operation) -> bool:
 # ---- whose history it is ---------------------------------------------------------------------------------------------
 # It is that of the resource of its name; for anonymous clones that of an instance; else that of one that is no longer configured.
 
-_INSTANCE = lazy_pattern(r":\d+$")
-
-
 def named(ws: WorkingSet, identifier: str) -> Resource | None:
     """The primitive of this name; of anonymous instances the first, which stands for all."""
     rsc = ws.resource_by_id.get(identifier)
     if rsc is not None:
         return rsc if rsc.kind is ResourceVariant.PRIMITIVE else None
-    for base in dict.fromkeys((identifier, _INSTANCE.sub("", identifier))):
+    for base in dict.fromkeys((identifier, strip_instance(identifier))):
         first = ws.resource_by_id.get(f"{base}:0")
         if first is not None and not first.unique and first.kind is ResourceVariant.PRIMITIVE:
             return first
@@ -184,7 +177,7 @@ def find_resource(ws: WorkingSet, node: Node, identifier: str) -> Resource | Non
                 if replica.node is node:
                     rsc = replica.child
         else:
-            rsc = _anonymous_instance(ws, node, parent, _INSTANCE.sub("", identifier))
+            rsc = _anonymous_instance(ws, node, parent, strip_instance(identifier))
     if rsc is not None and identifier != rsc.id and identifier != rsc.history_id:
         rsc.history_id = identifier
     return rsc
@@ -193,7 +186,7 @@ def find_resource(ws: WorkingSet, node: Node, identifier: str) -> Resource | Non
 def find_member(instance: Resource, base: str) -> Resource | None:
     """The primitive in `instance` whose configured id is `base`."""
     if instance.kind is ResourceVariant.PRIMITIVE:
-        return instance if _INSTANCE.sub("", instance.id) == base else None
+        return instance if strip_instance(instance.id) == base else None
     for child in instance.children:
         found = find_member(child, base)
         if found is not None:
@@ -217,47 +210,7 @@ def _locations(rsc: Resource) -> list[Node]:
 
 
 def _anonymous_instance(ws: WorkingSet, node: Node, clone: Resource, base: str) -> Resource | None:
-    cache: dict[tuple[int, str], int] = ws.extra.setdefault("first_free", {})
-    start = cache.get((clone.index, base), 0)
-    found: Resource | None = None
-    inactive: Resource | None = None
-    skip_inactive = False
-    still_prefix = True
-    children = clone.children
-    by_node = ws.extra.setdefault("instance_on", {}).get((clone.index, node.index))
-    if by_node is not None:
-        member = find_member(by_node, base)
-        if member is not None:
-            if member.running_on:
-                skip_inactive = True
-            else:
-                found = member
-    else:
-        for position in range(start, len(children)):
-            child = children[position]
-            locations = _locations(child)
-            if locations:
-                if node in locations and locations[0] is node:
-                    member = find_member(child, base)
-                    if member is not None:
-                        if member.running_on:
-                            skip_inactive = True
-                        else:
-                            found = member
-                        break
-                if still_prefix:
-                    cache[(clone.index, base)] = start
-            else:
-                still_prefix = False
-                if not skip_inactive and inactive is None and not child.blocked:
-                    candidate = find_member(child, base)
-                    if candidate is not None and candidate.pending_node is not None and (
-                        candidate.pending_node is not node
-                    ):
-                        candidate = None
-                    inactive = candidate
-    if found is None and not skip_inactive and inactive is not None:
-        found = inactive
+    found = _free_instance(ws, node, clone, base)
     if (
         found is not None and found.requires < Requires.FENCING and (not node.online or node.unclean)
         and not node.is_guest and not _is_everywhere(ws, clone)
@@ -270,12 +223,28 @@ def _anonymous_instance(ws: WorkingSet, node: Node, clone: Resource, base: str) 
     return found
 
 
+def _free_instance(ws: WorkingSet, node: Node, clone: Resource, base: str) -> Resource | None:
+    """The member of the instance that is on the node, unless that member is active already; else that of the first inactive instance."""
+    by_node = ws.extra.setdefault("instance_on", {}).get((clone.index, node.index))
+    if by_node is not None:
+        member = find_member(by_node, base)
+        return None if member is None or member.running_on else member
+    inactive: Resource | None = None
+    for child in clone.children:
+        locations = _locations(child)
+        if locations and locations[0] is node and (member := find_member(child, base)) is not None:
+            return None if member.running_on else member
+        if not locations and inactive is None and not child.blocked:
+            inactive = find_member(child, base)
+    return inactive
+
+
 def _is_everywhere(ws: WorkingSet, clone: Resource) -> bool:
     assert clone.clone is not None
     return not clone.unique and clone.clone.clone_max == len(ws.nodes)
 
 
-def removed_resource(ws: WorkingSet, node: Node, element: etree._Element) -> Resource | None:
+def removed_resource(ws: WorkingSet, element: etree._Element) -> Resource | None:
     """A resource that only the history knows."""
     primitive = etree.Element("primitive")
     for name in ("id", "class", "provider", "type"):
@@ -290,16 +259,13 @@ def removed_resource(ws: WorkingSet, node: Node, element: etree._Element) -> Res
         remote = ws.node_by_name[identifier]
         if remote.remote_resource is None:
             remote.remote_resource = rsc
-            rsc.remote_node = remote
     elif rsc.is_remote_connection:
         remote = nodes.add_node(ws, identifier, identifier, NodeKind.REMOTE)
         remote.configured = False
         remote.remote_resource = rsc
-        rsc.remote_node = remote
         remote.shutdown = True
         ws.have_remote_nodes = True
-    container = element.get("container")
-    if container is not None:
+    if element.get("container") is not None:
         rsc.removed_filler = True
     rsc.removed = True
     if not ws.stop_removed_resources:
@@ -313,7 +279,7 @@ def removed_resource(ws: WorkingSet, node: Node, element: etree._Element) -> Res
 def seek_removed(ws: WorkingSet, node: Node, element: etree._Element) -> None:
     """Have a removed resource looked for on a node where it may run, while nothing else is known. What is configured is probed anyhow; what
     is not is looked for as what it was."""
-    rsc = named(ws, str(element.get("id"))) or removed_resource(ws, node, element)
+    rsc = named(ws, str(element.get("id"))) or removed_resource(ws, element)
     if rsc is not None and rsc.removed:
         note_sought(ws, rsc, node)
 

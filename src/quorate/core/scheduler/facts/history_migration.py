@@ -101,8 +101,7 @@ class Migrations:
                 rsc.partial_target = online_target
                 rsc.partial_source = source_node
         elif not pending or not source_newer:
-            rsc.failed = True
-            rsc.stop_on_failure = True
+            rsc.fail()
             rsc.migratable = False
 
     def migrate_to_failed(self, op: Operation) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import enum
-from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from quorate.model.cib.digests import parameters_digest
@@ -21,7 +20,6 @@ from ..working_set import (
     Node,
     OnFail,
     OperationSettings,
-    Requires,
     Resource,
     Role,
     WorkingSet,
@@ -144,12 +142,9 @@ def _read_settings(ws: WorkingSet, rsc: Resource, node: Node | None, task: str, 
         device = parameters(ws, rsc, node).get("pcmk_monitor_timeout")
         if device is not None:
             timeout = parse_interval_ms(device, timeout)
-    if timeout is None:
-        timeout = DEFAULT_TIMEOUT_MS
-    settings.timeout_ms = timeout if timeout > 0 else DEFAULT_TIMEOUT_MS
+    settings.timeout_ms = timeout if timeout is not None and timeout > 0 else DEFAULT_TIMEOUT_MS
     meta["timeout"] = str(settings.timeout_ms)
     _start_delay(ws, meta, interval_ms)
-    settings.requires = Requires.NOTHING
     _on_fail(ws, rsc, task, interval_ms, meta, settings, configured)
     return settings
 
@@ -257,11 +252,6 @@ class DigestMatch(enum.Enum):
     UNKNOWN = 3  # the entry has no digest
 
 
-def digest_of(pairs: Mapping[str, str]) -> str:
-    """The digest of these parameters, as the executor records it."""
-    return parameters_digest(pairs)
-
-
 def operation_parameters(ws: WorkingSet, rsc: Resource, node: Node | None, task: str, interval_ms: int) -> dict[str, str]:
     """What counts for an operation's digest: the agent's parameters, and for recurring ones the timeout."""
     settings = operation_settings(ws, rsc, node, task, interval_ms)
@@ -292,7 +282,7 @@ def compare(ws: WorkingSet, rsc: Resource, node: Node, entry: etree._Element, ta
         pairs = operation_parameters(ws, rsc, node, task, interval_ms)
         names = entry.get("op-force-restart")
         kept = pairs if names is None else {name: value for name, value in pairs.items() if f" {name} " in names}
-        if digest_of(kept) != restart:
+        if parameters_digest(kept) != restart:
             return DigestMatch.RESTART
     if recorded is None:
         return DigestMatch.UNKNOWN
@@ -302,7 +292,7 @@ def compare(ws: WorkingSet, rsc: Resource, node: Node, entry: etree._Element, ta
     cache: dict[object, str] = ws.extra.setdefault("digests", {})
     current = cache.get(key)
     if current is None:
-        current = digest_of(pairs if pairs is not None else operation_parameters(ws, rsc, node, task, interval_ms))
+        current = parameters_digest(pairs if pairs is not None else operation_parameters(ws, rsc, node, task, interval_ms))
         cache[key] = current
     if current == recorded:
         return DigestMatch.MATCH
@@ -324,7 +314,8 @@ def _is_the_rest_equal(ws: WorkingSet, rsc: Resource, node: Node, entry: etree._
     pairs = operation_parameters(ws, rsc, node, task, interval_ms)
     pairs.pop("CRM_meta_timeout", None)
     kept = {name: value for name, value in pairs.items() if f" {name} " not in names}
-    return entry.get("op-secure-digest") in (digest_of(kept), digest_of({n: v for n, v in kept.items() if not n.startswith("pcmk_")}))
+    plain = {name: value for name, value in kept.items() if not name.startswith("pcmk_")}
+    return entry.get("op-secure-digest") in (parameters_digest(kept), parameters_digest(plain))
 
 
 def add_fencing_digests(ws: WorkingSet, action: Action, node: Node) -> None:
@@ -337,8 +328,8 @@ def add_fencing_digests(ws: WorkingSet, action: Action, node: Node) -> None:
             continue
         pairs = parameters(ws, rsc, node)
         public = {name: value for name, value in pairs.items() if name not in _SECRET and not is_of_every_device(name)}
-        all_entry = f"{rsc.id}:{rsc.agent_type}:{digest_of(pairs)}"
-        secure_entry = f"{rsc.id}:{rsc.agent_type}:{digest_of(public)}"
+        all_entry = f"{rsc.id}:{rsc.agent_type}:{parameters_digest(pairs)}"
+        secure_entry = f"{rsc.id}:{rsc.agent_type}:{parameters_digest(public)}"
         everything += all_entry + ","
         secure += secure_entry + ","
         if (

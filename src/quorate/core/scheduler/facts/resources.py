@@ -245,9 +245,7 @@ def _unpack_clone(ws: WorkingSet, rsc: Resource, element: etree._Element) -> boo
     info.ordered = is_true(meta.get("ordered"))
     info.interleave = is_true(meta.get("interleave"))
     rsc.unique = is_true(meta.get("globally-unique"), info.clone_node_max > 1)
-    if rsc.unique and any(primitive.get("class") not in (None, "ocf", "stonith") for primitive in (
-        [child_xml] if child_xml.tag == "primitive" else child_xml.iter("primitive")
-    )):
+    if rsc.unique and any(primitive.get("class") not in (None, "ocf", "stonith") for primitive in child_xml.iter("primitive")):
         ws.warn("clone-unique", say("warnings.clone-unique", clone=rsc.id), rsc.id)
         rsc.unique = False
         info.clone_node_max = 1
@@ -293,5 +291,4 @@ def create_instance(ws: WorkingSet, clone: Resource) -> Resource | None:
     number = info.anonymous_numbers_made
     info.anonymous_numbers_made += 1
     assert info.child_xml is not None
-    child = unpack_resource(ws, info.child_xml, clone, number, number >= info.clone_max)
-    return child
+    return unpack_resource(ws, info.child_xml, clone, number, number >= info.clone_max)

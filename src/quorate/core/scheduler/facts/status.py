@@ -92,7 +92,6 @@ def _unpack_state(ws: WorkingSet, element: etree._Element) -> Node | None:
         return node  # its attributes count once its connection is known
     node.unclean = False
     node.unseen = False
-    node.feature_set = None
     _read_transient(ws, node, element)
     _apply_standard_attributes(ws, node)
     _determine_online(ws, node, element)

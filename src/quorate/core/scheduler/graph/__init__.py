@@ -60,13 +60,12 @@ def build_graph(ws: WorkingSet) -> model.Graph:
     for rsc in ws.resources:
         builder.add_resource(rsc)
     end_unseen(ws)
-    builder.maintenance_update()
+    remote.maintenance_action(ws)
     for action in reversed(ws.actions):
         if action.rsc is not None and action.node is not None and action.node.shutdown and not action.rsc.maintenance and (
             not action.flags & (OPTIONAL | RUNNABLE) and action.task == "stop"
         ):
-            if (ws.quorum_policy.value == "fence" and not ws.has_quorum) or action.node.shutdown:
-                ws.warn("shutdown-blocked", say("warnings.shutdown-blocked", node=action.node.name, resource=action.rsc.id), action.rsc.id)
+            ws.warn("shutdown-blocked", say("warnings.shutdown-blocked", node=action.node.name, resource=action.rsc.id), action.rsc.id)
         builder.add(action)
     return model.Graph(
         synapses=tuple(builder.synapses),
@@ -144,10 +143,6 @@ class _Builder:
                     work.append(before.action)
         return False
 
-    def maintenance_update(self) -> None:
-        """Remote nodes whose maintenance changed are told, in one pseudo action."""
-        remote.maintenance_action(self.ws)
-
     def add(self, action: Action) -> None:
         if action.flags & ADDED or not self.belongs(action):
             return
@@ -189,11 +184,7 @@ class _Builder:
         flags = relation.flags
         if not flags:
             return False
-        if not first.flags & RUNNABLE and not _can_change(relation):
-            return False
-        if not first.flags & RUNNABLE and flags & MIN_RUNNABLE_FIRST:
-            return False
-        if flags & UNMIGRATABLE_THEN_BLOCKS and not first.flags & RUNNABLE:
+        if not first.flags & RUNNABLE and (flags == ORDERED or flags & (MIN_RUNNABLE_FIRST | UNMIGRATABLE_THEN_BLOCKS)):
             return False
         if flags & UNLESS_FIRST_MIGRATES and first.flags & MIGRATABLE:
             return False
@@ -302,7 +293,7 @@ class _Builder:
         if found is None:
             found = self.parameters[cache_key] = dict(parameters(self.ws, rsc, action.node))
         attributes = found.copy()
-        remote.substitute_address(self.ws, rsc, action, attributes)
+        remote.substitute_address(rsc, attributes)
         external = rsc.meta.get("external-ip")
         if external is not None:
             attributes["pcmk_external_ip"] = external
@@ -336,10 +327,6 @@ class _Builder:
                 for name in ("promoted_node_max", "master_node_max"):
                     meta[name] = str(info.promoted_node_max)
         return meta
-
-
-def _can_change(relation: Relation) -> bool:
-    return bool(relation.flags & ~ORDERED)
 
 
 _META_NAMES: dict[str, str] = {}

@@ -173,19 +173,13 @@ def assign_primitive(ws: WorkingSet, rsc: Resource, prefer: Node | None, stop_if
 def _gather(ws: WorkingSet, rsc: Resource) -> None:
     """Colocations count here: mandatory ones first, so that as many as possible are met."""
     depends, depended = this_with(rsc), with_this(rsc)
-    if depends:
+    for mandatory in (True, False):
         for constraint in depends:
-            if constraint.mandatory:
+            if constraint.mandatory is mandatory:
                 _apply_this_with(ws, constraint, rsc)
-    for constraint in depended:
-        if constraint.mandatory:
-            add_dependent_scores(ws, constraint, rsc)
-    for constraint in depends:
-        if not constraint.mandatory:
-            _apply_this_with(ws, constraint, rsc)
-    for constraint in depended:
-        if not constraint.mandatory:
-            add_dependent_scores(ws, constraint, rsc)
+        for constraint in depended:
+            if constraint.mandatory is mandatory:
+                add_dependent_scores(ws, constraint, rsc)
     for constraint in depended:
         if constraint.score <= -INFINITY:
             _keep_away(rsc, constraint)
@@ -256,9 +250,7 @@ def _choose(ws: WorkingSet, rsc: Resource, prefer: Node | None, stop_if_fail: bo
         unique_instance = clone is not None and clone.kind is ResourceVariant.CLONE and clone.unique
         if not unique_instance and score > 0 and node_available(chosen):
             running = current_node(rsc)
-            if running is not None and not node_available(running):
-                running = None
-            if running is not None:
+            if running is not None and node_available(running):
                 for other in ordered[1:]:
                     if allowed[other] != score:
                         break

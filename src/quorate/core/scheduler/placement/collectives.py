@@ -62,10 +62,7 @@ def attract_to_group(
     if primary.provisional or not primary.children:
         return
     if is_colocated(primary):
-        if constraint.score >= INFINITY:
-            assignment.apply_colocation(ws, dependent, primary.children[-1], constraint, False)
-        else:
-            assignment.apply_colocation(ws, dependent, primary.children[0], constraint, False)
+        assignment.apply_colocation(ws, dependent, primary.children[-1 if constraint.score >= INFINITY else 0], constraint, False)
         return
     if constraint.score >= INFINITY:
         return
@@ -107,7 +104,7 @@ def attract_to_clone(ws: WorkingSet, dependent: Resource, primary: Resource, con
             return
     # a ban holds against every instance, not only the neighbour (docs/decisions/0112: Pacemaker lets interleaved clones meet)
     if constraint.score > -INFINITY and _can_interleave(dependent, constraint):
-        instance = find_compatible_instance(ws, dependent, primary, Role.UNKNOWN, False)
+        instance = find_compatible_instance(ws, dependent, primary, False)
         if instance is not None:
             assignment.apply_colocation(ws, dependent, instance, constraint, True)
         elif constraint.score >= INFINITY:
@@ -202,7 +199,7 @@ def attract_to_bundle(ws: WorkingSet, dependent: Resource, primary: Resource, co
     if primary.provisional:
         return
     if constraint.dependent.kind > ResourceVariant.GROUP:
-        found = find_compatible_instance(ws, dependent, primary, Role.UNKNOWN, False)
+        found = find_compatible_instance(ws, dependent, primary, False)
         if found is not None:
             assignment.apply_colocation(ws, dependent, found, constraint, True)
         elif constraint.score >= INFINITY and dependent.kind is ResourceVariant.PRIMITIVE:

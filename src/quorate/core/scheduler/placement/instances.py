@@ -5,8 +5,8 @@ from __future__ import annotations
 from quorate.model.values import INFINITY, add_scores
 
 from ..constraints.colocations import has_influence, this_with, with_this
-from ..working_set import Colocation, Node, Resource, ResourceVariant, Role, WorkingSet
-from ..working_set.parts import active_node, current_node, is_blocked, role_resource, sole_node
+from ..working_set import Colocation, Node, Resource, ResourceVariant, WorkingSet
+from ..working_set.parts import active_node, current_node, instances_of, is_blocked, sole_node
 from ..working_set.reasons import Cause
 from . import assignment
 from .colocations import SELECT_NONNEGATIVE, add_colocated_scores, colocation_attribute, node_available
@@ -59,19 +59,12 @@ def compare_instances(ws: WorkingSet, a: Resource, b: Resource) -> int:
     failed_one, failed_two = _did_fail(a), _did_fail(b)
     if failed_one != failed_two:
         return 1 if failed_one else -1
-    result = _compare_by_colocation(ws, a, b, one, two)
-    if result:
-        return result
-    return compare_numbers(a, b)
+    # those whose colocated resources like their node better come first
+    return _cmp(_colocated_score(ws, b, two), _colocated_score(ws, a, one)) or compare_numbers(a, b)
 
 
 def compare_numbers(a: Resource, b: Resource) -> int:
     return _cmp(a.number, b.number)
-
-
-def _compare_by_colocation(ws: WorkingSet, a: Resource, b: Resource, one: Node, two: Node) -> int:
-    """Those whose colocated resources like their node better come first."""
-    return _cmp(_colocated_score(ws, b, two), _colocated_score(ws, a, one))
 
 
 def _colocated_score(ws: WorkingSet, rsc: Resource, node: Node) -> int:
@@ -171,10 +164,9 @@ def _assign_early(
         if chosen is current:
             break
         _restore_tables(saved)
-        if chosen is None:
-            assignment.unassign(ws, instance)
-            break
         assignment.unassign(ws, instance)
+        if chosen is None:
+            break
         reserved += 1
     collective.counts = counts
     if chosen is not current:
@@ -212,44 +204,25 @@ def _ban_unavailable(ws: WorkingSet, collective: Resource, instance: Resource, m
         ws.ledger.note(instance, Cause.CLONE_LIMIT, collective, before)
 
 
-def find_compatible_instance(
-    ws: WorkingSet, match: Resource, collective: Resource, role: Role, current: bool,
-) -> Resource | None:
+def find_compatible_instance(ws: WorkingSet, match: Resource, collective: Resource, current: bool) -> Resource | None:
     """The instance of `collective` that shares a node with `match`; with one that it may take, while it has none."""
-    instances = collective.children if collective.kind is ResourceVariant.CLONE else (
-        [replica.container for replica in collective.bundle.replicas] if collective.bundle is not None else [])
+    instances = instances_of(collective)
     node = sole_node(match, current)
     if node is not None and node.is_bundle_node and collective.kind is ResourceVariant.BUNDLE:
         assert node.remote_resource is not None and node.remote_resource.container is not None
         node = sole_node(node.remote_resource.container, current)  # containers share a host
     if node is not None:
-        return _instance_on(instances, node, role, current)
-    for index in sort_by_score(ws, match):
-        found = _instance_on(instances, ws.nodes[index], role, current)
+        return _instance_on(instances, node, current)
+    for index in assignment.sort_nodes(ws, list(match.allowed), match.allowed, None):
+        found = _instance_on(instances, ws.nodes[index], current)
         if found is not None:
             return found
     return None
 
 
-def sort_by_score(ws: WorkingSet, rsc: Resource) -> list[int]:
-    return assignment.sort_nodes(ws, list(rsc.allowed), rsc.allowed, None)
-
-
-def instance_role(rsc: Resource, current: bool) -> Role:
-    if rsc.kind is ResourceVariant.PRIMITIVE:
-        subject = role_resource(rsc)
-        return subject.role if current else subject.next_role
-    best = Role.UNKNOWN
-    for child in rsc.children:
-        best = max(best, instance_role(child, current))
-    return best
-
-
-def _instance_on(instances: list[Resource], node: Node, role: Role, current: bool) -> Resource | None:
+def _instance_on(instances: list[Resource], node: Node, current: bool) -> Resource | None:
     for instance in instances:
-        if sole_node(instance, current) is node and not is_blocked(instance) and (
-            role is Role.UNKNOWN or role is instance_role(instance, current)
-        ):
+        if sole_node(instance, current) is node and not is_blocked(instance):
             return instance
     return None
 

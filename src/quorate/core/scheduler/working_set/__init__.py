@@ -20,53 +20,19 @@ from quorate.model.values import INFINITY
 from quorate.model.words import in_words
 
 from .reasons import Ledger, Reason
-from .terms import (
-    OPTIONAL,
-    PSEUDO,
-    ROLE_TEXT,
-    RUNNABLE,
-    Discovery,
-    MultipleActive,
-    NodeKind,
-    OnFail,
-    QuorumPolicy,
-    Requires,
-    ResourceVariant,
-    Role,
-)
+from .terms import OPTIONAL, PSEUDO, RUNNABLE
+from .terms import ROLE_TEXT as ROLE_TEXT
+from .terms import Discovery as Discovery
+from .terms import MultipleActive as MultipleActive
+from .terms import NodeKind as NodeKind
+from .terms import OnFail as OnFail
+from .terms import QuorumPolicy as QuorumPolicy
+from .terms import Requires as Requires
+from .terms import ResourceVariant as ResourceVariant
+from .terms import Role as Role
 
 if TYPE_CHECKING:
     from lxml import etree
-
-__all__ = [
-    "Action",
-    "BundleInfo",
-    "BundleReplica",
-    "CloneInfo",
-    "Colocation",
-    "ConfiguredOperation",
-    "Discovery",
-    "ResourceVariant",
-    "Location",
-    "Message",
-    "MultipleActive",
-    "Node",
-    "NodeKind",
-    "OnFail",
-    "Operation",
-    "OperationSettings",
-    "Ordering",
-    "QuorumPolicy",
-    "ROLE_TEXT",
-    "Relation",
-    "Requires",
-    "Resource",
-    "Role",
-    "Room",
-    "Ticket",
-    "TicketConstraint",
-    "WorkingSet",
-]
 
 DEFAULT_TIMEOUT_MS = 20_000
 
@@ -79,7 +45,6 @@ class OperationSettings(msgspec.Struct, kw_only=True):
     on_fail: OnFail = OnFail.RESTART
     on_fail_set: bool = False
     role_after_failure: Role = Role.STARTED
-    requires: Requires = Requires.NOTHING
     extra: dict[str, str] = msgspec.field(default_factory=dict)  # parameters for this operation only
 
 
@@ -105,7 +70,6 @@ class Node(msgspec.Struct, eq=False, kw_only=True):
     maintenance: bool = False
     unpacked: bool = False  # its history was read
     is_dc: bool = False
-    unhealthy: bool = False
     discovery_enabled: bool = True  # resource-discovery-enabled attribute of remote nodes
     remote_was_fenced: bool = False
     remote_requires_reset: bool = False
@@ -206,8 +170,6 @@ class BundleInfo(msgspec.Struct, eq=False, kw_only=True):
     replicas: list[BundleReplica] = msgspec.field(default_factory=list)
     settings: dict[str, str] = msgspec.field(default_factory=dict)
     control_port: str | None = None
-    host_network: str | None = None
-    attribute_target: str | None = None
     has_our_daemon: bool = False
     add_host: bool = True
     ports: list[dict[str, str]] = msgspec.field(default_factory=list)
@@ -226,13 +188,11 @@ class CloneInfo(msgspec.Struct, eq=False, kw_only=True):
     clone_min: int = 0
     anonymous_numbers_made: int = 0
     child_xml: etree._Element | None = None
-    notify_confirm: bool = False
     promoted_now: int = 0
     stop_notifier: Any = None
     start_notifier: Any = None
     demote_notifier: Any = None
     promote_notifier: Any = None
-    start_ordered: bool = False
     added_promoted_constraints: bool = False
     added_promotion_scores: bool = False
 
@@ -295,21 +255,17 @@ class Resource(msgspec.Struct, eq=False):
     is_fencing_device: bool = False
     is_unfencing_device: bool = False
     is_remote_connection: bool = False
-    allow_remote_hosts: bool = True
     removed_filler: bool = False
     exclusive_discovery: bool = False
     stop_unexpected: bool = False
     use_container_ip: bool = False
     reload: bool = False
-    stop_needed: bool = False
-    demote_promoted: bool = False  # on-fail=demote asked for it
 
     # status
     role: Role = Role.STOPPED
     next_role: Role = Role.UNKNOWN
     next_role_reason: str | None = None
     running_on: list[Node] = msgspec.field(default_factory=list)
-    probed_on: dict[int, Node] = msgspec.field(default_factory=dict)
     known_on: dict[int, Node] = msgspec.field(default_factory=dict)
     is_looked_for: bool = False  # a probe of it is under way on a node that is online
     pending_task: str | None = None  # "Starting", "Promoting", ... for display
@@ -322,7 +278,6 @@ class Resource(msgspec.Struct, eq=False):
     dangling: list[Node] = msgspec.field(default_factory=list)  # migrated away or failed there: needs a stop
     container: Resource | None = None  # the resource that holds this one (guest's connection)
     fillers: list[Resource] = msgspec.field(default_factory=list)  # resources inside this one
-    remote_node: Node | None = None  # for a connection: the node it leads to
     operations: list[Operation] = msgspec.field(default_factory=list)
     # last failure seen, for tools
     failures: list[Operation] = msgspec.field(default_factory=list)
@@ -389,6 +344,14 @@ class Resource(msgspec.Struct, eq=False):
         """class[:provider]:type as tools print it."""
         parts = (self.agent_class, self.agent_provider, self.agent_type)
         return ":".join(part for part in parts if part)
+
+    def fail(self) -> None:
+        """Mark it as failed, and to be stopped for that."""
+        self.failed = self.stop_on_failure = True
+
+    def leave_alone(self) -> None:
+        """Block it: nothing is done with it."""
+        self.managed, self.blocked = False, True
 
     def __repr__(self) -> str:
         return f"<Resource {self.id}>"
@@ -465,7 +428,6 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
     locations: list[Location] = msgspec.field(default_factory=list)
     colocations: list[Colocation] = msgspec.field(default_factory=list)
     orderings: list[Ordering] = msgspec.field(default_factory=list)
-    ticket_constraints: list[TicketConstraint] = msgspec.field(default_factory=list)
 
     # decisions
     actions: list[Action] = msgspec.field(default_factory=list)
@@ -474,7 +436,6 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
     ledger: Ledger | None = None  # filled when asked for
     rooms: list[Room] | None = None  # what utilization each takes and leaves, filled when asked for
     next_action_id: int = 1
-    next_order_id: int = 1
     early_actions: list[tuple[str, Resource | None, Node, str]] = msgspec.field(default_factory=list)  # asked for by the status
     acting: bool = False  # unpacking is over: demands become actions at once
     deferred_checks: list[tuple[Resource, Node, Operation]] = msgspec.field(default_factory=list)
@@ -525,13 +486,6 @@ class Action(msgspec.Struct, eq=False):
     cancel_task: str | None = None
     runnable_before: int = 0
     required_runnable_before: int = 0
-    seen: int = 0
-    requires: Requires = Requires.NOTHING
-    priority: int = 0
-    pre_notify: Action | None = None
-    pre_notified: Action | None = None
-    post_notify: Action | None = None
-    post_notified: Action | None = None
     synapse_priority: int = 0
     load_node: Node | None = None  # the node whose room a gate stands for
 
@@ -588,7 +542,6 @@ class Colocation(msgspec.Struct, eq=False):
 class Ordering(msgspec.Struct, eq=False):
     """`first` before `then`: each side is an action, or a resource with an operation key."""
 
-    id: int
     first_rsc: Resource | None
     first_key: str | None
     first: Action | None

@@ -51,24 +51,11 @@ def is_active_now(rsc: Resource) -> bool:
     """Active somewhere that counts: an unclean node's copy counts when fencing must come first."""
     if rsc.kind is not ResourceVariant.PRIMITIVE:
         return any(is_active_now(child) for child in rsc.children)
-    for node in rsc.running_on:
-        if node.unclean:
-            return True
-        if not node.online and rsc.managed:
-            continue
-        return True
-    return False
+    return any(node.unclean or node.online or not rsc.managed for node in rsc.running_on)
 
 
 def assigned_nodes(rsc: Resource) -> list[Node]:
-    if rsc.kind is ResourceVariant.PRIMITIVE:
-        return [rsc.assigned] if rsc.assigned is not None else []
-    found: list[Node] = []
-    for child in rsc.children:
-        for node in assigned_nodes(child):
-            if node not in found:
-                found.append(node)
-    return found
+    return _nodes_of(rsc, False, [])
 
 
 def is_interleaved(rsc: Resource) -> bool:
@@ -95,6 +82,13 @@ def sole_node(rsc: Resource, current: bool) -> Node | None:
         return rsc.running_on[0] if len(rsc.running_on) == 1 else None
     nodes = _nodes_of(rsc, current, [])
     return nodes[0] if len(nodes) == 1 else None
+
+
+def is_within(rsc: Resource, holder: Resource) -> bool:
+    parent = rsc.parent
+    while parent is not None and parent is not holder:
+        parent = parent.parent
+    return parent is not None
 
 
 def is_blocked(rsc: Resource) -> bool:
@@ -151,15 +145,10 @@ def inside(container: Resource) -> Resource | None:
 
 def role_resource(rsc: Resource) -> Resource:
     """Roles of a bundle's container are those of what runs inside."""
-    bundle = rsc.top_with_bundle
-    if bundle.kind is ResourceVariant.BUNDLE and bundle.bundle is not None and rsc is not bundle:
-        for replica in bundle.bundle.replicas:
-            if replica.container is rsc and replica.child is not None:
-                return replica.child
-    return rsc
+    return inside(rsc) or rsc
 
 
-def guest_connection_in(ws: WorkingSet, rsc: Resource) -> Resource | None:
+def guest_connection_in(rsc: Resource) -> Resource | None:
     """The connection to a guest node that the resource hosts."""
     for filler in rsc.fillers:
         if filler.is_remote_connection:

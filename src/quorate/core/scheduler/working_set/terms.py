@@ -30,6 +30,7 @@ class Role(enum.IntEnum):
 
 
 ROLE_TEXT = ("Unknown", "Stopped", "Started", "Unpromoted", "Promoted")
+DONE_TASK = {"start": "running", "stop": "stopped", "promote": "promoted", "demote": "demoted"}  # of a collective: all members have done it
 
 
 class NodeKind(enum.Enum):
