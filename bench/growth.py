@@ -18,7 +18,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from bench.figures import Figure
-from quorate.core import access
+from quorate.core.access import changes
 from quorate.core.replication.apply import operation_of
 from quorate.core.replication.guard import guarded
 from quorate.model.cib import Cib
@@ -66,7 +66,7 @@ def change_s(present: str, kind: str, xml: str) -> float:
         request="r", origin="n1", client="bench", user="root", kind=kind, section=section, xml=xml.encode(), allow_create=True, at=1
     )
     began = time.process_time()
-    settled = access.settled(cib, entry)
+    settled = changes.settled(cib, entry)
     if isinstance(settled, Change):
         outcome = guarded(cib, operation_of(settled))
         assert outcome.rc == 0, outcome.message

@@ -13,7 +13,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core.scheduler import WorkingSet, unpack
-from quorate.core.scheduler.facts.options import parameters
+from quorate.core.scheduler.facts.resource_options import parameters
 from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.working_set import Resource
 from quorate.host.agents.environment import ocf_environment, shared_environment

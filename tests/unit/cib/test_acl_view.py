@@ -7,7 +7,7 @@ import time
 import pytest
 from lxml import etree
 
-from quorate.core.access import check
+from quorate.core.access.changes import check
 from quorate.model.cib import Cib, Operation, acl
 
 HEAD = '<cib epoch="3" num_updates="0" admin_epoch="0" validate-with="pacemaker-3.9"><!-- top --><configuration>'

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from quorate.core.access import check
+from quorate.core.access.changes import check
 from quorate.model.cib import (
     Cib,
     CibError,

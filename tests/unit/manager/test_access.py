@@ -7,9 +7,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from quorate.core import access
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.access import changes
 from quorate.core.replication.stored import replayed
 from quorate.model.cib import Cib
 from quorate.model.engine.group import EngineGone
@@ -226,7 +226,7 @@ def test_thousands_of_attributes_on_one_element_are_refused_before_they_are_judg
     node: ManagerRig, groups: tuple[str, ...], encoding: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """libxml2 goes through all of them for each: 25,000 kept a manager busy until it was killed."""
-    monkeypatch.setattr(access, "apply", None)
+    monkeypatch.setattr(changes, "apply", None)
     xml = f'<crm_config><cluster_property_set id="o" {crowd(0, 25_000)}/></crm_config>'.encode(encoding)
     refused = ask(node, change(50, xml), *groups) if groups else node.ask(change(50, xml))
     assert refused.rc == 65 and "has more than 200 attributes (leave out what" in refused.message
@@ -266,7 +266,7 @@ def test_many_small_changes_of_a_restricted_user_do_not_fill_the_memory(node: Ma
         pair = f'<nvpair id="p{number}" name="batch-limit" value="{text}"/>'
         return change(serial, f'<crm_config><cluster_property_set id="o">{pair}</cluster_property_set></crm_config>'.encode())
 
-    monkeypatch.setattr(access, "BYTES_MAX", 10_000)
+    monkeypatch.setattr(changes, "BYTES_MAX", 10_000)
     answers = [ask(node, value(number, "3" * 1000), "operators") for number in range(100, 120)]
     assert answers[0].rc == 0
     assert (answers[-1].rc, answers[-1].said.code) == (65, "refusals.configuration-full")
@@ -277,7 +277,7 @@ def test_many_small_changes_of_a_restricted_user_do_not_fill_the_memory(node: Ma
 
 def test_a_large_status_is_not_the_fault_of_who_changes_the_configuration(node: ManagerRig, monkeypatch: pytest.MonkeyPatch) -> None:
     """It comes along where the change does not name a section, as in a patch."""
-    monkeypatch.setattr(access, "BYTES_MAX", 10_000)
+    monkeypatch.setattr(changes, "BYTES_MAX", 10_000)
     assert node.ask(protocol.AttributeSet(serial=1, request="large", name="large", value="3" * 10_000)).rc == 0
     whole = b"<cib><configuration>%s</configuration></cib>" % OTHER
     assert ask(node, change(3, whole, section=None), "operators").rc == 0

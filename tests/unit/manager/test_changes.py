@@ -8,9 +8,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from quorate.core import access
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.access import changes
 from quorate.model import entries
 from quorate.model.cib import paths
 from quorate.model.engine import group
@@ -149,7 +149,7 @@ def test_an_older_release_may_have_logged_a_search(node: Watched) -> None:
 
 def test_what_is_no_pattern_of_attributes_is_said(node: Watched) -> None:
     refused = node.ask(protocol.AttributeSet(serial=1, request="a", name="(a", value=None, pattern=True))
-    assert refused.rc == access.RC_USAGE and "is no regular expression: character 1: this ( is not closed" in refused.message
+    assert refused.rc == changes.RC_USAGE and "is no regular expression: character 1: this ( is not closed" in refused.message
 
 
 def test_a_list_whose_search_no_node_would_do_is_refused() -> None:
@@ -191,7 +191,7 @@ def test_what_nobody_foresaw_in_a_trial_is_a_refusal(node: Watched, monkeypatch:
     def fail(*_: object) -> None:
         raise RecursionError("too deep")
 
-    monkeypatch.setattr(access, "tried", fail)
+    monkeypatch.setattr(changes, "tried", fail)
     answer = ask(node, "mover", kind="delete", xpath="//rsc_location[@id='l1']")
     assert answer.rc == 70 and "too deep" in answer.message and not node.logged
 

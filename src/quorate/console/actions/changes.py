@@ -15,7 +15,7 @@ from pathlib import Path
 import msgspec
 from lxml import etree
 
-from quorate.core.access import crowded
+from quorate.core.access.changes import crowded
 from quorate.core.replication.stored import carry_out
 from quorate.model.cib import Cib, CibError, parse_fragment
 from quorate.model.reports import ExitCode

@@ -12,7 +12,7 @@ from collections.abc import Collection, Mapping, Sequence
 import msgspec
 from lxml import etree
 
-from quorate.core import access
+from quorate.core.access import changes
 from quorate.core.access.visible import RESOURCES, hidden_names, names_any, resources_of
 from quorate.core.doctor import Facts, Finding, Running, Severity, examine
 from quorate.core.doctor.departure import quorum_without
@@ -236,18 +236,18 @@ def effects_of(
 def _judge(setting: Setting, whole: Cib, patch: bytes, beside: Sequence[Beside]) -> None:
     """Raise CommandRefused if the manager would refuse the change. The manager's own functions judge it, so a dry run says no as well."""
     user, groups, now = setting.user, setting.groups, setting.now
-    refused: access.ChangeRefusal | entries.Change | None = None
+    refused: changes.ChangeRefusal | entries.Change | None = None
     if patch:
         request = protocol.CibChange(serial=0, request="", kind="patch", xml=patch)
-        refused = access.refusal(whole, request, user, groups, now) or access.settled(whole, change_of(patch, now, user, groups))
+        refused = changes.refusal(whole, request, user, groups, now) or changes.settled(whole, change_of(patch, now, user, groups))
     for each in beside:
-        if isinstance(refused, access.ChangeRefusal):
+        if isinstance(refused, changes.ChangeRefusal):
             break
         if isinstance(each, protocol.ClearHistory):
-            refused = access.clearing_refused(whole, cleared(each), user, groups, now)
+            refused = changes.clearing_refused(whole, cleared(each), user, groups, now)
         elif acl.is_restricted(whole, user, now):
-            refused = access.ChangeRefusal(ExitCode.INSUFFICIENT_PRIV, say("refusals.restricted", user=user))
-    if isinstance(refused, access.ChangeRefusal) and refused.rc:
+            refused = changes.ChangeRefusal(ExitCode.INSUFFICIENT_PRIV, say("refusals.restricted", user=user))
+    if isinstance(refused, changes.ChangeRefusal) and refused.rc:
         raise CommandRefused(refused.rc, refused.message)
 
 

@@ -18,7 +18,7 @@ from quorate.core.quorum import last_man
 from quorate.core.quorum.conditions import Presence
 from quorate.core.quorum.rights import QuorumFacts, Standing, rights
 from quorate.core.scheduler import WorkingSet, schedule, unpack
-from quorate.core.scheduler.facts.options import target_role
+from quorate.core.scheduler.facts.resource_options import target_role
 from quorate.core.scheduler.outcome import primitives, will_run
 from quorate.core.scheduler.working_set import Resource, Role
 from quorate.model.arbiters import NATURES, Nature, Verdict

@@ -32,8 +32,7 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
 }  # fmt: skip
 
 CLASSES: dict[str, str] = {
-    "quorate.core.access.changes.ChangeRefusal": "quorate.core.access.ChangeRefusal",
-    "quorate.core.access.changes.Refusal": "quorate.core.access.ChangeRefusal",
+    "quorate.core.access.changes.Refusal": "quorate.core.access.changes.ChangeRefusal",
     "quorate.core.alerts.news.Row": "quorate.core.alerts.news.AlertRule",
     "quorate.core.alerts.planned.Planned": "quorate.core.alerts.news.Planned",
     "quorate.core.alerts.questions.Open": "quorate.core.alerts.questions.AskedQuestion",

@@ -19,7 +19,7 @@ import msgspec
 from lxml import etree
 
 from quorate import frames
-from quorate.core import access
+from quorate.core.access import changes
 from quorate.host import clock, manager_client
 from quorate.model import entries
 from quorate.model.cib import Cib, CibError, acl, parse_fragment
@@ -96,8 +96,8 @@ def _exceeds(document: bytes, patch: bytes, now: int) -> tuple[int, str]:
         return ExitCode.SOFTWARE, "The scope operate cannot be judged with these options"
     request = protocol.CibChange(serial=0, request="", kind="patch", xml=patch)
     entry = entries.Change(request="", origin="", client="console", user=_WHO, kind="patch", xml=patch, at=now)
-    found = access.refusal(cib, request, _WHO, (), now) or access.settled(cib, entry)
-    if isinstance(found, access.ChangeRefusal) and found.rc:
+    found = changes.refusal(cib, request, _WHO, (), now) or changes.settled(cib, entry)
+    if isinstance(found, changes.ChangeRefusal) and found.rc:
         return ExitCode.INSUFFICIENT_PRIV, "This changes more of the configuration than the scope operate permits"
     return 0, ""
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from lxml import etree
 
 from quorate.core.scheduler import WorkingSet
-from quorate.core.scheduler.facts.options import parameters
+from quorate.core.scheduler.facts.resource_options import parameters
 from quorate.core.scheduler.working_set import ResourceVariant
 from quorate.model.cib import operation_digest, restart_digest, secure_digest
 from quorate.model.cib.digests import META_PREFIX, META_TIMEOUT

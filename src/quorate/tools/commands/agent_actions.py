@@ -14,7 +14,7 @@ from collections.abc import Mapping
 import msgspec
 
 from quorate.core.scheduler import WorkingSet
-from quorate.core.scheduler.facts.options import parameters
+from quorate.core.scheduler.facts.resource_options import parameters
 from quorate.core.scheduler.working_set import Resource, ResourceVariant
 from quorate.model import python
 

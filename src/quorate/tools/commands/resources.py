@@ -205,7 +205,7 @@ def parameter(ws: WorkingSet, rsc: Resource, name: str, kind: str) -> tuple[str 
     if kind == UTILIZATION:
         value = next((p.get("value") for p in rsc.xml.iterfind("utilization/nvpair") if p.get("name") == name), None)
         return value, several
-    from quorate.core.scheduler.facts.options import parameters
+    from quorate.core.scheduler.facts.resource_options import parameters
 
     return parameters(ws, rsc, node).get(name), several
 

@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterator
 
 import msgspec
 
-from quorate.core import access
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.access import changes
 from quorate.core.effects import Output
 from quorate.core.replication.machine import Replication
 from quorate.core.replication.outbox import NO_ROOM
@@ -175,8 +175,8 @@ class Logged:
     def _log(self, key: str, waiting: OpenRequest, entry: entries.Entry) -> Output:
         """Give an entry to the log in the form that fits the present state, or answer the request where there is nothing to log."""
         if isinstance(entry, entries.Change):
-            settled = access.settled(self._cluster.state.cib, entry)
-            if isinstance(settled, access.ChangeRefusal):
+            settled = changes.settled(self._cluster.state.cib, entry)
+            if isinstance(settled, changes.ChangeRefusal):
                 return self._open.close(key, rc=settled.rc, message=settled.message)
             waiting.entry = entry = settled
         waiting.logged = True

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorate.core import access
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.access import changes
 from quorate.core.attributes import Attributes
 from quorate.core.effects import Output
 from quorate.core.replication.apply import next_value
@@ -44,7 +44,7 @@ class Queries:
 
     def cib(self, event: ev.Asked, request: protocol.CibQuery) -> Output:
         if request.xpath is not None and not paths.is_quick(request.xpath):
-            refused = access.not_quick(request.xpath)
+            refused = changes.not_quick(request.xpath)
             return reply(event, rc=refused.rc, message=refused.message)
         try:
             with restricted.readable(self._cluster, event) as readable:

@@ -1,6 +1,6 @@
 """What clients want changed, as entries of the log.
 
-Decided here: what is refused before it is logged, and what is logged in its place. `access` judges a change of the configuration by its
+Decided here: what is refused before it is logged, and what is logged in its place. `changes` judges a change of the configuration by its
 contents; `open_requests` sees an entry through.
 """
 
@@ -13,9 +13,9 @@ from typing import NamedTuple
 import msgspec
 from lxml import etree
 
-from quorate.core import access
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.access import changes
 from quorate.core.attributes import Attributes
 from quorate.core.effects import Output
 from quorate.core.replication.apply import next_value
@@ -193,7 +193,7 @@ class Writes:
         cluster = self._cluster
         state, situation = cluster.state, cluster.situation
         if request.request not in state.fates:
-            if refused := access.refusal(state.cib, request, event.user, event.groups, cluster.wall):
+            if refused := changes.refusal(state.cib, request, event.user, event.groups, cluster.wall):
                 return [reply(event, rc=refused.rc, message=refused.message)]
         may_force = not restricted.is_restricted(cluster, event)
         if (
@@ -366,7 +366,7 @@ class Writes:
             failures_only=request.failures_only,
         )
         cluster = self._cluster
-        if refused := access.clearing_refused(cluster.state.cib, entry, event.user, event.groups, cluster.wall):
+        if refused := changes.clearing_refused(cluster.state.cib, entry, event.user, event.groups, cluster.wall):
             return [reply(event, rc=refused.rc, message=refused.message)]
         return self._logged.submit(event, request.request, entry, now)
 

@@ -10,7 +10,8 @@ from quorate.model.rules import RuleInput, evaluate_rule
 from quorate.model.sentences import say
 from quorate.model.values import is_true, parse_score
 
-from ..facts.options import health_scores, parameters, resolve
+from ..facts.options import health_scores, resolve
+from ..facts.resource_options import parameters
 from ..working_set import Discovery, Location, Resource, Role, WorkingSet
 from .references import constraint_role, expand_reference, find_resource, required_resource
 

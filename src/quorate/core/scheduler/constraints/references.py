@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING
 
 from quorate.model.sentences import say
 
-from ..facts.options import parse_role, resolve
+from ..facts.options import resolve
+from ..facts.resource_options import parse_role
 from ..working_set import Resource, ResourceVariant, Role, WorkingSet
 
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ from quorate.model.values import INFINITY
 
 from ..facts.activity import adjust
 from ..facts.fencing import fence_node
-from ..facts.options import parse_role
+from ..facts.resource_options import parse_role
 from ..working_set import Resource, Role, Ticket, TicketConstraint, WorkingSet
 from .references import expand_reference, required_resource, resource_sets, set_resources
 

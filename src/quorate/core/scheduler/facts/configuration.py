@@ -24,9 +24,9 @@ def unpack_configuration(ws: WorkingSet) -> None:
     configuration = ws.cib.find("configuration")
     if configuration is None:
         ws.warn("no-configuration", say("warnings.no-configuration"), level="error")
-        options.decode_cluster_options(ws)
+        options.decode(ws)
         return
-    options.decode_cluster_options(ws)
+    options.decode(ws)
     ws.has_quorum = is_true(ws.cib.get("have-quorum"), False)
     if ws.quorum_policy is QuorumPolicy.FENCE and not (
         ws.has_quorum or is_true(ws.cib.get("no-quorum-panic"), False)

@@ -12,7 +12,7 @@ from quorate.model.cib import status_marks
 from quorate.model.cib.holdings import FIRST, NEVER_BEGUN
 
 from ..working_set import Node, OnFail, Operation, Resource, ResourceVariant, Role, WorkingSet
-from . import options, under_way, unseen
+from . import resource_options, under_way, unseen
 from .activity import (
     apply_history,
     ban,
@@ -171,7 +171,7 @@ def _unpack_resource_history(
         if rsc.role is Role.UNKNOWN and node.index in ws.extra.get("holding", ()) and all(FIRST not in op.xml.attrib for op in ordered):
             set_active(rsc)  # it was being looked for when the node left
         apply_history(ws, rsc, node, reader.on_fail)
-    target = options.target_role(rsc)
+    target = resource_options.target_role(rsc)
     if target is not None and (rsc.next_role is Role.UNKNOWN or target < rsc.next_role):
         set_next_role(rsc, target, "target-role")
     if saved > rsc.role:

@@ -25,7 +25,8 @@ from ..working_set import (
     WorkingSet,
 )
 from ..working_set.parts import current_node
-from .options import AttributeSets, parameters, parse_role, sets_of
+from .options import AttributeSets, sets_of
+from .resource_options import parameters, parse_role
 
 if TYPE_CHECKING:
     from lxml import etree

@@ -13,7 +13,8 @@ from quorate.model.values import is_true, parse_score
 
 from ..working_set import CloneInfo, Resource, ResourceVariant, Role, WorkingSet
 from .operations import read_operation
-from .options import decode, parse_role, read_meta, resolve, sets_of
+from .options import resolve, sets_of
+from .resource_options import decode, parse_role, read_meta
 
 KIND_OF_TAG = {
     "primitive": ResourceVariant.PRIMITIVE,

@@ -14,7 +14,7 @@ from ..actions.notifications import create_notifications
 from ..actions.under_way import is_awaited
 from ..actions.unseen import end_unseen
 from ..facts.failcounts import strip_instance
-from ..facts.options import parameters
+from ..facts.resource_options import parameters
 from ..working_set import Action, Node, Relation, Resource, ResourceVariant, WorkingSet
 from ..working_set.actions import notify_key, op_key
 from ..working_set.parts import current_node

@@ -1,0 +1,194 @@
+"""What a resource's meta attributes mean: read by precedence (own, parent's, defaults), then decoded into its fields."""
+
+from __future__ import annotations
+
+from quorate.model.options import resource_value
+from quorate.model.rules import RuleInput
+from quorate.model.sentences import say
+from quorate.model.time import parse_interval_ms
+from quorate.model.values import INFINITY, is_true, parse_score
+
+from ..working_set import MultipleActive, Node, QuorumPolicy, Requires, Resource, ResourceVariant, Role, WorkingSet
+from .options import AttributeSets, sets_of
+
+META_RENAMED = {
+    "master-max": "promoted-max",
+    "master-node-max": "promoted-node-max",
+}
+_REQUIRES = {requires.name.lower(): requires for requires in Requires}
+ROLE_BY_NAME = {
+    "stopped": Role.STOPPED,
+    "started": Role.STARTED,
+    "unpromoted": Role.UNPROMOTED,
+    "slave": Role.UNPROMOTED,
+    "promoted": Role.PROMOTED,
+    "master": Role.PROMOTED,
+}
+
+
+def parse_role(text: str | None) -> Role:
+    if text is None:
+        return Role.UNKNOWN
+    return ROLE_BY_NAME.get(text.lower(), Role.UNKNOWN)
+
+
+def read_meta(ws: WorkingSet, rsc: Resource) -> None:
+    """Own meta attributes, then the parent's, then the defaults."""
+    meta: dict[str, str] = {}
+    given = RuleInput(
+        now=ws.now,
+        resource_class=rsc.agent_class or None if rsc.kind is ResourceVariant.PRIMITIVE else None,
+        resource_provider=rsc.agent_provider,
+        resource_type=rsc.agent_type or None,
+    )
+    sets_of(ws, rsc.xml, "meta_attributes").merge(meta, given, ws)
+    if rsc.parent is not None:
+        for name, value in rsc.parent.meta.items():
+            meta.setdefault(name, value)
+    if ws.resource_defaults:
+        defaults = ws.extra.get("rsc_defaults")
+        if defaults is None:
+            defaults = ws.extra["rsc_defaults"] = AttributeSets(ws, ws.resource_defaults)
+        defaults.merge(meta, given, ws)
+    for old, new in META_RENAMED.items():
+        if old in meta and new not in meta:
+            meta[new] = meta[old]
+    rsc.meta = meta
+
+
+def decode(ws: WorkingSet, rsc: Resource) -> None:
+    """Meta attributes into fields."""
+    meta = rsc.meta
+    place = rsc.id
+
+    def score(name: str, default: int) -> int:
+        value = parse_score(meta.get(name), default)
+        if value is None:
+            ws.warn("meta-value", say("warnings.meta-value", value=meta[name], name=name, resource=place), place)
+            return default
+        return value
+
+    rsc.priority = score("priority", 0)
+    rsc.critical = resource_value("critical", meta.get("critical")) is True
+    rsc.notify = is_true(meta.get("notify"))
+    rsc.is_remote_connection = (
+        rsc.kind is ResourceVariant.PRIMITIVE and rsc.agent_class == "ocf" and rsc.agent_provider == "pacemaker"
+        and rsc.agent_type == "remote"
+    )
+    if rsc.is_remote_connection and "container" not in meta:
+        rsc.migratable = is_true(meta.get("allow-migrate", "true"))
+    else:
+        rsc.migratable = is_true(meta.get("allow-migrate"))
+    rsc.managed = resource_value("is-managed", meta.get("is-managed")) is True
+    rsc.maintenance = is_true(meta.get("maintenance"))
+    if rsc.maintenance or ws.maintenance_mode:
+        rsc.managed = False
+        rsc.maintenance = True
+    top = rsc.top
+    if top.kind is ResourceVariant.CLONE:
+        rsc.unique = is_true(top.meta.get("globally-unique"))
+    else:
+        rsc.unique = True
+    rsc.multiple_active = MultipleActive(resource_value("multiple-active", meta.get("multiple-active")))
+    rsc.stickiness = score("resource-stickiness", 0)
+    threshold = score("migration-threshold", INFINITY)
+    if threshold < 0:
+        ws.warn("meta-value", say("warnings.threshold", resource=place), place)
+        threshold = INFINITY
+    rsc.migration_threshold = threshold
+    if rsc.agent_class == "stonith":
+        ws.have_fencing_device = True
+        rsc.is_fencing_device = True
+    _decode_requires(ws, rsc)
+    rsc.failure_timeout_ms = max(0, parse_interval_ms(meta.get("failure-timeout"), 0) or 0)
+    if rsc.is_remote_connection:
+        reconnect = parameters(ws, rsc, None).get("reconnect_interval")
+        rsc.remote_reconnect_ms = max(0, parse_interval_ms(reconnect, 0) or 0)
+        if reconnect is not None:
+            rsc.failure_timeout_ms = rsc.remote_reconnect_ms  # the failure keeps it from starting until then
+        ws.have_remote_nodes = True
+    target = meta.get("target-role")
+    if target is not None and target.lower() not in ("started", "default"):
+        role = parse_role(target)
+        if role is Role.UNKNOWN:
+            ws.warn("meta-value", say("warnings.meta-value", value=target, name="target-role", resource=place), place, "error")
+        rsc.target_role = role
+    wanted = target_role(rsc)
+    if wanted is not None:
+        rsc.next_role = wanted
+        rsc.next_role_reason = "target-role"
+    sets = sets_of(ws, rsc.xml, "utilization")
+    if sets.sets:
+        pairs: dict[str, str] = {}
+        sets.merge(pairs, RuleInput(now=ws.now), ws)
+        for name, text in pairs.items():
+            rsc.utilization[name] = int(parse_score(text, 0) or 0)
+
+
+def target_role(rsc: Resource) -> Role | None:
+    """The role that target-role asks for, None when it asks for nothing."""
+    text = rsc.meta.get("target-role")
+    if text is None or text.lower() in ("started", "default"):
+        return None
+    role = parse_role(text)
+    if role is Role.UNKNOWN:
+        return None
+    if role > Role.STARTED and (not rsc.top.promotable or role > Role.UNPROMOTED):
+        return None
+    return role
+
+
+def _decode_requires(ws: WorkingSet, rsc: Resource) -> None:
+    """What must be before a start. What cannot be had is taken down to what can."""
+    if rsc.is_fencing_device and (rsc.meta.get("provides") or "").lower() == "unfencing":
+        rsc.is_unfencing_device = True
+    text = rsc.meta.get("requires")
+    wanted = _REQUIRES.get(text.lower()) if text is not None else None
+    if wanted is None:
+        wanted = _default_requires(ws, rsc)
+        if text is not None:
+            ws.warn("meta-value", say("warnings.requires", value=text, resource=rsc.id, instead=wanted.name.lower()), rsc.id, "error")
+    if wanted is Requires.UNFENCING and (rsc.is_fencing_device or not ws.fencing_enabled):
+        if text is not None:
+            code = "warnings.unfencing-of-device" if rsc.is_fencing_device else "warnings.unfencing-disabled"
+            ws.warn("meta-value", say(code, resource=rsc.id), rsc.id)
+        wanted = Requires.QUORUM
+    elif wanted is Requires.FENCING and not ws.fencing_enabled:
+        ws.warn("meta-value", say("warnings.requires-fencing", resource=rsc.id), rsc.id)
+    rsc.requires = wanted
+
+
+def _default_requires(ws: WorkingSet, rsc: Resource) -> Requires:
+    if rsc.is_fencing_device or rsc.is_remote_connection:
+        return Requires.QUORUM
+    if ws.enable_unfencing:
+        return Requires.UNFENCING
+    if ws.fencing_enabled:
+        return Requires.FENCING
+    return Requires.NOTHING if ws.quorum_policy is QuorumPolicy.IGNORE else Requires.QUORUM
+
+
+def parameters(ws: WorkingSet, rsc: Resource, node: Node | None) -> dict[str, str]:
+    """Instance attributes as they are for `node`."""
+    key = -1 if node is None or not rsc.parameters_vary else node.index
+    cached = rsc.parameter_cache.get(key)
+    if cached is not None:
+        return cached
+    found: dict[str, str] = {}
+    vary = False
+    given = RuleInput(
+        now=ws.now, node_attributes=node.attributes if node is not None else None,
+        resource_class=rsc.agent_class or None, resource_provider=rsc.agent_provider,
+        resource_type=rsc.agent_type or None,
+    )
+    holder: Resource | None = rsc
+    while holder is not None:
+        sets = sets_of(ws, holder.xml, "instance_attributes")
+        vary = vary or sets.has_rules
+        sets.merge(found, given, ws)
+        holder = holder.parent
+    if not vary:
+        rsc.parameters_vary = False
+        key = -1
+    rsc.parameter_cache[key] = found
+    return found
