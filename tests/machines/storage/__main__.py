@@ -17,14 +17,14 @@ import sys
 from collections.abc import Callable
 from functools import partial
 
-from . import cases, costs, seldom, years
+from . import bare, cases, costs, seldom, years
 from .machines import Machines, Trouble, make_ready, say
 from .rounds import Round, Rounds, summary, totals
 from .stack import Stack
 
 CASES: dict[str, cases.Case] = {
     "plain": cases.plain, "aged": cases.aged, "files": cases.files, "cached": cases.cached, "seldom": seldom.seldom,
-    "random": years.at_random, "released": years.released, "costs": costs.costs,
+    "random": years.at_random, "released": years.released, "bare": bare.bare, "costs": costs.costs,
 }  # fmt: skip
 RELEASES = {"released": years.LAST_RELEASE}
 

@@ -137,10 +137,11 @@ class Export(abc.ABC):
 
 
 class Volume(Export):
-    """`password`: of CHAP, for the user `web`."""
+    """`password`: of CHAP, for the user `web`. `has_default_times`: else they fit the laboratory's client."""
 
     kind = "iSCSI"
     password = ""
+    has_default_times = False
 
     @property
     def wanted(self) -> str:
@@ -157,7 +158,8 @@ class Volume(Export):
     def create(self) -> None:
         super().create()
         self.password = ""
-        self._machines.run("c1", _PATIENT.format(name=self.name))
+        if not self.has_default_times:
+            self._machines.run("c1", _PATIENT.format(name=self.name))
 
     def records(self, volume: str, *commands: str, node: str = "c.") -> str:
         """For the client's shell: `iscsiadm -m node` with these words, for each target of the volume."""

@@ -25,6 +25,14 @@ mkdir $core; echo udev_path=/dev/mapper/slow{number} > $core/control; echo 1 > $
 echo 5e1f000{number} > $core/wwn/vpd_unit_serial; ln -s $core $lun/d{number}
 """
 _DELAY = 'dmsetup load slow{number} --table "0 $(blockdev --getsz {place}) delay {place} 0 {ms}" && dmsetup resume slow{number}'
+_SMALL_FRAMES = """set -e
+nft -f - <<'N'
+table netdev frames {
+    chain from_client { type filter hook ingress device san1 priority 0; meta length > 1000 drop; }
+}
+N
+sleep 40; nft delete table netdev frames
+"""
 
 
 class Seldom:
@@ -41,6 +49,7 @@ class Seldom:
         yield "a thin pool is full, then moves", self.thin_pool
         yield "a stranger's reservation", self.stranger
         yield "a port comes and goes", self.flapping
+        yield "large frames are lost", self.frames
         yield "the clock is changed", self.clock
         yield "the other controller reboots", lambda: self.reboot("c2")
         yield "the serving controller reboots", lambda: self.reboot("c1")
@@ -155,6 +164,12 @@ class Seldom:
             self._takeovers.back()
         if self._export.node != "c1":
             raise Trouble("the set has moved")
+
+    def frames(self) -> None:
+        """As with jumbo frames that a switch does not pass: the link is up, and small packets arrive."""
+        with self._takeovers.unfenced():
+            self._machines.run(self._export.node, _SMALL_FRAMES)
+            self._takeovers.back()
 
     def clock(self) -> None:
         self._machines.run("c1", "date -s '+2 days'")
