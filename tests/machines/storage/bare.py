@@ -12,7 +12,7 @@ from .cases import begin, chosen, three
 from .changes import Changes
 from .exports import SET, SHELF, Volume
 from .files import Files
-from .machines import CONTROLLERS, Trouble
+from .machines import CONTROLLERS, TOP, Trouble
 from .rounds import Rounds
 from .stack import Stack, on_both, until
 
@@ -34,10 +34,10 @@ echo 'devices { global_filter = [ "a|^/dev/md|", "r|.*|" ] }' >> /etc/lvm/lvmloc
 systemctl disable -q --now rtslib-fb-targetctl
 sync
 """
-# The defaults of open-iscsi and of the kernel, and "Connect a client".
+# The defaults of open-iscsi and of the kernel, and the file of "Connect a client". It reads the page.
 _CLIENT = """set -e
 sed -i -E 's/(noop_out_interval|noop_out_timeout) = .*/\\1 = 5/; s/(replacement_timeout) = .*/\\1 = 120/' /etc/iscsi/iscsid.conf
-sed '/^defaults/,/^}/d' /laboratory/trials/multipath.conf > /etc/multipath.conf
+sed -n '/^# .etc.multipath.conf/,/^```/p' | grep -v '^```' > /etc/multipath.conf
 rm -f /etc/udev/rules.d/60-timeout.rules
 udevadm control --reload
 systemctl restart multipathd
@@ -64,7 +64,7 @@ def _prepare(stack: Stack) -> None:
     on_both(lambda each: machines.run(each, _DEBIAN + _PAGE))
     for order in ("off", "on"):
         on_both(partial(machines.order, order))
-    machines.run("client", _CLIENT)
+    machines.run("client", _CLIENT, data=(TOP / "docs/storage.md").read_bytes())
     until("both controllers are online", lambda: stack.says("c1", "crm_mon -1", f"Online: [ {' '.join(CONTROLLERS)} ]"))
 
 
