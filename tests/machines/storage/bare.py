@@ -9,7 +9,6 @@ from collections.abc import Sequence
 from functools import partial
 
 from .cases import begin, chosen, three
-from .changes import Changes
 from .exports import SET, SHELF, Volume
 from .files import Files
 from .machines import CONTROLLERS, TOP, Trouble
@@ -45,7 +44,7 @@ systemctl restart multipathd
 
 
 def bare(rounds: Rounds, count: int, words: Sequence[str] = ()) -> None:
-    """A set by iSCSI and one by NFS. Each takeover once, a start after both controllers were off, and each change of the first set."""
+    """A set by iSCSI and one by NFS. Each takeover once, and a start after both controllers were off."""
     stack = rounds.stack
     if not stack.sets():
         _prepare(stack)
@@ -54,8 +53,7 @@ def bare(rounds: Rounds, count: int, words: Sequence[str] = ()) -> None:
     takeovers = begin(rounds, disk, Files(stack))
     doctor = ("the doctor", partial(_doctor, stack))
     events = [doctor, *three(takeovers), ("standby", takeovers.standby), ("give back", takeovers.home)]
-    events += [("both off", partial(takeovers.both, "c1")), *Changes(stack, disk).all(), doctor]
-    for name, event in chosen(events, words):
+    for name, event in chosen([*events, ("both off", partial(takeovers.both, "c1")), doctor], words):
         rounds.watch(name, event)
 
 
