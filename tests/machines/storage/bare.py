@@ -12,7 +12,7 @@ from .cases import begin, chosen, three
 from .exports import SET, SHELF, Volume
 from .files import Files
 from .machines import CONTROLLERS, TOP, Trouble
-from .rounds import Rounds
+from .rounds import Event, Rounds
 from .stack import Stack, on_both, until
 
 _DEBIAN = """set -e
@@ -52,7 +52,7 @@ def bare(rounds: Rounds, count: int, words: Sequence[str] = ()) -> None:
     disk.has_default_times = True
     takeovers = begin(rounds, disk, Files(stack))
     doctor = ("the doctor", partial(_doctor, stack))
-    events = [doctor, *three(takeovers), ("standby", takeovers.standby), ("give back", takeovers.home)]
+    events: list[tuple[str, Event]] = [doctor, *three(takeovers), ("standby", takeovers.standby), ("give back", takeovers.home)]
     for name, event in chosen([*events, ("both off", partial(takeovers.both, "c1")), doctor], words):
         rounds.watch(name, event)
 

@@ -75,7 +75,8 @@ printf '%s\\n' dm-multipath dm-round-robin sd_mod sg nfs nfsv4 > /etc/modules-lo
 systemctl restart systemd-modules-load
 systemctl enable -q --now multipathd iscsid
 """
-_PATHS = """paths() { for state in /sys/class/iscsi_session/*/state; do read -r word < $state; [ "$word" = LOGGED_IN ] || return; done; }
+_PATHS = """shopt -s nullglob
+paths() { for state in /sys/class/iscsi_session/*/state; do read -r word < $state; [ "$word" = LOGGED_IN ] || return; done; }
 """
 # The server ends with quorate, so it is always of the installed release.
 _STATUS = f"""exec 2> /dev/null; [ -e /run/quorate ] || exit
