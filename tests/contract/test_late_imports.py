@@ -18,10 +18,12 @@ from quorate.console.proving.worker import TaskUnpickler
 from quorate.model.settings import Settings
 
 TOP = Path(__file__).resolve().parents[2]
-OLD = "4089d070"
+OLD, NEWER = "4089d070", "dc975d0e"
+OF_THE_COURIER = {  # it is started again; a drill or an update asks it
+    OLD: {"quorate.courier.answers": "Hatch", "quorate.courier.readiness": "could_start"},
+    NEWER: {"quorate.peer_requests.answers": "AnswerSocket", "quorate.peer_requests.readiness": "could_start"},
+}
 LATE = {
-    "quorate.courier.answers": "Hatch",  # the courier is started again
-    "quorate.courier.readiness": "could_start",  # a drill or an update asks it
     "quorate.host.alerts.receiver": "run",  # the receiver of answers is started again
     "quorate.host.remote.calls": "Calls",  # the first remote node is configured
     **{f"quorate.host.arbiters.{kind}": "Driver" for kind in ("command", "disk", "lock", "reference", "witness")},  # an arbiter is added
@@ -92,11 +94,14 @@ arbiters = [{ name = "router", kind = "reference", options = { addresses = ["10.
 
 @pytest.fixture(scope="module")
 def old(tmp_path_factory: pytest.TempPathFactory) -> str:
-    """The directory with the modules of the last release."""
-    archive = subprocess.run(["git", "-C", str(TOP), "archive", OLD, "src"], capture_output=True, check=False)
+    return modules_of(OLD, tmp_path_factory.mktemp("old"))
+
+
+def modules_of(release: str, place: Path) -> str:
+    """The directory with the modules of a release."""
+    archive = subprocess.run(["git", "-C", str(TOP), "archive", release, "src"], capture_output=True, check=False)
     if archive.returncode:
-        pytest.skip(f"the history of this checkout has no commit {OLD}: git fetch --unshallow")
-    place = tmp_path_factory.mktemp("old")
+        pytest.skip(f"the history of this checkout has no commit {release}: git fetch --unshallow")
     subprocess.run(["tar", "-x", "-C", str(place)], input=archive.stdout, check=True)
     return str(place / "src")
 
@@ -107,10 +112,12 @@ def output_of(script: str, *words: str, **variables: str) -> bytes:
     return done.stdout
 
 
-def test_a_supervisor_of_the_last_release_loads_from_the_new_files_what_it_needs_late(old: str) -> None:
-    words = [old, str(TOP / "src"), *(f"{name}:{wanted}" for name, wanted in LATE.items())]
+@pytest.mark.parametrize("release", [OLD, NEWER])
+def test_a_supervisor_of_a_release_loads_from_the_new_files_what_it_needs_late(release: str, tmp_path: Path) -> None:
+    late = OF_THE_COURIER[release] | LATE
+    words = [modules_of(release, tmp_path), str(TOP / "src"), *(f"{name}:{wanted}" for name, wanted in late.items())]
     done = subprocess.run([sys.executable, "-BPc", SUPERVISOR, *words], capture_output=True, text=True, check=False)
-    assert done.stdout.split() == list(LATE), done.stderr
+    assert done.stdout.split() == list(late), done.stderr
 
 
 def test_the_programs_that_the_last_release_starts_are_where_it_looks_for_them() -> None:
