@@ -32,13 +32,6 @@ from .system import StepFailed, System
 BORROWER_NS = 1500 * MILLISECOND  # a controller that borrows says something every second
 
 
-class Seen(msgspec.Struct, frozen=True, kw_only=True):
-    """What was seen of all fronts. `flows`: device -> whether its path works."""
-
-    flows: Mapping[str, bool] = {}
-    connections: Sequence[TcpConnection] = ()
-
-
 class Sight:
     def __init__(self, system: System) -> None:
         self._system = system

@@ -310,8 +310,7 @@ def find_by_history(ws: WorkingSet, name: str, node: Node | None = None) -> Reso
     candidates = (
         [found]
         if found is not None
-        else ws.resource_by_history.get(name)
-        or [r for r in ws.all_resources if r.kind is ResourceVariant.PRIMITIVE and name in (r.history_id, r.xml.get("id"))]
+        else [r for r in ws.all_resources if r.kind is ResourceVariant.PRIMITIVE and name in (r.history_id, r.xml.get("id"))]
     )
     if node is not None:
         for rsc in candidates:

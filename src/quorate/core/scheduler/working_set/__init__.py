@@ -385,7 +385,6 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
     node_by_id: dict[str, Node] = msgspec.field(default_factory=dict)
     resources: list[Resource] = msgspec.field(default_factory=list)  # top level, configured order, removed ones at the end
     resource_by_id: dict[str, Resource] = msgspec.field(default_factory=dict)  # every resource, by id
-    resource_by_history: dict[str, list[Resource]] = msgspec.field(default_factory=dict)
     all_resources: list[Resource] = msgspec.field(default_factory=list)
     tickets: dict[str, Ticket] = msgspec.field(default_factory=dict)
     templates: dict[str, list[str]] = msgspec.field(default_factory=dict)  # template id -> resource ids
