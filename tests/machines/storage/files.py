@@ -35,7 +35,9 @@ class Files(Export):
         return f"{{ read -rd '' known < /proc/net/fib_trie; [[ $known == *{ADDRESS}* ]]; }}"
 
     def is_served(self, told: Told, *, alone: bool) -> bool:
-        """The first release says nothing of files."""
+        """The first release says nothing of files. A controller is back when it tells of its port."""
+        if not alone and None in map(told["ports"].get("san1", {}).get, CONTROLLERS):
+            return False
         is_running = told["state"] in ("home", "away") and not told.get("unsure")
         return is_running and not any(each["missing"] for each in told.get("files", {}).values())
 
