@@ -26,12 +26,9 @@ echo 5e1f000{number} > $core/wwn/vpd_unit_serial; ln -s $core $lun/d{number}
 """
 _DELAY = 'dmsetup load slow{number} --table "0 $(blockdev --getsz {place}) delay {place} 0 {ms}" && dmsetup resume slow{number}'
 _SMALL_FRAMES = """set -e
-nft -f - <<'N'
-table netdev frames {
-    chain from_client { type filter hook ingress device san1 priority 0; meta length > 1000 drop; }
-}
-N
-sleep 40; nft delete table netdev frames
+tc qdisc add dev san1 ingress
+tc filter add dev san1 ingress matchall action police rate 1gbit burst 10m mtu 1000 drop
+sleep 40; tc qdisc delete dev san1 ingress
 """
 
 
