@@ -23,8 +23,8 @@ from .rounds import Round, Rounds, summary, totals
 from .stack import Stack
 
 CASES: dict[str, cases.Case] = {
-    "plain": cases.plain, "aged": cases.aged, "files": cases.files, "cached": cases.cached, "seldom": seldom.seldom,
-    "random": years.at_random, "released": years.released, "bare": bare.bare, "costs": costs.costs,
+    "plain": cases.plain, "aged": cases.aged, "rebuilt": cases.rebuilt, "files": cases.files, "cached": cases.cached,
+    "seldom": seldom.seldom, "random": years.at_random, "released": years.released, "bare": bare.bare, "costs": costs.costs,
 }  # fmt: skip
 RELEASES = {"released": years.LAST_RELEASE}
 

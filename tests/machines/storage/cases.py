@@ -5,13 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 
-from .disks import STAGES, Disks
+from .disks import REBUILT, STAGES, Disks
 from .exports import SET, SHELF, Export, Volume
 from .files import Files
 from .machines import CONTROLLERS
 from .mirrored import Mirrored
 from .rounds import Event, Rounds
 from .takeovers import STEPS, Takeovers
+
+CUTS_IN_A_REBUILD = 5  # after more of them, it could be at its end
 
 
 def begin(rounds: Rounds, *exports: Export) -> Takeovers:
@@ -99,6 +101,26 @@ def aged(rounds: Rounds, count: int, words: Sequence[str] = ()) -> None:
         rounds.watch("disks change", go_on)
         for name, event in twice(takeovers):
             rounds.watch(name, partial(checked, event), stages)
+
+
+def rebuilt(rounds: Rounds, count: int, words: Sequence[str] = ()) -> None:
+    """Only the slowest takeover of `aged`, `count` times: the power is cut while a disk is being rebuilt."""
+    export = volume(rounds)
+    takeovers, disks = begin(rounds, export), Disks(rounds.stack, export)
+
+    def rebuild_anew() -> None:
+        while disks.go_on() != REBUILT:
+            pass
+
+    def cut() -> None:
+        takeovers.power(export.node)
+        disks.check(REBUILT)
+
+    for number in range(count):
+        if number % CUTS_IN_A_REBUILD == 0:
+            rounds.watch("disks change", rebuild_anew)
+        rounds.watch("power", cut, {export: REBUILT})
+        rounds.watch("return", takeovers.back)
 
 
 def files(rounds: Rounds, count: int, words: Sequence[str] = ()) -> None:
