@@ -94,6 +94,7 @@ def test_a_node_that_was_away_gets_what_was_set_meanwhile(live: Live) -> None:
 def test_a_report_of_all_nodes_without_secrets(live: Live) -> None:
     live.until_everybody_carries()
     live.ok("crm_resource", "-r", "d", "-p", "passwd", "-v", "clear-text")
+    live.ok("crm_resource", "--wait")  # else the nodes could be asked for the CIB before and after a probe
     path = live.ok("crm_report", "-f", "1h", "-Q", "--dest", "/tmp/outage").strip()
     coded = live.ok("base64", path)
     with tarfile.open(fileobj=io.BytesIO(base64.b64decode(coded))) as packed:

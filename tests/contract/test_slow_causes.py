@@ -146,7 +146,8 @@ def test_a_service_that_keeps_the_output_of_its_agent() -> None:
     program = "import socket; s = socket.create_server(('127.0.0.1', 0)); s.accept()"
     with operation(f"x=$({PYTHON} -IS -c \"{program}\" 2>&- & sleep 0.1)") as process:
         until(lambda: "pipe_read" in _stacks(process.pid))
-        daemon = int(run("pgrep", "-g", str(process.pid), "python"))
+        search = ["pgrep", "-g", str(process.pid), "python"]
+        daemon = int(until(lambda: subprocess.run(search, capture_output=True, check=False).stdout))
         until(lambda: "inet_csk_accept" in _stacks(daemon))
         says(process.pid, "output", f"PID {process.pid}", f"PID {daemon}", service=(daemon,))
 

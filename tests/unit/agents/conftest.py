@@ -58,13 +58,13 @@ class AgentRig:
         async def main() -> list[Answer]:
             got: asyncio.Queue[Answer] = asyncio.Queue()
 
-            def hear(answer: Answer | ev.AgentSlow) -> None:
+            def hear(answer: Answer | ev.AgentSlow | ev.ServiceNews) -> None:
                 if isinstance(answer, ev.AgentSlow):  # no answer: on a busy machine anything is slow
                     self.looks.append(answer.look)
-                else:
+                elif not isinstance(answer, ev.ServiceNews):  # no answer either, and other tests mount things meanwhile
                     got.put_nowait(answer)
 
-            runner = AgentRunner(asyncio.get_running_loop(), hear, self.settings)  # type: ignore[arg-type]
+            runner = AgentRunner(asyncio.get_running_loop(), hear, self.settings)
             runner.prepare()
             try:
                 for effect in effects:
