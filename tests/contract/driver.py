@@ -27,9 +27,10 @@ from quorate.simulation.group_changes import NETWORKS
 from quorate.simulation.group_changes import agreed as agreed_settings
 from quorate.simulation.network import Network
 from quorate.simulation.world import World
+from tests.ports import free_port
 from tests.waiting import PATIENCE_SECONDS
 
-from .real_engines import RealCluster, RealNode, free_port
+from .real_engines import RealCluster, RealNode
 
 
 class EngineDriver(Protocol):

@@ -6,7 +6,6 @@ import datetime
 import ipaddress
 import os
 import signal
-import socket
 import ssl
 import subprocess
 import sys
@@ -21,15 +20,10 @@ from cryptography.x509.oid import NameOID
 
 from quorate.host import clock
 from quorate.third_party.lock_service.access import new_token, token_hash
+from tests.ports import free_port
 from tests.waiting import PATIENCE_SECONDS, make_punctual, until
 
 SOURCE = Path(__file__).resolve().parents[2] / "src"
-
-
-def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
 
 
 def write_certificate(

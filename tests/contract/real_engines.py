@@ -21,22 +21,11 @@ from quorate.model.files import authkey
 from quorate.model.ids import SECOND
 from quorate.model.settings import UdpLink
 from quorate.model.settings.agreed import Agreed
+from tests.ports import free_port
 from tests.waiting import PATIENCE_SECONDS
 
 STALL_MS = 60_000  # the test's end of a socket is no manager: it does other things between two signs of life
 _FRAME_MAX = group.MESSAGE_BYTES_MAX + 65_536
-
-
-def free_port() -> int:
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
-
-
-def free_tcp_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
 
 
 class RealNode:

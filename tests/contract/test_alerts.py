@@ -25,10 +25,11 @@ from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
+from tests.ports import free_port
 from tests.unit.alerts.sinks import HttpSink, SmtpSink, running
 from tests.waiting import PATIENCE_SECONDS, wait_ns
 
-from .real_engines import RealCluster, free_tcp_port
+from .real_engines import RealCluster
 from .test_whole_nodes import STALL_MS, WholeNode, until
 
 PROBE = Path("/usr/lib/ocf/resource.d/heartbeat/Dummy")
@@ -49,7 +50,7 @@ class Pair:
         for node in self.nodes:
             text = node.node.config.read_text()
             text += "[quorum]\ntwo_node = true\nwait_for_all = false\n"
-            text += f'[alerts]\nanswer_listen = "127.0.0.1:{free_tcp_port()}"\n{arbiters}'
+            text += f'[alerts]\nanswer_listen = "127.0.0.1:{free_port()}"\n{arbiters}'
             node.node.config.write_text(text)
 
     @property

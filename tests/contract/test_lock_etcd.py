@@ -19,10 +19,11 @@ from quorate.core.locks import Lock
 from quorate.third_party.lock_service.config import Etcd
 from quorate.third_party.lock_service.etcd_store import EtcdStore
 from quorate.third_party.lock_service.store import Batch, Contents, StoreError
+from tests.ports import free_port
 from tests.waiting import PATIENCE_SECONDS, until
 
 from .lock_history import double_belief, first_impossible
-from .lock_service import LockServiceProcess, free_port
+from .lock_service import LockServiceProcess
 from .test_lock_service import record
 
 pytestmark = pytest.mark.skipif(

@@ -23,9 +23,10 @@ from quorate.host.arbiters.http import HttpAnswer, HttpClient
 from quorate.host.arbiters.lock import Driver
 from quorate.host.web.server import HEAD_BYTES_MAX
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Operation, Question, Verdict
+from tests.ports import free_port
 from tests.waiting import PATIENCE_SECONDS, until
 
-from .lock_service import SOURCE, LockServiceProcess, free_port, write_certificate
+from .lock_service import SOURCE, LockServiceProcess, write_certificate
 
 PLAIN = "lease_ms = 700\n" + "".join(f"[[plain.clients]]\nname = '{n}'\naddress = '127.0.0.1'\n" for n in "ab")
 

@@ -10,10 +10,11 @@ from typing import Any
 
 import pytest
 
+from tests.ports import free_port
 from tests.unit.store.alone import ME, Client, coded
 from tests.waiting import until
 
-from .real_engines import RealCluster, free_tcp_port
+from .real_engines import RealCluster
 from .test_whole_nodes import STALL_MS, WholeNode
 
 KEY = "/service/main/leader"
@@ -31,7 +32,7 @@ def place() -> Iterator[Path]:
 def pair(place: Path) -> Iterator[list[tuple[WholeNode, Client]]]:
     made = []
     for node in RealCluster(place, 2, token_ms=1000, stall_ms=STALL_MS).nodes:
-        port = free_tcp_port()
+        port = free_port()
         with node.config.open("a") as file:
             file.write(f'[store]\nnodes = ["n1", "n2"]\nlisten = "127.0.0.1:{port}"\nallow = {{ "{ME}" = "/service/" }}\n')
         made.append((WholeNode(node), Client(port)))

@@ -17,10 +17,11 @@ from quorate import group
 from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning
 from quorate.model.messages import protocol
+from tests.ports import free_port
 from tests.waiting import PATIENCE_SECONDS
 from tests.waiting import until as wait_until
 
-from .real_engines import RealCluster, RealNode, free_tcp_port
+from .real_engines import RealCluster, RealNode
 
 STALL_MS = 10_000  # of real managers
 
@@ -164,7 +165,7 @@ def test_a_guardian_that_is_killed_takes_its_node_along(nodes: list[WholeNode]) 
     """Also the receiver of answers, though it has changed its user, which ends what a process has asked the kernel for."""
     node = nodes[0]
     with node.node.config.open("a") as file:
-        file.write(f'[alerts]\nanswer_listen = "127.0.0.1:{free_tcp_port()}"\n')
+        file.write(f'[alerts]\nanswer_listen = "127.0.0.1:{free_port()}"\n')
     node.start()
     until(lambda: "receiver of answers at" in node.node.said() and node.status() is not None, nodes[:1])
     until(lambda: len(node.children()) == 6, nodes[:1])

@@ -21,6 +21,7 @@ from quorate.host.arbiters.witness import Driver, NodeFacts
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Operation, Question, Verdict
 from quorate.third_party.lock_service import access
 from quorate.third_party.lock_service.sqlite_store import SqliteStore
+from tests.ports import free_port
 from tests.unit.arbiters.surroundings import surroundings
 from tests.waiting import PATIENCE_SECONDS, come, make_punctual, until
 
@@ -46,9 +47,7 @@ class Service:
         self.directory = directory
         self.lease_ms = lease_ms
         self.process: subprocess.Popen[bytes] | None = None
-        with socket.socket() as free:
-            free.bind(("127.0.0.1", 0))
-            self.port = free.getsockname()[1]
+        self.port = free_port()
         self.url = f"http://127.0.0.1:{self.port}"
         agent = directory / "fence_fake"
         agent.write_text(FAKE.replace("@DIR@", str(directory)))

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import socket
-
 import pytest
 
 from quorate.tools.node_files import read_settings
+from tests.ports import free_port
 
 from .desk import SETTINGS, WEB, Desk, document
 
@@ -15,9 +14,7 @@ LOCAL = ("--local", "--node", "node2")
 
 @pytest.fixture
 def settings(desk: Desk) -> str:
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
-        probe.bind(("127.0.0.2", 0))
-        port = probe.getsockname()[1]
+    port = free_port()
     home = desk.shell.directory
     return f'state_dir = "{home}/state"\nkey_file = "{home}/key"\n{SETTINGS}port = {port}\n'
 

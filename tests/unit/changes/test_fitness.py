@@ -18,6 +18,7 @@ from quorate.model.settings.changes import (
 )
 from quorate.tools.changes.fitness import fitness, is_held_by_node
 from quorate.tools.setup import corosync
+from tests.ports import free_port
 
 
 @pytest.fixture
@@ -49,12 +50,6 @@ addresses = {{ n1 = "127.0.0.1", n2 = "127.0.0.2" }}
 """
     )
     return tmp_path
-
-
-def free_port() -> int:
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
-        probe.bind(("127.0.0.2", 0))
-        return int(probe.getsockname()[1])
 
 
 def present(home) -> Agreed:

@@ -8,7 +8,6 @@ import os
 import re
 import secrets
 import signal
-import socket
 import stat
 import struct
 import subprocess
@@ -34,6 +33,7 @@ from quorate.model.words import SaidError
 from quorate.tools.enrolment import invite, join, keys, talk
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.setup.init import first_configuration
+from tests.ports import free_port
 
 CODE = enrolment.new_code(secrets.choice)
 CODES = {name: enrolment.new_code(secrets.choice) for name in ("n2", "n3")}
@@ -48,17 +48,11 @@ def text(home: Path, cluster: str = "web", nodes: tuple[str, ...] = ("n1", "n2",
         this="n1",
         members=[(name, [f"127.0.0.{name[1:]}"]) for name in nodes],
         cables=[],
-        port=free_port(socket.SOCK_DGRAM),
+        port=free_port(),
         token_ms=1000,
         baud=115200,
         places={name: str(home / "old" / name) for name in ("key_file", "state_dir", "run_dir")},
     )
-
-
-def free_port(kind: socket.SocketKind = socket.SOCK_STREAM) -> int:
-    with socket.socket(socket.AF_INET, kind) as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
 
 
 # ---- the code and the text ------------------------------------------------------------------------------------------

@@ -17,15 +17,10 @@ from quorate.host.engine.adapters import LinkError, udp
 from quorate.host.engine.adapters.serial import SerialLink
 from quorate.host.engine.adapters.shared import SharedLink
 from quorate.host.engine.adapters.udp import UdpLink
+from tests.ports import free_port
 from tests.waiting import PATIENCE_SECONDS
 
 ADDRESSES = {1: "127.0.0.1", 2: "127.0.0.2", 3: "127.0.0.3"}
-
-
-def free_port() -> int:
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
 
 
 def wait_for(link: UdpLink | SerialLink) -> None:

@@ -16,6 +16,7 @@ from quorate.host.engine.adapters.udp import UdpLink
 from quorate.host.listening import METRICS, PAGES, place_of
 from quorate.host.log import Log
 from quorate.host.supervisor.listeners import Handed, Listeners
+from tests.ports import free_port
 
 NEXT = """
 import msgspec, os, sys
@@ -29,12 +30,6 @@ listeners = Listeners(place, Log("n1", "supervisor", str(place / "log")), handed
 assert not os.get_inheritable(each.fileno())
 print(listeners.keep({"pages": handed[0].address}), each.accept()[0].recv(9))
 """
-
-
-def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
 
 
 @pytest.fixture

@@ -28,6 +28,7 @@ from quorate.model.files import authkey, remote_key
 from quorate.model.messages import protocol, remote
 from quorate.model.secrets import MARK, Secret
 from quorate.tools.client import Connection
+from tests.ports import free_port
 
 CLUSTER = (authkey.AuthKey(epoch=2, secret=bytes(range(32))), authkey.AuthKey(epoch=1, secret=bytes(32)))
 PATIENCE_S = 60.0
@@ -39,9 +40,7 @@ class World:
     def __init__(self, place: Path) -> None:
         self.place = place
         self.heard: list[events.Outer] = []
-        with socket.socket() as probe:
-            probe.bind(("127.0.0.1", 0))
-            self.port = probe.getsockname()[1]
+        self.port = free_port()
         self.key_file = place / "remotekey"
         self.write(self.key_file, remote_key.render(remote_key.derived(CLUSTER[1:], "shop", "far")))
         self.write(place / "authkey", authkey.render(CLUSTER))

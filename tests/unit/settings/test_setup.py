@@ -15,6 +15,7 @@ from quorate.model.messages import protocol
 from quorate.model.settings import Settings
 from quorate.tools.installation import accounts
 from quorate.tools.setup import keygen
+from tests.ports import free_port
 
 
 @pytest.fixture
@@ -37,12 +38,6 @@ def init(home: Path, *more: str, n1: str = "127.0.0.1", n2: str = "127.0.0.2") -
     return quorate(
         "init", "--cluster", "demo", "--node", f"n1={n1}", "--node", f"n2={n2}", "--this", "n1", *given, *more
     )
-
-
-def free_port() -> str:
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
-        probe.bind(("127.0.0.1", 0))
-        return str(probe.getsockname()[1])
 
 
 # ---- the command ----------------------------------------------------------------------------------------------------
@@ -110,7 +105,7 @@ def test_keygen_where_nothing_can_be_written(home: Path, capsys: pytest.CaptureF
 
 
 def test_init_writes_what_check_accepts(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    assert init(home, "--port", free_port()) == 0
+    assert init(home, "--port", str(free_port())) == 0
     assert quorate("keygen") == 0
     assert quorate("check") == 0
     assert "node n1 (id 1) of cluster demo" in capsys.readouterr().out
@@ -179,7 +174,7 @@ def test_check_tells_every_mistake(home: Path, capsys: pytest.CaptureFixture[str
 
 
 def test_check_of_the_key(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    init(home, "--port", free_port())
+    init(home, "--port", str(free_port()))
     assert "there is no key file" in findings(home, capsys)
     quorate("keygen")
     (home / "authkey").chmod(0o644)
@@ -203,7 +198,7 @@ def test_check_of_addresses_and_ports(home: Path, capsys: pytest.CaptureFixture[
 
 
 def test_check_finds_a_missing_serial_device(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    port = free_port()
+    port = str(free_port())
     init(home, "--port", port, "--serial", f"n1={home}/none,n2=/dev/ttyS0")
     quorate("keygen")
     assert "No such file or directory" in findings(home, capsys)
@@ -220,19 +215,19 @@ def test_check_finds_a_missing_serial_device(home: Path, capsys: pytest.CaptureF
 
 def test_check_finds_a_file_in_place_of_a_directory(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (home / "lib").write_text("")
-    init(home, "--port", free_port())
+    init(home, "--port", str(free_port()))
     quorate("keygen")
     assert "is not a directory" in findings(home, capsys)
 
 
 def test_check_of_a_run_directory_too_long_for_sockets(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    init(home, "--port", free_port(), "--run-dir", str(home / ("x" * 100)))
+    init(home, "--port", str(free_port()), "--run-dir", str(home / ("x" * 100)))
     quorate("keygen")
     assert "too long for sockets" in findings(home, capsys)
 
 
 def test_check_of_the_self_fence_command(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    init(home, "--port", free_port())
+    init(home, "--port", str(free_port()))
     quorate("keygen")
     path = home / "quorate.toml"
     path.write_text('self_fence_command = ["/nonexistent/off"]\n' + path.read_text())
@@ -240,7 +235,7 @@ def test_check_of_the_self_fence_command(home: Path, capsys: pytest.CaptureFixtu
 
 
 def test_check_of_who_may_write_the_file_and_what_it_names(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    init(home, "--port", free_port())
+    init(home, "--port", str(free_port()))
     quorate("keygen")
     path, program = home / "quorate.toml", home / "off"
     program.write_text("#!/bin/sh\n")
@@ -277,7 +272,7 @@ def test_check_of_users_and_groups(home: Path, capsys: pytest.CaptureFixture[str
 
 
 def test_warnings_are_no_errors(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    init(home, "--port", free_port())
+    init(home, "--port", str(free_port()))
     quorate("keygen")
     capsys.readouterr()
     assert quorate("check") == 0
@@ -286,7 +281,7 @@ def test_warnings_are_no_errors(home: Path, capsys: pytest.CaptureFixture[str]) 
 
 
 def test_check_of_shared_links(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    init(home, "--port", free_port())
+    init(home, "--port", str(free_port()))
     quorate("keygen")
     path = home / "quorate.toml"
     plain = path.read_text()
@@ -301,7 +296,7 @@ def test_check_of_shared_links(home: Path, capsys: pytest.CaptureFixture[str]) -
 
 
 def test_keygen_rotates_and_finishes(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    init(home, "--port", free_port())
+    init(home, "--port", str(free_port()))
     assert quorate("keygen", "--rotate") == 78
     quorate("keygen")
     path = home / "authkey"
@@ -324,7 +319,7 @@ def test_the_change_of_a_key_is_not_finished_before_the_running_node_has_it(
     home: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The file with both keys would be gone, and the other nodes could be given no file that they accept."""
-    init(home, "--port", free_port())
+    init(home, "--port", str(free_port()))
     quorate("keygen")
     quorate("keygen", "--rotate")
     both = (home / "authkey").read_text()
@@ -357,7 +352,7 @@ def test_keygen_does_not_guess_a_place_when_the_configuration_cannot_be_read(
 
 
 def test_check_takes_the_file_as_the_other_commands_do(home: Path) -> None:
-    init(home, "--port", free_port())
+    init(home, "--port", str(free_port()))
     quorate("keygen")
     assert quorate("check", "--config", str(home / "quorate.toml")) == 0
     assert quorate("check", "a", "--config", "b") == 64
