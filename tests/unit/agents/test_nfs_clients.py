@@ -4,9 +4,15 @@ from __future__ import annotations
 
 import errno
 import os
+import select
+import socket
 import sqlite3
+import subprocess
 import sys
 import xml.etree.ElementTree as ElementTree
+from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from importlib.machinery import SourceFileLoader
 from importlib.util import module_from_spec, spec_from_loader
 from pathlib import Path
@@ -14,12 +20,15 @@ from types import ModuleType
 
 import pytest
 
+from tests.waiting import PATIENCE_SECONDS
+
+TCP_REPAIR = 19  # such a socket ends without a word to the other side
 AGENT = Path(__file__).parents[3] / "agents/resource/quorate/NfsClients"
 NAME = rb'Linux NFSv4.2 "desk\1"'
 
 
 class Server:
-    """`calls`: the commands that were started."""
+    """`calls`: the commands that were started. `background`: what the agent has left to do after its end."""
 
     def __init__(self, root: Path, agent: ModuleType, patch: pytest.MonkeyPatch) -> None:
         self.root, self.agent, self._patch = root, agent, patch
@@ -35,6 +44,9 @@ class Server:
         patch.setattr(agent, "SERVER", str(root / "nfsd"))
         patch.setattr(agent, "DATABASE", str(root / "main.sqlite"))
         patch.setattr(agent, "run", self._run)
+        self.background: list[Callable[[], None]] = []
+        patch.setattr(agent, "in_background", self.background.append)
+        patch.setattr(agent, "TICKLE_SECONDS", 0)
         patch.setattr(os.path, "ismount", lambda path: Path(path).parent == root)
 
     def _run(self, *argv: str) -> None:
@@ -142,10 +154,10 @@ def test_a_file_system_that_cannot_be_written_is_no_harm_to_the_others(
         server.database.execute('insert into "rec-0000000000000003" (id) values (?)', (b"desk",))
     write = server.agent.write_record
 
-    def broken(directory: str, text: str) -> None:
-        if directory == str(server.files):
+    def broken(path: str, text: str) -> None:
+        if Path(path).parent == server.files:
             raise OSError(errno.EROFS, os.strerror(errno.EROFS))
-        write(directory, text)
+        write(path, text)
 
     monkeypatch.setattr(server.agent, "write_record", broken)
     assert server(action, directories=both) == 0
@@ -213,3 +225,79 @@ def test_metadata_lists_the_parameters_and_unknown_actions_are_unimplemented(ser
     root = ElementTree.fromstring(capsys.readouterr().out)
     assert {each.get("name") for each in root.iter("parameter")} == {"directories", "server", "grace"}
     assert server("nonsense") == 3
+
+
+@contextmanager
+def connected(server: Server, address: str) -> Iterator[tuple[socket.socket, socket.socket]]:
+    """A client's end and the server's."""
+    try:
+        listening = socket.create_server((address, 0), family=socket.AF_INET6 if ":" in address else socket.AF_INET)
+    except OSError as error:
+        pytest.skip(f"this machine has no {address}: {error}")
+    port = listening.getsockname()[1]
+    (server.root / "nfsd/portlist").write_text(f"udp 1\ntcp {port}\n")
+    with listening, socket.create_connection((address, port), PATIENCE_SECONDS) as client, listening.accept()[0] as served:
+        yield client, served
+
+
+@pytest.mark.parametrize("address", ["127.0.0.2", "::1"])
+def test_a_client_of_a_dead_server_is_told_to_connect_anew(server: Server, address: str) -> None:
+    """By itself it would find out with its next packet, which it sends later and later."""
+    server("start")
+    with connected(server, address) as (client, served):
+        assert server("monitor") == 0
+        ends = (*client.getpeername()[:2], *client.getsockname()[:2])
+        assert (server.files / ".nfs-connections").read_text() == f"{','.join(map(str, ends))}\n"
+        try:
+            socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_TCP).close()
+            served.setsockopt(socket.IPPROTO_TCP, TCP_REPAIR, 1)
+        except PermissionError:
+            pytest.skip("only root can send such packets")
+        served.close()
+        assert select.select([client], [], [], 0)[0] == []
+        assert server("start") == 0
+        server.background.pop()()
+        with pytest.raises(ConnectionResetError):
+            client.recv(1)
+
+
+def test_a_connection_that_works_is_not_harmed(server: Server) -> None:
+    """Of another set, or of a client that is back already."""
+    server("start")
+    with connected(server, "127.0.0.2") as (client, served):
+        assert server("monitor") == server("start") == 0
+        server.background.pop()()
+        client.sendall(b"x")
+        assert served.recv(1) == b"x"
+
+
+def test_clients_are_woken_when_their_address_has_come(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The address of another set never comes, and users can write anything into the record."""
+    own, other, tried = "10.0.0.11,2049,10.0.0.5,700", "10.0.0.12,2049,10.0.0.6,700", list[str]()
+    (server.files / ".nfs-connections").write_text(f"{own}\n{other}\nhost.example,1,host.example,2\n1,2\n")
+
+    def tickle(connection: str) -> bool:
+        tried.append(connection)
+        return connection == own and tried.count(own) > 20
+
+    monkeypatch.setattr(server.agent, "tickle", tickle)
+    monkeypatch.setattr(server.agent, "now", lambda: tried.count(other))
+    assert server("start") == 0
+    (waking,) = server.background
+    waking()
+    assert Counter(tried) == {own: 20 + server.agent.TICKLES, other: 90}
+    assert server("stop") == 0
+    waking()
+    assert len(tried) == 110 + server.agent.TICKLES, "a set that has left calls nobody"
+
+
+def test_what_is_no_connection_gets_no_packet(server: Server) -> None:
+    assert not any(map(server.agent.tickle, ("127.0.0.1,99999,127.0.0.1,1", "127.0.0.1,1,::1,1", "abc,1,abc,1")))
+
+
+def test_the_start_does_not_wait_for_the_waking(tmp_path: Path) -> None:
+    """Who reads the agent's output would wait until nobody can write any more."""
+    os.mkfifo(pipe := tmp_path / "pipe")
+    program = "import runpy, sys; runpy.run_path(sys.argv[1])['in_background'](lambda: open(sys.argv[2], 'wb', 0).write(b'woken'))"
+    subprocess.run([sys.executable, "-c", program, AGENT, pipe], capture_output=True, check=True, timeout=PATIENCE_SECONDS)
+    assert pipe.read_text() == "woken"
