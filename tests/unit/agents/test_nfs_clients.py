@@ -271,6 +271,16 @@ def test_a_connection_that_works_is_not_harmed(server: Server) -> None:
         assert served.recv(1) == b"x"
 
 
+def test_a_client_that_is_back_replaces_its_old_connection(server: Server) -> None:
+    """Else the record would grow with each move. Who is not back yet must be woken by the next server."""
+    record, away = server.files / ".nfs-connections", "127.0.0.2,2049,127.0.0.9,700"
+    record.write_text(f"127.0.0.2,2049,127.0.0.1,700\n{away}\n")
+    server("start")
+    with connected(server, "127.0.0.2") as (client, _):
+        assert server("monitor") == 0
+        assert set(record.read_text().split()) == {away, f"127.0.0.2,{client.getpeername()[1]},127.0.0.1,{client.getsockname()[1]}"}
+
+
 def test_clients_are_woken_when_their_address_has_come(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     """The address of another set never comes, and users can write anything into the record."""
     own, other, tried = "10.0.0.11,2049,10.0.0.5,700", "10.0.0.12,2049,10.0.0.6,700", list[str]()
