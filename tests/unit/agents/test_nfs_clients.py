@@ -282,27 +282,53 @@ def test_a_client_that_is_back_replaces_its_old_connection(server: Server) -> No
 
 
 def test_clients_are_woken_when_their_address_has_come(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The address of another set never comes, and users can write anything into the record."""
-    own, other, tried = "10.0.0.11,2049,10.0.0.5,700", "10.0.0.12,2049,10.0.0.6,700", list[str]()
-    (server.files / ".nfs-connections").write_text(f"{own}\n{other}\nhost.example,1,host.example,2\n1,2\n")
+    """The address of another set never comes, however many clients it has. Users can write anything into the record."""
+    own, others = "10.0.0.12,2049,10.0.0.5,700", [f"10.0.0.11,2049,10.0.0.6,{port}" for port in range(5000)]
+    (server.files / ".nfs-connections").write_text("\n".join([own, *others, "host.example,1,host.example,2", "1,2"]))
+    asked, tickled = list[str](), list[str]()
 
-    def tickle(connection: str) -> bool:
-        tried.append(connection)
-        return connection == own and tried.count(own) > 20
+    def is_here(address: str) -> bool:
+        asked.append(address)
+        return asked.count("10.0.0.12") > 20 and address == "10.0.0.12"
 
-    monkeypatch.setattr(server.agent, "tickle", tickle)
-    monkeypatch.setattr(server.agent, "now", lambda: tried.count(other))
+    monkeypatch.setattr(server.agent, "is_here", is_here)
+    monkeypatch.setattr(server.agent, "tickle", lambda connection: tickled.append(connection) or True)
+    monkeypatch.setattr(server.agent, "now", lambda: asked.count("10.0.0.11"))
     assert server("start") == 0
     (waking,) = server.background
     waking()
-    assert Counter(tried) == {own: 20 + server.agent.TICKLES, other: 90}
+    assert Counter(asked) == {"10.0.0.12": 20 + server.agent.TICKLES, "10.0.0.11": 90} and tickled == [own] * server.agent.TICKLES
     assert server("stop") == 0
     waking()
-    assert len(tried) == 110 + server.agent.TICKLES, "a set that has left calls nobody"
+    assert len(asked) == 110 + server.agent.TICKLES, "a set that has left calls nobody"
 
 
 def test_what_is_no_connection_gets_no_packet(server: Server) -> None:
     assert not any(map(server.agent.tickle, ("127.0.0.1,99999,127.0.0.1,1", "127.0.0.1,1,::1,1", "abc,1,abc,1")))
+    assert server.agent.is_here("127.0.0.1") and not any(map(server.agent.is_here, ("2001:db8::1", "abc", "a:b")))
+
+
+@pytest.mark.parametrize("record", [".nfs-clients", ".nfs-connections"])
+def test_a_record_that_is_no_text_fails_no_stop(server: Server, record: str) -> None:
+    """A user can give any file of root this name. The controller would be fenced, and then the other one."""
+    (server.files / record).write_bytes(b"%PDF-1.7 \xe2\xe3 1,\xd9\xa1,1,1")
+    server.client(1, "desk", server.files.stat().st_dev)
+    assert server("start") == server("monitor") == server("stop") == 0
+    assert (server.files / ".nfs-clients").read_text() == f"{b'desk'.hex()}\n"
+
+
+def test_what_hinders_the_waking_fails_nothing(server: Server, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+    """The table of a very busy machine is read only in part, and it may have no room for another process."""
+    (server.root / "nfsd/portlist").write_text("tcp 2049\n")
+    (table := server.root / "tcp").write_text("  sl  local_address\n 0: 0100007F:0801 0100007F:02BC 01 0\n 1: 0100007F:0801 010")
+    monkeypatch.setattr(server.agent, "SOCKETS", {socket.AF_INET: str(table)})
+    assert server("start") == server("monitor") == 0 and (server.files / ".nfs-connections").read_text().endswith(",700\n")
+
+    def refused(work: object) -> None:
+        raise OSError(errno.EAGAIN, os.strerror(errno.EAGAIN))
+
+    monkeypatch.setattr(server.agent, "in_background", refused)
+    assert server("start") == 0 and "clients find this server later" in capsys.readouterr().err
 
 
 def test_the_start_does_not_wait_for_the_waking(tmp_path: Path) -> None:
