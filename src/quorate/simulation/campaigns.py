@@ -101,7 +101,7 @@ def asked_for(
     parser.add_argument("--seeds", type=int, default=100, metavar="N", help="how many seeds (default 100)")
     parser.add_argument("--first", type=int, default=1, metavar="SEED", help="the first seed (default 1)")
     parser.add_argument("--acts", default="", help="only these: " + ", ".join(acts))
-    parser.add_argument("--replay", type=int, metavar="SEED", help="run one seed and print its trace")
+    parser.add_argument("--replay", type=int, metavar="SEED", help="run one seed; a violation is printed with its trace")
     parser.add_argument("--trace", type=int, default=60, metavar="LINES", help="lines of trace for a violation (default 60)")
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1, help="processes (default: one for each core)")
     parser.add_argument("--mutants", action="store_true", help="plant each known bug in turn; every one must be caught")

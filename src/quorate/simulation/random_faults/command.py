@@ -72,7 +72,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "--engine", choices=ENGINES, default="both", help="the group layer (default: every third seed on Corosync)"
     )
-    parser.add_argument("--replay", type=int, metavar="SEED", help="run one seed and print its trace")
+    parser.add_argument("--replay", type=int, metavar="SEED", help="run one seed; a violation is printed with its trace")
     parser.add_argument(
         "--trace", type=int, default=60, metavar="LINES", help="how many lines of the trace to print for a violation (default 60)"
     )
