@@ -62,6 +62,11 @@ def test_without_quorum_all_runs_on_where_the_policy_is_freeze(monkeypatch: pyte
     assert outcome.violation == "" and outcome.acts["cut"]
 
 
+def test_a_node_in_standby_is_emptied_where_the_policy_is_freeze() -> None:
+    """In this day, the node loses its quorum just after the command."""
+    assert play(Day(150000005, crm)).violation == ""
+
+
 def test_replicas_follow_who_stays_promoted_of_two() -> None:
     """The operator insisted, both sides of a cut promoted, and one is demoted when they see each other again."""
     assert play(Day(8, crm, ("without-defence",))).violation == ""

@@ -13,7 +13,7 @@ from quorate.simulation.observers import Observer
 from quorate.simulation.remotes import SimulatedRemote
 from quorate.simulation.world import Violation
 
-from .expected import expected
+from .expected import expected, is_in_standby
 
 if TYPE_CHECKING:
     from quorate.core.manager import Manager
@@ -242,7 +242,10 @@ class Races(Observer):
 
 
 class Frozen(Observer):
-    """Checks the policy freeze, however it is spelled: a node without quorum stops nothing that should run as it does."""
+    """Checks the policy freeze, however it is spelled: a node without quorum stops nothing that should run as it does.
+
+    A node in standby is still emptied: a person has asked for that.
+    """
 
     def __init__(self, cluster: SimulatedCluster) -> None:
         self._cluster = cluster
@@ -260,7 +263,7 @@ class Frozen(Observer):
         wanted = expected(configuration, len(self._cluster.nodes)).get(effect.resource.partition(":")[0])
         if life is None or wanted is None or not wanted.active or not wanted.parameters.items() <= life.parameters.items():
             return
-        if policy.lower() == "freeze":
+        if policy.lower() == "freeze" and not is_in_standby(configuration, node):
             raise Violation("not-frozen", f"{node} has no quorum, and stops {effect.resource} in spite of {policy}")
 
 

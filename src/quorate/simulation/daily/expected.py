@@ -62,6 +62,11 @@ def left_alone(configuration: Any) -> bool:
     return bool(asked & {("maintenance", True), ("maintenance-mode", True), ("is-managed", False)})
 
 
+def is_in_standby(configuration: Any, node: str) -> bool:
+    values = configuration.xpath("nodes/node[@uname=$node]/instance_attributes/nvpair[@name='standby']/@value", node=node)
+    return any(each.lower() in TRUE for each in values)
+
+
 def is_granted(configuration: Any, ticket: str) -> bool:
     """Whether a ticket is granted, by the status section beside the configuration."""
     states = configuration.getparent().iterfind("status/tickets/ticket_state")
