@@ -150,7 +150,7 @@ test test-all: .venv/.ready .venv/.compiled
 
 # A test that fails only beside others has a race or a limit, in itself or in the product.
 test-again: .venv/.ready
-	@$(PYTHON) -m pytest -p tests.again tests
+	@$(BIN)/pytest -p tests.again tests
 
 # In an environment of its own. The other tests would tell nothing new: they meet these packages only behind the same modules.
 # The stored description of the API is written by the locked msgspec; others put the same things into another order.
