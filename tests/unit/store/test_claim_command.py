@@ -46,7 +46,7 @@ class Played:
             threading.Thread(target=self._serve, args=(connection,), daemon=True).start()
 
     def _serve(self, connection: socket.socket) -> None:
-        with connection:
+        with connection, contextlib.suppress(ConnectionError):  # a command may be killed before it has its answer
             while True:
                 try:
                     question = rq.decode_question(frames.receive(connection, 1 << 20))
