@@ -42,6 +42,7 @@ LONG = {
     "cluster/test_reference.py": "with_reboot",
     "cluster/test_reload.py": "corosync|asked_at_once",
     "cluster/test_reload_guards.py": "stay_armed",
+    "cluster/test_reload_upgraded.py": ".",
     "cluster/test_renamed.py": "fenced_when_it_dies",
     "cluster/test_replay.py": "without_secrets|played_again",
     "cluster/test_settings_files.py": "two_of_four|were_removed|empty_disk|forgotten_in",
