@@ -11,6 +11,7 @@ import os
 import stat
 from pathlib import Path
 
+from quorate.locations import corosync_conf_path
 from quorate.model.files import authkey, remote_key
 from quorate.model.sentences import Said, say, with_remedy
 from quorate.model.settings import Settings, corosync
@@ -26,7 +27,7 @@ def cluster_keys(settings: Settings) -> tuple[authkey.AuthKey, ...]:
     """What the keys of remote nodes are made of: the cluster's key, or Corosync's. Raises authkey.AuthKeyError."""
     if settings.engine != "corosync":
         return load_keys(Path(settings.key_file))
-    conf = Path(os.environ.get("COROSYNC_MAIN_CONFIG_FILE") or corosync.CONF_FILE_DEFAULT)
+    conf = corosync_conf_path()
     try:
         path = Path(corosync.key_file(conf.read_text(errors="replace"), str(conf)))
         secret = path.read_bytes()

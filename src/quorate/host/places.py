@@ -11,7 +11,8 @@ from pathlib import Path
 import msgspec
 
 from quorate import atomic_file, directories
-from quorate.model.settings import CONFIG_FILE_DEFAULT, FILE_BYTES_MAX, Settings
+from quorate.locations import config_path as config_path
+from quorate.model.settings import FILE_BYTES_MAX, Settings
 
 _SOCKET_PATH_MAX = 107  # sun_path
 _IN_STATE = frozenset(("cib", "history", "pengine", "recording", "secrets", "shadow"))
@@ -72,10 +73,6 @@ class Places(msgspec.Struct, frozen=True, kw_only=True):
 
 def places(settings: Settings) -> Places:
     return Places(run=Path(os.environ.get("QUORATE_RUN") or settings.run_dir), state=Path(settings.state_dir))
-
-
-def config_path(given: str | None) -> Path:
-    return Path(given or os.environ.get("QUORATE_CONFIG") or CONFIG_FILE_DEFAULT)
 
 
 def load_settings(path: Path) -> Settings:

@@ -16,15 +16,10 @@ from quorate import atomic_file, directories
 from quorate.model.files import authkey
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say, with_remedy
-from quorate.model.settings import CONFIG_FILE_DEFAULT, FILE_BYTES_MAX, Mistake, Settings, SettingsError
+from quorate.model.settings import FILE_BYTES_MAX, Mistake, Settings, SettingsError
 
 from .client import Connection
 from .failure import CommandFailed
-
-
-def config_path(given: str | None) -> Path:
-    """The configuration file: as given, else by QUORATE_CONFIG, else the usual place."""
-    return Path(given or os.environ.get("QUORATE_CONFIG") or CONFIG_FILE_DEFAULT)
 
 
 def read_settings(path: Path) -> Settings:

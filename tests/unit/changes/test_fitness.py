@@ -5,6 +5,7 @@ import socket
 
 import pytest
 
+from quorate import locations
 from quorate.model.files import authkey
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import Agreed
@@ -117,8 +118,8 @@ def test_no_key_and_no_configuration(home):
 
 def test_another_engine_needs_its_program_file_and_key(home, monkeypatch):
     monkeypatch.setenv("COROSYNC_MAIN_CONFIG_FILE", str(home / "corosync.conf"))
-    monkeypatch.setattr(corosync, "is_running", lambda: False)
-    monkeypatch.setattr(corosync.shutil, "which", lambda name, path: f"/usr/sbin/{name}")
+    monkeypatch.setattr(locations, "corosync_runs", lambda: False)
+    monkeypatch.setattr(locations.shutil, "which", lambda name, path: f"/usr/sbin/{name}")
     config, wanted = home / "quorate.toml", engine_changed(present(home), "corosync")
     assert fitness(config, wanted).objections == (
         f"{home}/corosync.conf: there is no such file; `quorate engine corosync --files` writes Corosync's file and key for all nodes",
@@ -127,5 +128,5 @@ def test_another_engine_needs_its_program_file_and_key(home, monkeypatch):
     found = fitness(config, wanted)
     assert (found.objections, len(found.keys)) == ((), 1)
     assert found.keys != fitness(config, present(home)).keys
-    monkeypatch.setattr(corosync, "is_running", lambda: True)
+    monkeypatch.setattr(locations, "corosync_runs", lambda: True)
     assert "a Corosync runs here already" in fitness(config, wanted).objections[0]

@@ -11,6 +11,7 @@ import msgspec
 import pytest
 from click.testing import CliRunner, Result
 
+from quorate import locations
 from quorate.host.engine import corosync_process
 from quorate.host.places import PlaceError
 from quorate.model.settings import Settings
@@ -113,7 +114,7 @@ def test_times_of_an_earlier_version_are_corrected_before_corosync_starts(place:
     good = conf.read_text()
     former = good.replace("_interval: 200", "_interval: 50").replace("_timeout: 700", "_timeout: 250")
     conf.write_text(former)
-    monkeypatch.setattr(corosync_process, "is_running", lambda: runs)
+    monkeypatch.setattr(locations, "corosync_runs", lambda: runs)
     monkeypatch.setattr(corosync_process, "key_fault", lambda key: "")  # whoever runs the tests owns it
     corosync_process.check(settings)
     warnings = [found.reason for found in examine(settings) if not found.fatal]
@@ -126,8 +127,8 @@ def test_times_of_an_earlier_version_are_corrected_before_corosync_starts(place:
 def test_corosync_finds_the_directories_that_only_its_unit_makes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     wanted = (tmp_path / "lib/corosync", tmp_path / "log/corosync")
     monkeypatch.setattr(corosync_process, "DIRECTORIES", wanted)
-    monkeypatch.setattr(corosync_process, "is_running", lambda: False)
-    monkeypatch.setattr(corosync_process, "_PATH", str(tmp_path))
+    monkeypatch.setattr(locations, "corosync_runs", lambda: False)
+    monkeypatch.setattr(locations, "_COROSYNC_PATH", str(tmp_path))
     (tmp_path / "corosync").write_text("#!/bin/sh\n")
     (tmp_path / "corosync").chmod(0o755)
     assert corosync_process.children()[0][:2] == [str(tmp_path / "corosync"), "-f"]
@@ -168,7 +169,7 @@ def test_a_link_to_corosyncs_file_stays_one_and_its_rights_stay(place: Path, mon
     monkeypatch.setattr(corosync_process, "key_fault", lambda key: "")
     following, former = msgspec.structs.replace(settings, token_ms=3000), conf.read_text()
     corosync_process.Reconfiguration(settings, following, runs=True).run()
-    monkeypatch.setattr(corosync_process, "is_running", lambda: False)
+    monkeypatch.setattr(locations, "corosync_runs", lambda: False)
     corosync_process.check(following)
     assert conf.read_text() == plan(former, settings, following).final != former
     assert link.is_symlink() and stat.S_IMODE(conf.stat().st_mode) == 0o640

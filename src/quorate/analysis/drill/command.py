@@ -16,6 +16,7 @@ import msgspec
 
 from quorate import atomic_file
 from quorate.core.scheduler import unpack
+from quorate.locations import config_path
 from quorate.model.cib import Cib, CibError
 from quorate.model.harmless import one_line
 from quorate.model.messages import protocol
@@ -27,7 +28,7 @@ from quorate.tools.backends import Backend, open_backend
 from quorate.tools.commands.constraints import clear
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import from_process
-from quorate.tools.node_files import config_path, read_settings
+from quorate.tools.node_files import read_settings
 
 from . import text
 from .check import Checked, check, remember

@@ -13,6 +13,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.core.doctor.next_loss import Crowded, crowded
+from quorate.locations import config_path
 from quorate.model.cib import Cib, CibError, options_at, status, validate
 from quorate.model.cib.document import Element
 from quorate.model.fencing.agents import lack_of_agent, meant_by
@@ -26,7 +27,7 @@ from quorate.tools.commands.agents import path_of
 from quorate.tools.doctor.stored import read_configuration
 from quorate.tools.failure import CommandFailed
 from quorate.tools.invocation import from_process
-from quorate.tools.node_files import config_path, is_running, read_settings
+from quorate.tools.node_files import is_running, read_settings
 
 from . import shifted_status
 from .configured import services, template_of

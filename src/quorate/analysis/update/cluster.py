@@ -7,6 +7,7 @@ import sys
 import time
 from typing import Literal
 
+from quorate.locations import config_path
 from quorate.model.cib import Cib, CibError
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings, SettingsError
@@ -14,7 +15,7 @@ from quorate.model.update import STEP, WORD, Options, OrderResult, Turn, Updates
 from quorate.tools.client import Connection, request_id, run_dir
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import from_process
-from quorate.tools.node_files import config_path, read_settings
+from quorate.tools.node_files import read_settings
 
 TRIES = 5  # of a wish that the run overtakes
 _AGAIN_SECONDS = 0.3

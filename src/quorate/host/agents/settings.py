@@ -8,6 +8,7 @@ from pathlib import Path
 
 import msgspec
 
+from quorate.locations import prefixes
 from quorate.model.agents.programs import INIT_DIRECTORY, OCF_ROOT, Folders
 
 from .bundle_keys import KeyOf
@@ -19,7 +20,7 @@ FENCE_DIRECTORIES = ("/usr/sbin",)
 def shipped(part: str) -> Path:
     """The project's own agents: where the package's data is when installed, in the checkout otherwise."""
     directories = {"resource": "ocf/resource.d", "fence": "fence", "alert": "alerts"}
-    for prefix in _prefixes():
+    for prefix in prefixes():
         if (installed := prefix / "share" / "quorate" / directories[part]).is_dir():
             return installed
     return Path(__file__).parents[4] / "agents" / part
@@ -28,14 +29,8 @@ def shipped(part: str) -> Path:
 def command_directory() -> Path:
     """Where agents find crm_attribute and the others. The Debian package has them in a directory without an interpreter, which would
     stand before the system's."""
-    places = (prefix / name for prefix in _prefixes() for name in ("sbin", "bin"))
+    places = (prefix / name for prefix in prefixes() for name in ("sbin", "bin"))
     return next((place for place in places if (place / "crm_master").exists()), Path(sys.executable).parent)
-
-
-def _prefixes() -> tuple[Path, ...]:
-    """The environment's, and that of PREFIX/lib/python3.N/site-packages: pip installs for the system's Python into /usr/local."""
-    above = Path(__file__).parents
-    return (Path(sys.prefix), above[min(6, len(above) - 1)])
 
 
 class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):

@@ -17,7 +17,7 @@ import threading
 
 import msgspec
 
-from quorate import frames
+from quorate import frames, locations
 from quorate.core.corosync import interface
 from quorate.core.corosync.machine import CorosyncGroup
 from quorate.core.groups.machine import GroupLayer
@@ -173,7 +173,7 @@ class CorosyncEngine:
         self._find_at = now + _UNSAFE_NS
         if not self._unsafe_told:
             self._unsafe_told = True
-            fields: dict[str, Said] = {"error": say("flaws.together", sentences=tuple(faults)), "file": str(corosync_process.conf_path())}
+            fields: dict[str, Said] = {"error": say("flaws.together", sentences=tuple(faults)), "file": str(locations.corosync_conf_path())}
             self._log.write("critical", "corosync-unsafe", fields)
         return False
 
@@ -333,7 +333,7 @@ class CorosyncEngine:
                 self._answer(_not_ours(agreed, self._settings), now)
             else:
                 following = msgspec.structs.replace(agreed.over(self._settings), node=own_name)
-                runs = self._quorum is not None or corosync_process.is_running()
+                runs = self._quorum is not None or locations.corosync_runs()
                 self._change = corosync_process.Reconfiguration(self._settings, following, runs)
                 threading.stack_size(STACK_BYTES)
                 self._change.start()

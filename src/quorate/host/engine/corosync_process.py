@@ -7,14 +7,13 @@ Under systemd (or by hand) Corosync is somebody else's: it is used as it is foun
 from __future__ import annotations
 
 import os
-import shutil
 import stat
 import subprocess
 import threading
 import time
 from pathlib import Path
 
-from quorate import atomic_file, directories
+from quorate import atomic_file, directories, locations
 from quorate.host.places import PlaceError
 from quorate.model import settings
 from quorate.model.settings import corosync as corosync_conf
@@ -24,16 +23,11 @@ from quorate.model.words import in_words
 DIRECTORIES = (Path("/var/lib/corosync"), Path("/var/log/corosync"))  # since 3.1.10 only its unit makes them, which may never have run
 _RELOAD_SECONDS = 30
 _BETWEEN_SECONDS = 1.0  # a link that goes has gone before it comes anew
-_PATH = "/usr/sbin:/usr/local/sbin:/sbin:/usr/bin"
-
-
-def conf_path() -> Path:
-    return Path(os.environ.get("COROSYNC_MAIN_CONFIG_FILE") or corosync_conf.CONF_FILE_DEFAULT)
 
 
 def check(chosen: settings.Settings) -> None:
     """Check corosync.conf. Raises PlaceError, a sentence for each fault, when this node must not run with Corosync as it is configured."""
-    path = conf_path()
+    path = locations.corosync_conf_path()
     _take_next(path)
     try:
         text = path.read_text(encoding="utf-8", errors="replace")
@@ -58,14 +52,14 @@ def next_path(path: Path) -> Path:
 
 
 def _take_next(path: Path) -> None:
-    if next_path(path).exists() and not is_running():
+    if next_path(path).exists() and not locations.corosync_runs():
         os.replace(next_path(path), path.resolve())
 
 
 def _corrected(path: Path, text: str, chosen: settings.Settings) -> str:
     """A Corosync that runs gets a better file with the next change of the settings."""
     better = corosync_change.corrected(text, chosen)
-    if better == text or is_running():
+    if better == text or locations.corosync_runs():
         return text
     try:
         _write(path, better)
@@ -85,7 +79,7 @@ class Reconfiguration(threading.Thread):
         self._runs = runs
 
     def run(self) -> None:
-        path = conf_path()
+        path = locations.corosync_conf_path()
         try:
             self.problem = self._change(path)
         except OSError as error:
@@ -130,7 +124,7 @@ def _write(path: Path, text: str, place: Path | None = None) -> None:
 
 def _reload() -> str:
     """What Corosync objects to, or nothing."""
-    program = shutil.which("corosync-cfgtool", path=_PATH)
+    program = locations.corosync_program("corosync-cfgtool")
     if program is None:
         return "corosync-cfgtool is not installed"
     try:
@@ -153,20 +147,11 @@ def key_fault(key: Path) -> str:
     return f"{key}: {in_words(problem)}" if problem else ""
 
 
-def is_running() -> bool:
-    """Whether a Corosync answers in this network namespace."""
-    try:
-        with open("/proc/net/unix", encoding="utf-8", errors="replace") as table:
-            return corosync_conf.answers(table)
-    except OSError:
-        return False
-
-
 def children() -> list[list[str]]:
     """The command to run under the supervisor, unless somebody else runs Corosync."""
-    if is_running():
+    if locations.corosync_runs():
         return []
-    program = shutil.which("corosync", path=_PATH)
+    program = locations.corosync_program()
     if program is None:
         raise PlaceError(
             'corosync is not installed, and engine = "corosync" needs it: apt-get install corosync, or use '
@@ -177,4 +162,4 @@ def children() -> list[list[str]]:
             directories.make(place, 0o755)
         except OSError as error:
             raise PlaceError(f"{place}: cannot be made, and Corosync does not start without it: {error.strerror}") from None
-    return [[program, "-f", "-c", str(conf_path())]]
+    return [[program, "-f", "-c", str(locations.corosync_conf_path())]]

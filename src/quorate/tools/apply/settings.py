@@ -14,6 +14,7 @@ from pathlib import Path
 import msgspec
 import tomlkit
 
+from quorate.locations import config_path
 from quorate.model.cib import Cib
 from quorate.model.files.toml import values_of
 from quorate.model.messages import enrolment
@@ -26,7 +27,7 @@ from quorate.model.words import in_words
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..masks import Masks
-from ..node_files import config_path, is_local, is_running, read_settings, write_whole
+from ..node_files import is_local, is_running, read_settings, write_whole
 from ..setup.check import examine_link
 from . import resources
 from .document import Document

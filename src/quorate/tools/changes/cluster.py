@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 import click
 import msgspec
 
+from quorate.locations import config_path
 from quorate.model.messages import courier, protocol
 from quorate.model.messages import settings as settings_protocol
 from quorate.model.messages.courier import Fit, Fitness, Follow
@@ -17,7 +18,7 @@ from quorate.model.settings.agreed import Agreed
 
 from ..client import Connection, request_id
 from ..failure import CommandFailed, Exit
-from ..node_files import LEAVING_SECONDS, config_path, read_settings, who_stays
+from ..node_files import LEAVING_SECONDS, read_settings, who_stays
 from ..peer_requests import ask_peers
 from .fitness import environment_of
 

@@ -19,6 +19,7 @@ from pathlib import Path
 
 import msgspec
 
+from quorate import locations
 from quorate.model.files import authkey
 from quorate.model.messages.courier import Fitness
 from quorate.model.sentences import halves, say
@@ -85,10 +86,10 @@ def _engine(present: Settings, agreed: Agreed) -> Iterator[str]:
     if agreed.engine == present.engine:
         return
     if agreed.engine == "heartbeat":
-        if corosync.is_running() and not _runs_corosync(present):
+        if locations.corosync_runs() and not _runs_corosync(present):
             yield "its Corosync is run by somebody else (systemd?) and would keep the ports; stop all nodes to change the engine"
         return
-    if corosync.is_running():
+    if locations.corosync_runs():
         yield "a Corosync runs here already, and not for this cluster; stop it first (systemctl disable --now corosync)"
     wanted = agreed.over(present)
     faults = [found for found in corosync.examine(wanted) if found.fatal]

@@ -12,11 +12,11 @@ from collections.abc import Mapping
 from html import escape
 from pathlib import Path
 
+from quorate.locations import prefixes
 from quorate.model.agents import programs
 from quorate.model.agents.programs import INIT_DIRECTORY, OCF_ROOT, Folders, NoSuchAgent, folders_of, is_name, program
 
 from ..failure import CommandFailed, Exit
-from ..installation import prefixes
 
 FENCE_DIRECTORIES = ("/usr/sbin", "/usr/local/sbin", "/sbin")
 SYSTEMD_RUNS = "/run/systemd/system"

@@ -8,12 +8,12 @@ import shutil
 import click
 
 from quorate.core.doctor import CODES, examine, meaning
+from quorate.locations import config_path
 from quorate.model.cib import Cib, CibError
 from quorate.model.settings import SettingsError
 from quorate.model.words import in_words
 
 from ..invocation import from_process
-from ..node_files import config_path
 from ..staging import CONFIG_HELP
 from ..terminal import paint
 from . import text

@@ -17,12 +17,13 @@ import click
 import msgspec
 
 from quorate.handshake import Forged
+from quorate.locations import config_path
 from quorate.model.files import authkey
 from quorate.model.messages import enrolment
 from quorate.model.settings import SerialLink, Settings, SettingsError, text_of_file
 
 from ..failure import CommandFailed, Exit
-from ..node_files import config_path, read_settings, running_status
+from ..node_files import read_settings, running_status
 from ..staging import config_option
 from .keys import Carried, carried
 from .talk import SECONDS, Talk, TalkBroken

@@ -18,12 +18,13 @@ import click
 import msgspec
 
 from quorate.handshake import Forged
+from quorate.locations import config_path
 from quorate.model.messages import enrolment
 from quorate.model.settings import Settings, SettingsError
 
 from ..failure import CommandFailed, Exit
 from ..installation.places import start_command
-from ..node_files import config_path, is_local, is_running, read_settings, write_whole
+from ..node_files import is_local, is_running, read_settings, write_whole
 from ..when import CLOCK_MS_MAX, time_words
 from .keys import files, marks_at, place_of
 from .talk import SECONDS, OtherVersion, Talk, TalkBroken

@@ -15,13 +15,13 @@ from pathlib import Path
 
 import msgspec
 
+from quorate.locations import corosync_conf_path
 from quorate.model.files import authkey
 from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings
 from quorate.model.settings import corosync as corosync_conf
 
 from ..node_files import read_keys
-from ..setup.corosync import conf_path
 
 
 class Carried(msgspec.Struct, frozen=True, kw_only=True):
@@ -44,7 +44,7 @@ def of_file(keys: Sequence[authkey.AuthKey]) -> Carried:
 
 
 def _corosyncs() -> Carried:
-    path = conf_path()
+    path = corosync_conf_path()
     try:
         path = Path(corosync_conf.key_file(path.read_text(errors="replace"), str(path)))
         key = path.read_bytes()
@@ -58,7 +58,7 @@ def _corosyncs() -> Carried:
 
 def place_of(settings: Settings) -> Path:
     """Where a new node has its key."""
-    return conf_path().with_name("authkey") if settings.engine == "corosync" else Path(settings.key_file)
+    return corosync_conf_path().with_name("authkey") if settings.engine == "corosync" else Path(settings.key_file)
 
 
 def marks_at(settings: Settings) -> tuple[str, ...]:
@@ -82,4 +82,4 @@ def files(settings: Settings, text: str) -> list[tuple[Path, bytes, int]]:
     except binascii.Error:
         raise ValueError("this is no key of Corosync") from None
     named = "" if str(place) == corosync_conf.KEY_FILE_DEFAULT else os.path.abspath(place)
-    return [(place, key, 0o400), (conf_path(), corosync_conf.write(settings, key_file=named).encode(), 0o644)]
+    return [(place, key, 0o400), (corosync_conf_path(), corosync_conf.write(settings, key_file=named).encode(), 0o644)]

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import click
 
+from quorate.locations import config_path
 from quorate.model.cib import Cib, CibError
 from quorate.model.cib.document import CONFIGURATION_SECTIONS
 from quorate.model.patterns import lazy_pattern
@@ -21,7 +22,7 @@ from ..backends import open_backend
 from ..drills import read as read_drills
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation, from_process
-from ..node_files import config_path, read_settings
+from ..node_files import read_settings
 from ..peer_requests import ask_peers
 from ..staging import CONFIG_HELP, document, echo, is_agreed, show_change, told_plainly
 from ..when import parse_time

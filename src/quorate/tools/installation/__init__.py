@@ -9,11 +9,7 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-
-def prefixes() -> tuple[Path, ...]:
-    """The environment's, and that of PREFIX/lib/python3.N/site-packages: pip installs for the system's Python into /usr/local."""
-    above = Path(__file__).resolve().parents
-    return (Path(sys.prefix), above[min(6, len(above) - 1)])
+from quorate.locations import prefixes
 
 
 def prefix() -> Path:

@@ -12,6 +12,7 @@ import msgspec
 
 from quorate import __version__
 from quorate.core.doctor import Facts, Severity, examine
+from quorate.locations import config_path, corosync_conf_path
 from quorate.model.cib import Cib
 from quorate.model.migration import CannotImport, Difference
 from quorate.model.migration.configuration import differences, first_cib
@@ -25,8 +26,7 @@ from ..cli.crm_verify import findings
 from ..commands import agents
 from ..failure import CommandFailed, Exit, fail
 from ..invocation import from_process
-from ..node_files import config_path, is_local
-from ..setup.corosync import conf_path
+from ..node_files import is_local
 from . import peer, steps
 
 STEPS = {
@@ -97,7 +97,7 @@ def import_(
             else:
                 given = {"engine": engine, "key_file": key_file, "state_dir": state_dir, "run_dir": run_dir}
                 places = {name: value for name, value in given.items() if value and value != "heartbeat"}
-                look = look_at(Path(corosync_conf) if corosync_conf else conf_path(), cib, node, places, target)
+                look = look_at(Path(corosync_conf) if corosync_conf else corosync_conf_path(), cib, node, places, target)
                 lines = list(told(look))
                 lines += shown(look, target) if dry_run else write(look, target, force)
         elif step == "hold":

@@ -18,6 +18,8 @@ from pathlib import Path
 
 import click
 
+from quorate import locations
+from quorate.locations import config_path
 from quorate.model import python, watchdog_driver
 from quorate.model.alerts.answers import USER as ANSWERS
 from quorate.model.arbiters import Nature
@@ -27,7 +29,7 @@ from quorate.model.sentences import Said, halves, say, with_remedy
 from quorate.model.settings import BroadcastLink, Link, MulticastLink, SerialLink, Settings, SettingsError
 from quorate.model.state.console import USER as CONSOLE
 from quorate.model.store.requests import ETCD_USER as ETCD
-from quorate.tools.node_files import config_path, is_running, read_keys, read_settings
+from quorate.tools.node_files import is_running, read_keys, read_settings
 
 from ..failure import Exit, fail
 from ..installation import accounts
@@ -154,7 +156,7 @@ def _examine_key(settings: Settings) -> Iterator[MachineProblem]:
 
 
 def _examine_links(settings: Settings) -> Iterator[MachineProblem]:
-    running = is_running(settings) or (settings.engine == "corosync" and corosync.is_running())
+    running = is_running(settings) or (settings.engine == "corosync" and locations.corosync_runs())
     for link in settings.my_links:
         yield from examine_link(settings, link, lambda address, port: running)
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import secrets
-import shutil
 import stat
 from collections.abc import Iterator
 from ipaddress import ip_address
@@ -12,7 +11,7 @@ from pathlib import Path
 
 import click
 
-from quorate import atomic_file
+from quorate import atomic_file, locations
 from quorate.model.messages.courier import MachineProblem
 from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings
@@ -21,16 +20,10 @@ from quorate.tools.node_files import write_whole
 
 from ..failure import Exit
 
-_PATH = "/usr/sbin:/usr/local/sbin:/sbin:/usr/bin"
-
-
-def conf_path() -> Path:
-    return Path(os.environ.get("COROSYNC_MAIN_CONFIG_FILE") or corosync_conf.CONF_FILE_DEFAULT)
-
 
 def write(settings: Settings, conf: Path | None, force: bool) -> int:
     """Corosync's file from the same settings, and a key unless there is one. Returns the exit code."""
-    target = conf or conf_path()
+    target = conf or locations.corosync_conf_path()
     key = target.with_name("authkey")
     present = target.read_text(errors="replace") if target.exists() and not force else ""
     if is_example(present):
@@ -77,10 +70,10 @@ def is_example(text: str) -> bool:
 
 def examine(settings: Settings) -> Iterator[MachineProblem]:
     """Everything about Corosync here that does not fit the settings."""
-    if shutil.which("corosync", path=_PATH) is None:
+    if locations.corosync_program() is None:
         missing = say("machine.no-corosync")
         yield MachineProblem(fatal=True, place=f"{settings.source}: engine", said=missing, lines=("apt-get install corosync",))
-    path = conf_path()
+    path = locations.corosync_conf_path()
     try:
         text = path.read_text(errors="replace")
     except FileNotFoundError:
@@ -116,12 +109,3 @@ def _examine_key(key: Path) -> Iterator[MachineProblem]:
     problem = corosync_conf.key_problem(facts.st_size, stat.S_IMODE(facts.st_mode), facts.st_uid)
     if problem:
         yield MachineProblem(fatal=True, place=str(key), said=problem)
-
-
-def is_running() -> bool:
-    """Whether a Corosync answers on this machine (its ports are then its own)."""
-    try:
-        with open("/proc/net/unix", encoding="utf-8", errors="replace") as table:
-            return corosync_conf.answers(table)
-    except OSError:
-        return False

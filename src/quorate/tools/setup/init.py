@@ -8,10 +8,11 @@ from pathlib import Path
 
 import click
 
+from quorate.locations import config_path
 from quorate.model.files.toml import toml_text
 from quorate.model.settings import BAUD_RATES, SerialLink, Settings, SettingsError, UdpLink
 from quorate.model.words import in_words
-from quorate.tools.node_files import config_path, write_whole
+from quorate.tools.node_files import write_whole
 
 from ..failure import Exit, fail
 from ..installation.places import start_command

@@ -9,9 +9,10 @@ from pathlib import Path
 
 import click
 
+from quorate.locations import config_path
 from quorate.model.files import authkey
 from quorate.model.settings import SettingsError
-from quorate.tools.node_files import config_path, read_keys, read_settings, running_status, write_whole
+from quorate.tools.node_files import read_keys, read_settings, running_status, write_whole
 
 from ..failure import Exit, fail
 

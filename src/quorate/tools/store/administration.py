@@ -9,13 +9,14 @@ from pathlib import Path
 
 import click
 
+from quorate.locations import config_path
 from quorate.model.settings import Settings
 from quorate.model.store import requests
 from quorate.tools.staging import told
 
 from ..failure import CommandFailed, Exit
 from ..monitor.words import plural
-from ..node_files import config_path, has_left, read_settings
+from ..node_files import has_left, read_settings
 from ..staging import config_option
 from . import backups, patroni
 from .client import StoreConnection, failure, sentence

@@ -10,6 +10,7 @@ import os
 import click
 import msgspec
 
+from quorate.locations import config_path
 from quorate.model.sentences import say
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.parts import ETCD_PORT
@@ -17,7 +18,7 @@ from quorate.model.store.requests import ETCD_VERSION, Found, Read
 from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit
-from ..node_files import config_path, read_settings
+from ..node_files import read_settings
 from .client import StoreConnection
 
 ANSWER_SECONDS = 4.0
