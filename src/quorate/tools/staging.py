@@ -34,14 +34,14 @@ def show_change(difference: Sequence[str], foreseen: Sequence[str]) -> None:
     echo([f"  {line}" for line in foreseen or ["do nothing"]])
 
 
-def is_agreed() -> bool:
-    """Asked at a terminal only. What follows from a no is said here."""
+def is_agreed(question: str = "Change it", undone: str = "Nothing was changed") -> bool:
+    """Ask for a yes, at a terminal only. Without one, `undone` is said."""
     if not sys.stdin.isatty():
-        click.echo("Nothing was changed; --yes does it", err=True)
+        click.echo(f"{undone}; --yes does it", err=True)
         return False
-    if click.confirm("Change it", default=False):
+    if click.confirm(question, default=False):
         return True
-    click.echo("Nothing was changed")
+    click.echo(undone)
     return False
 
 

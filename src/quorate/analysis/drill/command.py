@@ -29,6 +29,7 @@ from quorate.tools.commands.constraints import clear
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import from_process
 from quorate.tools.node_files import read_settings
+from quorate.tools.staging import is_agreed
 
 from . import text
 from .check import Checked, check, remember
@@ -154,7 +155,7 @@ def _tried(
         return _refused([f"in the simulation {service.id} stays down; `quorate prove` says why"])
     for line in _announcement(plan):
         click.echo(one_line(line))
-    if not yes and not _is_agreed():
+    if not yes and not is_agreed("Begin", "Nothing was moved"):
         return REFUSED
     status = cluster.backend.status()  # the check and the question have taken their time
     cluster = msgspec.structs.replace(cluster, status=status, cib=Cib.parse(status.cib or b""))
@@ -193,16 +194,6 @@ def _refused(reasons: list[str]) -> int:
         click.echo(f"quorate: {one_line(reason)}", err=True)
     click.echo("Nothing was moved", err=True)
     return REFUSED
-
-
-def _is_agreed() -> bool:
-    if not sys.stdin.isatty():
-        click.echo("Nothing was moved; --yes does it", err=True)
-        return False
-    if click.confirm("Begin", default=False):
-        return True
-    click.echo("Nothing was moved")
-    return False
 
 
 def _target(nodes: tuple[str, ...], service: DrilledService, wanted: str | None, checked: Checked) -> str | None:

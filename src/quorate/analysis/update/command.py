@@ -11,7 +11,6 @@ import re
 import secrets
 import shlex
 import signal
-import sys
 import time
 from collections.abc import Callable, Iterable
 from contextlib import closing
@@ -31,6 +30,7 @@ from quorate.model.settings import SettingsError
 from quorate.model.update import AT_REST, Options, Reboot, Turn, UpdateRun, UpdateStep
 from quorate.model.words import in_words
 from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.staging import is_agreed
 
 from .cluster import UpdatedCluster
 
@@ -163,7 +163,7 @@ def _updated(
         plan = _shown_plan(cluster, run, is_verbose)
         if plan is None or only_plans or not plan.working:
             return REFUSED if plan is None else 0
-        if not yes and not _is_agreed():
+        if not yes and not is_agreed("Begin", "Nothing was installed or moved"):
             return REFUSED
         cluster.wish("begin", run, plan.turns)
         is_begun = True
@@ -233,16 +233,6 @@ def _refused(reasons: Iterable[str]) -> UpdatePlan | None:
         click.echo(f"quorate: {one_line(reason)}", err=True)
     click.echo("Nothing was installed or moved", err=True)
     return None
-
-
-def _is_agreed() -> bool:
-    if not sys.stdin.isatty():
-        click.echo("Nothing was installed or moved; --yes does it", err=True)
-        return False
-    if click.confirm("Begin", default=False):
-        return True
-    click.echo("Nothing was installed or moved")
-    return False
 
 
 # ---- the run ----------------------------------------------------------------------------------------------------------

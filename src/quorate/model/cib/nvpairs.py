@@ -93,11 +93,14 @@ def find_pairs(
 ) -> list[Element]:
     """Every pair at that place with this name (any, if None), or narrowed to a set or to one id."""
     holder = _holder(cib, place)
-    if holder is None:
-        return []
+    return [] if holder is None else pairs_in(holder, name, place.set_tag, set_id, pair_id)
+
+
+def pairs_in(holder: Element, name: str | None, set_tag: str, set_id: str | None, pair_id: str | None) -> list[Element]:
+    """The same for the sets of one element."""
     return [
         pair
-        for each in holder.iterchildren(place.set_tag)
+        for each in holder.iterchildren(set_tag)
         if set_id is None or each.get("id") == set_id
         for pair in each.iterchildren("nvpair")
         if (name is None or pair.get("name") == name) and (pair_id is None or pair.get("id") == pair_id)

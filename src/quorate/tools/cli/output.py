@@ -57,7 +57,6 @@ class Output:
         self.call.value(text)
 
 
-_DASHED = frozenset({"nodes_running_on_"})
 
 
 def new_result(call: Invocation) -> etree._Element:

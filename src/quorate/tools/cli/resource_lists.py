@@ -7,7 +7,8 @@ from lxml import etree
 from quorate.core.scheduler import WorkingSet, refused_resources
 from quorate.core.scheduler.constraints.defence import OPTION, REFUSED
 from quorate.core.scheduler.facts.options import health_scores
-from quorate.core.scheduler.working_set import BundleReplica, Requires, Resource, ResourceVariant, Role
+from quorate.core.scheduler.working_set import Requires, Resource, ResourceVariant, Role
+from quorate.core.scheduler.working_set.parts import replicas_of
 from quorate.model.cib import parse_fragment
 from quorate.model.values import is_true
 
@@ -88,13 +89,13 @@ def _cts(output: Output, rsc: Resource) -> None:
         flags |= 0x80
     if rsc.is_remote_connection:
         flags |= 0x4000 if is_bundle_connection(rsc) else 0x800000
-    if rsc.fillers or (rsc.parent is not None and any(rsc is each.container for each in _replicas(rsc.parent))):
+    if rsc.fillers or (rsc.parent is not None and any(rsc is each.container for each in replicas_of(rsc.parent))):
         flags |= 0x8000000
     if rsc.unique or rsc.enclosing_clone is None and rsc.kind in (ResourceVariant.PRIMITIVE, ResourceVariant.GROUP):
         flags |= 0x20
     node = current_node(rsc) if rsc.kind is ResourceVariant.PRIMITIVE else next(iter(nodes_of(rsc)), None)
     if rsc.kind is ResourceVariant.BUNDLE:  # where its containers are
-        node = next((each.container.running_on[0] for each in reversed(_replicas(rsc)) if each.container.running_on), None)
+        node = next((each.container.running_on[0] for each in reversed(replicas_of(rsc)) if each.container.running_on), None)
     needs_quorum = 0 if rsc.requires in (Requires.NOTHING, Requires.QUORUM) and rsc.is_fencing_device else 1
     kind = {
         ResourceVariant.PRIMITIVE: "primitive",
@@ -107,17 +108,13 @@ def _cts(output: Output, rsc: Resource) -> None:
         f"{rsc.agent_provider or 'NA'} {rsc.agent_class or '(null)'} {rsc.agent_type or '(null)'} "
         f"{node.name if node else 'NA'} {needs_quorum} {flags} 0x{flags:016x}"
     )
-    for replica in _replicas(rsc):
+    for replica in replicas_of(rsc):
         for part in (replica.container, replica.ip, replica.remote):
             if part is not None:
                 _cts(output, part)
     for child in rsc.children:
         if rsc.kind is not ResourceVariant.BUNDLE or child.kind is ResourceVariant.CLONE:
             _cts(output, child)
-
-
-def _replicas(rsc: Resource) -> list[BundleReplica]:
-    return rsc.bundle.replicas if rsc.bundle is not None else []
 
 
 # ---- operations ------------------------------------------------------------------------------------------------------------

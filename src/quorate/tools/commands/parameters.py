@@ -14,8 +14,9 @@ from lxml import etree
 
 from quorate.core.scheduler import WorkingSet
 from quorate.core.scheduler.facts.activity import what_frees, who_left_with
-from quorate.core.scheduler.working_set import Resource, ResourceVariant
+from quorate.core.scheduler.working_set.parts import primitives_below
 from quorate.model.cib import parse_fragment
+from quorate.model.cib.nvpairs import pairs_in
 from quorate.model.harmless import one_line
 
 from ..backends import Backend
@@ -87,7 +88,7 @@ def delete_parameter(
     targets = [(element, "")] if force else _targets(element, name, kind, "delete")
     changes = []
     for target, note in _with_others(targets, name, kind, force or set_id is not None or pair_id is not None):
-        found = _pairs(target, name, kind, set_id, pair_id)
+        found = pairs_in(target, name, kind, set_id, pair_id)
         _refuse_several(found, name)
         changes += [
             ParameterChange(
@@ -129,7 +130,7 @@ def require_heeded(ws: WorkingSet, resource: str, name: str, value: str) -> None
     if name not in FOR_ALL_INSIDE or rsc is None:  # a template runs nowhere
         return
     others = sorted({
-        each.id.partition(":")[0] for each in _primitives(rsc) if each.meta.get(name, "").lower() != value.lower()
+        each.id.partition(":")[0] for each in primitives_below(rsc) if each.meta.get(name, "").lower() != value.lower()
     })  # fmt: skip
     if others:
         raise CommandFailed(
@@ -142,7 +143,7 @@ def require_heeded(ws: WorkingSet, resource: str, name: str, value: str) -> None
 def left_alone(ws: WorkingSet, resource: str, role: str) -> str:
     """Why a target-role that was just set changes nothing for the present, "" if it does: what is inside is not managed, or blocked."""
     rsc = find(ws, resource)
-    idle = [each for each in _primitives(rsc) if not each.managed and bool(each.running_on) == (role == "Stopped")] if rsc else []
+    idle = [each for each in primitives_below(rsc) if not each.managed and bool(each.running_on) == (role == "Stopped")] if rsc else []
     names = ", ".join(sorted({each.id for each in idle}))
     if not names:
         return ""
@@ -151,13 +152,6 @@ def left_alone(ws: WorkingSet, resource: str, role: str) -> str:
     if any(each.blocked for each in idle):
         return f"nothing changes for {names}: blocked by a failure until `crm resource cleanup {resource}`"
     return f"nothing changes for {names} before it is managed again (maintenance, is-managed)"
-
-
-def _primitives(rsc: Resource) -> Iterator[Resource]:
-    if rsc.kind is ResourceVariant.PRIMITIVE:
-        yield rsc
-    for child in rsc.children:
-        yield from _primitives(child)
 
 
 # ---- whose it is ----------------------------------------------------------------------------------------------------
@@ -188,7 +182,7 @@ def _with_others(
     whole = next((each for each in (element, *element.iterancestors(*CLONES)) if each.tag in CLONES), None)
     if kind != META or is_alone or whole is None:
         return targets
-    found = [pair for each in (*_inside(whole), whole) for pair in _pairs(each, name, kind, None, None)]
+    found = [pair for each in (*_inside(whole), whole) for pair in pairs_in(each, name, kind, None, None)]
     if len(found) < 2:
         return targets
     return [(element, _listed(found, name) + (f"\n{note}" if note else "")), *targets[1:]]
@@ -237,23 +231,11 @@ def _colocated(backend: Backend, name: str) -> list[str]:
 # ---- one pair -------------------------------------------------------------------------------------------------------
 
 
-def _pairs(
-    element: etree._Element, name: str | None, kind: str, set_id: str | None, pair_id: str | None
-) -> list[etree._Element]:
-    return [
-        pair
-        for holder in element.iterchildren(kind)
-        if set_id is None or holder.get("id") == set_id
-        for pair in holder.iterchildren("nvpair")
-        if (name is None or pair.get("name") == name) and (pair_id is None or pair.get("id") == pair_id)
-    ]
-
-
 def _update(
     element: etree._Element, name: str, value: str, kind: str, set_id: str | None, pair_id: str | None, note: str
 ) -> tuple[etree._Element, ParameterChange]:
     """The change as an element to merge into the configuration, and for people."""
-    found = _pairs(element, name, kind, set_id, pair_id)
+    found = pairs_in(element, name, kind, set_id, pair_id)
     _refuse_several(found, name)
     owner = str(element.get("id"))
     update = etree.Element(element.tag, id=owner)

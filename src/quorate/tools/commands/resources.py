@@ -13,6 +13,7 @@ import msgspec
 from lxml import etree
 
 from quorate.core.scheduler import WorkingSet, unpack
+from quorate.core.scheduler.facts.history_entries import active_span
 from quorate.core.scheduler.working_set import Node, Resource, ResourceVariant, Role
 from quorate.model.cib import parse_fragment
 from quorate.model.ids import MILLISECOND
@@ -153,7 +154,10 @@ def _entry_operations(ws: WorkingSet, node: Node, entry: etree._Element, active:
     rsc = find(ws, name)
     agent = ":".join(p for p in (entry.get("class"), entry.get("provider"), entry.get("type")) if p)
     ordered = sorted(entry.iterfind("lrm_rsc_op"), key=lambda op: parse_integer(op.get("call-id", "")) or 0)
-    for op in _since_start(ordered) if active else ordered:
+    if active:
+        start, stop = active_span(ordered)
+        ordered = [] if start < stop else ordered[max(start, 0) :]
+    for op in ordered:
         change = op.get("last-rc-change")
         yield RecordedOperation(
             key=str(op.get("operation_key") or op.get("id", "")),
@@ -167,27 +171,6 @@ def _entry_operations(ws: WorkingSet, node: Node, entry: etree._Element, active:
             resource_id=name,
             agent=rsc.agent if rsc is not None else agent,
         )
-
-
-def _since_start(ordered: list[etree._Element]) -> list[etree._Element]:
-    """What is left when all before the last start is dropped; nothing when a stop came after it. A promotion or a
-    monitor that found it running stands for a start that is not recorded."""
-    start = stop = implied_monitor = implied_clone = -1
-    for index, op in enumerate(ordered):
-        task = op.get("operation")
-        if task == "stop" and op.get("op-status") == "0":
-            stop = index
-        elif task in ("start", "migrate_from"):
-            start = index
-        elif task == "monitor" and implied_monitor <= stop and op.get("rc-code") in ("0", "8"):
-            implied_monitor = index
-        elif task in ("promote", "demote"):
-            implied_clone = index
-    if start == -1:
-        start = implied_clone if implied_clone != -1 else implied_monitor
-    if start < stop:
-        return []
-    return ordered[max(start, 0) :]
 
 
 # ---- values --------------------------------------------------------------------------------------------------------

@@ -56,7 +56,7 @@ def _check_resource(
     if not active:
         return
     ordered = in_order(entries)
-    start, stop = active_span(ordered)
+    start, stop = active_span(op.xml for op in ordered)
     expired = {id(op) for op in ws.extra.get("expired_recurring_ops", ())}
     healthy: set[tuple[str, int]] = set()  # operations that an earlier entry shows at work: no need to do them anew
     for position, op in enumerate(ordered):

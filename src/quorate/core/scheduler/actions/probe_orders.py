@@ -8,7 +8,7 @@ from ..facts.nodes import is_ours
 from ..placement.instances import find_compatible_instance
 from ..working_set import Action, Resource, ResourceVariant, WorkingSet
 from ..working_set.actions import find_actions, op_key, order
-from ..working_set.parts import is_interleaved
+from ..working_set.parts import is_interleaved, primitives_below
 from ..working_set.terms import (
     FIRST_IMPLIES_THEN,
     IF_FIRST_UNMIGRATABLE,
@@ -72,7 +72,7 @@ def _all_needing(needing: dict[int, list[tuple[Resource, bool]]], rsc: Resource)
                 if (group.index, is_anywhere) in told:
                     continue
                 told.add((group.index, is_anywhere))
-                for one in _primitives(group):
+                for one in primitives_below(group):
                     if one is not rsc:
                         yield one, is_anywhere
                         work.append(one)
@@ -113,13 +113,6 @@ def _awaited(probe_action: Action) -> set[int]:
 
 def _name_in_histories(rsc: Resource) -> str:
     return rsc.history_id if rsc.top.unique else rsc.history_id.partition(":")[0]
-
-
-def _primitives(rsc: Resource) -> Iterator[Resource]:
-    if rsc.kind is ResourceVariant.PRIMITIVE:
-        yield rsc
-    for child in rsc.children:
-        yield from _primitives(child)
 
 
 def _probes_before_what_stops_imply(ws: WorkingSet) -> None:

@@ -200,7 +200,7 @@ def _is_plain_absence(rsc: Resource, op: Operation) -> bool:
 def _note_recurring(ws: WorkingSet, rsc: Resource, node: Node, ordered: list[Operation]) -> None:
     if not node.online:
         return
-    start, stop = active_span(ordered)
+    start, stop = active_span(op.xml for op in ordered)
     for position, op in enumerate(ordered):
         if start < stop and position <= stop or position < start or op.interval_ms == 0:
             continue

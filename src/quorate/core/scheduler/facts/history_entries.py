@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from lxml import etree
@@ -122,17 +123,18 @@ def in_order(operations: list[Operation]) -> list[Operation]:
     return operations if len(operations) < 2 else sorted(reversed(operations), key=_by_call)
 
 
-def active_span(ordered: list[Operation]) -> tuple[int, int]:
-    """Positions of the entries that say the resource was (re)started and stopped last; -1 when none does."""
+def active_span(ordered: Iterable[etree._Element]) -> tuple[int, int]:
+    """Positions of the entries that say the resource was (re)started and stopped last; -1 when none does. A promotion, or a monitor that
+    found it running, stands for a start that is not recorded."""
     start = stop = implied_monitor = implied_clone = -1
     for position, op in enumerate(ordered):
-        task = op.task
-        if task == "stop" and op.xml.get("op-status") == "0":
+        task = op.get("operation")
+        if task == "stop" and op.get("op-status") == "0":
             stop = position
         elif task in ("start", "migrate_from"):
             start = position
         elif implied_monitor <= stop and task == "monitor":
-            if op.xml.get("rc-code") in ("0", "8"):
+            if op.get("rc-code") in ("0", "8"):
                 implied_monitor = position
         elif task in ("promote", "demote"):
             implied_clone = position

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 import msgspec
 
@@ -117,6 +117,14 @@ def instances_of(rsc: Resource) -> list[Resource]:
     if rsc.kind is ResourceVariant.BUNDLE and rsc.bundle is not None:
         return [replica.container for replica in rsc.bundle.replicas]
     return rsc.children
+
+
+def primitives_below(rsc: Resource) -> Iterator[Resource]:
+    """The primitives among a resource and all that is below it."""
+    if rsc.kind is ResourceVariant.PRIMITIVE:
+        yield rsc
+    for child in rsc.children:
+        yield from primitives_below(child)
 
 
 def replicas_of(bundle: Resource) -> list[BundleReplica]:
