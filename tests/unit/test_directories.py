@@ -120,7 +120,10 @@ def test_nobody_makes_them_in_another_way() -> None:
         name = str(path.relative_to(SOURCE))
         if name == "directories.py" or name in OTHERS or name.split("/")[0] in OTHERS:
             continue
-        for node in ast.walk(ast.parse(path.read_text())):
+        text = path.read_text()
+        if "mkdir" not in text and "makedirs" not in text:
+            continue  # to parse all files would take seconds
+        for node in ast.walk(ast.parse(text)):
             if isinstance(node, ast.Attribute) and node.attr in ("mkdir", "makedirs"):
                 found.append(f"{name}:{node.lineno}")
     assert found == [], "use quorate.directories"

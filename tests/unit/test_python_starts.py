@@ -50,6 +50,8 @@ def careless(text: str) -> Iterator[str]:
 def careless_in_python(source: str) -> Iterator[str]:
     """The same, and each list or call in which an option that does not leave the directory out comes after the interpreter. What stands
     in backquotes is a sentence, and a docstring too."""
+    if "python" not in source.lower() and "executable" not in source:
+        return  # to parse all files would take seconds
     tree = ast.parse(source)
     sentences = {id(node.value) for node in ast.walk(tree) if isinstance(node, ast.Expr)}
     for node in ast.walk(tree):
@@ -58,7 +60,7 @@ def careless_in_python(source: str) -> Iterator[str]:
         words = node.elts if isinstance(node, ast.List | ast.Tuple) else node.args if isinstance(node, ast.Call) else []
         for word, following in zip(words, words[1:], strict=False):
             is_option = isinstance(following, ast.Constant) and re.match(r"-\w", str(following.value))
-            if ast.unparse(word) == "sys.executable" and is_option and not LEAVES_OUT.match(str(ast.literal_eval(following))):
+            if is_option and ast.unparse(word) == "sys.executable" and not LEAVES_OUT.match(str(ast.literal_eval(following))):
                 yield ast.unparse(node)
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import ast
-import functools
 import re
 from collections.abc import Iterable, Iterator
 from pathlib import Path
@@ -24,7 +23,7 @@ def test_no_sentence_is_written_where_a_code_belongs() -> None:
         for room in ROOMS
         for path in sorted((SOURCE / room).rglob("*.py"))
         for own in (said_places([path]),)
-        for call in ast.walk(tree_of(path))
+        for call in ast.walk(ast.parse(path.read_text()))
         if isinstance(call, ast.Call) and (name := name_of(call.func))
         for given in given_at(call, (own if name.startswith("_") else places).get(name, {}))
         for text in texts_in(given)
@@ -37,7 +36,9 @@ def said_places(paths: Iterable[Path]) -> dict[str, dict[str, int]]:
     """What may be called -> its fields and parameters that are for sentences, each with its place (-1: by name only)."""
     found: dict[str, dict[str, int]] = {}
     for path in paths:
-        for node in ast.walk(tree_of(path)):
+        if not SAID.search(path.read_text()):
+            continue  # to parse all files would take seconds
+        for node in ast.walk(ast.parse(path.read_text())):
             if isinstance(node, ast.ClassDef):
                 fields = [(each.target.id, each.annotation) for each in node.body
                           if isinstance(each, ast.AnnAssign) and isinstance(each.target, ast.Name)]  # fmt: skip
@@ -82,8 +83,3 @@ def texts_in(given: ast.expr) -> Iterator[str]:
 
 def name_of(called: ast.expr) -> str:
     return called.id if isinstance(called, ast.Name) else called.attr if isinstance(called, ast.Attribute) else ""
-
-
-@functools.cache
-def tree_of(path: Path) -> ast.Module:
-    return ast.parse(path.read_text())
