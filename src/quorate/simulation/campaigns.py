@@ -6,6 +6,7 @@ import argparse
 import contextlib
 import functools
 import os
+from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from multiprocessing import get_context
 from typing import Any, Protocol, TypeVar
@@ -42,6 +43,15 @@ class Outcome(Protocol):
     violation: str
 
 
+class ActsOutcome(Outcome, Protocol):
+    """What came of one seed of a campaign of acts."""
+
+    virtual_s: float
+    digest: int
+    acts: Counter[str]
+    trace: tuple[str, ...]
+
+
 SomeOutcome = TypeVar("SomeOutcome", bound=Outcome)
 
 
@@ -54,13 +64,13 @@ def planted(bug: Bug | None) -> Iterator[None]:
         yield
 
 
-def outcomes(run: Callable[[int], SomeOutcome], seeds: Sequence[int], jobs: int) -> Iterator[SomeOutcome]:
+def outcomes(run: Callable[[int], SomeOutcome], seeds: Sequence[int], jobs: int, share: int = SHARE) -> Iterator[SomeOutcome]:
     """Runs the seeds in `jobs` processes, and yields their outcomes in order."""
     if jobs <= 1:
         yield from map(run, seeds)
         return
     with get_context("fork").Pool(jobs) as pool:
-        yield from pool.imap(run, seeds, chunksize=SHARE)
+        yield from pool.imap(run, seeds, chunksize=share)
 
 
 def first_caught(run_seed: Callable[..., SomeOutcome], bug: Bug, seeds: Sequence[int], jobs: int = 1) -> SomeOutcome | None:
@@ -86,6 +96,50 @@ def run_campaign(
     run = functools.partial(run_seed, kinds=kinds or (bug.acts if bug is not None else ()), bug=bug)
     found = outcomes(run, seeds, options.jobs) if options.replay is None else [run(options.replay)]
     return told(found, options.trace, replay_options(options))
+
+
+def digest_with(digest: int, seed: int, of_seed: int) -> int:
+    """The digest of a campaign with one more seed. The order of the seeds does not matter."""
+    return digest ^ ((of_seed * 2_654_435_761 + seed) & 0xFFFFFFFF)
+
+
+class Totals:
+    """The sums over the seeds of a campaign of acts. `violations` counts them by their codes."""
+
+    def __init__(self) -> None:
+        self.seeds = self.digest = 0
+        self.virtual_s = 0.0
+        self.acts: Counter[str] = Counter()
+        self.violations: Counter[str] = Counter()
+        self.bad_seeds: list[int] = []
+
+    def add(self, outcome: ActsOutcome) -> bool:
+        """Count a seed. Returns whether it has the first violation of its kind: that one is printed with its trace."""
+        self.seeds += 1
+        self.virtual_s += outcome.virtual_s
+        self.acts.update(outcome.acts)
+        self.digest = digest_with(self.digest, outcome.seed, outcome.digest)
+        if not outcome.violation:
+            return False
+        code = outcome.violation.partition(":")[0]
+        self.violations[code] += 1
+        self.bad_seeds.append(outcome.seed)
+        return self.violations[code] == 1
+
+    def headline(self) -> str:
+        return f"{self.seeds} seeds: {len(self.bad_seeds)} violations; {self.virtual_s / 3600:.1f} h of virtual time"
+
+
+def counted(counts: Counter[str]) -> str:
+    return ", ".join(f"{name} {count}" for name, count in sorted(counts.items()))
+
+
+def print_violation(outcome: ActsOutcome, lines: int, options: str, about: str = "") -> None:
+    """Print the last `lines` of the trace, the violation, and the command that repeats it."""
+    for line in outcome.trace[-lines:] if lines else ():
+        print("   ", line)
+    print(f"seed {outcome.seed}{about}: VIOLATION {outcome.violation}")
+    print(f"replay: quorate simulate {options} --replay {outcome.seed}", flush=True)
 
 
 def replay_options(options: argparse.Namespace) -> str:

@@ -5,17 +5,19 @@ from __future__ import annotations
 import functools
 import sys
 import time
-from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 
 from quorate.model.ids import SECOND
 from quorate.simulation.campaigns import (
     Bug,
+    Totals,
     asked_for,
     caught,
+    counted,
     first_caught,
     outcomes,
     planted,
+    print_violation,
     replay_options,
 )
 from quorate.simulation.faults.table import FAULTS, Campaign
@@ -70,10 +72,7 @@ def hunt(bug: Bug, seeds: Sequence[int], shell: Shell, jobs: int) -> DayOutcome 
 
 
 def tell(outcome: DayOutcome, lines: int, chosen: str) -> None:
-    for line in outcome.trace[-lines:] if lines else ():
-        print("   ", line)
-    print(f"seed {outcome.seed}, {outcome.nodes} nodes: VIOLATION {outcome.violation}")
-    print(f"replay: quorate simulate --daily{chosen} --replay {outcome.seed}", flush=True)
+    print_violation(outcome, lines, f"--daily{chosen}", f", {outcome.nodes} nodes")
 
 
 def main(arguments: Sequence[str], shell: Shell, bugs: Mapping[str, Bug]) -> int:
@@ -102,26 +101,18 @@ def _replay(outcome: DayOutcome, lines: int, chosen: str) -> int:
 
 def _campaign(run: Callable[[int], DayOutcome], seeds: Sequence[int], jobs: int, lines: int, chosen: str) -> int:
     began = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
-    acts: Counter[str] = Counter()
-    virtual, digest = 0.0, 0
-    bad: list[DayOutcome] = []
-    kinds: Counter[str] = Counter()
-    for done, outcome in enumerate(outcomes(run, seeds, jobs), 1):
-        acts.update(outcome.acts)
-        virtual += outcome.virtual_s
-        digest ^= (outcome.digest * 2_654_435_761 + outcome.seed) & 0xFFFFFFFF
+    totals = Totals()
+    for outcome in outcomes(run, seeds, jobs):
+        is_first = totals.add(outcome)
         if outcome.violation:
-            bad.append(outcome)
-            code = outcome.violation.partition(":")[0]
-            kinds[code] += 1
-            tell(outcome, lines if kinds[code] == 1 else 0, chosen)  # the first of its kind at length
-        if sys.stderr.isatty() and done % 10 == 0:
-            sys.stderr.buffer.write(b"\r%d/%d seeds, %d violations" % (done, len(seeds), len(bad)))
+            tell(outcome, lines if is_first else 0, chosen)
+        if sys.stderr.isatty() and totals.seeds % 10 == 0:
+            sys.stderr.buffer.write(b"\r%d/%d seeds, %d violations" % (totals.seeds, len(seeds), len(totals.bad_seeds)))
             sys.stderr.flush()
     wall = (time.clock_gettime_ns(time.CLOCK_BOOTTIME) - began) / SECOND
-    print(f"{len(seeds)} seeds: {len(bad)} violations; {virtual / 3600:.1f} h of virtual time in {wall:.0f} s, digest {digest:08x}")
-    print("acts: " + ", ".join(f"{name} {acts[name]}" for name in sorted(acts)))
-    if bad:
-        print("violations: " + ", ".join(f"{code} {count}" for code, count in sorted(kinds.items())))
-        print("seeds with violations: " + " ".join(str(outcome.seed) for outcome in bad))
-    return 1 if bad else 0
+    print(f"{totals.headline()} in {wall:.0f} s, digest {totals.digest:08x}")
+    print(f"acts: {counted(totals.acts)}")
+    if totals.bad_seeds:
+        print(f"violations: {counted(totals.violations)}")
+        print("seeds with violations: " + " ".join(map(str, totals.bad_seeds)))
+    return 1 if totals.bad_seeds else 0

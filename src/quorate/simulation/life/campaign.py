@@ -3,15 +3,9 @@
 from __future__ import annotations
 
 import random
-from collections import Counter
 from collections.abc import Iterable, Sequence
 
-from quorate.simulation.campaigns import (
-    Bug,
-    asked_for,
-    planted,
-    run_campaign,
-)
+from quorate.simulation.campaigns import Bug, Totals, asked_for, counted, planted, print_violation, run_campaign
 
 from . import away_scenarios, scenarios
 from .planted import BUGS
@@ -33,13 +27,6 @@ def run_seed(seed: int, kinds: tuple[str, ...] = (), bug: Bug | None = None) -> 
         return life_of(seed, kinds).run(ACTS)
 
 
-def tell(outcome: LifeOutcome, lines: int, chosen: str) -> None:
-    for line in outcome.trace[-lines:] if lines else ():
-        print("   ", line)
-    print(f"seed {outcome.seed}, {outcome.nodes} nodes at first: VIOLATION {outcome.violation}")
-    print(f"replay: quorate simulate --life{chosen} --replay {outcome.seed}", flush=True)
-
-
 def main(arguments: Sequence[str]) -> int:
     description = "The life of a cluster in virtual time: nodes are added, removed and replaced, settings and files change, and in each "
     options, kinds = asked_for(arguments, "--life", description + "change something fails.", ACTS, BUGS)
@@ -47,19 +34,13 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def _told(found: Iterable[LifeOutcome], lines: int, chosen: str) -> int:
-    acts: Counter[str] = Counter()
-    bad: list[int] = []
-    count, virtual, digest = 0, 0.0, 0
+    totals = Totals()
     for outcome in found:
-        count += 1
-        acts.update(outcome.acts)
-        virtual += outcome.virtual_s
-        digest ^= (outcome.digest * 2_654_435_761 + outcome.seed) & 0xFFFFFFFF
+        totals.add(outcome)
         if outcome.violation:
-            tell(outcome, lines if not bad else 0, chosen)
-            bad.append(outcome.seed)
-    print(f"{count} seeds: {len(bad)} violations; {virtual / 3600:.1f} h of virtual time, digest {digest:08x}")
-    print("acts: " + ", ".join(f"{name} {acts[name]}" for name in sorted(acts)))
-    if bad:
-        print("seeds with violations: " + " ".join(map(str, bad)))
-    return 1 if bad else 0
+            print_violation(outcome, lines if len(totals.bad_seeds) == 1 else 0, f"--life{chosen}", f", {outcome.nodes} nodes at first")
+    print(f"{totals.headline()}, digest {totals.digest:08x}")
+    print(f"acts: {counted(totals.acts)}")
+    if totals.bad_seeds:
+        print("seeds with violations: " + " ".join(map(str, totals.bad_seeds)))
+    return 1 if totals.bad_seeds else 0

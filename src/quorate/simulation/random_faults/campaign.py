@@ -7,14 +7,14 @@ random. Then everything heals, and the cluster must converge within a bound.
 from __future__ import annotations
 
 import functools
-import multiprocessing
 import random
 import sys
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation import mutants_arbitration as mutants_arbitration  # registers its own
+from quorate.simulation.campaigns import outcomes
 from quorate.simulation.ground_truth import DISK_DELAY_NS
 from quorate.simulation.mutants import MUTANTS, planted
 from quorate.simulation.world import violation_of
@@ -105,20 +105,11 @@ def run_seed(
         return play(PlannedCluster(seed, plan))
 
 
-def outcomes(run: Run, seeds: Sequence[int], jobs: int = 1) -> Iterator[SeedOutcome]:
-    """Runs the seeds in `jobs` processes, and yields their outcomes in order."""
-    if jobs <= 1:
-        yield from map(run, seeds)
-        return
-    with multiprocessing.get_context("fork").Pool(jobs) as pool:
-        yield from pool.imap(run, seeds, chunksize=1)
-
-
 def hunt(mutant: str, seeds: Sequence[int], sizes: Sequence[int], jobs: int) -> SeedOutcome | None:
     """The first seed that catches a planted bug, or None. Faults are those that concern it."""
     kinds = MUTANTS[mutant].kinds or GENERAL_FAULTS
     run = functools.partial(run_seed, sizes=sizes, kinds=kinds, mutant=mutant, engine="heartbeat")
-    for outcome in outcomes(run, seeds, jobs):
+    for outcome in outcomes(run, seeds, jobs, share=1):
         if outcome.violation:
             return outcome
     return None

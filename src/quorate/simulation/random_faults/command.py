@@ -11,12 +11,13 @@ from collections.abc import Sequence
 
 import msgspec
 
+from quorate.simulation.campaigns import digest_with, outcomes
 from quorate.simulation.mutants import MUTANTS
 from quorate.simulation.mutants_group import MUTANTS as GROUP_MUTANTS
 from quorate.simulation.mutants_group import hunt as hunt_group
 
 from . import who_serves
-from .campaign import ENGINES, Progress, Run, hunt, outcomes, run_seed
+from .campaign import ENGINES, Progress, Run, hunt, run_seed
 from .pairs import run_pairs
 from .plan import RECIPES, SeedOutcome
 from .scenarios import ALL_FAULTS, GENERAL_FAULTS
@@ -213,7 +214,7 @@ def _campaign(run: Run, chosen: Chosen) -> int:
     digest = 0
     bad: list[SeedOutcome] = []
     progress = Progress(len(seeds), "seeds")
-    for outcome in outcomes(run, seeds, chosen.jobs):
+    for outcome in outcomes(run, seeds, chosen.jobs, share=1):
         faults.update({kind: outcome.faults[kind] for kind in outcome.plan.kinds})  # those that never came, too
         engines[outcome.plan.engine] += 1
         sizes.add(outcome.plan.size)
@@ -222,7 +223,7 @@ def _campaign(run: Run, chosen: Chosen) -> int:
         starts += outcome.starts
         fencings += outcome.fencings
         acknowledged += outcome.acknowledged
-        digest ^= (outcome.digest * 2_654_435_761 + outcome.seed) & 0xFFFFFFFF
+        digest = digest_with(digest, outcome.seed, outcome.digest)
         if outcome.violation:
             bad.append(outcome)
             tell(outcome, chosen.lines if len(bad) <= 3 else 0, chosen.again)

@@ -2,15 +2,9 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterable, Sequence
 
-from quorate.simulation.campaigns import (
-    Bug,
-    asked_for,
-    planted,
-    run_campaign,
-)
+from quorate.simulation.campaigns import Bug, Totals, asked_for, counted, planted, print_violation, run_campaign
 
 from .planted import BUGS
 from .run import Pair, StorageOutcome
@@ -30,21 +24,12 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def _told(found: Iterable[StorageOutcome], lines: int, chosen: str) -> int:
-    acts: Counter[str] = Counter()
-    kinds: Counter[str] = Counter()
-    count = writes = digest = 0
-    virtual = 0.0
+    totals, writes = Totals(), 0
     for outcome in found:
-        count, writes, virtual = count + 1, writes + outcome.writes, virtual + outcome.virtual_s
-        acts.update(outcome.acts)
-        digest ^= (outcome.digest * 2_654_435_761 + outcome.seed) & 0xFFFFFFFF
+        writes += outcome.writes
+        is_first = totals.add(outcome)
         if outcome.violation:
-            code = outcome.violation.partition(":")[0]
-            kinds[code] += 1
-            for line in outcome.trace[-lines:] if kinds[code] == 1 and lines else ():  # the first of its kind at length
-                print("   ", line)
-            print(f"seed {outcome.seed}: VIOLATION {outcome.violation}")
-            print(f"replay: quorate simulate --storage{chosen} --replay {outcome.seed}", flush=True)
-    print(f"{count} seeds: {kinds.total()} violations; {virtual / 3600:.1f} h of virtual time, {writes} writes, digest {digest:08x}")
-    print("acts: " + ", ".join(f"{name} {acts[name]}" for name in sorted(acts)))
-    return 1 if kinds else 0
+            print_violation(outcome, lines if is_first else 0, f"--storage{chosen}")
+    print(f"{totals.headline()}, {writes} writes, digest {totals.digest:08x}")
+    print(f"acts: {counted(totals.acts)}")
+    return 1 if totals.bad_seeds else 0
