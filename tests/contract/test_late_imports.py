@@ -18,11 +18,12 @@ from quorate.console.proving.worker import TaskUnpickler
 from quorate.model.settings import Settings
 
 TOP = Path(__file__).resolve().parents[2]
-OLD, NEWER = "4089d070", "dc975d0e"
+OLD, NEWER, LAST = "4089d070", "dc975d0e", "57665f1d"
 OF_THE_COURIER = {  # it is started again; a drill or an update asks it
     OLD: {"quorate.courier.answers": "Hatch", "quorate.courier.readiness": "could_start"},
     NEWER: {"quorate.peer_requests.answers": "AnswerSocket", "quorate.peer_requests.readiness": "could_start"},
 }
+OF_THE_COURIER[LAST] = OF_THE_COURIER[NEWER]
 LATE = {
     "quorate.host.alerts.receiver": "run",  # the receiver of answers is started again
     "quorate.host.remote.calls": "Calls",  # the first remote node is configured
@@ -112,7 +113,7 @@ def output_of(script: str, *words: str, **variables: str) -> bytes:
     return done.stdout
 
 
-@pytest.mark.parametrize("release", [OLD, NEWER])
+@pytest.mark.parametrize("release", [OLD, NEWER, LAST])
 def test_a_supervisor_of_a_release_loads_from_the_new_files_what_it_needs_late(release: str, tmp_path: Path) -> None:
     late = OF_THE_COURIER[release] | LATE
     words = [modules_of(release, tmp_path), str(TOP / "src"), *(f"{name}:{wanted}" for name, wanted in late.items())]
