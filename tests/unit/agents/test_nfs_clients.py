@@ -337,3 +337,14 @@ def test_the_start_does_not_wait_for_the_waking(tmp_path: Path) -> None:
     program = "import runpy, sys; runpy.run_path(sys.argv[1])['in_background'](lambda: open(sys.argv[2], 'wb', 0).write(b'woken'))"
     subprocess.run([sys.executable, "-c", program, AGENT, pipe], capture_output=True, check=True, timeout=PATIENCE_SECONDS)
     assert pipe.read_text() == "woken"
+
+
+@pytest.mark.parametrize("name", [".nfs-clients", ".nfs-clients.new"])
+def test_a_folder_in_the_place_of_a_record_is_put_aside(server: Server, name: str) -> None:
+    """Else one user could make all others lose their locks at each move. What is in the folder is kept."""
+    (server.files / name).mkdir()
+    (server.files / name / "letter").write_text("mine")
+    server.client(1, "desk", server.files.stat().st_dev)
+    assert server("start") == server("stop") == 0
+    assert (server.files / ".nfs-clients").read_text() == f"{b'desk'.hex()}\n"
+    assert [each.read_text() for each in server.files.glob(f"{name}.aside-*/letter")] == ["mine"]
