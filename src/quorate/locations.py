@@ -1,37 +1,56 @@
-"""Where the files and programs of quorate and Corosync are on this machine. Commands and the processes of a node must agree on this."""
+"""Where the files and programs of quorate and Corosync are on this machine. Commands and the processes of a node must agree on this.
+
+Every command loads this module, so it imports large ones only where they are needed.
+"""
 
 from __future__ import annotations
 
 import os
-import shutil
 import sys
-from pathlib import Path
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
 
-from quorate.model.settings import CONFIG_FILE_DEFAULT
+if TYPE_CHECKING:
+    from pathlib import Path
 
+CONFIG_FILE_DEFAULT = "/etc/quorate/quorate.toml"
 _COROSYNC_PATH = "/usr/sbin:/usr/local/sbin:/sbin:/usr/bin"
 
 
+def config_file(environ: Mapping[str, str]) -> str:
+    """The quorate.toml of a caller with these variables: QUORATE_CONFIG, else the usual place."""
+    return environ.get("QUORATE_CONFIG") or CONFIG_FILE_DEFAULT
+
+
 def config_path(given: str | None) -> Path:
-    """The configuration file: as given, else by QUORATE_CONFIG, else the usual place."""
-    return Path(given or os.environ.get("QUORATE_CONFIG") or CONFIG_FILE_DEFAULT)
+    """The quorate.toml of this process, unless another one is given."""
+    from pathlib import Path
+
+    return Path(given or config_file(os.environ))
 
 
 def prefixes() -> tuple[Path, ...]:
     """The folders that quorate may be installed in: that of the Python environment, and the one above lib/python3.N/site-packages.
     They differ when pip installs for the system's Python, into /usr/local."""
-    above = Path(__file__).resolve().parents
-    return (Path(sys.prefix), above[min(4, len(above) - 1)])
+    from pathlib import Path
+
+    here = Path(__file__)
+    above = (each.parents[min(4, len(each.parents) - 1)] for each in (here.resolve(), here))  # a folder on the way may be a link
+    return tuple(dict.fromkeys((Path(sys.prefix), *above)))
 
 
 def corosync_conf_path() -> Path:
-    from quorate.model.settings import corosync  # large, and most commands do not need it
+    from pathlib import Path
+
+    from quorate.model.settings import corosync
 
     return Path(os.environ.get("COROSYNC_MAIN_CONFIG_FILE") or corosync.CONF_FILE_DEFAULT)
 
 
 def corosync_program(name: str = "corosync") -> str | None:
     """The path of one of Corosync's programs, if it is installed."""
+    import shutil
+
     return shutil.which(name, path=_COROSYNC_PATH)
 
 

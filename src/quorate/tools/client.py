@@ -18,13 +18,13 @@ from typing import Protocol, TypeVar
 import msgspec
 
 from quorate import frames
+from quorate.locations import config_file
 from quorate.model.files.saved_text import text_of
 from quorate.model.messages import protocol
 
 from .failure import CommandFailed, Exit
 
 RUN_DIR_DEFAULT = "/run/quorate"
-CONFIG_DEFAULT = "/etc/quorate/quorate.toml"
 CONFIG_BYTES_MAX = 1 << 20
 SOCKET_NAME = "manager.sock"
 CONNECT_SECONDS = 5.0  # also for a manager that has failed and is started again
@@ -38,7 +38,7 @@ def run_dir(environ: Mapping[str, str]) -> str:
     """Which node the caller means: QUORATE_RUN, else `run_dir` of the file QUORATE_CONFIG, else the default."""
     if environ.get("QUORATE_RUN"):
         return environ["QUORATE_RUN"]
-    path = environ.get("QUORATE_CONFIG") or CONFIG_DEFAULT
+    path = config_file(environ)
     try:
         found = raw_settings(path).get("run_dir")
     except FileNotFoundError:

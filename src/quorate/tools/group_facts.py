@@ -14,9 +14,9 @@ from collections.abc import Mapping
 
 import msgspec
 
+from quorate.locations import config_file
 from quorate.model.messages import protocol
 from quorate.model.settings import (
-    CONFIG_FILE_DEFAULT,
     FILE_BYTES_MAX,
     Link,
     SerialLink,
@@ -65,7 +65,7 @@ def address(link: Link, name: str) -> str | None:
 
 def own_settings(environ: Mapping[str, str]) -> Settings | None:
     """This node's configuration if its engine is the embedded one. CommandFailed(1) for one that cannot be read."""
-    path = environ.get("QUORATE_CONFIG") or CONFIG_FILE_DEFAULT
+    path = config_file(environ)
     try:
         with open(path, "rb") as file:
             settings = Settings.parse_bytes(file.read(FILE_BYTES_MAX + 1), path)

@@ -119,7 +119,7 @@ def test_no_key_and_no_configuration(home):
 def test_another_engine_needs_its_program_file_and_key(home, monkeypatch):
     monkeypatch.setenv("COROSYNC_MAIN_CONFIG_FILE", str(home / "corosync.conf"))
     monkeypatch.setattr(locations, "corosync_runs", lambda: False)
-    monkeypatch.setattr(locations.shutil, "which", lambda name, path: f"/usr/sbin/{name}")
+    monkeypatch.setattr(locations, "corosync_program", lambda: "/usr/sbin/corosync")
     config, wanted = home / "quorate.toml", engine_changed(present(home), "corosync")
     assert fitness(config, wanted).objections == (
         f"{home}/corosync.conf: there is no such file; `quorate engine corosync --files` writes Corosync's file and key for all nodes",

@@ -14,12 +14,13 @@ import click
 from quorate import __version__
 from quorate.core import effects as fx
 from quorate.core.events import Situation
+from quorate.locations import config_file
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.state.recording import DIRECTORY
 from quorate.model.words.reports import sentence
 from quorate.tools import cli, overview
-from quorate.tools.client import ANSWER_SECONDS, CONFIG_DEFAULT, AnswerT, raw_settings
+from quorate.tools.client import ANSWER_SECONDS, AnswerT, raw_settings
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import Invocation
 
@@ -147,7 +148,7 @@ _STEPS_KEPT = 2_000
 def own_recording(environ: Mapping[str, str]) -> Path:
     """The directory of this node's recordings."""
     try:
-        settings = raw_settings(environ.get("QUORATE_CONFIG") or CONFIG_DEFAULT)
+        settings = raw_settings(config_file(environ))
     except (OSError, ValueError):  # a broken node is what one wants to look at
         settings = {}
     return Path(str(settings.get("state_dir") or STATE_DEFAULT)) / DIRECTORY

@@ -44,7 +44,6 @@ from .parts import Quorum as Quorum
 from .parts import SerialLink as SerialLink
 from .parts import UdpLink as UdpLink
 
-CONFIG_FILE_DEFAULT = "/etc/quorate/quorate.toml"
 FILE_BYTES_MAX = saved_text.CONFIGURATION_BYTES_MAX
 
 

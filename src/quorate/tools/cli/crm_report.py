@@ -17,6 +17,7 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
+from quorate.locations import config_file
 from quorate.model.files import is_below
 from quorate.model.messages import courier
 
@@ -263,10 +264,10 @@ def _gather(
 
 def _alone(call: Invocation, asked: courier.Collect) -> tuple[dict[str, dict[str, bytes]], dict[str, str]]:
     try:
-        return {_own_name(call): material.collect(material.default_config(call.environ), asked, execute)}, {}
+        return {_own_name(call): material.collect(config_file(call.environ), asked, execute)}, {}
     except MaskError as error:
         raise CommandFailed(Exit.USAGE, str(error)) from None
 
 
 def _own_name(call: Invocation) -> str:
-    return material.name_of(material.default_config(call.environ)) or platform.node()
+    return material.name_of(config_file(call.environ)) or platform.node()

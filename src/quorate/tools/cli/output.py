@@ -57,8 +57,6 @@ class Output:
         self.call.value(text)
 
 
-
-
 def new_result(call: Invocation) -> etree._Element:
     root = etree.Element("pacemaker-result")
     root.set("api-version", API_VERSION)

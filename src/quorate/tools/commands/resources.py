@@ -13,7 +13,6 @@ import msgspec
 from lxml import etree
 
 from quorate.core.scheduler import WorkingSet, unpack
-from quorate.core.scheduler.facts.history_entries import active_span
 from quorate.core.scheduler.working_set import Node, Resource, ResourceVariant, Role
 from quorate.model.cib import parse_fragment
 from quorate.model.ids import MILLISECOND
@@ -155,6 +154,8 @@ def _entry_operations(ws: WorkingSet, node: Node, entry: etree._Element, active:
     agent = ":".join(p for p in (entry.get("class"), entry.get("provider"), entry.get("type")) if p)
     ordered = sorted(entry.iterfind("lrm_rsc_op"), key=lambda op: parse_integer(op.get("call-id", "")) or 0)
     if active:
+        from quorate.core.scheduler.facts.history_entries import active_span  # crmadmin starts sooner without it
+
         start, stop = active_span(ordered)
         ordered = [] if start < stop else ordered[max(start, 0) :]
     for op in ordered:

@@ -30,7 +30,7 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.state.history import DIRECTORY as HISTORY
 from quorate.tools.masks import Masks
 
-from ..client import CONFIG_BYTES_MAX, CONFIG_DEFAULT, RUN_DIR_DEFAULT
+from ..client import CONFIG_BYTES_MAX, RUN_DIR_DEFAULT
 from ..failure import CommandFailed
 from ..invocation import Execute, captured
 
@@ -302,7 +302,3 @@ def timeline(logs: Mapping[str, str]) -> list[tuple[float, str, str]]:
             last = moment(line) or last
             merged.append((last, node, number, line))
     return [(at, node, line) for at, node, _, line in sorted(merged)]
-
-
-def default_config(environ: Mapping[str, str]) -> str:
-    return environ.get("QUORATE_CONFIG") or CONFIG_DEFAULT

@@ -12,10 +12,11 @@ import time
 from pathlib import Path
 
 from quorate.core.doctor import Severity, cost_of_leaving, examine
+from quorate.locations import config_file
 from quorate.model import python
 from quorate.model.messages import protocol
 from quorate.model.node_names import as_known
-from quorate.model.settings import CONFIG_FILE_DEFAULT, SettingsError
+from quorate.model.settings import SettingsError
 from quorate.model.words import in_words
 
 from ... import overview
@@ -190,7 +191,7 @@ def _is_worth_it(session: Session, facts: protocol.StatusReply, leaving: list[st
 
 
 def _config(session: Session) -> Path:
-    return Path(session.call.environ.get("QUORATE_CONFIG") or CONFIG_FILE_DEFAULT)
+    return Path(config_file(session.call.environ))
 
 
 def _wait_for_startup(session: Session, words: list[str]) -> int:

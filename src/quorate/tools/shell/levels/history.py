@@ -13,6 +13,7 @@ from collections.abc import Iterable, Iterator
 
 import msgspec
 
+from quorate.locations import config_file
 from quorate.model.cib import Cib
 from quorate.model.cib.copies import copies
 from quorate.model.messages import protocol
@@ -20,7 +21,7 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.state.fencings import MANUAL
 from quorate.model.time import in_calendar
 
-from ...client import CONFIG_DEFAULT, raw_settings
+from ...client import raw_settings
 from ...failure import CommandFailed, Exit
 from .. import completions
 from ..language.lexer import LanguageError
@@ -159,7 +160,7 @@ def _failures(session: Session, words: list[str]) -> int:
 
 def _directory(session: Session) -> str:
     """Where this node keeps the scheduler's inputs."""
-    path = session.call.environ.get("QUORATE_CONFIG") or CONFIG_DEFAULT
+    path = config_file(session.call.environ)
     try:
         state = raw_settings(path).get("state_dir") or STATE_DEFAULT
     except FileNotFoundError:
