@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -14,6 +15,8 @@ from quorate.core.recording import checkpoint, moments, restoring
 from quorate.model.ids import SECOND
 from quorate.model.state.recording import DIRECTORY, Frames, Opening
 from quorate.simulation.node import WALL_EPOCH
+
+_MODULE_NAME = re.compile(rb"quorate\.(core|model)\.[\w.]+")
 
 
 class Taped:
@@ -74,6 +77,8 @@ class Tapes:
 
 
 def _first_difference(start: bytes, heard: list[moments.Heard]) -> str:
+    if untagged := _MODULE_NAME.search(start):
+        return f"a class of {untagged[0].decode()} has no tag in core/recording/tags.py"
     manager = restoring.restore(start)
     for number, moment in enumerate(moments.decode(moments.encode(heard))):
         effects = manager.handle(moments.event_of(moment), moment.at)

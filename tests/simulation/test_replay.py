@@ -21,7 +21,7 @@ from quorate.simulation.node import WALL_EPOCH
 from quorate.simulation.random_faults.cluster import PlannedCluster
 from quorate.simulation.random_faults.plan import SeedPlan
 from quorate.tools.cli.crm_report import write_archive
-from quorate.tools.failure import CommandFailed
+from quorate.tools.failure import CommandFailed, Exit
 
 from .taped import Tapes
 
@@ -127,7 +127,8 @@ class Harm:
 def test_a_report_of_a_stranger_runs_nothing(report: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.chdir(tmp_path)
     changed(copied(report, tmp_path, "n2"), checkpoint=msgspec.msgpack.encode((pickle.dumps(Harm()), ())))
-    assert "cannot be played: it names posix.mkdir" in shown(tmp_path)
+    done = CliRunner().invoke(command.replay, [str(tmp_path)])
+    assert done.exit_code == Exit.DATAERR and "cannot be played: it names posix.mkdir" in done.output
     assert not (tmp_path / "harm").exists()
 
 
@@ -137,7 +138,8 @@ def test_events_that_are_none_end_it_with_a_sentence(report: Path, tmp_path: Pat
     again = Frames()
     nonsense = msgspec.msgpack.encode([(opening.at, "Started", {"boot_id": 3}, 0)])
     path.write_bytes(again.begin(opening) + again.frame(nonsense))
-    assert "a Started in it cannot be read" in shown(tmp_path)
+    done = CliRunner().invoke(command.replay, [str(tmp_path)])
+    assert done.exit_code == Exit.DATAERR and "a Started in it cannot be read" in done.output
 
 
 @pytest.mark.parametrize(

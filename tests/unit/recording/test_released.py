@@ -1,4 +1,4 @@
-"""Checkpoints that a release has written. The fields of the manager's structs are stored by their places, so a new field comes last."""
+"""Checkpoints that a release has written."""
 
 from __future__ import annotations
 

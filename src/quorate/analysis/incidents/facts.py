@@ -70,7 +70,7 @@ class FactReader:
         if manager is not None:
             yield from self._begin(manager, film.opening.wall_ns)
         for at, moment in moments_of(film):
-            if moment.kind in ("FromEngine", "Started"):
+            if moment.kind in (moments.kind_of(ev.FromEngine), moments.kind_of(ev.Started)):
                 try:
                     event = moments.event_of(moment)
                 except moments.MomentError:
@@ -79,7 +79,7 @@ class FactReader:
                     yield from self._heard(at, event.event)
                 elif isinstance(event, ev.Started):
                     yield from self._started(at, event.boot_id)
-            if moment.kind != "WallClock":  # it belongs to the event that follows, which may be the start after a boot
+            if moment.kind != moments.kind_of(ev.WallClock):  # it belongs to the next event, which may be the start after a boot
                 self._heard_at = at
 
     def _begin(self, manager: Manager, at: int) -> Iterator[Fact]:

@@ -6,7 +6,7 @@ import io
 import os
 import shlex
 from collections import deque
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Generator, Iterator, Mapping, Sequence
 from pathlib import Path
 
 import click
@@ -165,12 +165,15 @@ def lines(path: Path, at: str | None, only: str | None, command: str | None) -> 
     if at_ns < begins:
         raise CommandFailed(Exit.NOSUCH, f"the recording begins at {terminal.day(begins)}, after {terminal.day(at_ns)}")
     yield f"{terminal.day(at_ns)} by the clock of {reference}"
+    played: list[bool] = []
     for node, film, moment_ns in _films(found, reference, at_ns, only):
         yield ""
         if film is None:
             yield f"== {node}: nothing is recorded of that time"
         else:
-            yield from _of_node(film, moment_ns, command, is_last=film is found.films[node][-1])
+            played.append((yield from _of_node(film, moment_ns, command, is_last=film is found.films[node][-1])))
+    if not any(played):
+        raise CommandFailed(Exit.DATAERR if played else Exit.NOSUCH, "no recording of that time can be played")
 
 
 def _moment(found: FoundRecordings, at: str | None, only: str | None) -> tuple[str, int]:
@@ -196,7 +199,8 @@ def _films(found: FoundRecordings, reference: str, at_ns: int, only: str | None)
         yield node, sources.covering(films, moment_ns), moment_ns
 
 
-def _of_node(film: Film, until_ns: int, command: str | None, *, is_last: bool) -> Iterator[str]:
+def _of_node(film: Film, until_ns: int, command: str | None, *, is_last: bool) -> Generator[str, None, bool]:
+    """Yield the output for one node, and return whether its recording could be played."""
     opening = film.opening
     if opening.release != __version__:
         yield f"== {opening.node}: recorded by release {opening.release}, played by {__version__}: what it would do may differ"
@@ -204,7 +208,7 @@ def _of_node(film: Film, until_ns: int, command: str | None, *, is_last: bool) -
         player = Player(film)
     except CheckpointError as error:
         yield f"== {opening.node}: {film.name} cannot be played: {error}"
-        return
+        return False
     steps: deque[ReplayedEvent] = deque(player.steps(until_ns), maxlen=_STEPS_KEPT)
     yield f"== {opening.node} at {terminal.clock(player.wall_ns)}: {exactness(player)}"
     if player.problem:
@@ -215,6 +219,7 @@ def _of_node(film: Film, until_ns: int, command: str | None, *, is_last: bool) -
         yield from _knowledge_lines(player, list(steps))
     else:
         yield from run_command(player, _words(command))[1].rstrip("\n").split("\n")
+    return player.events > 0 or not player.problem
 
 
 def _words(command: str) -> list[str]:

@@ -53,6 +53,10 @@ class Player:
             for moment in self._moments():
                 if until_ns is not None and self._wall_ns(moment.at) > until_ns:
                     return
+                if moments.is_retired(moment):
+                    self.events += 1
+                    self.differing += 1
+                    continue
                 event = moments.event_of(moment)
                 effects = self.manager.handle(event, moment.at)
                 self.now = moment.at

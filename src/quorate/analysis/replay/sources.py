@@ -135,7 +135,7 @@ def messages(film: Film) -> Heard:
     found: dict[tuple[ViewId, int, int], int] = {}
     for at, moment in moments_of(film):
         try:
-            event = moments.event_of(moment) if moment.kind == "FromEngine" else None
+            event = moments.event_of(moment) if moment.kind == moments.kind_of(ev.FromEngine) else None
         except moments.MomentError:
             return found
         if isinstance(event, ev.FromEngine) and isinstance(event.event, group.Delivered):

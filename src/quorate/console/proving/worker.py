@@ -17,7 +17,7 @@ from quorate.analysis.proof.proof import NO_FAULT, Proof, prove
 from quorate.analysis.proof.remedies import remedies
 from quorate.analysis.proof.text import differences, remark, short
 from quorate.analysis.proof.verdicts import Verdict
-from quorate.core.recording.former_names import CLASSES
+from quorate.core.recording import format_1, tags
 from quorate.host import realtime
 from quorate.model.cib import Cib
 from quorate.model.sentences import Sentence, say
@@ -85,8 +85,8 @@ class TaskUnpickler(pickle.Unpickler):
     """Reads a task. Between an upgrade and the reload it comes from a console of the last release, with the former names of classes."""
 
     def find_class(self, module: str, name: str) -> object:
-        module, _, name = CLASSES.get(f"{module}.{name}", f"{module}.{name}").rpartition(".")
-        return super().find_class(module, name)
+        tag = format_1.CLASS_TAGS.get(module, {}).get(name, "")
+        return tags.CLASSES.get(tag) or super().find_class(module, name)
 
 
 def _be_humble() -> None:

@@ -2,6 +2,9 @@
 
 A pickle, because the manager is a web of objects that refer to each other. It is never read by `pickle`: `restoring` makes values and
 state objects only. Documents stand beside the pickle.
+
+A class is written as the call `type(TAG)`, with its tag from `tags`. A class without a tag is written by module and name, so that the
+recording goes on; the tests report it.
 """
 
 from __future__ import annotations
@@ -15,32 +18,10 @@ from typing import Any
 import msgspec
 from lxml import etree
 
-from quorate.core.alerts import Alerts
-from quorate.core.controller import Controller
-from quorate.core.executor import Executor
 from quorate.core.manager import Manager
-from quorate.core.manager.arbitration_inputs import ArbitrationInputs
 from quorate.model.cib import Cib
 
-# What objects of the manager call each other by. A checkpoint names one of these with its owner, and nothing else that can be called.
-WIRES = {
-    function.__qualname__: function
-    for function in (
-        Alerts._dropped, Alerts._keep, Alerts._put_question, Controller._tell_habit, Executor._log, Executor.new_call,
-        Executor.activities, ArbitrationInputs._all_have, ArbitrationInputs._place, ArbitrationInputs._serves, ArbitrationInputs._wall,
-        Manager._active, Manager._epoch, Manager._outdated, Manager._proposal, Manager._running, Manager._serves, Manager._stop_ms,
-        Manager._only_tells,
-    )
-}  # fmt: skip
-OWNERS: dict[str, type] = {owner.__name__: owner for owner in (Alerts, Controller, Executor, ArbitrationInputs, Manager)}
-
-
-class BoundMethod:
-    """The placeholder for a method of an object in a checkpoint."""
-
-
-class CibReference:
-    """The placeholder for a `Cib` in a checkpoint: its number among the documents."""
+from .tags import CLASS_TAGS, METHOD_TAGS, BoundMethod, CibReference, StructFields
 
 
 class CibText(msgspec.Struct, frozen=True, array_like=True):
@@ -76,20 +57,28 @@ class StatePickler(pickle.Pickler):
     documents: list[CibText]
 
     def reducer_override(self, value: Any) -> Any:
+        if isinstance(value, msgspec.Struct):
+            return reduce_struct(value)
+        if isinstance(value, type):
+            return (type, (CLASS_TAGS[value],)) if value in CLASS_TAGS else NotImplemented
         if isinstance(value, Cib):
             self.documents.append(self.text(value))
             return CibReference, (len(self.documents) - 1,)
         if isinstance(value, MethodType):
-            name = value.__func__.__qualname__
-            if WIRES.get(name) is not value.__func__:
-                raise pickle.PicklingError(f"no checkpoint knows the method {name}")
-            return BoundMethod, (name, value.__self__)
+            if value.__func__ not in METHOD_TAGS:
+                raise pickle.PicklingError(f"the method {value.__func__.__qualname__} has no tag in core/recording/tags.py")
+            return BoundMethod, (METHOD_TAGS[value.__func__], value.__self__)
         if isinstance(value, enum.Enum):  # by itself some releases of Python name `getattr`
             return type(value), (value.value,)
         return NotImplemented
 
     def text(self, cib: Cib) -> CibText:
         return text_of(cib, cib.configuration_changes)
+
+
+def reduce_struct(value: msgspec.Struct) -> tuple[object, ...]:
+    """Return how a struct is pickled: with the names of its fields, so that their order may change."""
+    return StructFields, (type(value), msgspec.structs.asdict(value))
 
 
 def text_of(cib: Cib, changes: int) -> CibText:

@@ -29,7 +29,7 @@ from quorate.model.sentences import say
 from quorate.model.words import SaidError
 
 from . import checkpoint
-from .moments import RecordedEvent, digest, event_of
+from .moments import RecordedEvent, digest, event_of, is_retired, kind_of
 from .restoring import restore
 
 _BY_NAME = frozenset({"parameters", "meta", "attributes", "fields"})  # name -> value, as agents get them
@@ -40,7 +40,7 @@ _PACKED = frozenset({"state", "status"})
 _UNPACKED_MAX = 256 * 1024 * 1024
 _LINEAGES = b"<!-- quorate-lineages"
 _DIGEST_LENGTHS = (32, 64)
-_PLAIN = frozenset({"TimerFired", "WallClock", "Saved", "ClientGone", "StopAsked", "ArbiterAnswered"})
+_PLAIN = frozenset(map(kind_of, (ev.TimerFired, ev.WallClock, ev.Saved, ev.ClientGone, ev.StopAsked, ev.ArbiterAnswered)))
 
 
 class Masks(Protocol):
@@ -155,7 +155,7 @@ def _instead(value: object, hider: _Hider) -> Any:
     except (TypeError, NotImplementedError):  # it holds objects: they come by themselves
         return None
     after = hider.encoded(before)
-    return None if after == before else msgspec.msgpack.decode(after, type=type(value)).__reduce__()
+    return None if after == before else checkpoint.reduce_struct(msgspec.msgpack.decode(after, type=type(value)))
 
 
 def _with(value: object, **changed: object) -> Any:
@@ -177,8 +177,10 @@ def masked(start: bytes, heard: Sequence[RecordedEvent], masks: Masks) -> tuple[
 
 
 def _masked(open_: Manager, start: bytes, heard: Sequence[RecordedEvent], hider: _Hider) -> tuple[bytes, list[RecordedEvent]] | None:
+    has_retired = any(map(is_retired, heard))  # These events cannot be checked for secrets, so they are dropped.
+    heard = [moment for moment in heard if not is_retired(moment)]
     events = [each if kept is None else kept for each, kept in zip(heard, _whole(heard, hider), strict=True)]
-    is_touched = any(after is not before for after, before in zip(events, heard, strict=True))
+    is_touched = has_retired or any(after is not before for after, before in zip(events, heard, strict=True))
     is_touched |= any(each.kind not in _PLAIN and hider.encoded(each.event) != bytes(each.event) for each in events)
     cib = _hidden(open_.state.cib, hider)
     _learn_configuration(open_.state.cib, cib, hider)
@@ -237,7 +239,7 @@ def _whole(heard: Sequence[RecordedEvent], hider: _Hider) -> list[RecordedEvent 
     found: list[RecordedEvent | None] = [None] * len(heard)
     open_: dict[tuple[object, ...], list[tuple[int, group.Delivered, entries.Envelope, entries.Part]]] = {}
     for place, moment in enumerate(heard):
-        event = event_of(moment) if moment.kind == "FromEngine" else None
+        event = event_of(moment) if moment.kind == kind_of(ev.FromEngine) else None
         if isinstance(event, ev.FromEngine) and isinstance(event.event, group.Delivered):
             envelope = entries.decode(event.event.payload)
             if isinstance(envelope.message, entries.Part):

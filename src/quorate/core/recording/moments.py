@@ -18,9 +18,12 @@ from quorate.model.cib import Cib
 from quorate.model.sentences import say
 from quorate.model.words import SaidError
 
+from .migrations import RETIRED
+from .tags import CLASS_TAGS
+
 
 class RecordedEvent(msgspec.Struct, frozen=True, array_like=True):
-    """One recorded event. `at` is in BOOTTIME ns. `kind` is the event's class. `effects` is the digest of what came of it."""
+    """One recorded event. `at` is in BOOTTIME ns. `kind` names its class (`kind_of`). `effects` is the digest of its effects."""
 
     at: int
     kind: str
@@ -44,20 +47,33 @@ def _plain(value: object) -> object:
     raise NotImplementedError(f"no recording can hold a value of {type(value).__name__}")
 
 
+def _spell(tag: str) -> str:
+    """Return a tag as the frames of events spell it: `timer-fired` is `TimerFired`."""
+    return tag.title().replace("-", "")
+
+
+_KINDS = {cls: _spell(tag) for cls, tag in CLASS_TAGS.items()}
+
+
+def kind_of(cls: type) -> str:
+    """Return the fixed name under which a class of events or effects is recorded."""
+    return _KINDS.get(cls) or cls.__name__
+
+
 _encoder = msgspec.msgpack.Encoder()
 _digesting = msgspec.msgpack.Encoder(enc_hook=_plain, order="deterministic")
 _moments = msgspec.msgpack.Decoder(list[RecordedEvent])
 _events: dict[str, msgspec.msgpack.Decoder[ev.Outer]] = {
-    kind.__name__: msgspec.msgpack.Decoder(kind) for kind in typing.get_args(ev.Outer)
+    kind_of(kind): msgspec.msgpack.Decoder(kind) for kind in typing.get_args(ev.Outer)
 }
 
 
 def digest(effects: Iterable[fx.Effect]) -> int:
-    return zlib.crc32(_digesting.encode([(type(effect).__name__, effect) for effect in effects]))
+    return zlib.crc32(_digesting.encode([(kind_of(type(effect)), effect) for effect in effects]))
 
 
 def encode(heard: Iterable[Heard]) -> bytes:
-    return _encoder.encode([(at, type(event).__name__, event, digest(effects)) for at, event, effects in heard])
+    return _encoder.encode([(at, kind_of(type(event)), event, digest(effects)) for at, event, effects in heard])
 
 
 def decode(data: bytes) -> list[RecordedEvent]:
@@ -66,6 +82,11 @@ def decode(data: bytes) -> list[RecordedEvent]:
         return _moments.decode(data)
     except msgspec.MsgspecError as error:
         raise MomentError(say("recordings.no-events", error=str(error))) from None
+
+
+def is_retired(moment: RecordedEvent) -> bool:
+    """Return whether an earlier release recorded an event that no longer exists."""
+    return moment.kind not in _events and moment.kind in map(_spell, RETIRED)
 
 
 def event_of(moment: RecordedEvent) -> ev.Outer:

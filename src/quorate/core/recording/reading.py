@@ -4,6 +4,8 @@
 instruction is carried out by a few lines that say what they accept. Classes are those of `quorate.core` and `quorate.model` that are
 loaded already; a class is never a value itself, and a function cannot be named.
 
+The state of an earlier release is migrated while it is read, by the tables in `format_1` and `migrations`.
+
 Source: the instructions as `pickletools` describes them.
 """
 
@@ -21,7 +23,9 @@ import msgspec
 from quorate.model.sentences import say
 from quorate.model.words import SaidError
 
-from .former_names import CLASSES
+from . import format_1
+from .migrations import RETIRED, migrate_names
+from .tags import CLASS_TAGS, CLASSES, StructFields
 
 ROOMS = ("quorate.core.", "quorate.model.")
 BYTES_MAX = 256 * 1024 * 1024
@@ -31,6 +35,8 @@ _CONTAINERS = {
     ("collections", "defaultdict"): defaultdict,
 }  # fmt: skip
 _REBUILD = object()  # how msgspec's pickles make a struct of its fields by keyword
+_BY_TAG = object()  # `type(TAG)`, by which a checkpoint names a class
+LEFT_OUT = object()  # in place of a retired class, and of each of its values
 _UNSET = ("msgspec._core", "UNSET")  # what a field has that was left out
 _CONSTANTS = {"NONE": None, "NEWTRUE": True, "NEWFALSE": False}
 _GIVEN = frozenset(
@@ -51,6 +57,7 @@ class _Class(msgspec.Struct, frozen=True):
     """What a name stands for. The class itself never gets out: only something can be made of it."""
 
     made: Any
+    format_1_tag: str = ""  # Set if the class was named as in format 1, which has its own order of fields.
 
 
 class _Mark:
@@ -58,13 +65,19 @@ class _Mark:
 
 
 class PickleReader:
-    """Reads one pickle without trusting it. For the classes in `makers`, a function of the caller's makes what stands in their place."""
+    """Reads one pickle without trusting it. For the classes in `makers`, a function of the caller's makes what stands in their place.
+
+    `objects` lists the objects whose attributes were read.
+    """
 
     def __init__(self, data: bytes, makers: Mapping[type, Callable[..., object]]) -> None:
         self._data = data
         self._makers = makers
         self._stack: list[Any] = []
         self._memo: list[Any] = []
+        self._has_retired = False
+        self._incomplete: dict[int, object] = {}  # The dicts that a retired value was left out of, by their ids.
+        self.objects: list[object] = []
 
     def read(self) -> object:
         """The value that the pickle holds. Raises CheckpointError."""
@@ -138,11 +151,17 @@ class PickleReader:
 
     # ---- containers --------------------------------------------------------------------------------------------------
 
+    def _is_left_out(self, value: object) -> bool:
+        return self._has_retired and (value is LEFT_OUT or (type(value) is tuple and any(map(self._is_left_out, value))))
+
+    def _without_retired(self, values: list[Any]) -> list[Any]:
+        return [value for value in values if not self._is_left_out(value)]
+
     def _on_tuple(self, _: None) -> None:
         self._stack.append(tuple(self._behind_mark()))
 
     def _on_frozenset(self, _: None) -> None:
-        self._stack.append(frozenset(self._behind_mark()))
+        self._stack.append(frozenset(self._without_retired(self._behind_mark())))
 
     def _on_append(self, _: None) -> None:
         self._extend([self._value()])
@@ -151,14 +170,14 @@ class PickleReader:
         self._extend(self._behind_mark())
 
     def _extend(self, values: list[Any]) -> None:
-        held = self._stack[-1]
+        held, values = self._stack[-1], self._without_retired(values)
         if isinstance(held, deque):
             deque.extend(held, values)
-        else:
+        elif held is not LEFT_OUT:
             list.extend(held, values)
 
     def _on_additems(self, _: None) -> None:
-        values = self._behind_mark()
+        values = self._without_retired(self._behind_mark())
         set.update(self._stack[-1], values)
 
     def _on_setitem(self, _: None) -> None:
@@ -172,7 +191,10 @@ class PickleReader:
         held = self._stack[-1]
         put = OrderedDict.__setitem__ if isinstance(held, OrderedDict) else dict.__setitem__
         for at in range(0, len(pairs), 2):
-            put(held, pairs[at], pairs[at + 1])
+            if self._is_left_out((held, pairs[at], pairs[at + 1])):
+                self._incomplete[id(held)] = held
+            else:
+                put(held, pairs[at], pairs[at + 1])
 
     # ---- objects -----------------------------------------------------------------------------------------------------
 
@@ -181,31 +203,57 @@ class PickleReader:
         if (module, name) == _UNSET:
             self._stack.append(msgspec.UNSET)
             return
-        is_rebuild = name == "rebuild" and str(module).startswith("msgspec.")
-        self._stack.append(_Class(_REBUILD if is_rebuild else _found(module, name)))
+        if not isinstance(module, str) or not isinstance(name, str):
+            raise CheckpointError(say("recordings.nameless-class"))
+        if name == "rebuild" and module.startswith("msgspec."):
+            self._stack.append(_Class(_REBUILD))
+        elif (module, name) == ("builtins", "type"):
+            self._stack.append(_Class(_BY_TAG))
+        elif tag := format_1.CLASS_TAGS.get(module, {}).get(name):
+            self._stack.append(_Class(self._tagged_class(tag), tag))
+        else:
+            self._stack.append(_Class(_untagged_class(module, name)))
+
+    def _tagged_class(self, tag: str) -> object:
+        if tag in RETIRED:
+            self._has_retired = True
+            return LEFT_OUT
+        if tag not in CLASSES:
+            raise CheckpointError(say("recordings.unknown-class", name=str(tag)[:80]))
+        return CLASSES[tag]
 
     def _on_newobj(self, _: None) -> None:
         """An object without its state: nothing of it is called."""
-        arguments, made = self._value(), self._class()
+        arguments, made = self._value(), self._class().made
+        if made is LEFT_OUT:
+            self._stack.append(LEFT_OUT)
+            return
         if not isinstance(made, type) or issubclass(made, (msgspec.Struct, enum.Enum)) or made in self._makers:
             raise CheckpointError(say("recordings.wrong-object"))
         held = next((kind for kind in (list, dict, set, tuple, int, str) if issubclass(made, kind)), object)
         self._stack.append(held.__new__(made, *arguments))
 
-    def _class(self) -> Any:
+    def _class(self) -> _Class:
         found = self._stack.pop()
         if not isinstance(found, _Class):
             raise CheckpointError(say("recordings.no-class"))
-        return found.made
+        return found
 
     def _on_reduce(self, _: None) -> None:
         """A value from what it is made of."""
-        arguments, made = self._value(), self._class()
-        if made is _REBUILD:
+        arguments, named = self._value(), self._class()
+        made = named.made
+        if made is LEFT_OUT:
+            self._stack.append(LEFT_OUT)
+        elif made is _BY_TAG:
+            (tag,) = arguments
+            self._stack.append(_Class(self._tagged_class(tag)))
+        elif made is _REBUILD or made is StructFields:
             owner, fields = arguments
-            self._stack.append(_struct(owner.made)(**fields))
+            self._stack.append(self._build_struct(owner.made, fields))
         elif made in self._makers:
             self._stack.append(self._makers[made](*arguments))
+            self._has_retired |= self._stack[-1] is LEFT_OUT
         elif made is defaultdict:
             (kind,) = arguments
             self._stack.append(defaultdict(kind.made if isinstance(kind, _Class) and kind.made in _CONTAINERS.values() else None))
@@ -215,18 +263,33 @@ class PickleReader:
             (value,) = arguments  # with more of them an enumeration makes classes
             self._stack.append(made(value))
         else:
-            self._stack.append(_struct(made)(*arguments))
+            names = _field_order(named, len(arguments))
+            self._stack.append(self._build_struct(made, dict(zip(names, arguments, strict=True))))
+
+    def _build_struct(self, made: Any, recorded: dict[str, object]) -> object:
+        if made is LEFT_OUT:
+            return LEFT_OUT
+        fields = {name: value for name, value in recorded.items() if not self._is_left_out(value)}
+        try:
+            return _struct(made)(**migrate_names(CLASS_TAGS.get(made, ""), fields))
+        except TypeError:
+            if len(fields) < len(recorded) or id(recorded) in self._incomplete:  # A required field held a retired value.
+                return LEFT_OUT
+            raise
 
     def _on_build(self, _: None) -> None:
         """Write an object's state into it as it is: no method of the object is called."""
         state, owner = self._value(), self._stack[-1]
+        if owner is LEFT_OUT:
+            return
         if not type(owner).__module__.startswith(ROOMS) or isinstance(owner, (msgspec.Struct, enum.Enum, type)):
             raise CheckpointError(say("recordings.changes-value", kind=type(owner).__name__))
         attributes, slots = state if isinstance(state, tuple) else (state, None)
-        for name, value in {**(attributes or {}), **(slots or {})}.items():
+        for name, value in migrate_names(CLASS_TAGS.get(type(owner), ""), {**(attributes or {}), **(slots or {})}).items():
             if not isinstance(name, str) or name.startswith("__"):
                 raise CheckpointError(say("recordings.sets", name=str(name)[:80]))
             object.__setattr__(owner, name, value)
+        self.objects.append(owner)
 
 
 _ACTIONS: Mapping[str, Callable[[PickleReader, Any], None]] = {
@@ -234,14 +297,17 @@ _ACTIONS: Mapping[str, Callable[[PickleReader, Any], None]] = {
 }
 
 
-def _found(module: object, name: object) -> type:
-    """A class that is loaded already. Importing is code, too."""
-    if not isinstance(module, str) or not isinstance(name, str):
-        raise CheckpointError(say("recordings.nameless-class"))
+def _field_order(named: _Class, count: int) -> tuple[str, ...]:
+    """Return the names of the fields of a struct that was stored with `count` fields by position."""
+    tag = named.format_1_tag
+    return (format_1.EARLIER_FIELDS.get((tag, count)) or format_1.FIELDS.get(tag) or _struct(named.made).__struct_fields__)[:count]
+
+
+def _untagged_class(module: str, name: str) -> type:
+    """Return a container, or a class that is loaded already. Importing is code, too."""
     plain = _CONTAINERS.get((module, name))
     if plain is not None:
         return plain
-    module, _, name = CLASSES.get(f"{module}.{name}", f"{module}.{name}").rpartition(".")
     found = vars(sys.modules[module]).get(name) if module.startswith(ROOMS) and module in sys.modules else None
     if not isinstance(found, type) or found.__module__ != module or issubclass(found, BaseException):
         raise CheckpointError(say("recordings.unknown-class", name=f"{module[:80]}.{name[:80]}"))

@@ -7,15 +7,19 @@ from typing import Any
 
 import msgspec
 
+from quorate.core import events as ev
 from quorate.core.manager import Manager
 from quorate.model.cib import Cib, CibError
 from quorate.model.cib.document import parse_fragment
+from quorate.model.entries import Position
 from quorate.model.node_names import ByNodeName
 from quorate.model.sentences import say
 
-from .checkpoint import OWNERS, WIRES, BoundMethod, Checkpoint, CibReference, CibText
-from .former_names import ATTRIBUTES, METHOD_OWNERS
-from .reading import ROOMS, CheckpointError, PickleReader
+from . import format_1
+from .checkpoint import Checkpoint, CibText
+from .migrations import ADDED, RETIRED
+from .reading import LEFT_OUT, ROOMS, CheckpointError, PickleReader
+from .tags import CLASS_TAGS, CLASSES, METHODS, BoundMethod, CibReference
 
 # ---- checkpoints of an earlier release -------------------------------------------------------------------------------
 # A manager from a checkpoint of an earlier release gets what that release did not have.
@@ -23,23 +27,35 @@ from .reading import ROOMS, CheckpointError, PickleReader
 # most recordings can be played after an upgrade; whether the same comes of them, their digests say.
 
 
-
-def complete(restored: object, fresh: object) -> None:
-    """`fresh` must not be used any more."""
+def _complete(manager: Manager, objects: list[object]) -> None:
+    """Give a restored manager the attributes that it lacks. `objects` are all that were read from its checkpoint."""
+    missing = [
+        (owner, name, compute)
+        for owner in objects
+        for name, compute in ADDED.get(CLASS_TAGS.get(type(owner), ""), {}).items()
+        if not hasattr(owner, name)
+    ]
     pairs: dict[int, tuple[object, object]] = {}  # by the fresh one, which is kept so that its number stays its own
-    _pair(restored, fresh, pairs)
+    _pair(manager, _fresh_manager(manager), pairs)
     for old, new in list(pairs.values()):
         for name, value in vars(new).items():
             if name not in vars(old):
                 object.__setattr__(old, name, _joined(value, pairs, set()))
-        for former, place in _former(old):
-            part, _, name = place.partition(".")
-            object.__setattr__(vars(old)[part], name, vars(old).pop(former))
+        for path in [name for name in vars(old) if "." in name]:  # See `migrations.RENAMED`.
+            part, _, name = path.partition(".")
+            object.__setattr__(vars(old)[part], name, vars(old).pop(path))
+    for owner, name, compute in missing:
+        object.__setattr__(owner, name, compute(owner, manager))
 
 
-def _former(restored: object) -> list[tuple[str, str]]:
-    """The attributes that the object still has under a former name, each with its place of today."""
-    return [(former, place) for former, place in ATTRIBUTES.get(type(restored).__name__, {}).items() if former in vars(restored)]
+def _fresh_manager(restored: Manager) -> Manager:
+    """Return a new manager with the same configuration. It has a replica of the log if the restored one has started."""
+    fresh = Manager(restored.configuration)
+    if restored.replication is not None:
+        identity, stored = restored.replication.identity, ev.StoredState(promised=0, position=Position(0, 0), cib=None)
+        started = ev.Started(boot_id=identity.boot_id, incarnation=identity.incarnation, stored=stored, wall=0)
+        fresh._cluster.replica = fresh._replica(started)
+    return fresh
 
 
 def _is_part(value: object) -> bool:
@@ -50,9 +66,6 @@ def _pair(restored: object, fresh: object, pairs: dict[int, tuple[object, object
     if id(fresh) in pairs or type(restored) is not type(fresh) or not _is_part(fresh):
         return
     pairs[id(fresh)] = restored, fresh
-    for former, place in _former(restored):
-        if "." not in place:
-            vars(restored)[place] = vars(restored).pop(former)
     for name, value in vars(fresh).items():
         _pair(vars(restored).get(name), value, pairs)
 
@@ -83,6 +96,15 @@ def _document(text: CibText) -> Cib:
     return Cib.restored(root, text.changes)
 
 
+def _bind_method(name: object, owner: object) -> object:
+    tag = format_1.METHOD_TAGS.get(name, name) if isinstance(name, str) else ""
+    if tag in RETIRED or owner is LEFT_OUT:
+        return LEFT_OUT
+    if tag not in METHODS or not isinstance(owner, CLASSES[tag.partition(".")[0]]):
+        raise CheckpointError(say("recordings.method", name=str(name)[:80]))
+    return MethodType(METHODS[tag], owner)
+
+
 def restore(data: bytes) -> Manager:
     """The manager as it was. Raises CheckpointError for whatever is no checkpoint of this release."""
     try:
@@ -91,23 +113,17 @@ def restore(data: bytes) -> Manager:
     except (msgspec.MsgspecError, CibError, ValueError) as error:
         raise CheckpointError(say("recordings.no-configuration", error=str(error))) from None
 
-    def wire(name: object, owner: object) -> object:
-        kind, _, method = name.partition(".") if isinstance(name, str) else ("", "", "")
-        function = WIRES.get(f"{METHOD_OWNERS.get(kind, kind)}.{method}")
-        if function is None or not isinstance(owner, OWNERS[function.__qualname__.partition(".")[0]]):
-            raise CheckpointError(say("recordings.method", name=str(name)[:80]))
-        return MethodType(function, owner)
-
     def document(number: object) -> object:
         if not isinstance(number, int) or not 0 <= number < len(documents):
             raise CheckpointError(say("recordings.no-document"))
         return documents[number]
 
-    manager = PickleReader(checkpoint.manager, {BoundMethod: wire, CibReference: document, ByNodeName: ByNodeName}).read()
+    reader = PickleReader(checkpoint.manager, {BoundMethod: _bind_method, CibReference: document, ByNodeName: ByNodeName})
+    manager = reader.read()
     if not isinstance(manager, Manager):
         raise CheckpointError(say("recordings.no-manager", kind=type(manager).__name__))
     try:
-        complete(manager, Manager(manager.configuration))
+        _complete(manager, reader.objects)
     except Exception as error:  # whatever a stranger has put there
         why = f"{type(error).__name__}: {str(error)[:200]}"
         raise CheckpointError(say("recordings.not-whole", why=why)) from None

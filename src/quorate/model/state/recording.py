@@ -19,7 +19,8 @@ from quorate.model.words import SaidError
 
 DIRECTORY = "recording"  # in the state directory
 FILE_NAME = lazy_pattern(r"(\d{8})\.rec")
-FORMAT = 1
+FORMAT = 2
+READABLE_FORMATS = (1, FORMAT)  # They differ only in how a checkpoint names classes and fields.
 FRAME_BYTES_MAX = 256 * 1024 * 1024  # unpacked
 _TITLE = b"quorate recording "
 _HEAD = struct.Struct(">II")  # bytes that follow, their checksum
@@ -66,7 +67,7 @@ def opened(data: bytes) -> tuple[Opening, Iterator[bytes]]:
     title, _, rest = data[:64].partition(b"\n")
     if not title.startswith(_TITLE):
         raise RecordingError(say("recordings.no-recording"))
-    if title != b"%s%d" % (_TITLE, FORMAT):
+    if title not in [b"%s%d" % (_TITLE, number) for number in READABLE_FORMATS]:
         number = title.removeprefix(_TITLE).decode("ascii", "replace")
         raise RecordingError(say("recordings.other-format", number=number, known=FORMAT))
     frames = _frames(memoryview(data)[len(title) + 1 :])

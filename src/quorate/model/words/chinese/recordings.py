@@ -7,7 +7,7 @@ from collections.abc import Mapping
 SENTENCES: Mapping[str, str] = {
     # ---- the file
     "no-recording": "它不是记录文件",
-    "other-format": "它的格式是 {number}，而本版本读取格式 {known}：请使用写入它的版本",
+    "other-format": "它的格式是 {number}，而本版本最高只能读取格式 {known}：请使用写入它的版本",
     "no-checkpoint": "它在第一个检查点之前就结束了",
     "bad-checkpoint": "它不是以检查点开头：{error}",
     "cut-off": "它不完整",

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 SENTENCES: Mapping[str, str] = {
     # ---- the file
     "no-recording": "it is no recording",
-    "other-format": "it has format {number}, and this release reads format {known}: use the release that wrote it",
+    "other-format": "it has format {number}, and this release reads formats up to {known}: use the release that wrote it",
     "no-checkpoint": "it ends before its first checkpoint",
     "bad-checkpoint": "it does not begin with a checkpoint: {error}",
     "cut-off": "it is cut off",

@@ -1,0 +1,61 @@
+"""How the state that an earlier release recorded becomes the state of this one. Classes are named by their tags (`tags`).
+
+| Change | What to do |
+|---|---|
+| rename or move a class or a method | nothing here: its tag stays |
+| remove a class, an event or a method | move its tag from `tags` to `RETIRED` |
+| add a part, or an attribute of a part or of the log's replica | nothing: it is taken from a new manager |
+| add an attribute that depends on the recorded state, or to an object that a new manager does not have | add it to `ADDED` |
+| add a field to a struct | give it a default |
+| reorder fields; add or remove a timer | nothing |
+| remove an attribute or a field | add it to `REMOVED` |
+| rename an attribute or a field | add it to `RENAMED` |
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from quorate.core.manager import Manager
+
+# The tags of classes, events and methods that no longer exist. A replay skips such an event. Such a value is left out of the list, set,
+# dict, attribute or field that held it. A tuple that held it, or a struct that has no default for the field, is left out with it.
+RETIRED: set[str] = set()
+
+# Attributes and fields that no longer exist, by the tag of their class. Their values are dropped.
+REMOVED: dict[str, tuple[str, ...]] = {}
+
+# Attributes that an earlier release did not have, by the tag of their class. The function gets the restored object and its manager.
+ADDED: dict[str, dict[str, Callable[[Any, Manager], object]]] = {}
+
+# The former and the present name of attributes and fields, by the tag of their class. `part.name` moves an attribute into that part.
+RENAMED: dict[str, dict[str, str]] = {
+    "arbitration-inputs": {
+        "_patience": "_effective_token", "_serving": "_last_owners", "_voters": "_last_man_standing", "returning": "engine_restarts",
+    },
+    "controller": {"_guard": "_timeouts", "_pauses": "_backoff", "_returning": "_rejoin_wait"},
+    "departure": {"_judge": "_arbitration_inputs", "_memory": "_restart_facts"},
+    "executor": {"_withheld": "_awaiting_metadata"},
+    "fencer": {"_faults": "_links._faults", "serving": "last_owners"},
+    "firing": {"_pauses": "_backoff"},
+    "manager": {
+        "_departure": "departure", "_losses": "losses", "_members": "members", "_memory": "restart_facts",
+        "_no_view_at": "no_view._timer_at", "_requests": "requests", "_safety": "safety", "_turn_at": "option_dates._turn_at",
+        "_viewless_since": "no_view._since", "_wire": "link_facts", "judge": "arbitration_inputs", "patience": "effective_token",
+        "standstill": "waiting_for",
+    },
+    "requests": {"_beside": "_unversioned"},
+    "restart-facts": {"_judge": "_arbitration_inputs", "_patience": "_effective_token"},
+    "status-page": {"_moments": "_wall_times", "_standstill": "_waiting_for", "_wire": "_link_facts"},
+    "switching": {"_returning": "_engine_restarts"},
+    "unversioned-state": {"_standstill": "_waiting_for", "_wire": "_link_facts"},
+    "waiting-for": {"_returning": "_engine_restarts"},
+}  # fmt: skip
+
+
+def migrate_names(tag: str, state: Mapping[str, object]) -> dict[str, object]:
+    """Return the recorded attributes or fields of a class under their present names, without the removed ones."""
+    renamed, removed = RENAMED.get(tag, {}), REMOVED.get(tag, ())
+    migrated = {renamed.get(name, name): value for name, value in state.items()}
+    return {name: value for name, value in migrated.items() if name not in removed}

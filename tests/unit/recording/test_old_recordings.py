@@ -1,0 +1,122 @@
+"""Recordings that earlier releases wrote, with each kind of arbiter, are played to their end. `record_with_release.py` made them."""
+
+from __future__ import annotations
+
+import lzma
+from pathlib import Path
+
+import msgspec
+import pytest
+from click.testing import CliRunner
+
+from quorate.analysis.replay import command
+from quorate.analysis.replay.player import Player
+from quorate.analysis.replay.sources import Film
+from quorate.core.manager import Manager
+from quorate.core.recording import checkpoint, migrations, moments
+from quorate.core.recording.masked import masked
+from quorate.core.recording.reading import PickleReader
+from quorate.core.recording.restoring import restore
+from quorate.model.entries import Position
+from quorate.model.state.recording import Frames, opened
+from quorate.tools.failure import Exit
+from quorate.tools.report.recordings import Marks
+
+from .test_tags import STARTED
+
+
+class Case(msgspec.Struct, array_like=True):
+    """A file, and the log position and the members that its release had at its end."""
+
+    data: bytes
+    position: tuple[int, int]
+    members: tuple[int, ...]
+
+
+CASES = {
+    f"{release}-{name}": case
+    for release in ("8512d10f", "f90bde2e")
+    for name, case in msgspec.msgpack.decode(
+        lzma.decompress(Path(__file__).with_name(f"recordings-{release}.xz").read_bytes()), type=dict[str, Case]
+    ).items()
+}
+LOCK = CASES["8512d10f-lock-watchdog"].data
+
+
+def new_player(data: bytes) -> Player:
+    return Player(Film("00000001.rec", data, opened(data)[0]))
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_a_recording_leads_to_the_state_that_its_release_had(name: str) -> None:
+    case = CASES[name]
+    player = new_player(case.data)
+    steps = list(player.steps())
+    assert player.problem == "" and len(steps) > 20
+    assert player.manager.state.position == Position(*case.position)
+    assert player.manager.situation.view.members == case.members
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_replay_shows_a_recording(name: str, tmp_path: Path) -> None:
+    (tmp_path / "00000001.rec").write_bytes(CASES[name].data)
+    result = CliRunner().invoke(command.replay, [str(tmp_path)])
+    assert result.exit_code == 0, result.output
+    assert "\nQuorum:" in result.output and "cannot" not in result.output.partition("\nQuorum:")[0]
+
+
+@pytest.mark.parametrize("name", [name for name in CASES if name.endswith("watchdog")])
+def test_a_restored_part_has_exactly_the_attributes_of_today(name: str) -> None:
+    """An attribute that is left over needs a line in `migrations`. If it was renamed, its part would have forgotten what it knew."""
+    restored = new_player(CASES[name].data).manager
+    fresh = Manager(restored.configuration)
+    fresh.handle(STARTED, 1)
+    pending, seen = [(restored, fresh)], set()
+    while pending:
+        old, new = pending.pop()
+        if type(old) is type(new) and type(new).__module__.startswith("quorate.core.") and hasattr(new, "__dict__") and id(new) not in seen:
+            seen.add(id(new))
+            assert set(dir(old)) == set(dir(new)), type(new).__name__
+            pending += [(getattr(old, attribute), value) for attribute, value in vars(new).items()]
+    assert len(seen) > 50
+
+
+def test_a_fencing_of_8512d10f_keeps_its_fields() -> None:
+    """Three fields were later inserted in the middle of this struct, which was stored by position."""
+    words = (b"quorate.core.fencing.execution", b"Job")
+    named = b"".join(b"\x8c" + bytes([len(word)]) + word for word in words) + b"\x93"
+    job = PickleReader(named + b"(" + b"".join(b"K" + bytes([place]) for place in range(26)) + b"tR.", {}).read()
+    assert (job.was_absent, job.acted, job.told, job.reasons, job.looks) == (21, 22, 23, 24, 25)
+
+
+def test_an_old_checkpoint_can_be_written_again() -> None:
+    """A report does this when it takes the secrets out."""
+    opening, frames = opened(LOCK)
+    assert restore(checkpoint.taken(restore(opening.checkpoint))).state.position == restore(opening.checkpoint).state.position
+    assert masked(opening.checkpoint, moments.decode(next(frames)), Marks()) is None
+
+
+def test_a_retired_event_is_skipped_and_is_not_passed_on_in_a_report(monkeypatch: pytest.MonkeyPatch) -> None:
+    opening, frames = opened(LOCK)
+    events, writer = next(frames), Frames()
+    obsolete = msgspec.msgpack.encode([(opening.at, "ObsoleteEvent", {}, 0)])
+    data = writer.begin(opening) + writer.frame(obsolete) + writer.frame(events)
+    player = new_player(data)
+    assert list(player.steps()) == [] and "ObsoleteEvent" in player.problem
+
+    monkeypatch.setattr(moments, "RETIRED", {*migrations.RETIRED, "obsolete-event"})
+    player = new_player(data)
+    assert len(list(player.steps())) == len(list(new_player(LOCK).steps()))
+    assert player.problem == "" and player.differing > 0
+    _, passed_on = masked(opening.checkpoint, moments.decode(obsolete) + moments.decode(events), Marks())
+    assert "ObsoleteEvent" not in {event.kind for event in passed_on}
+
+
+def test_replay_fails_only_if_no_recording_can_be_played(tmp_path: Path) -> None:
+    damaged = msgspec.structs.replace(opened(LOCK)[0], node="n9", checkpoint=b"damaged")
+    (tmp_path / "00000001.rec").write_bytes(Frames().begin(damaged))
+    result = CliRunner().invoke(command.replay, [str(tmp_path)])
+    assert result.exit_code == Exit.DATAERR and "cannot be played" in result.output
+    (tmp_path / "00000002.rec").write_bytes(LOCK)
+    result = CliRunner().invoke(command.replay, [str(tmp_path)])
+    assert result.exit_code == 0 and "cannot be played" in result.output
