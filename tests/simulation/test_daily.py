@@ -72,7 +72,7 @@ def test_replicas_follow_who_stays_promoted_of_two() -> None:
     assert play(Day(8, crm, ("without-defence",))).violation == ""
 
 
-@pytest.mark.parametrize("name", ["leaver-is-empty", "waits-for-the-slow", "reload-forgets"])
+@pytest.mark.parametrize("name", ["leaver-is-empty", "waits-for-the-slow", "reload-forgets", "no-retry-in-turn"])
 def test_a_planted_bug_is_caught(name: str) -> None:
     """All of them: `quorate simulate --daily --mutants`."""
     assert hunt(BUGS[name], range(1, 11), crm, jobs=1) is not None

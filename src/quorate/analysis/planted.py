@@ -19,6 +19,7 @@ from quorate.core.controller.firing import Firing
 from quorate.core.controller.transition import Transition
 from quorate.core.executor import activity, results
 from quorate.core.fencing import last_owners, plan, race
+from quorate.core.fencing.turns import Turns
 from quorate.core.manager.engine_restarts import EngineRestarts
 from quorate.core.manager.updating import Updating
 from quorate.core.remotes import Absent, Hosts
@@ -328,6 +329,12 @@ def stops_before_fencing() -> list[Any]:
 @bug("of two nodes that lose each other neither gives the other a head start", "cut")
 def no_head_start() -> list[Any]:
     return [mock.patch.object(race, "head_start_ms", lambda *facts: 0)]
+
+
+@bug("the serving node waits for its next turn after one refused order", "refused-fencing", "plain")
+def no_retry_in_turn() -> list[Any]:
+    original = Turns.wait_ns
+    return [mock.patch.object(Turns, "wait_ns", lambda self, now: original(msgspec.structs.replace(self, open_ns=0), now))]
 
 
 @bug("what has failed is tried as if for the first time", "stubborn")

@@ -114,7 +114,7 @@ def liar_trusted() -> list[Any]:
 def no_head_start() -> list[Any]:
     from quorate.core.fencing import race
 
-    return [mock.patch.object(race, "delay_ms", lambda *facts: 0)]
+    return [mock.patch.object(race, "position", lambda *facts: None)]
 
 
 @mutant("what runs on a node that has left the cluster is forgotten, and started elsewhere", kinds="upgrade")

@@ -8,7 +8,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.fencing import race
 from quorate.core.fencing.last_owners import LastOwners
-from quorate.core.fencing.race import NOTICE_TOKENS, UNMEASURED_MS
+from quorate.core.fencing.race import NOTICE_TOKENS, RETRY_TOKENS, UNMEASURED_MS, UNMEASURED_RETRIES_MS
 from quorate.core.replication.apply import bump_status
 from quorate.model.cib import options_at, status
 from quorate.model.cib.private import set_private
@@ -22,7 +22,9 @@ from tests.unit.controller.rig import WALL, ControllerRig, cib_with, operation, 
 
 from .test_fencer import want
 
-HEAD_START_MS = NOTICE_TOKENS * 1_000 + UNMEASURED_MS  # with a token of a second, and a device that nobody has seen working
+# With a token of a second, and a device that nobody has seen working:
+HEAD_START_MS = NOTICE_TOKENS * 1_000 + UNMEASURED_MS + UNMEASURED_RETRIES_MS
+APART_MS = round((NOTICE_TOKENS - RETRY_TOKENS) * 1_000) + UNMEASURED_MS  # the least time between orders of the two nodes
 
 
 def started(rig: ControllerRig, node: str, resource: str, promoted: bool = False) -> ActionResult:
@@ -37,13 +39,15 @@ def started(rig: ControllerRig, node: str, resource: str, promoted: bool = False
 
 
 def half(
-    node: str, serves: str = "n1", options: dict[str, str] | None = None, has_just_begun: bool = False, **delays: str
+    node: str, serves: str = "n1", options: dict[str, str] | None = None, has_just_begun: bool = False, second_device: bool = False,
+    **delays: str,
 ) -> ControllerRig:
     """One of two nodes that have just lost each other; `serves` had the service when they last agreed. `has_just_begun`: its manager has
     never been in a view with the other one."""
     resources = device("f", pcmk_host_list="n1 n2", **delays) + (
         '<primitive id="web" class="ocf" provider="heartbeat" type="Dummy"/>'
     )
+    resources += device("g", pcmk_host_list="n1 n2") if second_device else ""
     rig = ControllerRig(cib_with(options, resources=resources), node=node)
     del rig.state.nodes["n3"]
     rig.exclusive = False
@@ -68,7 +72,7 @@ def just_parted(rig: ControllerRig, node: str, other: str) -> LastOwners:
 
 def first_shot_ms(rig: ControllerRig) -> int:
     want(rig, target="n2" if rig.node == "n1" else "n1")
-    for waited in range(0, 30_000, 250):
+    for waited in range(0, 40_000, 250):
         if any(agent.action != "status" for agent in rig.agents()):
             return waited
         rig.wait(250)
@@ -108,51 +112,79 @@ def test_a_third_node_that_was_away_before_is_on_neither_side() -> None:
         )  # fmt: skip
         rig.presence(**{other: "lost"})
         known = (read_devices(rig.state.cib), 0, options_at(rig.state.cib, WALL), 1_000)
-        waits.append(race.delay_ms(rig.state, apart, other, *known, just_parted(rig, node, other)))
+        position = race.position(rig.state, apart, other, *known, just_parted(rig, node, other))
+        assert position is not None
+        waits.append(position.first_delay_ms)
     assert waits == [0, HEAD_START_MS]
 
 
-def test_who_has_tried_in_vain_lets_the_other_have_its_turn() -> None:
-    """Both would shoot at once otherwise: the one again, the other for the first time."""
-    rig = half("n1")
-    alone = ev.Situation(
-        view=None, synced=True, node="n1", dc="n1", online=("n1",), graced=(), absent=("n2",), rights=rig.rights, boot_ids=(),
-        incarnation=7, exclusive=False,
-    )  # fmt: skip
-    known = (read_devices(rig.state.cib), 0, options_at(rig.state.cib, WALL), 1_000, just_parted(rig, "n1", "n2"))
-    waits = [race.delay_ms(rig.state, alone, "n2", *known, attempt) for attempt in (1, 2, 3)]
-    assert waits == [0, 2 * HEAD_START_MS, 2 * HEAD_START_MS]
-
-
 def shots_ms(rig: ControllerRig, fails_after_ms: int) -> list[int]:
-    """Within two minutes, by a device that refuses."""
-    found: list[int] = []
+    """Return the times of all orders within two minutes, to devices that refuse each of them after so long."""
+    orders: dict[str, int] = {}
     target = "n2" if rig.node == "n1" else "n1"
-    began = rig.now
+    began, failures = rig.now, -1
     while rig.now - began < 120 * SECOND:
-        seen = len(rig.agents())
-        want(rig, target=target)
-        while not any(agent.action != "status" for agent in rig.agents()[seen:]):
-            rig.wait(250)
-        found.append((rig.now - began) // MILLISECOND)
+        if rig.codes().count("fencing-failed") > failures:
+            failures = rig.codes().count("fencing-failed")
+            want(rig, target=target)
+        agent = next((agent for agent in rig.agents() if agent.action != "status" and agent.key not in orders), None)
+        if agent is None:
+            rig.wait(50)
+            continue
+        orders[agent.key] = (rig.now - began) // MILLISECOND
         rig.wait(fails_after_ms)
-        while rig.codes().count("fencing-failed") < len(found):
-            rig.agent_exits(rc=1)
-    return found
+        rig.give(ev.AgentExited(key=agent.key, rc=1))
+    return list(orders.values())
 
 
+@pytest.mark.parametrize("has_levels", [False, True])
 @pytest.mark.parametrize("ill", ["", "n1", "n2"])
-@pytest.mark.parametrize("fails_after_ms", [(250, 250), (250, 2500), (3750, 1000)])
-def test_while_the_device_fails_the_sides_take_turns(ill: str, fails_after_ms: tuple[int, int]) -> None:
-    """It may work again at any moment, and then both would be switched off."""
+@pytest.mark.parametrize("fails_after_ms", [(250, 250), (250, 2500), (3750, 1000), (9000, 250)])
+def test_while_the_device_fails_the_sides_take_turns(ill: str, fails_after_ms: tuple[int, int], has_levels: bool) -> None:
+    """It may work again at any moment, and then both would be switched off. That holds for a second try and for the next level too."""
     shots = []
     for node, after_ms in zip(("n1", "n2"), fails_after_ms, strict=True):
-        rig = half(node)
+        rig = half(node, second_device=has_levels)
         if node == ill:
             status.set_attribute(rig.state.cib, node, "#health-smart", "red")
         shots.append(shots_ms(rig, after_ms))
-    assert min(map(len, shots)) > 3
-    assert min(abs(one - other) for one in shots[0] for other in shots[1]) >= HEAD_START_MS - 250, shots
+    assert min(map(len, shots)) > 1
+    assert min(abs(one - other) for one in shots[0] for other in shots[1]) >= APART_MS - 50, shots
+
+
+@pytest.mark.parametrize(("options", "delay_ms"), [({}, HEAD_START_MS), ({"priority-fencing-delay": "15s"}, 15_000)])
+def test_the_serving_node_retries_while_its_delay_leaves_room(options: dict[str, str], delay_ms: int) -> None:
+    shots = [at for at in shots_ms(half("n1", options=options), 250) if at < 2 * delay_ms]
+    assert len(shots) >= 6
+    assert delay_ms - APART_MS - 1_250 <= shots[-1] <= delay_ms - APART_MS
+
+
+def test_the_serving_node_uses_each_of_its_turns() -> None:
+    shots = shots_ms(half("n1"), 250)
+    assert {at // HEAD_START_MS for at in shots} >= {0, 2, 4, 6, 8, 10}
+
+
+def test_a_standby_whose_own_links_are_down_tries_once_a_minute() -> None:
+    rig = half("n2", options={"priority-fencing-delay": "3s"})
+    rig.fencer.handle(group.Diagnosis(code="send-error", peer=None, link="net0", fields={"cause": "network is down"}), rig.moment)
+    turns = sorted({at // 3_000 for at in shots_ms(rig, 250)})
+    assert turns[0] == 3 and turns[1] - turns[0] >= 20
+
+
+def test_a_node_that_waits_for_a_later_turn_notices_that_the_target_is_off() -> None:
+    """The serving node lost its power while the device was out of order, and a direct cable lost its carrier with it."""
+    rig = half("n2")
+    status.set_attribute(rig.state.cib, "n2", "#health-smart", "red")
+    first_shot_ms(rig)
+    while "fencing-failed" not in rig.codes():
+        rig.agent_exits(rc=1)
+    want(rig, target="n1")
+    rig.wait(1_000)
+    rig.agent_exits(rc=1)
+    rig.wait(10_000)
+    assert rig.agents()[-1].action == "status"
+    rig.agent_exits(rc=2)
+    assert rig.agents()[-1].action == "reboot"
 
 
 def test_what_one_side_did_before_it_noticed_the_loss_does_not_count() -> None:

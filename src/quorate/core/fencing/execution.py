@@ -48,6 +48,7 @@ from .plan import (
     together,
     why_nobody,
 )
+from .turns import Turns
 from .wall import WallTime
 from .watchdog_fencing import WATCHDOG_AGENT, Ways, ways
 
@@ -58,6 +59,7 @@ _STEPS = {"off": "reasons.step-off", "on": "reasons.step-on", "reboot": "reasons
 METADATA_WAIT_NS = 5 * SECOND  # then the agent is taken to be as most are
 LIST_VALID_NS = 60 * SECOND  # how long a device's list of hosts is believed, as Pacemaker
 LEAVES_TOKENS, LEAVES_NS = 5, 5 * SECOND  # a member that is off has left the view after so many tokens and so long
+LOOK_AGAIN_NS = 10 * SECOND  # while a further attempt waits for its turn, the device is asked so often whether the target is off
 RETRY_SHARE = 0.7  # an action that has used more of its timeout is not tried again, as Pacemaker
 
 
@@ -108,6 +110,7 @@ class FenceExecution:
         self._leaves_ns = LEAVES_NS + LEAVES_TOKENS * token_ms * MILLISECOND
         self.jobs: dict[str, FenceJob] = {}
         self.results: dict[str, entries.FenceResult] = {}
+        self.turns: dict[str, Turns] = {}  # by target, of the races that this node has asked to fence in
         self._facts = facts
         self._wall = wall
         self._lists: dict[str, tuple[int, frozenset[str], Device]] = {}  # device -> read at, hosts, as it was configured
@@ -118,6 +121,11 @@ class FenceExecution:
     def running(self) -> tuple[str, ...]:
         """Requests taken on and not yet answered in the log."""
         return tuple(sorted({key for key, job in self.jobs.items() if not job.told} | set(self.results)))
+
+    def turns_against(self, target: str, boot_id: str) -> Turns | None:
+        """Return this partition's turns if it races against this boot of the target."""
+        turns = self.turns.get(target)
+        return turns if turns is not None and turns.boot_id == boot_id else None
 
     # ---- inputs -----------------------------------------------------------------------------------------------------
 
@@ -158,8 +166,9 @@ class FenceExecution:
         """The agents' metadata is here, or was waited for long enough."""
         job.waits_for.clear()
         if now < job.acts_at:
-            self._wait(job, job.acts_at)
-            self._look(job, now, state)
+            self._wait(job, min(job.acts_at, now + LOOK_AGAIN_NS) if job.request.attempt > 1 else job.acts_at)
+            if not job.looks:
+                self._look(job, now, state)
         else:
             self._next_level(job, now, state)
 
@@ -176,7 +185,7 @@ class FenceExecution:
         if any(device.wait_ms or not facts[device.id].supports("status") for device in devices):
             return
         for number, device in enumerate(devices):
-            key = f"fence:{job.request.id}:look{number}"
+            key = f"fence:{job.request.id}:look{number}-{(job.acts_at - now) // SECOND}"
             job.looks.add(key)
             timeout_ms = min(device.action_timeout_ms("status", CHECK_TIMEOUT_MS), (job.acts_at - now) // MILLISECOND)
             self._effects.append(self._run_of(key, device, "status", max(1, timeout_ms), job, state))
@@ -242,7 +251,7 @@ class FenceExecution:
         if job is None or job.agent_key or not job.waits_until or now < job.waits_until:
             return []
         job.waits_until = 0
-        if job.waits_for:
+        if job.waits_for or job.level < 0 and now < job.acts_at:
             self._be_delayed(job, now, state)
         else:
             self._go_on(job, now, state)
@@ -314,7 +323,20 @@ class FenceExecution:
         default_ms = self._step_timeout_ms(state, request)
         job.steps = steps_of(job.levels[job.level], request.action, request.target, request.id, default_ms, self._facts)
         job.step, job.tries, job.passes_at, job.began = 0, 0, 0, 0
-        self._run(job, now, state)
+        wait_ns = self._wait_for_turn_ns(job, now) if job.level and not job.steps[0].device.wait_ms else 0
+        if not wait_ns:
+            self._run(job, now, state)
+            return
+        self._report("info", "fencing-delayed", job, device=job.steps[0].device.id, delay_ms=str(wait_ns // MILLISECOND))
+        job.acts_at += wait_ns  # this wait is not measured as the device's time
+        self._wait(job, now + wait_ns)
+
+    def _wait_for_turn_ns(self, job: FenceJob, now: int) -> int:
+        """Return how long an order that follows a failed one must wait, so that it does not cross an order of the other partition."""
+        request = job.request
+        turns = self.turns_against(request.target, request.boot_id)
+        is_race = job.was_absent and not job.was_off and request.client == CONTROLLER and request.action != "on"
+        return turns.wait_ns(now) if turns is not None and is_race else 0
 
     def _ways(self, target: str, state: ReplicatedState) -> Ways:
         return ways(state.cib, options_at(state.cib, self._wall.local), self._situation, state.presence(target), target)
@@ -512,7 +534,7 @@ class FenceExecution:
         if job.told:
             self._drop(job)
             return
-        if job.tries < step.tries and self._has_time(job, step.timeout_ms, event, now):
+        if job.tries < step.tries and self._has_time(job, step.timeout_ms, event, now) and not self._wait_for_turn_ns(job, now):
             job.tries += 1
             self._run(job, now, state)
             return

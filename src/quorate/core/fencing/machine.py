@@ -89,7 +89,6 @@ class Fencer(ManagerPart):
         self._absent: tuple[str, ...] = ()  # as the last synchronised situation told
         self._failures: dict[tuple[str, str, bool], tuple[int, int]] = {}  # target, boot id, is `on` -> failures, ns of the last
         self._open_since: dict[str, int] = {}
-        self._races: dict[str, tuple[str, int]] = {}  # target -> its boot, and when this node first asked for its fencing
         self._late = LateOrders(token_ms)
         self._given_up: set[str] = set()  # requests whose unknown outcome this node has put into the log
         self._words: dict[str, tuple[entries.FenceResult, int]] = {}  # operators' words on their way, and until when
@@ -371,6 +370,7 @@ class Fencer(ManagerPart):
         request for the same need is open. Its end is an `Applied(FenceResult)` for the target."""
         boot_id = state.boot_ids.get(target, "")
         count, last = self._failures.get((target, boot_id, action == "on"), (0, 0))
+        turns = self._execution.turns_against(target, boot_id) if action != "on" else None
         want = DueRequest(
             target=target,
             action=action,
@@ -379,7 +379,7 @@ class Fencer(ManagerPart):
             client=CONTROLLER,
             delay_ms=delay_ms,
             timeout_ms=timeout_ms,
-            not_before=last + pause_ns(count) if count else now,
+            not_before=last + (turns.pause_ns(count, last) if turns else pause_ns(count)) if count else now,
         )
         self._wants[want.need] = want
         self._pursue(now, state)
@@ -520,14 +520,17 @@ class Fencer(ManagerPart):
             return want
         faulty, options = self._links.faulty(now, state), self._options(state)
         devices = read_devices(state.cib)
-        if attempt == 1:
-            self._races[want.target] = (want.boot_id, now)
-        boot_id, began = self._races.get(want.target, (None, now))
-        since_ms = (now - began) // MILLISECOND if boot_id == want.boot_id else None
-        delay_ms = race.delay_ms(
-            state, situation, want.target, devices, faulty, options, self.token_ms, self.last_owners, attempt, since_ms
-        )
-        if delay_ms is None or delay_ms == want.delay_ms:
+        position = race.position(state, situation, want.target, devices, faulty, options, self.token_ms, self.last_owners)
+        if position is None:
+            self._execution.turns.pop(want.target, None)
+            return want
+        turns = self._execution.turns_against(want.target, want.boot_id)
+        if attempt > 1 and turns is not None:
+            delay_ms = turns.retry_delay_ms(now, is_faulty=position.is_faulty)
+        else:
+            self._execution.turns[want.target] = position.turns(want.boot_id, now, is_first_attempt=attempt == 1)
+            delay_ms = position.first_delay_ms + (2 * position.delay_ms if attempt > 1 else 0)  # another node has had the first turn
+        if delay_ms == want.delay_ms:
             return want
         if delay_ms:
             self._report("notice", "fencing-head-start", target=want.target, delay_ms=str(delay_ms))
@@ -536,6 +539,8 @@ class Fencer(ManagerPart):
     def _put(self, want: DueRequest, executor: str, levels: Sequence[FenceLevel], attempt: int, now: int) -> None:
         del self._wants[want.need]
         self._number += 1
+        turns = self._execution.turns_against(want.target, want.boot_id) if want.action != "on" and not want.by_operator else None
+        turns_ms = 2 * turns.delay_ns // MILLISECOND * len(levels[1:]) if turns else 0  # each further level may wait for a turn
         request = entries.FenceRequest(
             id=want.id or self._new_id(),
             target=want.target,
@@ -545,7 +550,7 @@ class Fencer(ManagerPart):
             client=want.client,
             executor=executor,
             devices=tuple(dict.fromkeys(device.id for level in levels for device in level.devices)),
-            timeout_ms=total_timeout_ms(levels, want.action, want.target, want.id, want.timeout_ms, self._facts),
+            timeout_ms=total_timeout_ms(levels, want.action, want.target, want.id, want.timeout_ms, self._facts) + turns_ms,
             delay_ms=want.delay_ms,
             cause=in_words(want.cause),
             at=self._wall.seconds(now),

@@ -33,6 +33,7 @@ from quorate.model.time import INTERVAL_MS_MAX, parse_interval_ms
 from quorate.model.values import whole
 
 from .last_owners import LastOwners, Load, load
+from .turns import Turns
 
 # ---- this node's own links -------------------------------------------------------------------------------------------
 # What a node knows of its own links, and lets the others know while a path is left.
@@ -104,6 +105,8 @@ class OwnLinks:
 
 NOTICE_TOKENS = 2  # after a one-way cut one side notices so much later
 UNMEASURED_MS = 5_000  # what a management controller needs at most, as a rule, once it has been reached
+RETRY_TOKENS = 0.9  # the part of those that a retry may use up: the notices were never seen to differ by more than 1.1 tokens
+UNMEASURED_RETRIES_MS = 3_000  # room for retries with a device that was never seen to work, and may be slow to refuse too
 MEASURED_SHARE, MEASURED_MORE_MS = 1.5, 500  # the next time may take longer than the longest so far, by the greater of both
 
 
@@ -167,7 +170,38 @@ HEALTH_PREFIX = "#health"
 Weight = tuple[int, int, int, int]
 
 
-def delay_ms(
+class Position(msgspec.Struct, frozen=True, kw_only=True):
+    """Where this partition stands in the race against a lost node."""
+
+    delay_ms: int  # the fencing delay
+    open_ms: int  # how long a turn of this partition stays open (`turns`)
+    is_favoured: bool  # it served more than the other partition
+    is_faulty: bool  # it knows of a fault of its own, or does not know what the target serves
+    is_target_faulty: bool  # the target has reported a fault of its own, so it waits
+
+    @property
+    def first_delay_ms(self) -> int:
+        """The delay of the first attempt."""
+        wait_ms = 0 if self.is_favoured else self.delay_ms
+        if self.is_faulty:
+            return wait_ms + ILL * self.delay_ms
+        return 0 if self.is_target_faulty else wait_ms
+
+    def turns(self, boot_id: str, now: int, *, is_first_attempt: bool) -> Turns:
+        """Return the turns of a race that begins now. If another node made the first attempt, nothing is known of the other's wait."""
+        clear_ms = (ILL - (not self.is_favoured)) * self.delay_ms + self.open_ms  # until one delay before the target's first attempt
+        is_clear = is_first_attempt and self.is_target_faulty and not self.is_faulty
+        return Turns(
+            boot_id=boot_id,
+            began=now,
+            delay_ns=self.delay_ms * MILLISECOND,
+            open_ns=self.open_ms * MILLISECOND,
+            is_favoured=self.is_favoured,
+            clear_until=now + clear_ms * MILLISECOND if is_clear else 0,
+        )
+
+
+def position(
     state: ReplicatedState,
     situation: ev.Situation,
     target: str,
@@ -176,15 +210,13 @@ def delay_ms(
     options: ClusterOptions,
     token_ms: int,
     last_owners: LastOwners,
-    attempt: int = 1,
-    since_ms: int | None = None,
-) -> int | None:
-    """How long this side waits before it fences an absent node; None: nobody races with it, or devices have delays of their own.
-    `faulty_links`: of this node, as it knows by itself. Who had been away before the sides parted is on neither side: if both counted
-    it for the other one, both would wait, and both shoot. Who has tried in vain waits for its next turn: the sides get a head start each,
-    one after the other, counted from their first requests. `since_ms`: how long ago that of this side was; None: another node made it.
-    A manager that has just begun, and was in no view with the target yet, does not know what that one serves, which may be about to
-    fence: it waits like one that is ill."""
+) -> Position | None:
+    """Return this partition's position in the race against an absent node, or None if nobody races with it or devices have delays of their
+    own. `faulty_links` counts those of this node, as it knows by itself.
+
+    A node that was offline before the partitions parted belongs to neither: if both counted it for the other one, both would wait, and both
+    shoot. A manager that has just begun, and was in no view with the target yet, does not know what that one serves, which may be about to
+    fence. So it waits like one with a fault."""
     if situation.exclusive or is_present(state.presence(target)):
         return None
     if situation.view is not None and node_id(state, target) in situation.view.nodes:
@@ -195,14 +227,15 @@ def delay_ms(
     here, there = (*situation.online, *situation.graced), situation.absent
     if node_id(state, target) in last_owners.parted:
         there = tuple(name for name in there if node_id(state, name) in last_owners.parted)
-    wait = 0 if weight(state, here, last_owners.shared) > weight(state, there, last_owners.shared) else head_start
-    if attempt > 1:
-        wait = 2 * head_start if since_ms is None else (wait - since_ms) % (2 * head_start)
-    if faulty_links or node_id(state, target) not in last_owners.met or any(is_ill(state.cib, node) for node in here):
-        wait += ILL * head_start
-    elif attempt == 1 and len(here) == len(there) == 1 and has_told(state.cib, target):
-        wait = 0  # the target waits, for longer than any head start
-    return wait
+    is_favoured = weight(state, here, last_owners.shared) > weight(state, there, last_owners.shared)
+    spare_ms = max(0, head_start - lead_ms(state, devices, token_ms)) if is_favoured else 0
+    return Position(
+        delay_ms=head_start,
+        open_ms=spare_ms + min(round(RETRY_TOKENS * token_ms), head_start // 3),  # a delay that was set by hand may be very short
+        is_favoured=is_favoured,
+        is_faulty=bool(faulty_links) or node_id(state, target) not in last_owners.met or any(is_ill(state.cib, node) for node in here),
+        is_target_faulty=len(here) == len(there) == 1 and has_told(state.cib, target),
+    )
 
 
 def head_start_ms(state: ReplicatedState, options: ClusterOptions, devices: Sequence[Device], token_ms: int) -> int:
@@ -210,8 +243,9 @@ def head_start_ms(state: ReplicatedState, options: ClusterOptions, devices: Sequ
     delay in another way."""
     if any(device.has_delay for device in devices):
         return 0
-    chosen = options.priority_fencing_delay_ms
-    return lead_ms(state, devices, token_ms) if chosen is None else chosen
+    if options.priority_fencing_delay_ms is not None:
+        return options.priority_fencing_delay_ms
+    return lead_ms(state, devices, token_ms) + (0 if is_measured(state, devices) else UNMEASURED_RETRIES_MS)
 
 
 def weight(

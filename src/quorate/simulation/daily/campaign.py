@@ -27,6 +27,7 @@ from . import (
     bundle_scenarios,
     defences,
     drill_scenarios,
+    fencing_scenarios,
     late_scenarios,
     reload_scenarios,
     remote_scenarios,
@@ -37,7 +38,7 @@ from . import (
 from .run import Day, DayOutcome, Playbook, Shell
 
 FAULT_ACTS = {name: functools.partial(Day.suffer, kind=row.fault) for name, row in FAULTS.items() if Campaign.DAILY in row.drawn_by}
-NAMED = update_scenarios.ACTS | bundle_scenarios.ACTS
+NAMED = update_scenarios.ACTS | bundle_scenarios.ACTS | fencing_scenarios.ACTS
 ACTS = scenarios.ACTS | defences.ACTS | backup_scenarios.ACTS | strangers.STRANGERS | late_scenarios.ACTS | drill_scenarios.ACTS | NAMED
 ACTS |= FAULT_ACTS
 
