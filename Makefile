@@ -30,7 +30,7 @@ help:
 	@echo "make check       lint, types, imports, tests: what CI runs"
 	@echo "make conformance compares with recorded answers of Pacemaker and crmsh, where ../shared has them (SHARED=DIR)"
 	@echo "make bench       measures this stack, and both engines beside each other (REPEAT=5 for the documented figures)"
-	@echo "make bench-peer  the same on Corosync and Pacemaker, where they are installed"
+	@echo "make bench-peer  the same on Corosync and Pacemaker with equal timers, where they are installed"
 	@echo "make bench-commands   what a command costs with 100 resources, and the peers' where they are installed"
 	@echo "make bench-scheduler  what a decision costs by size of cluster, and the peer's where it is installed"
 	@echo "make bench-locks      how many renewals a second the lock service makes durable"

@@ -12,7 +12,7 @@ from bench.figures import NotHere
 from bench.measures import LONG, MEASURES
 from quorate.lab import LaboratoryError, needs
 from quorate.lab.stacks import QuorateStack, Stack, StackError
-from tests.machines.peer_stack import PeerStack
+from tests.machines.peer_stack import EqualTimersPeerStack
 
 
 def main() -> int:
@@ -21,7 +21,7 @@ def main() -> int:
     parser.add_argument("--repeat", type=int, default=3)
     parser.add_argument("--only", default=",".join(name for name in MEASURES if name not in LONG), help=f"some of {', '.join(MEASURES)}")
     chosen = parser.parse_args()
-    stack: Stack = QuorateStack() if chosen.stack == "quorate" else PeerStack()
+    stack: Stack = QuorateStack() if chosen.stack == "quorate" else EqualTimersPeerStack()
     problem = needs() or stack.missing()
     if problem:
         print(problem, file=sys.stderr)

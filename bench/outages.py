@@ -53,7 +53,7 @@ def killed_node(stack: Stack, repeat: int) -> list[Figure]:
             stack.all_online(lab)
     return [
         Figure(
-            name="outage, active node killed (3 nodes, fencing, token 1000 ms)", unit="s", samples=tuple(outages), bar=2.2, peer="3.7",
+            name="outage, active node killed (3 nodes, fencing, token 1000 ms)", unit="s", samples=tuple(outages), bar=2.2,
             method="client outside, a request every 5 ms: last answer before to first answer after the power cut",
         ),
         Figure(
@@ -102,7 +102,7 @@ def cut_links(stack: Stack, repeat: int) -> list[Figure]:
     method = "every cable of the serving node pulled, the one to the power switch too; client as above"
     without = Figure(
         name=f"{name}, no head start", unit="s", samples=tuple(_cut(stack, repeat, {"priority-fencing-delay": "0"})), bar=2.0,
-        peer="2.3 without fencing", method=f"{method}; priority-fencing-delay=0",
+        method=f"{method}; priority-fencing-delay=0",
     )  # fmt: skip
     if stack.name != "quorate":
         return [without]

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from quorate.lab import Cable, Laboratory, Plan
 from quorate.lab.lab import PATH
 from quorate.lab.stacks.stack import FENCE_AGENT, Stack
+from quorate.model.settings.corosync import time_lines
 
 from . import ROOT
 
@@ -24,6 +25,10 @@ class PeerStack(Stack):
             return "The peers are not installed: as root, apt-get install --no-install-recommends corosync pacemaker pacemaker-cli-utils."
         return None
 
+    def timer_lines(self, token_ms: int) -> list[str]:
+        """Return the timers for corosync.conf. With a token of 1 s and Corosync's defaults, three nodes declare a loss after 3.6 s."""
+        return [f"  token: {token_ms}"]
+
     def plan(
         self, nodes: Sequence[str], *, token_ms: int = 1000, heartbeat_networks: Sequence[str] = ("net0", "net1"),
         networks: Sequence[str] = ("net0", "net1"), cables: Sequence[Cable] = (), two_node: bool = False,
@@ -34,8 +39,9 @@ class PeerStack(Stack):
         for number, node in enumerate(nodes, 1):
             rings = "".join(f"    ring{k}_addr: {empty.address(node, n)}\n" for k, n in enumerate(heartbeat_networks))
             node_list += f"  node {{\n    name: {node}\n    nodeid: {number}\n{rings}  }}\n"
+        timers = "".join(f"{line}\n" for line in self.timer_lines(token_ms))
         conf = (
-            f"totem {{\n  version: 2\n  cluster_name: bench\n  transport: knet\n  token: {token_ms}\n"
+            f"totem {{\n  version: 2\n  cluster_name: bench\n  transport: knet\n{timers}"
             "  crypto_cipher: aes256\n  crypto_hash: sha256\n}\n"
             f"nodelist {{\n{node_list}}}\n"
             f"quorum {{\n  provider: corosync_votequorum\n{'  two_node: 1' if two_node else ''}\n}}\n"
@@ -60,3 +66,10 @@ class PeerStack(Stack):
 
     def logs(self, lab: Laboratory, node: str) -> str:
         return lab.read(node, "/var/log/pacemaker/pacemaker.log") + lab.read(node, "/var/log/corosync/corosync.log")
+
+
+class EqualTimersPeerStack(PeerStack):
+    """The peer with the timers that quorate writes for Corosync, so that both stacks declare a loss after `token_ms`."""
+
+    def timer_lines(self, token_ms: int) -> list[str]:
+        return time_lines(token_ms)
