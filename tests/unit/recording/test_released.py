@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import gzip
 import lzma
+import math
 from pathlib import Path
 
 import msgspec
 import pytest
 
+from quorate.core import effects as fx
 from quorate.core.manager import Manager
 from quorate.core.manager.router import PARTS
 from quorate.core.recording import moments
@@ -21,6 +23,11 @@ WITH_ARBITER = Path(__file__).with_name("checkpoint-14befdf9.gz")
 IN_WAITS = msgspec.msgpack.decode(
     lzma.decompress(Path(__file__).with_name("waits-4089d070.xz").read_bytes()), type=dict[str, tuple[bytes, bytes]]
 )
+# Waits after which this release acts differently on purpose: the number of the event that ends the wait, and the report that shows it.
+# The effects are equal before that event only.
+CHANGED_AFTER = {
+    "pause after a failed fencing": (3, "fencing-requested"),  # The delay of a retry now follows `core/fencing/turns`.
+}
 
 
 def test_a_released_manager_with_an_arbiter_is_built_again_and_goes_on() -> None:
@@ -34,9 +41,13 @@ def test_a_released_manager_with_an_arbiter_is_built_again_and_goes_on() -> None
 def test_a_released_manager_goes_on_from_the_midst_of_a_wait_with_equal_effects(wait: str) -> None:
     checkpoint, events = IN_WAITS[wait]
     manager = restore(checkpoint)
+    changed_at, code = CHANGED_AFTER.get(wait, (math.inf, ""))
     for number, recorded in enumerate(moments.decode(events)):
         effects = manager.handle(moments.event_of(recorded), recorded.at)
-        assert moments.digest(effects) == recorded.effects, f"event {number}, {recorded.kind}: {effects}"
+        if number < changed_at:
+            assert moments.digest(effects) == recorded.effects, f"event {number}, {recorded.kind}: {effects}"
+        elif number == changed_at:
+            assert code in [effect.code for effect in effects if isinstance(effect, fx.Report)]
 
 
 def test_no_attribute_of_a_released_manager_is_left_under_a_former_name() -> None:

@@ -24,7 +24,9 @@ from quorate.core.manager import Manager
 RETIRED: set[str] = set()
 
 # Attributes and fields that no longer exist, by the tag of their class. Their values are dropped.
-REMOVED: dict[str, tuple[str, ...]] = {}
+REMOVED: dict[str, tuple[str, ...]] = {
+    "fencer": ("_races",),
+}
 
 # Attributes that an earlier release did not have, by the tag of their class. The function gets the restored object and its manager.
 ADDED: dict[str, dict[str, Callable[[Any, Manager], object]]] = {}

@@ -28,7 +28,17 @@ from quorate.core.executor import devices as executor_devices
 from quorate.core.executor import machine as executor_machine
 from quorate.core.executor import news as executor_news
 from quorate.core.executor import queue as executor_queue
-from quorate.core.fencing import due_requests, execution, last_owners, plan, race, takeover, wall, watchdog_fencing
+from quorate.core.fencing import (
+    due_requests,
+    execution,
+    last_owners,
+    plan,
+    race,
+    takeover,
+    turns,
+    wall,
+    watchdog_fencing,
+)
 from quorate.core.fencing import machine as fencing_machine
 from quorate.core.manager import (
     arbitration_inputs,
@@ -224,6 +234,7 @@ CLASSES: dict[str, type] = {
     "fence-state": state.FenceState,
     "fence-step": plan.FenceStep,
     "fencer": fencing_machine.Fencer,
+    "fencing-turns": turns.Turns,
     "file-place": agents_waits.FilePlace,
     "file-read": ev.FileRead,
     "firing": firing.Firing,
