@@ -22,7 +22,8 @@ from quorate.host.engine.adapters.serial import make_raw
 
 from . import kernel
 from .machine import HERE, IsolatedProcess, LaboratoryError, Machine, ip
-from .plan import Plan
+from .observer import be_punctual
+from .plan import CLIENT, Plan
 
 # ---- the power switch ------------------------------------------------------------------------------------------------
 # The power switch that fence agents talk to: it really cuts a node's power, and confirms only when nothing of it is left.
@@ -102,15 +103,19 @@ class PowerSwitch:
             if action == "on":
                 await self._power_on(machine, asker)
             elif action == "reboot":
-                task = asyncio.create_task(self._start_again(machine, asker, self._orders[plug]))
-                self._restarts.add(task)
-                task.add_done_callback(self._restarts.discard)
+                self.boot_later(machine, asker)
         self._log("switch-confirmed", by=asker, action=action, plug=plug)
         return "ok"
 
     def ordered(self, plug: str) -> None:
         """Note that somebody switches the machine on or off, here or by hand: a boot that is still to come is not wanted any more."""
         self._orders[plug] += 1
+
+    def boot_later(self, machine: Machine, asker: str) -> None:
+        """Boot the machine after the plan's boot time, unless another order for it comes first."""
+        task = asyncio.create_task(self._start_again(machine, asker, self._orders[machine.name]))
+        self._restarts.add(task)
+        task.add_done_callback(self._restarts.discard)
 
     async def _start_again(self, machine: Machine, asker: str, order: int) -> None:
         await asyncio.sleep(self._boot_s)
@@ -187,7 +192,9 @@ class Keeper:
                 for cable, modem in zip(plan.cables, self.cables, strict=True)
                 if node in cable.ends
             }
-            self.machines[node] = Machine(plan, node, directory, devices, lambda name: self.log("ended", node=name))
+            if plan.watchdog:
+                devices[plan.watchdog] = f"{directory}/{node}/watchdog"
+            self.machines[node] = Machine(plan, node, directory, devices, self.on_node_ended)
         if plan.direct:
             one, other = self.machines.values()  # a cable has two ends
             one.faces, other.faces = other, one
@@ -199,7 +206,15 @@ class Keeper:
     def log(self, event: str, **fields: object) -> None:
         self._events.write(json.dumps({"t": kernel.boottime_ns(), "event": event, **fields}) + "\n")
 
+    def on_node_ended(self, node: str) -> None:
+        machine = self.machines[node]
+        self.log("ended", node=node, by="watchdog" if machine.was_reset else node)
+        if self.plan.reboots:
+            self.switch.boot_later(machine, node)
+
     async def run(self) -> None:
+        if self.plan.watchdog:
+            be_punctual()
         loop = asyncio.get_running_loop()
         for ending in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(ending, self.stopped.set)
@@ -212,6 +227,8 @@ class Keeper:
         for machine in self.machines.values():
             machine.prepare()
             await self.switch.listen(machine.name, f"{machine.directory}/power")
+            if self.plan.watchdog:
+                await machine.watchdog.listen(machine.devices[self.plan.watchdog])
         server = await asyncio.start_unix_server(self.serve, f"{self.directory}/control.new", limit=1 << 22)
         os.rename(f"{self.directory}/control.new", f"{self.directory}/control")
         async with server:
@@ -255,6 +272,7 @@ class Keeper:
             "nodes": {
                 name: {
                     "on": machine.is_on,
+                    "runs": machine.runs,
                     "pid": machine.process.host_pid if machine.process else 0,
                     "boot_id": machine.boot_id,
                     "boots": machine.boots,
@@ -287,11 +305,31 @@ class Keeper:
             rules = f"delete table inet {interface}"
         await self.inside(machine.process, "nft", rules)
 
+    async def do_drop(self, paths: list[tuple[str, str, str]]) -> None:
+        """Make the bridges drop the frames of exactly these paths: (source, target, network)."""
+        self.log("drop", paths=paths)
+        rules = [
+            "add table bridge drops",
+            "add chain bridge drops forward { type filter hook forward priority 0; }",
+            "flush chain bridge drops forward",
+        ]
+        for source, target, network in paths:
+            ports = f'iifname "{self._port(source, network)}" oifname "{self._port(target, network)}"'
+            rules.append(f"add rule bridge drops forward {ports} drop")
+        await self.execute("nft", "; ".join(rules))
+
+    def _port(self, name: str, network: str) -> str:
+        return CLIENT if name == CLIENT else f"v{self.machines[name].number}-{self.plan.networks.index(network)}"
+
+    async def do_pause(self, node: str, paused: bool) -> None:
+        self.machines[node].set_paused(paused)
+        self.log("pause", node=node, paused=paused)
+
     async def inside(self, process: IsolatedProcess, *argv: str) -> None:
-        done = await asyncio.create_subprocess_exec(
-            "nsenter", f"--net=/proc/{process.host_pid}/ns/net", *argv,
-            stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT,
-        )  # fmt: skip
+        await self.execute("nsenter", f"--net=/proc/{process.host_pid}/ns/net", *argv)
+
+    async def execute(self, *argv: str) -> None:
+        done = await asyncio.create_subprocess_exec(*argv, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT)
         output, _ = await done.communicate()
         if done.returncode:
             raise LaboratoryError(f"{' '.join(argv)}: {output.decode().strip()}")

@@ -24,6 +24,8 @@ AT_RECURSIVE = 0x8000
 
 PR_SET_PDEATHSIG = 1
 
+PAUSE, RESUME = signal.SIGUSR1, signal.SIGUSR2  # what the keeper sends to the init process of a node
+
 _libc = ctypes.CDLL(None, use_errno=True)
 
 

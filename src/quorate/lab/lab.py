@@ -271,6 +271,18 @@ class Laboratory:
     def heal_one_way(self, source: str, network: str) -> None:
         self.order("one_way", source=source, network=network, blocked=False)
 
+    def drop(self, paths: Iterable[tuple[str, str, str]]) -> None:
+        """Drop the frames of exactly these paths, as a failing network switch does: the interfaces keep their carrier, the sender gets no
+        error, and a reboot changes nothing. A path is (source, target, network); source and target are nodes or `plan.CLIENT`."""
+        self.order("drop", paths=sorted(paths))
+
+    def pause(self, node: str) -> None:
+        """Stop all processes of the node and its watchdog, like a paused virtual machine. No process of `popen` may run in the node."""
+        self.order("pause", node=node, paused=True)
+
+    def resume(self, node: str) -> None:
+        self.order("pause", node=node, paused=False)
+
     def cut_cable(self, name: str) -> None:
         self.order("cable", name=name, connected=False)
 

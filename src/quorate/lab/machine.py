@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import json
 import os
 import shutil
@@ -12,8 +13,9 @@ from collections.abc import Callable, Sequence
 
 from quorate.model import python
 
-from . import own_root
+from . import kernel, own_root
 from .plan import Plan
+from .watchdog import Watchdog
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 
@@ -89,8 +91,8 @@ class IsolatedProcess:
 
 
 class Machine:
-    """One node of the laboratory, with its power and its cables. `ended` is told when the node has ended itself: its power is on and
-    nothing runs on it."""
+    """One node of the laboratory, with its power and its cables. `ended` is told when the node has ended itself, or its watchdog has reset
+    it: its power is on and nothing runs on it."""
 
     def __init__(
         self, plan: Plan, name: str, directory: str, devices: dict[str, str], ended: Callable[[str], None]
@@ -109,6 +111,8 @@ class Machine:
         self._changing = asyncio.Lock()
         self._is_dying = False
         self.faces: Machine | None = None  # the one at the other end of the plan's direct cables
+        self.watchdog = Watchdog(self._on_watchdog_expiry)
+        self.was_reset = False  # whether the watchdog has ended the latest boot
 
     @property
     def is_on(self) -> bool:
@@ -193,6 +197,8 @@ class Machine:
             if self.process is not None:
                 return
             self.boots += 1
+            self.watchdog.reset()
+            self.was_reset = False
             self.boot_id = str(uuid.uuid4())
             spec, log = f"{self.directory}/spec.json", f"{self.directory}/init.log"
             with open(spec, "w") as file:
@@ -215,7 +221,26 @@ class Machine:
         await process.process.wait()
         if self.process is process:
             self.ended(self.name)
-            await self._unplug()
+            async with self._changing:  # the next boot makes interfaces of the same names
+                if self.process is process:
+                    await self._unplug()
+
+    def _on_watchdog_expiry(self) -> None:
+        if self.runs:
+            self.was_reset = True
+            self._signal_init(signal.SIGKILL)
+
+    def set_paused(self, is_paused: bool) -> None:
+        """Stop or continue all processes of the node and its watchdog, as a hypervisor does. The clocks run on."""
+        if not self.runs:
+            raise LaboratoryError(f"{self.name} is off")
+        (self.watchdog.pause if is_paused else self.watchdog.resume)()
+        self._signal_init(kernel.PAUSE if is_paused else kernel.RESUME)
+
+    def _signal_init(self, number: int) -> None:
+        assert self.process is not None
+        with contextlib.suppress(ProcessLookupError):  # the node has just self-fenced
+            os.kill(self.process.pid, number)
 
     async def _unplug(self) -> None:
         """The interfaces go with the node; the kernel takes its time over that."""

@@ -173,6 +173,15 @@ def mount_dev(devices: dict[str, str], open_files: dict[str, int]) -> None:
     kernel.bind("/run/dev", "/dev")
 
 
+def signal_all(number: int) -> None:
+    """Send a signal to every other process of this node. For process 1 of a PID namespace, -1 means that namespace and no more."""
+    assert os.getpid() == 1
+    try:
+        os.kill(-1, number)
+    except ProcessLookupError:
+        pass  # the node runs nothing else
+
+
 def serve(spec: dict[str, Any]) -> None:
     """Start what boots, then reap for ever. Killed from outside: to the node that is a power cut."""
     here = os.path.dirname(os.path.abspath(__file__))
@@ -185,6 +194,8 @@ def serve(spec: dict[str, Any]) -> None:
                 [part.replace("{node}", spec["node"]) for part in argv],
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True,
             )  # fmt: skip
+    signal.signal(kernel.PAUSE, lambda *_: signal_all(signal.SIGSTOP))
+    signal.signal(kernel.RESUME, lambda *_: signal_all(signal.SIGCONT))
     print("ready", flush=True)
     while True:
         try:

@@ -70,7 +70,7 @@ def addresses(answer: bytes) -> set[str]:
 def be_punctual() -> None:
     """Take real-time priority. It must not wait for its turn behind what it watches; where that is refused it runs like the rest."""
     try:
-        os.sched_setscheduler(0, os.SCHED_RR, os.sched_param(PRIORITY))
+        os.sched_setscheduler(0, os.SCHED_RR | os.SCHED_RESET_ON_FORK, os.sched_param(PRIORITY))
     except PermissionError:
         pass
 

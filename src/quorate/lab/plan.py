@@ -7,6 +7,8 @@ import json
 from dataclasses import dataclass, field
 from typing import Any
 
+CLIENT = "client"  # the name of the outside client, and of its port on the bridge of network 0
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Cable:
@@ -41,6 +43,8 @@ class Plan:
     is_guarded: bool = False  # the nodes cannot write the files of this machine, only those on their own disks
     switch_delay_s: float = 0.0  # what the power switch takes from the order to the confirmation at least
     boot_s: float = 0.0  # and for how long a machine that it restarts is gone at least
+    watchdog: str = ""  # the path under /dev at which each node finds its watchdog; empty: the nodes have none
+    reboots: bool = False  # a node that self-fences, or that its watchdog resets, boots again after `boot_s`
 
     def address(self, node: str, network: int | str = 0) -> str:
         number = network if isinstance(network, int) else self.networks.index(network)
