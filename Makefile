@@ -44,6 +44,7 @@ help:
 	@echo "make soak        the cluster tests ROUNDS=20 times, the heartbeats of S2, S5 and S7 cut CUTS=100 times"
 	@echo "make soak-pair   two nodes with fencing: all networks are cut CUTS=100 times, and one is left"
 	@echo "make soak-reload the processes of a node are replaced RELOADS=100 times under a client's requests (ENGINE=corosync)"
+	@echo "make nemesis     FAULTS=1000 random faults on live clusters of each recipe, judged from outside (RECIPES=lock-lapse,fencing SEED=1 JOBS=9 MUTANT=name)"
 	@echo "make truth       what quorate prove tells of five clusters is played on real processes, too (CLUSTER=web, lock, disk, database or unstoppable: one)"
 	@echo "make demo-machines  two machines with systemd are set up by docs/install.md; then what a client notices when they are upgraded, rebooted or lost"
 	@echo "make demo-ansible  an Ansible play takes three empty nodes to a served address; needs root (ALL=1: also bad input, a new node and lost ones; ANSIBLE=newest)"
@@ -214,6 +215,12 @@ soak: .venv/.ready packages
 
 soak-pair: .venv/.ready packages
 	@QUORATE_CUTS=$(or $(CUTS),100) $(BIN)/pytest tests/cluster/test_two_nodes.py
+
+.PHONY: nemesis
+nemesis: .venv/.ready packages
+	@$(PYTHON) -m tests.machines.nemesis $(if $(RECIPES),--recipes "$(RECIPES)") $(if $(SCENARIOS),--scenarios "$(SCENARIOS)") \
+		$(if $(FAULTS),--faults $(FAULTS)) $(if $(SEED),--seed $(SEED)) $(if $(EPISODE),--episode $(EPISODE)) \
+		$(if $(JOBS),--jobs $(JOBS)) $(if $(MUTANT),--mutant $(MUTANT)) $(WITH)
 
 truth: .venv/.ready packages
 	@QUORATE_TRUTH=$(or $(CLUSTER),all) $(BIN)/pytest -s tests/cluster/test_proof_is_true.py

@@ -93,7 +93,7 @@ class ThirdPartyCluster:
         return [(e["by"], e["plug"]) for e in self.lab.events() if e["event"] == "switch-order" and e["t"] >= since]
 
     def confirmed_at(self, node: str, since: int) -> int:
-        found = [
+        found: list[int] = [
             e["t"]
             for e in self.lab.events()
             if e["event"] == "switch-confirmed" and e["plug"] == node and e["t"] >= since

@@ -1,0 +1,19 @@
+"""Run the `quorate` command with a mutant of the simulator: `mutated.py MUTANT ARGUMENT...`.
+
+The manager is a fork of `quorate run`, so it inherits the patched functions and the product needs no hook. The engine, the disk process and
+the watchdog feeder are programs of their own, and run unchanged.
+"""
+
+from __future__ import annotations
+
+import sys
+
+from quorate import command
+from quorate.simulation import mutants
+from quorate.simulation.random_faults import campaign as campaign  # the import registers all mutants of a cluster
+
+NAMES = tuple(mutants.MUTANTS)
+
+if __name__ == "__main__":
+    with mutants.planted(sys.argv.pop(1)):
+        command.main()

@@ -1,0 +1,62 @@
+"""The schedules of `make nemesis` can be replayed, cover the manual's recipes, and reach every kind of fault."""
+
+from __future__ import annotations
+
+import itertools
+import re
+from pathlib import Path
+
+import pytest
+
+from quorate.model.settings import Settings
+from tests.machines import ROOT
+from tests.machines.nemesis import machines
+from tests.machines.nemesis.recipes import AGENTS_S, RECIPES, Recipe
+from tests.machines.nemesis.scenarios import SCENARIOS, draw_episode, scenario_names
+from tests.machines.nemesis.steps import Command, Fault, Kind, Setting, Step
+
+
+def schedule(recipe: Recipe, seed: int, episodes: int = 20) -> list[list[Step]]:
+    names = itertools.islice(scenario_names(recipe, seed), episodes)
+    return [draw_episode(recipe, seed, number, name, "n1").steps for number, name in enumerate(names, 1)]
+
+
+def documented_cells() -> dict[str, list[str]]:
+    rows = re.findall(r"^\| `([a-z-]+)`: [^|]*\| (.*) \|$", Path(ROOT, "docs/split-brain.md").read_text(), re.MULTILINE)
+    return {name: cells.split(" | ") for name, cells in rows}
+
+
+def test_a_seed_gives_one_schedule() -> None:
+    recipe = RECIPES["lock-lapse"]
+    assert schedule(recipe, 1) == schedule(recipe, 1) != schedule(recipe, 2)
+
+
+def test_each_recipe_of_the_manual_is_run() -> None:
+    assert "fencing" in documented_cells() and set(documented_cells()) <= set(RECIPES)
+
+
+@pytest.mark.parametrize("name", [name for name, recipe in RECIPES.items() if recipe.has_switch])
+def test_the_limits_with_a_fence_device_are_those_of_the_manual(name: str) -> None:
+    power_cut, _, _, _, isolation, *_ = (re.search(r"after (\d+) s", cell) for cell in documented_cells()[name])
+    limits = [int(cell[1]) + AGENTS_S if cell else None for cell in (power_cut, isolation)]
+    assert [RECIPES[name].power_cut_s, RECIPES[name].isolation_s] == limits
+
+
+@pytest.mark.parametrize("name", RECIPES)
+def test_the_first_round_has_every_scenario_that_applies(name: str) -> None:
+    applying = {scenario for scenario, entry in SCENARIOS.items() if entry.applies(RECIPES[name])}
+    assert set(itertools.islice(scenario_names(RECIPES[name], 1), len(applying) + 3)) == applying
+
+
+def test_every_kind_of_fault_and_command_occurs() -> None:
+    steps = [step for recipe in RECIPES.values() for episode in schedule(recipe, 1) for step in episode]
+    assert {step.kind for step in steps if isinstance(step, Fault)} == set(Kind)
+    assert {step.setting for step in steps if isinstance(step, Command)} == set(Setting)
+
+
+@pytest.mark.parametrize("name", RECIPES)
+def test_the_nodes_get_the_settings_of_the_recipe(name: str) -> None:
+    text, _ = machines.plan_lab(RECIPES[name]).files[machines.SETTINGS]
+    settings, defence = Settings.parse(text.replace("{node}", "n1"), "quorate.toml"), RECIPES[name].defence
+    assert [(arbiter.kind, arbiter.hold) for arbiter in settings.arbiters] == [(arbiter.kind, arbiter.hold) for arbiter in defence.arbiters]
+    assert bool(settings.watchdog.device) == defence.watchdog
