@@ -61,6 +61,7 @@ help:
 	@echo "make groups      SEEDS=2000 simulated runs of the group layer, on each number of nodes"
 	@echo "make planted     puts each known bug into the code in turn: within 60 seeds the simulator must find it"
 	@echo "make pairs       two simulated nodes: every single fault and ordered pair of faults over every defence"
+	@echo "make model       Spin searches the models of self-fencing, with the large cases that CI leaves out"
 	@echo "make fuzz        the property tests with many more examples"
 	@echo "make matrix      states of a cluster, and what each place says of them first: to be read and judged"
 	@echo "make pictures    the manual's pictures of the console, taken with Chromium"
@@ -251,6 +252,11 @@ planted: .venv/.ready
 
 pairs: .venv/.ready
 	@$(BIN)/quorate simulate --pairs
+
+.PHONY: model
+model: .venv/.ready
+	@sh tests/machines/packages.sh --optional
+	@$(BIN)/pytest -s -rs -m "soak or not soak" tests/model
 
 fuzz: .venv/.ready
 	@$(BIN)/pytest -n $(PARALLEL) --hypothesis-profile fuzz tests/property

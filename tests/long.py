@@ -57,6 +57,7 @@ LONG = {
     "contract/test_corosync_changes.py": ".",
     "contract/test_corosync_engine.py": ".",
     "contract/test_real_engines.py": "sixteen",
+    "model/test_model.py": "search_finds",
     "simulation/test_cluster.py": "planted_bug",
     "simulation/test_defences.py": r"planted_bug|as_the_page_says\[reference",
     "simulation/test_group.py": "planted_bug|thirty_two|in_proportion|largest_message",

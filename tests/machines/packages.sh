@@ -62,6 +62,9 @@ else
         need /usr/sbin/crm_mon pacemaker-cli-utils - - -
     fi
     [ -z "$optional" ] || need prometheus prometheus - - prometheus
+    [ -z "$optional" ] || need spin spin - - - # tests/model
+    [ -z "$optional" ] || need gcc gcc gcc gcc gcc
+    [ -z "$optional" ] || need /usr/include/stdlib.h libc6-dev glibc-devel glibc-devel glibc
     [ -z "$optional" ] || need ansible-playbook ansible-core ansible-core ansible-core ansible-core
 fi
 [ -n "$missing" ] || exit 0
