@@ -19,6 +19,9 @@ from quorate.simulation.daily.configuration import Piece, document, primitive
 from quorate.simulation.daily.run import Day
 from quorate.simulation.world import World
 
+QUICK_BUGS = (
+    "leaver-is-empty", "waits-for-the-slow", "reload-forgets", "no-retry-in-turn", "starts-despite-doubt", "doubt-never-ends",
+)  # fmt: skip
 ONE_DAY = """
 from quorate.analysis.shell import crm
 from quorate.simulation.daily.campaign import play
@@ -72,7 +75,7 @@ def test_replicas_follow_who_stays_promoted_of_two() -> None:
     assert play(Day(8, crm, ("without-defence",))).violation == ""
 
 
-@pytest.mark.parametrize("name", ["leaver-is-empty", "waits-for-the-slow", "reload-forgets", "no-retry-in-turn"])
+@pytest.mark.parametrize("name", QUICK_BUGS)
 def test_a_planted_bug_is_caught(name: str) -> None:
     """All of them: `quorate simulate --daily --mutants`."""
     assert hunt(BUGS[name], range(1, 11), crm, jobs=1) is not None

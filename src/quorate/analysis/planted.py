@@ -28,6 +28,7 @@ from quorate.core.replication import establish, guard, unseen
 from quorate.core.scheduler import graph, pipeline
 from quorate.core.scheduler.actions import fencing, probe_orders, under_way
 from quorate.core.scheduler.constraints import locations
+from quorate.core.scheduler.placement import doubts
 from quorate.core.scheduler.working_set import WorkingSet
 from quorate.core.update import sight, steps, updater
 from quorate.model.cib import status
@@ -234,6 +235,16 @@ def failed_probe_condemns() -> list[Any]:
 @bug("what may run where its agent only fails is waited for without an end", "never-ready", "plain")
 def waits_for_the_agent() -> list[Any]:
     return [mock.patch.object(pipeline, "give_up_waiting", lambda ws: None)]
+
+
+@bug("a service is started although another node is in doubt about it", "started-at-boot", "plain")
+def starts_despite_doubt() -> list[Any]:
+    return [mock.patch.object(doubts, "tightened_holds", lambda ws, graph: {})]
+
+
+@bug("a node stays in doubt about a service for ever, as long as the service runs elsewhere", "started-at-boot", "plain")
+def doubt_never_ends() -> list[Any]:
+    return [mock.patch.object(doubts, "PATIENCE", 1_000)]
 
 
 @bug("a promotion that is under way counts as done for who computes anew", "turmoil-while-promoting", "database")

@@ -1,4 +1,4 @@
-"""A node boots, and an agent only fails there: what it needs is not up yet. What runs on another node has nothing to do with it."""
+"""A node boots, and an agent only fails there: what it needs is not up yet. What runs on another node is left alone."""
 
 from __future__ import annotations
 
@@ -21,6 +21,7 @@ RULES = Rules(feature_set="3.16.1", lineage_reached=True)
 NOW = 1_700_000_000
 TIMEOUT = (1, 2)  # rc and status
 ERROR = (1, 0)
+FENCING = ("stonith-n1-reboot", "n1")
 AGENTS: dict[str, tuple[str, str | None, str]] = {"power": ("stonith", None, "fence_x"), "far": ("ocf", "pacemaker", "remote")}
 SVC = '<primitive id="svc" class="ocf" provider="p" type="d"/>'
 STICKY = '<meta_attributes id="r"><nvpair id="r-s" name="resource-stickiness" value="100"/></meta_attributes>'
@@ -135,7 +136,12 @@ def test_it_is_taken_over_where_it_can_run_when_its_node_fails_too() -> None:
     cluster.serves("n2")
     cluster.fails("monitor", "stop")
     settle(cluster.state, "n2", Presence.DOWN)
-    assert ("svc_start_0", "n3") in cluster.actions()
+    assert cluster.actions() == set(), "a second fencing would cost the quorum, so the agent is given its time"
+    cluster.is_asked_again()
+    cluster.is_asked_again()
+    assert cluster.actions() == {FENCING}
+    settle(cluster.state, "n1", Presence.DOWN)
+    assert cluster.actions() == {("svc_start_0", "n3")}
 
 
 def test_the_agent_is_asked_again_and_the_node_is_free_when_it_answers() -> None:
@@ -247,6 +253,8 @@ def test_members_of_a_group_run_on() -> None:
         cluster.fails("stop", resource=name)
     assert cluster.actions() == set()
     settle(cluster.state, "n2", Presence.DOWN)
+    assert cluster.actions() == set()
+    settle(cluster.state, "n1", Presence.DOWN)
     assert {("fs_start_0", "n3"), ("ip_start_0", "n3"), ("db_start_0", "n3")} <= cluster.actions()
 
 
@@ -350,14 +358,14 @@ def test_whoever_wants_certainty_has_it_without_an_interruption() -> None:
 
 @pytest.mark.parametrize("clock_s", [0, 3_600, -3_600])
 def test_the_pause_does_not_go_by_the_clock_of_a_node_that_has_just_booted(clock_s: int) -> None:
-    cluster = Cluster()
+    cluster = Cluster(fencing=False)
     cluster.serves("n2")
     cluster.at += clock_s
     cluster.fails("monitor", "stop")
     cluster.at -= clock_s
     cluster.is_asked_again(after_s=31, clock_s=clock_s)
     for _ in range(3):
-        assert cluster.actions(after_s=25) == set()
+        assert cluster.actions(after_s=20) == set()
         cluster.is_asked_again(clock_s=clock_s)
 
 

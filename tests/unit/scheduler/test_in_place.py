@@ -62,11 +62,12 @@ def test_it_waits_where_the_lost_node_may_have_it(lost: tuple[tuple[str, int, in
     assert waits(plan, "a_start_0", start.node or "")
 
 
-def test_it_does_not_wait_where_the_lost_nodes_agent_only_failed_while_it_served_here() -> None:
+def test_it_waits_where_the_lost_nodes_agent_only_failed_while_it_served_here() -> None:
+    """That machine may have started an instance by itself."""
     document = cluster(watched("a"), of_a(lost=(("monitor", 0, 1),)))
     for record in document.iterfind("status/node_state[@uname='n3']//lrm_resource[@id='a']/lrm_rsc_op"):
         record.set("never-seen", "served-elsewhere")
-    assert not waits(Plan(document), "a_start_0")
+    assert waits(Plan(document), "a_start_0")
 
 
 @pytest.mark.parametrize("task", ["start", "monitor", "stop"])

@@ -33,6 +33,7 @@ from quorate.model import entries
 from quorate.model.cib import options_at, status
 from quorate.model.cib.copies import cleaned, copies, found_twice, written
 from quorate.model.cib.private import is_private
+from quorate.model.cib.status_marks import ENDS_DOUBT
 from quorate.model.graph import Action, Graph
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.options import ClusterOptions
@@ -318,6 +319,8 @@ class Controller(ManagerPart):
         if fine or entry.status == status.CANCELLED:
             self.transition.confirm(flight.action)
             self._looks_there(entry)
+            if f"{requests.META_PREFIX}{ENDS_DOUBT}" in flight.action.attributes:
+                self._want(f"{entry.node} is no longer in doubt about {entry.resource}", AWAIT)
             if flight.outdated:
                 self._want(f"{entry.resource} {entry.operation} ran with former parameters", AWAIT)
             return

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from .facts.under_way import Place
     from .graph.futility import Bans
     from .pipeline import Schedule
+    from .placement.doubts import Holds
 
 LOOKS_MAX = 4  # one that shows where instances wait in vain, and those without them
 
@@ -45,10 +46,21 @@ def schedule(
     from .actions.under_way import lasting
     from .graph.futility import vain
     from .pipeline import run
+    from .placement.doubts import tightened_holds
 
     def look(bans: Bans, begun: frozenset[Place] = frozenset()) -> Schedule:
+        holds: Holds = {}
+        while True:  # holds only get tighter, and each has two steps
+            planned = plan(bans, begun, holds)
+            assert planned.working_set is not None
+            tighter = tightened_holds(planned.working_set, planned.graph)
+            if tighter == holds:
+                return planned
+            holds = tighter
+
+    def plan(bans: Bans, begun: frozenset[Place], holds: Holds) -> Schedule:
         ws = unpack(cib, now)
-        ws.vain = bans
+        ws.vain, ws.holds = bans, holds
         ws.extra["lasting"] = begun
         if show_scores:
             ws.score_lines = []

@@ -70,6 +70,7 @@ from .placement.criteria import (
     give_up_waiting,
     keep_off_remotes,
 )
+from .placement.doubts import guard_doubts
 from .working_set import Message, Node, Resource, Room, WorkingSet
 from .working_set.actions import order
 from .working_set.parts import METHODS, Methods, current_node
@@ -95,6 +96,7 @@ def run(ws: WorkingSet) -> Schedule:
     unpack_constraints(ws)
     apply_node_criteria(ws)
     give_up_waiting(ws)
+    guard_doubts(ws)
     for rsc in ws.resources:
         internal_constraints(ws, rsc)
     note_refused(ws)

@@ -30,6 +30,7 @@ FOLLOWED = "followed-since-boot"  # attribute of a node_state
 UNSEEN = "never-seen"  # attribute of a record
 RESTING = "never-seen-before"  # in its place while a member of an earlier release is here: only the scheduler goes by it
 ASKED, ASKED_AT = "asked-again", "asked-at"  # of the same: how often since its stop has failed; when last, in seconds of the DC's clock
+ENDS_DOUBT = "ends_doubt"  # meta attribute of a stop or a probe whose success ends the doubt: a new plan is made after it
 HERE, ELSEWHERE = "here", "served-elsewhere"  # its values; the second: while the node was asked to stop it, another one served with it
 
 

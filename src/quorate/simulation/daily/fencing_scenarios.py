@@ -1,16 +1,20 @@
-"""Acts in which the fence device does not work at once. They are drawn only when they are asked for by name."""
+"""Acts about what must wait for a fencing, and what need not. They are drawn only when they are asked for by name."""
 
 from __future__ import annotations
 
 from quorate.model.ids import SECOND
+from quorate.simulation.faults.nodes import ActionsFail
 from quorate.simulation.faults.surroundings import Partition
+from quorate.simulation.ground_truth import RunningService
 
 from . import idle
+from .late_scenarios import JOINS_S, NEEDED
 from .run import Day
-from .scenarios import Act
+from .scenarios import Act, lose_power
 
 REFUSES_MS = (1_200, 2_500)  # from the cut: the loss is noticed after a second, so one to five orders are refused
 RACE_S = 40
+DOUBT_S = 100  # a probe, a stop, two more questions with their pauses, and a fencing
 
 
 def refused_fencing(day: Day) -> str:
@@ -40,4 +44,36 @@ def refused_fencing(day: Day) -> str:
     return f"the nodes lose each other, and the fence device refuses the first orders of {serving}"
 
 
-ACTS: dict[str, Act] = {"refused-fencing": refused_fencing}
+def started_at_boot(day: Day) -> str:
+    """A node boots and starts a service by itself, and there the agent only fails. The cluster must start no further instance, whatever
+    happens to the healthy one, and must end the stray one."""
+    cluster = day.cluster
+    if cluster.remotes or not day.is_sticky or not day.is_well() or len(cluster.owners("one")) != 1:
+        return ""
+    (owner,) = cluster.owners("one")
+    stray = day.luck.choice([name for name in day.names if name != owner])
+    machine, healthy = cluster.nodes[stray].machine, cluster.nodes[owner].machine.services["one"]
+    trouble = ActionsFail(node=stray, resource="one", operations=NEEDED)
+    trouble.inject(cluster)
+    lose_power(day, stray, 10, 15)
+    while not machine.is_on:
+        day.wait(10, 10)
+    boot, end = machine.boot, day.world.now + (JOINS_S + DOUBT_S) * SECOND
+    machine.services["one"] = RunningService(since=day.world.now, agent=healthy.agent, parameters=dict(healthy.parameters))
+    day.wait(5_000, 20_000)
+    event = day.luck.choice(("nothing happens", "it fails", "its node is emptied"))
+    if event == "it fails":
+        cluster.dies(owner, "one")
+    elif event == "its node is emptied":
+        day.crm(f"node standby {owner}")
+    while machine.is_on and machine.boot == boot and day.world.now < end and cluster.owners("one") != [stray]:
+        day.wait(100, 100)
+    if len(cluster.owners("one")) > 1:
+        day.must(f"{stray} has started one by itself", "it still runs on two nodes", "two-owners")
+    day.wait(15_000, 15_000)
+    trouble.mend(cluster)
+    day.crm(f"node online {owner}")
+    return f"{stray} starts one by itself and its agent fails there; to the healthy instance: {event}"
+
+
+ACTS: dict[str, Act] = {"refused-fencing": refused_fencing, "started-at-boot": started_at_boot}

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from quorate.model.cib.holdings import may_run
-from quorate.model.cib.status_marks import served_elsewhere
 from quorate.model.sentences import say
 
 from ..constraints.new_actions import required_rights
@@ -12,6 +11,7 @@ from ..facts.activity import who_left_with
 from ..facts.failcounts import parse_score_integer, strip_instance
 from ..facts.fencing import can_fence, fence_action
 from ..facts.nodes import is_ours
+from ..placement.doubts import is_kept_by_doubt
 from ..working_set import Action, Node, Requires, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.actions import cluster_action, find_action, find_actions, op_key, order
 from ..working_set.terms import (
@@ -47,7 +47,7 @@ def schedule_fencing_and_shutdowns(ws: WorkingSet) -> None:
                 if not ws.concurrent_fencing and fencings:
                     order(fencings[-1], fencing, ORDERED)
                 fencings.append(fencing)
-        elif node.shutdown and not node.is_remote_or_guest and node.online:
+        elif node.shutdown and not node.is_remote_or_guest and node.online and not is_kept_by_doubt(ws, node):
             down = _shutdown_action(ws, node)
             if node.is_dc:
                 dc_down = down
@@ -211,9 +211,8 @@ def _fence_guest(ws: WorkingSet, node: Node) -> None:
 # ---- restarts in place -----------------------------------------------------------------------------------------------
 # What comes back where it was need not wait until another node is fenced.
 # A lost node is fenced because it may still run what is started elsewhere. A service that was active on a healthy node, and of which the
-# lost node certainly has nothing, is no such case: its restart in place is free of the fencing. All that is unknown counts as "may run",
-# but for an agent that only failed there while the healthy node served: it did not stop the service before, either. The executor asks
-# again when the start's turn comes, and goes by what it has seen itself (`core/executor/activity`).
+# lost node certainly has nothing, is no such case: its restart in place is free of the fencing. All that is unknown counts as "may run".
+# The executor asks again when the start's turn comes, and goes by what it has seen itself (`core/executor/activity`).
 # Decided here: which starts and promotions these are. Their other orderings stay, also those behind what was on the lost node. In
 # Pacemaker's recorded decisions every start waits for every fencing.
 
@@ -237,7 +236,7 @@ def _may_have(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
     for element, name, operations in ws.extra.get("history_elements", {}).get(node.name, ()):
         if not _is_of(rsc, name):
             continue
-        if may_run(element) and not served_elsewhere(element):
+        if may_run(element):
             return True
         known |= bool(operations)
     return not known

@@ -2,20 +2,22 @@
 too, the agent is asked again now and then: what it needs may have come up since.
 
 Nothing waits for these actions, and they wait for nothing: whatever runs elsewhere is in no order with them, and is not told of them.
+What they may free is planned when they have ended (`ENDS_DOUBT`).
 """
 
 from __future__ import annotations
 
-from quorate.model.cib.status_marks import ASKED_AT
+from quorate.model.cib.status_marks import ASKED_AT, ENDS_DOUBT
 
 from ..constraints.new_actions import new_action, stop_action
 from ..facts.failcounts import parse_score_integer
 from ..facts.unseen import Unseen, all_unseen
+from ..placement.doubts import is_kept_by_doubt
 from ..working_set import Node, WorkingSet
 from ..working_set.actions import find_actions, op_key
 from ..working_set.terms import OPTIONAL
 
-AGAIN_S = 30  # after its last answer; where nobody misses it, at least three times as long as it took for that
+AGAIN_S = 25  # after its last answer; where nobody misses it, at least three times as long as it took for that
 ASKED_AGAIN = "asked-again"  # meta attribute of such a probe, when it was planned: whatever is planned meanwhile does not wait for it
 
 
@@ -26,13 +28,14 @@ def end_unseen(ws: WorkingSet) -> None:
         if unseen.is_under_way or unseen.is_resting or not _can_act(unseen.node):
             continue
         if unseen.has_failed_stop:
-            _ask_again(ws, unseen)
+            if not unseen.node.shutdown or is_kept_by_doubt(ws, unseen.node):
+                _ask_again(ws, unseen)
         elif unseen.is_served and unseen.rsc.managed:
-            stop_action(ws, unseen.rsc, unseen.node)
+            stop_action(ws, unseen.rsc, unseen.node).meta[ENDS_DOUBT] = "true"
 
 
 def _can_act(node: Node) -> bool:
-    return node.online and not (node.unclean or node.pending or node.shutdown or node.maintenance)
+    return node.online and not (node.unclean or node.pending or node.maintenance)
 
 
 def _asked_at(unseen: Unseen) -> int:
@@ -57,3 +60,4 @@ def _ask_again(ws: WorkingSet, unseen: Unseen) -> None:
         probe.flags &= ~OPTIONAL
         probe.meta["op_target_rc"] = "7"
         probe.meta[ASKED_AGAIN] = str(ws.now)
+        probe.meta[ENDS_DOUBT] = "true"

@@ -1,8 +1,10 @@
 """What was never seen to run on a node, because its agent only fails since the node has booted (`model/cib/status_marks`).
 
-Where another node serves with it, this is no second instance: it is kept off the node and ended there (`actions/unseen`), and whatever runs
-has nothing to do with that. Otherwise it may be the only one, and its history is read like any other. If it cannot be ended, and the agent
-goes on failing, the node is fenced as soon as another one could serve with it (`placement/criteria`).
+Where another node serves with it, it is kept off the node and stopped there (`actions/unseen`). The instance that runs is left alone, but
+no new one is started before the doubt has ended (`placement/doubts`).
+
+Otherwise it may be the only one, and its history is read like any other. If it cannot be ended, and the agent goes on failing, the
+node is fenced as soon as another one could serve with it (`placement/criteria`).
 """
 
 from __future__ import annotations
@@ -27,6 +29,7 @@ if TYPE_CHECKING:
     from lxml import etree
 
 FAILED_THERE = "never-seen"  # why a node is forbidden
+PATIENCE = 2  # so often the agent is asked again, with pauses (`actions/unseen`), before its node is fenced
 
 
 class Unseen(msgspec.Struct, frozen=True, eq=False):
@@ -43,6 +46,12 @@ class Unseen(msgspec.Struct, frozen=True, eq=False):
     @property
     def has_failed_stop(self) -> bool:
         return any(op.xml.get(NEVER_BEGUN) == "true" for op in self.operations)
+
+    @property
+    def cannot_stop(self) -> bool:
+        """Its stop has failed, or is not tried because a member of an earlier release is here."""
+        is_stopping = any(op.task == "stop" and op.status == PENDING for op in self.operations)
+        return not is_stopping and (self.has_failed_stop or self.is_resting)
 
     @property
     def times_asked(self) -> int:
@@ -80,13 +89,13 @@ def note_unseen(ws: WorkingSet, node: Node, element: etree._Element, identifier:
     rsc = named(ws, identifier)
     if rsc is None or rsc.removed:
         return None
-    is_served = any(mark_of(op.xml) == ELSEWHERE for op in operations) or any(place is not node for place in _places(rsc))
+    is_served = any(mark_of(op.xml) == ELSEWHERE for op in operations) or any(place is not node for place in places_of(rsc))
     found = Unseen(rsc, node, in_order(operations), is_served, rsc.managed)
     all_unseen(ws).append(found)
     return found
 
 
-def _places(rsc: Resource) -> Iterator[Node]:
+def places_of(rsc: Resource) -> Iterator[Node]:
     """Where it runs; for instances that are alike, where any of them does."""
     clone = rsc.enclosing_clone
     if clone is None or clone.unique or rsc.top.kind is not ResourceVariant.CLONE:

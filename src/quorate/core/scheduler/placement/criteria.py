@@ -11,7 +11,7 @@ from ..facts.failcounts import Count, fail_count, fail_name, fail_table, strip_i
 from ..facts.fencing import can_fence, fence_node
 from ..facts.nodes import is_ours
 from ..facts.operations import operation_settings
-from ..facts.unseen import Unseen, all_unseen
+from ..facts.unseen import PATIENCE, Unseen, all_unseen
 from ..working_set import (
     Action,
     Discovery,
@@ -252,8 +252,6 @@ def apply_fail_limits(ws: WorkingSet) -> None:
 # As a rule a daemon or a mount is not there yet, so the agent is given time. It runs nowhere meanwhile. If the agent goes on failing, and
 # another node could serve with the resource, its node is fenced, as after any failed stop. For one resource that is never more than one
 # node.
-
-PATIENCE = 2  # so often the agent is asked again, with pauses (`actions/unseen`)
 
 
 def give_up_waiting(ws: WorkingSet) -> None:

@@ -30,6 +30,7 @@ from .colocations import (
     colocation_attribute,
     node_available,
 )
+from .doubts import is_promotion_held
 from .instances import compare_instances, keep_matching
 
 NO_CHANCE = -1  # where nothing speaks for a promotion, nothing is promoted
@@ -151,6 +152,7 @@ def elect(ws: WorkingSet, clone: Resource) -> None:
             where = f"on {node.name}" if node is not None else "(inactive)"
             ws.score_lines.append(f"{instance.id} promotion score {where}: {score_text(instance.sort_index)}")
         eligible = node is not None and instance.sort_index >= 0 and (seats.free > 0 or not clone.managed)
+        eligible = eligible and not is_promotion_held(ws, clone, is_promoted=_role(instance, True) is Role.PROMOTED)
         if node is None or not eligible or not _may_hold(instance, clone, seats) or _is_frozen(ws, instance):
             _settle(instance, Role.UNPROMOTED, "not chosen for promotion")
             continue

@@ -9,6 +9,7 @@ node that is absent was never allowed (asymmetric clusters).
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
@@ -20,7 +21,7 @@ from quorate.model.values import INFINITY
 from quorate.model.words import in_words
 
 from .reasons import Ledger, Reason
-from .terms import OPTIONAL, PSEUDO, RUNNABLE
+from .terms import OPTIONAL, PSEUDO, RUNNABLE, Hold
 from .terms import ROLE_TEXT as ROLE_TEXT
 from .terms import Discovery as Discovery
 from .terms import MultipleActive as MultipleActive
@@ -443,6 +444,7 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
     undefended: bool = False  # two nodes, no fencing, no arbiter: nothing exclusive is started (`defence`)
     refused: set[int] = msgspec.field(default_factory=set)  # indexes of resources that are not begun for that reason
     vain: tuple[tuple[str, str], ...] = ()  # (clone, node): where its instances would wait for ever (`futility`)
+    holds: Mapping[tuple[str, str], Hold] = msgspec.field(default_factory=dict)  # by resource, and "start" or "promote"
 
     def recheck(self, at: int | None) -> None:
         """The outcome may change at wall second `at`; the earliest such moment is kept."""

@@ -120,3 +120,11 @@ THEN_CANCELS_FIRST: Final = 0x20000
 SERIALIZE: Final = 0x40000
 IF_FIRST_UNMIGRATABLE: Final = 0x80000
 UNLESS_FIRST_MIGRATES: Final = 0x100000  # stands for nothing when the first side migrates alive
+
+
+class Hold(enum.IntEnum):
+    """How far a start or a promotion is held back while another node is in doubt about the service (`placement/doubts`)."""
+
+    NONE = 0
+    IN_PLACE = 1  # it is allowed only where the service has that role now
+    EVERYWHERE = 2

@@ -1,0 +1,132 @@
+"""Keeps a service from being started or promoted while another node is in doubt about it (`facts/unseen`).
+
+The node in doubt may run an instance that the machine has started by itself. So a plan that starts or promotes the service elsewhere is
+made again with a hold. The hold first keeps the service where it is. If it would still be started there, as after a failure, it keeps it
+stopped. Meanwhile the doubt is ended: by the stop on that node, or by fencing the node if the stop has failed. The next plan has no hold.
+
+The node is also fenced if the agent goes on failing, or if it wants to leave the cluster, which would forget the doubt. An instance that
+runs elsewhere is never stopped for that. Source: docs/decisions/0260-what-a-node-left-holds.md.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from quorate.model.graph import ActionKind, Graph
+from quorate.model.sentences import say
+
+from ..facts.activity import ban, concerned
+from ..facts.failcounts import strip_instance
+from ..facts.fencing import can_fence, fence_node
+from ..facts.operations import operation_settings
+from ..facts.unseen import PATIENCE, Unseen, all_unseen, places_of
+from ..working_set import Node, OnFail, QuorumPolicy, Resource, WorkingSet
+from ..working_set.terms import Hold
+
+IN_DOUBT = "in-doubt-elsewhere"  # why a node is forbidden
+_GAINS = {"start": "start", "migrate_to": "start", "promote": "promote"}  # operation -> what a hold on it is called
+Holds = Mapping[tuple[str, str], Hold]  # by resource, and "start" or "promote"
+
+
+def tightened_holds(ws: WorkingSet, graph: Graph) -> Holds:
+    """Return the holds of this plan, each one step tighter if the graph still starts or promotes what a node is in doubt about."""
+    doubts = list(_doubts(ws))
+    tighter = dict(ws.holds)
+    for action in (action for synapse in graph.synapses for action in synapse.actions) if doubts else ():
+        gain = _GAINS.get(action.operation)
+        if gain is None or action.kind is not ActionKind.RESOURCE or action.under_way:
+            continue
+        for rsc in (doubt.rsc for doubt in doubts if _conflicts(ws, doubt.rsc, gain, action.resource or "")):
+            tighter[rsc.id, gain] = Hold(min(ws.holds.get((rsc.id, gain), Hold.NONE) + 1, Hold.EVERYWHERE))
+    return tighter
+
+
+def guard_doubts(ws: WorkingSet) -> None:
+    """Apply the holds, and fence the nodes whose doubt must end. This comes before resources are placed."""
+    doubts = list(_doubts(ws))
+    for doubt in doubts:
+        _hold_starts(ws, doubt.rsc)
+        if _may_fence(ws, doubt) and _must_fence(ws, doubt, doubts):
+            fence_node(ws, doubt.node, say("reasons.resource-failed", resource=doubt.rsc.id))
+
+
+def is_promotion_held(ws: WorkingSet, clone: Resource, *, is_promoted: bool) -> bool:
+    """Return whether a hold keeps an instance of this clone from being chosen for promotion."""
+    holds = (hold for (name, gain), hold in ws.holds.items() if gain == "promote" and ws.resource_by_id[name].enclosing_clone is clone)
+    return max(holds, default=Hold.NONE) >= (Hold.EVERYWHERE if is_promoted else Hold.IN_PLACE)
+
+
+def is_kept_by_doubt(ws: WorkingSet, node: Node) -> bool:
+    """Return whether the node may not leave the cluster, because it could not stop a service that it is in doubt about."""
+    return any(doubt.node is node and doubt.managed and doubt.cannot_stop and not node.maintenance for doubt in _doubts(ws))
+
+
+def _doubts(ws: WorkingSet) -> Iterator[Unseen]:
+    """Yield the doubts about services that a second instance could harm. A lost node is fenced before any start for its own sake."""
+    for unseen in all_unseen(ws):
+        rsc = unseen.rsc
+        if unseen.is_served and unseen.node.online and not rsc.is_fencing_device and (_is_limited(ws, rsc) or _is_promotable(rsc)):
+            if operation_settings(ws, rsc, unseen.node, "stop", 0).on_fail is not OnFail.IGNORE or not unseen.cannot_stop:
+                yield unseen
+
+
+def _is_promotable(rsc: Resource) -> bool:
+    return rsc.enclosing_clone is not None and rsc.enclosing_clone.promotable
+
+
+def _is_limited(ws: WorkingSet, rsc: Resource) -> bool:
+    """Return whether one more instance could be too many. That is not so for an anonymous clone that may run on every node."""
+    clone = rsc.enclosing_clone
+    if clone is None or clone.unique:
+        return True
+    return not rsc.is_bundled and clone.clone is not None and clone.clone.clone_max < sum(not node.is_remote_or_guest for node in ws.nodes)
+
+
+def _conflicts(ws: WorkingSet, rsc: Resource, gain: str, name: str) -> bool:
+    """Return whether a start or a promotion of the instance with this name conflicts with a doubt about `rsc`."""
+    is_alike = strip_instance(name) == strip_instance(rsc.id)
+    if gain == "promote":
+        return is_alike
+    return _is_limited(ws, rsc) and (name == rsc.id if rsc.unique else is_alike)
+
+
+def _hold_starts(ws: WorkingSet, rsc: Resource) -> None:
+    """Ban the resource where its hold says so. An instance of an anonymous clone may restart in place: that makes no further one."""
+    hold = ws.holds.get((rsc.id, "start"), Hold.NONE)
+    if hold is Hold.NONE:
+        return
+    allowed = list(places_of(rsc)) if hold is Hold.IN_PLACE or not rsc.unique else []
+    for node in ws.nodes:
+        if node not in allowed:
+            ban(ws, concerned(rsc), node, IN_DOUBT)
+
+
+def _may_fence(ws: WorkingSet, doubt: Unseen) -> bool:
+    node = doubt.node
+    on_fail = operation_settings(ws, doubt.rsc, node, "stop", 0).on_fail
+    is_demanded = on_fail is OnFail.FENCE or on_fail is OnFail.RESTART_CONTAINER and node.is_guest  # which is how a guest is fenced
+    return is_demanded and doubt.cannot_stop and doubt.managed and not node.maintenance and can_fence(ws, node)
+
+
+def _must_fence(ws: WorkingSet, doubt: Unseen, doubts: list[Unseen]) -> bool:
+    """Return whether the doubt cannot wait any longer.
+
+    A fencing that costs the quorum stops all services until the node has booted. It is the last resort, for a service that is held,
+    and only if one fencing frees it."""
+    if doubt.node.shutdown:
+        return True
+    nodes = {other.node.index for other in doubts if strip_instance(other.rsc.id) == strip_instance(doubt.rsc.id)}
+    is_held = any((doubt.rsc.id, gain) in ws.holds for gain in ("start", "promote"))
+    is_lasting = doubt.times_asked >= PATIENCE and not doubt.is_under_way
+    if _keeps_quorum(ws, nodes):
+        return is_held or is_lasting and bool(list(places_of(doubt.rsc)))
+    return is_held and is_lasting and len(nodes) == 1
+
+
+def _keeps_quorum(ws: WorkingSet, fenced: set[int]) -> bool:
+    """Return whether the members that are left after fencing the nodes with these indexes may go on. One of two nodes may."""
+    members = [node for node in ws.nodes if not node.is_remote_or_guest]
+    if not any(node.index in fenced for node in members):
+        return True
+    left = sum(node.online and not node.unclean and node.index not in fenced for node in members)
+    return 2 * left > len(members) or left > 0 and (len(members) == 2 or ws.quorum_policy is QuorumPolicy.IGNORE)
