@@ -6,6 +6,8 @@ from collections.abc import Iterator
 
 import pytest
 
+from quorate.lab.stacks import FLOATING
+
 from .daily_cluster import Daily, told
 
 pytestmark = pytest.mark.namespaces
@@ -20,6 +22,14 @@ SERVICE = """\
 primitive svc lsb:svc op monitor interval=10s
 location svc-home svc 10: n2
 """
+ADDRESS_AND_DATA = f"""\
+primitive address ocf:heartbeat:IPaddr2 params ip={FLOATING} cidr_netmask=24 meta requires=quorum op monitor interval=10s
+primitive data ocf:heartbeat:Dummy op monitor interval=10s
+location address-home address 200: n2
+location data-home data 200: n2
+"""
+FAILED_STOP = ["cibadmin", "-Q", "--xpath", "//node_state[@uname='n1']//lrm_rsc_op[@operation='stop'][@rc-code='1']"]
+DATA_STATE = "/run/resource-agents/Dummy-data.state"
 
 
 @pytest.fixture(scope="module")
@@ -33,8 +43,23 @@ def has_file(cluster: Daily, node: str, path: str) -> bool:
     return cluster.lab.run(node, ["test", "-e", path], check=False).returncode == 0
 
 
+def test_what_requires_only_quorum_fails_over_while_fencing_fails(cluster: Daily) -> None:
+    with told(cluster):
+        cluster.begin(ADDRESS_AND_DATA)
+        cluster.until("both run on n2", lambda: cluster.holders() == cluster.on("data") == ["n2"])
+        cluster.lab.switch_mode("fail")
+        try:
+            cluster.lab.power_off("n2")
+            cluster.until("the address has moved", lambda: cluster.holders() != [])
+            assert not any(has_file(cluster, node, DATA_STATE) for node in ("n1", "n3"))
+        finally:
+            cluster.lab.switch_mode("ok")
+        cluster.until("data follows after the fencing", lambda: any(has_file(cluster, node, DATA_STATE) for node in ("n1", "n3")))
+
+
 def test_a_node_in_doubt_is_fenced_before_the_service_starts_elsewhere(cluster: Daily) -> None:
     with told(cluster):
+        cluster.begin("")
         for node in cluster.nodes:
             cluster.run("sh", "-c", "cat >/etc/init.d/svc; chmod 755 /etc/init.d/svc", node=node, stdin=SCRIPT)
         cluster.begin(SERVICE)
@@ -44,7 +69,7 @@ def test_a_node_in_doubt_is_fenced_before_the_service_starts_elsewhere(cluster: 
         cluster.run("touch", "/etc/svc-stray", node="n1")
         cluster.lab.power_off("n1")
         cluster.lab.power_on("n1")
-        cluster.until("its stop has failed on n1", lambda: "fail-count-svc#stop_0" in cluster.run("cibadmin", "-Q"))
+        cluster.until("its stop has failed on n1", lambda: cluster.lab.run("n2", FAILED_STOP, check=False).returncode == 0)
         assert has_file(cluster, "n2", "/run/svc")
         cluster.crm("node", "standby", "n2")
         cluster.until("svc runs on n3", lambda: has_file(cluster, "n3", "/run/svc"))

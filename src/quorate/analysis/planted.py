@@ -247,6 +247,11 @@ def doubt_never_ends() -> list[Any]:
     return [mock.patch.object(doubts, "PATIENCE", 1_000)]
 
 
+@bug("each start needs the right to take over, whatever its resource requires", "unfenced-loss", "plain")
+def requires_ignored() -> list[Any]:
+    return [mock.patch.object(graph, "lower_start_right", lambda ws, rsc, task: "")]
+
+
 @bug("a promotion that is under way counts as done for who computes anew", "turmoil-while-promoting", "database")
 def promotion_is_done() -> list[Any]:
     return [mock.patch.object(under_way, "lasting", lambda ws: frozenset())]

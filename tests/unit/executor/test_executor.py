@@ -174,6 +174,18 @@ def test_what_ends_or_watches_is_always_allowed(operation: str) -> None:
     assert only(rig.commit(request(operation)), fx.RunAgent)
 
 
+@pytest.mark.parametrize("agent_class", ["ocf", "stonith"])
+@pytest.mark.parametrize(
+    ("requires", "has_quorum", "begins"), [("quorum", True, True), ("quorum", False, False), ("nothing", False, True), ("", False, False)]
+)
+def test_the_right_of_a_start_follows_from_its_resource(requires: str, has_quorum: bool, begins: bool, agent_class: str) -> None:
+    """A DC of an earlier release names no right: then the usual one counts."""
+    rig = ExecutorRig()
+    rig.rights(take_over=False, keep=has_quorum, fence=has_quorum)
+    rig.commit(request(agent_class=agent_class, meta={"start_requires": requires} if requires else {}))
+    assert ("action-refused" not in rig.codes()) is begins
+
+
 def test_the_right_is_asked_at_the_moment_of_execution() -> None:
     rig = ExecutorRig()
     run = only(rig.commit(request("stop")), fx.RunAgent)

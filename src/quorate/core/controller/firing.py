@@ -156,6 +156,8 @@ class Firing:
             return is_allowed(action) and not self._pauses_now(action, now)
 
         def is_allowed(action: Action) -> bool:
+            if self._absence.awaits_lapse and not _may_precede_lapse(action):
+                return False
             if action.kind is ActionKind.PSEUDO:
                 return True
             if action.operation == "do_shutdown":  # not before all that the graph asks of the node is known, probes too
@@ -264,6 +266,13 @@ def serving(situation: ev.Situation, state: ReplicatedState) -> Callable[[str], 
         return executor if executor in situation.online else ""
 
     return serves
+
+
+def _may_precede_lapse(action: Action) -> bool:
+    """Return whether an action may begin while a lost node is waited for without fencing. The graph already takes that node for off."""
+    if action.kind is ActionKind.PSEUDO:
+        return action.operation != "stonith"  # that one would declare a guest of the lost node off
+    return action.operation == "monitor" or requests.requires_less(action)
 
 
 def _is_busy(node: str, state: ReplicatedState) -> bool:

@@ -33,6 +33,7 @@ from quorate.model import entries
 from quorate.model.cib import options_at, status
 from quorate.model.cib.copies import cleaned, copies, found_twice, written
 from quorate.model.cib.private import is_private
+from quorate.model.cib.start_rights import has_lower_requirement
 from quorate.model.cib.status_marks import ENDS_DOUBT
 from quorate.model.graph import Action, Graph
 from quorate.model.ids import MILLISECOND, SECOND
@@ -497,8 +498,10 @@ class Controller(ManagerPart):
             return
         if self._firing.in_transit:
             return  # what was asked for must stand in the status before it is scheduled again
-        if self._absence.is_lapsing or self._absence.awaits_lapse or (patient and not self.options(state).stonith_enabled):
+        if self._absence.is_lapsing or (patient and not self.options(state).stonith_enabled):
             return  # first it must be known what the absent nodes hold
+        if self._absence.awaits_lapse and not has_lower_requirement(state.cib):
+            return  # nothing could begin yet
         if self._gathers(now, state):
             return
         if self._is_calm:

@@ -16,6 +16,7 @@ from quorate.model.cib import status
 from quorate.model.cib.failures import failed_resource, failure_on
 from quorate.model.cib.holdings import held
 from quorate.model.cib.remotes import CONNECTION, remote_names
+from quorate.model.cib.start_rights import START_REQUIRES
 from quorate.model.graph import Action
 from quorate.model.ids import MILLISECOND
 from quorate.model.sentences import Said, say
@@ -34,8 +35,13 @@ def operation_identity(request: entries.ActionRequest) -> tuple[str, str, str, s
 
 
 def needs_takeover(action: Action) -> bool:
-    """Whether it brings to life what an absent node may still hold; fence devices are free of that."""
-    return action.operation in ("start", "promote", "migrate_from") and action.resource_class != "stonith"
+    """Whether it brings to life what an absent node may still hold; fence devices are free of that, and so is what requires less."""
+    return action.operation in ("start", "promote", "migrate_from") and action.resource_class != "stonith" and not requires_less(action)
+
+
+def requires_less(action: Action) -> bool:
+    """Return whether the action may begin before lost nodes are settled, because its resource's `requires` says so."""
+    return f"{META_PREFIX}{START_REQUIRES}" in action.attributes
 
 
 def connects(action: Action) -> bool:

@@ -13,6 +13,7 @@ import msgspec
 
 from quorate.core import events as ev
 from quorate.core.events import Situation
+from quorate.model.cib import start_rights
 from quorate.model.cib.status import RC_REFUSED
 from quorate.model.entries import AS_STARTED, ActionRequest, HistoryCleared
 
@@ -24,7 +25,7 @@ from .queue import Name
 # What ends or watches is always allowed. What brings a resource to life here needs the right to take over; or the right
 # to keep, when the resource has been here since this node last had the right to take over, so that nobody else can have
 # it (a restart in place under no-quorum-policy=freeze, or while a lost node is still to be fenced). A fence device is
-# needed to get that far, so it asks for less.
+# needed to get that far, so it asks for less. So does a resource whose `requires` says so (`model/cib/start_rights`).
 
 STARTING = frozenset({"start", "migrate_from"})
 GRANTING = STARTING | {"promote"}
@@ -57,14 +58,19 @@ class Holdings:
             if not demoted_only:
                 self._held.pop(name, None)
 
-    def refusal(self, operation: str, agent_class: str, name: tuple[str, str]) -> str:
+    def refusal(self, request: ActionRequest, name: tuple[str, str]) -> str:
         """Why this may not begin now; empty when it may."""
+        operation, requires = request.operation, request.meta.get(start_rights.START_REQUIRES)
         if operation not in GRANTING or self._may_take_over():
             return ""
         if self.situation is None:
             return "this node is in no cluster yet"
         rights = self.situation.rights
-        if agent_class == "stonith" and (rights.fence or rights.keep):
+        if requires == start_rights.NOTHING and self.situation.synced:
+            return ""
+        if requires == start_rights.QUORUM and (rights.fence or rights.quorate):  # a remote node never has the right to fence
+            return ""
+        if request.agent_class == "stonith" and (rights.fence or rights.keep):
             return ""
         if rights.keep and name in (self._promoted if operation == "promote" else self._held):
             return ""
@@ -188,7 +194,7 @@ class Activity:
 
     def refusal(self, request: ActionRequest, name: Name) -> str:
         """Why this node has no right to do it; "" when it has."""
-        return self._holdings.refusal(request.operation, request.agent_class, name)
+        return self._holdings.refusal(request, name)
 
     def begins(self, request: ActionRequest, name: Name) -> ActionRequest:
         """The request as it is carried out: what ends something ends it as it runs."""

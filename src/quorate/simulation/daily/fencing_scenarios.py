@@ -10,10 +10,11 @@ from quorate.simulation.ground_truth import RunningService
 from . import idle
 from .late_scenarios import JOINS_S, NEEDED
 from .run import Day
-from .scenarios import Act, lose_power
+from .scenarios import Act, _resources, lose_power, returns
 
 REFUSES_MS = (1_200, 2_500)  # from the cut: the loss is noticed after a second, so one to five orders are refused
 RACE_S = 40
+UNFENCED_S = 40  # longer than the fencing delay of two nodes, a failed attempt and a start
 DOUBT_S = 100  # a probe, a stop, two more questions with their pauses, and a fencing
 
 
@@ -76,4 +77,32 @@ def started_at_boot(day: Day) -> str:
     return f"{stray} starts one by itself and its agent fails there; to the healthy instance: {event}"
 
 
-ACTS: dict[str, Act] = {"refused-fencing": refused_fencing, "started-at-boot": started_at_boot}
+def unfenced_loss(day: Day) -> str:
+    """A node loses its power while the fence device fails. A service with `requires=quorum` fails over, and one with the default waits."""
+    if day.cluster.remotes or not day.is_well() or len(day.cluster.owners("one")) != 1:
+        return ""
+    if "light" not in _resources(day) and day.crm("-F configure primitive light ocf:simulated:Service"):
+        return ""
+    told = "" if day.crm("resource meta light set requires quorum") else _lose_owner_unfenced(day)
+    day.crm("resource meta light delete requires")  # with it, the troubles of other acts may rightly give the service two owners
+    return told
+
+
+def _lose_owner_unfenced(day: Day) -> str:
+    cluster = day.cluster
+    owner = next(iter(cluster.owners("one")), None) if day.rests() else None
+    if owner is None or day.crm(f"-F resource move light {owner}") or not day.rests() or day.crm("resource clear light"):
+        return ""
+    if not day.rests() or not cluster.owners("one") == cluster.owners("light") == [owner]:
+        return ""
+    cluster.power_switch.fail = 1.0
+    lose_power(day, owner, UNFENCED_S + 5, UNFENCED_S + 10)
+    returns(day, "light", UNFENCED_S, "requires only quorum, and its node was lost")
+    day.wait(2_000, 2_000)
+    if cluster.owners("one"):
+        day.must(f"{owner} is lost and not fenced", "one was started all the same", "started-unfenced")
+    cluster.power_switch.fail = 0.0
+    return f"{owner} loses its power while the fence device fails"
+
+
+ACTS: dict[str, Act] = {"refused-fencing": refused_fencing, "started-at-boot": started_at_boot, "unfenced-loss": unfenced_loss}

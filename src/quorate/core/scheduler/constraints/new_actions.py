@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from quorate.model.cib import start_rights
 from quorate.model.sentences import say
 
 from ..facts.fencing import can_fence, fence_node
+from ..facts.nodes import is_ours
 from ..facts.operations import operation_settings
 from ..working_set import Action, Node, QuorumPolicy, Requires, Resource, Role, WorkingSet
 from ..working_set.actions import made_already, op_key
@@ -52,6 +54,14 @@ def required_rights(rsc: Resource, task: str) -> Requires:
     if task not in ("start", "promote"):
         return Requires.NOTHING
     return rsc.requires
+
+
+def lower_start_right(ws: WorkingSet, rsc: Resource, task: str) -> str:
+    """Return the right that is enough for this action by the resource's own `requires`, or "" if it needs the usual one.
+
+    The connection to a remote node always needs the usual one: its former host may still be starting services there."""
+    written = rsc.meta.get("requires", "").lower() if task in ("start", "promote", "migrate_from") else ""
+    return written if written in (start_rights.QUORUM, start_rights.NOTHING) and not rsc.is_remote_connection and is_ours(ws) else ""
 
 
 def _update_runnable(ws: WorkingSet, action: Action, rsc: Resource) -> None:

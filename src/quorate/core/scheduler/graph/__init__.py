@@ -7,12 +7,14 @@ import msgspec
 from quorate.core.scheduler.actions import remote
 from quorate.model import graph as model
 from quorate.model.cib import bundles
+from quorate.model.cib.start_rights import START_REQUIRES
 from quorate.model.sentences import say
 
 from ..actions.collectives import action_flags
 from ..actions.notifications import create_notifications
 from ..actions.under_way import is_awaited
 from ..actions.unseen import end_unseen
+from ..constraints.new_actions import lower_start_right
 from ..facts.failcounts import strip_instance
 from ..facts.resource_options import parameters
 from ..working_set import Action, Node, Relation, Resource, ResourceVariant, WorkingSet
@@ -233,6 +235,8 @@ class _Builder:
             if named.is_primitive and kind is not model.ActionKind.PSEUDO:
                 attributes = self._parameters(action, rsc)
                 host_meta(self.ws, rsc, meta, node, task)
+                if right := lower_start_right(self.ws, rsc, task):
+                    meta[START_REQUIRES] = right
         told = kind is model.ActionKind.CLUSTER or named.is_primitive and kind is model.ActionKind.RESOURCE
         if node is not None and told:
             attributes["CRM_meta_on_node"] = node.name
