@@ -21,7 +21,7 @@ from quorate.simulation.world import World
 
 QUICK_BUGS = (
     "leaver-is-empty", "waits-for-the-slow", "reload-forgets", "no-retry-in-turn", "starts-despite-doubt", "doubt-never-ends",
-    "requires-ignored",
+    "requires-ignored", "tickets-not-held",
 )  # fmt: skip
 ONE_DAY = """
 from quorate.analysis.shell import crm

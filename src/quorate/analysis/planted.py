@@ -24,7 +24,7 @@ from quorate.core.manager.engine_restarts import EngineRestarts
 from quorate.core.manager.updating import Updating
 from quorate.core.remotes import Absent, Hosts
 from quorate.core.replication import apply as log
-from quorate.core.replication import establish, guard, unseen
+from quorate.core.replication import establish, guard, saving, unseen
 from quorate.core.scheduler import graph, pipeline
 from quorate.core.scheduler.actions import fencing, probe_orders, under_way
 from quorate.core.scheduler.constraints import locations
@@ -77,6 +77,11 @@ def last_order_counts() -> list[Any]:
         return msgspec.structs.replace(order, values=dict(list(order.values.items())[-1:]))
 
     return [mock.patch.object(crm_ticket, "order_of", order_of)]
+
+
+@bug("tickets are lost when all nodes are upgraded in maintenance mode", "upgrade-with-ticket", "plain")
+def tickets_not_held() -> list[Any]:
+    return [mock.patch.object(saving, "hold_tickets", lambda cib, node, boot_id: None)]
 
 
 @bug("a fence device that has N1 in its list does not know n1", "power stop-that-fails", "capitals plain")

@@ -40,7 +40,7 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.options import ClusterOptions
 from quorate.model.sentences import Sentence
 
-from . import firing, requests
+from . import firing, requests, tickets
 from .absence import PATIENCE_TIMER, Absence, ManagerGrace, RejoinWait
 from .backoff import Backoff
 from .firing import PAUSE_TIMER, Firing, fence_key, lapse_key, serving
@@ -502,7 +502,7 @@ class Controller(ManagerPart):
             return  # first it must be known what the absent nodes hold
         if self._absence.awaits_lapse and not has_lower_requirement(state.cib):
             return  # nothing could begin yet
-        if self._gathers(now, state):
+        if self._restores_tickets(situation, now, state) or self._gathers(now, state):
             return
         if self._is_calm:
             if len(self._stream) == STREAM_RUNS and now < self._stream[0] + STREAM_NS:
@@ -516,6 +516,16 @@ class Controller(ManagerPart):
         self._dirty = ""
         spared = self._absence.spare(situation, now, state)
         self._effects.append(fx.RunScheduler(key=self._run_key, cib=self._rejoin_wait.shown(state.cib, now, spared)))
+
+    def _restores_tickets(self, situation: ev.Situation, now: int, state: ReplicatedState) -> bool:
+        """Return whether held tickets must be put back before the next plan, and ask for that: again after a moment, if it was lost."""
+        restoring = tickets.restoring_entries(state.cib, situation, self._wall.seconds(now), f"{self._uuid()}:{now}")
+        for entry in restoring:
+            self._effects.log(entry)
+        if restoring:
+            self._not_before = now + RETRY_NS
+            self._effects.set_timer(RETRY_TIMER, self._not_before)
+        return bool(restoring)
 
     def _gathers(self, now: int, state: ReplicatedState) -> bool:
         """More events are waited for (transition-delay), counted from the first that asked for a new plan."""

@@ -11,10 +11,11 @@ from lxml import etree
 
 from quorate.core import effects as fx
 from quorate.core.effects import Output
-from quorate.core.quorum.conditions import Presence
+from quorate.core.quorum.conditions import Presence, settled_by
 from quorate.core.scheduler.outcome import unmanaged
 from quorate.model import entries
 from quorate.model.cib import Cib, status
+from quorate.model.cib.held_tickets import hold_tickets
 from quorate.model.cib.holdings import holders, keep_only, mark_holding
 from quorate.model.cib.migrations import take_for_arrived
 from quorate.model.entries import Position
@@ -150,6 +151,9 @@ class Saving:
                 keep_only(cib, name, resources)
                 take_for_arrived(cib, name)
                 mark_holding(cib, name, state.record(name).boot_id)
+        others = [record for name, record in state.nodes.items() if name != node and record.id]
+        if all(record.leaving or record.presence is Presence.HOLDING or settled_by(record.presence) is not None for record in others):
+            hold_tickets(cib, node, state.record(node).boot_id)
         if (found := holders(cib)) != self._holders:
             self._save_holders(cib, found, now)
         self._presences_seen = changes

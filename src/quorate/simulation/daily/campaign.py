@@ -38,7 +38,7 @@ from . import (
 from .run import Day, DayOutcome, Playbook, Shell
 
 FAULT_ACTS = {name: functools.partial(Day.suffer, kind=row.fault) for name, row in FAULTS.items() if Campaign.DAILY in row.drawn_by}
-NAMED = update_scenarios.ACTS | bundle_scenarios.ACTS | fencing_scenarios.ACTS
+NAMED = update_scenarios.ACTS | bundle_scenarios.ACTS | fencing_scenarios.ACTS | strangers.NAMED
 ACTS = scenarios.ACTS | defences.ACTS | backup_scenarios.ACTS | strangers.STRANGERS | late_scenarios.ACTS | drill_scenarios.ACTS | NAMED
 ACTS |= FAULT_ACTS
 

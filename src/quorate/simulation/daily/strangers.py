@@ -35,6 +35,27 @@ def booth(day: Day) -> str:
     return ", ".join(each for each in told if each)
 
 
+def upgrade_with_ticket(day: Day) -> str:
+    """The cluster software is stopped on all nodes at once, in maintenance mode, while a service runs that needs a ticket."""
+    if day.cluster.remotes or "branch" not in _resources(day) and not _opens_branch(day):
+        return ""
+    if not _order(day, True) or not day.is_well() or not day.cluster.owners("branch"):
+        return ""
+    if day.crm("-F configure property maintenance-mode=true") or not day.rests():
+        return ""
+    nodes = list(day.cluster.nodes.values())
+    for node in day.luck.sample(nodes, len(nodes)):
+        node.ask_to_stop()
+        day.wait(0, 3_000)
+    day.wait(10_000, 20_000)
+    for node in day.luck.sample(nodes, len(nodes)):
+        node.start_software()
+        day.wait(0, 3_000)
+    if day.rests() and day.crm("-F configure property maintenance-mode=false") == 0 and day.rests() and not day.cluster.owners("branch"):
+        day.must(f"all nodes were upgraded while {TICKET} was granted", "branch was stopped", "stopped-in-vain")
+    return f"all nodes are upgraded together while {TICKET} is granted"
+
+
 def _opens_branch(day: Day) -> bool:
     """A service that may only run where the ticket is."""
     if day.crm("-F configure primitive branch ocf:simulated:Service op monitor interval=10s"):
@@ -150,3 +171,4 @@ def lift_ban(day: Day) -> None:
 
 STRANGERS: dict[str, Act] = {run.__name__.replace("_", "-"): run for run in (booth, writing_agent, ban_in_capitals, unreadable_ban)}
 HARMLESS = {"unreadable-ban"}
+NAMED: dict[str, Act] = {"upgrade-with-ticket": upgrade_with_ticket}

@@ -1,0 +1,30 @@
+"""Puts back the tickets that the last node took along when the whole cluster was stopped (`model/cib/held_tickets`)."""
+
+from __future__ import annotations
+
+from quorate.core import events as ev
+from quorate.model import entries
+from quorate.model.cib import Cib, status
+from quorate.model.cib.held_tickets import ATTRIBUTE, unexpired_tickets
+
+CLIENT = "quorate-controller"
+
+
+def restoring_entries(cib: Cib, situation: ev.Situation, wall: int, run: str) -> list[entries.Entry]:
+    """Return the entries that restore the held tickets and remove the note of them. `run` makes the ids of the requests unique.
+
+    A partition without quorum grants nothing. The tickets are created, not modified: the log refuses that if any order about a ticket has
+    come since the cluster was started, so a revocation always wins."""
+    found: list[entries.Entry] = []
+    for node in situation.online if situation.rights.fence else ():
+        text = status.get_attribute(cib, node, ATTRIBUTE)
+        if text is None:
+            continue
+        request, xml = f"held-tickets:{node}:{run}", unexpired_tickets(text, wall)
+        if xml is not None and cib.status.find("tickets") is None:
+            change = entries.Change(
+                request=f"{request}:grant", origin=situation.node, client=CLIENT, user="", kind="create", section="status", xml=xml, at=wall
+            )
+            found.append(change)
+        found.append(entries.AttributeUpdate(request=request, node=node, name=ATTRIBUTE, value=None))
+    return found
