@@ -9,6 +9,8 @@ Only the last node notes them, because any other one could miss a revocation.
 
 from __future__ import annotations
 
+import copy
+
 from lxml import etree
 
 from quorate.model.values import is_true, whole
@@ -30,8 +32,7 @@ def hold_tickets(cib: Cib, node: str, boot_id: str) -> None:
         keep_only(cib, node, ())
         mark_holding(cib, node, boot_id)  # only then is its state read back from the disk
     tickets = etree.Element("tickets")
-    for state in granted:
-        etree.SubElement(tickets, "ticket_state", dict(state.attrib))
+    tickets.extend(copy.deepcopy(state) for state in granted)
     status.set_attribute(cib, node, ATTRIBUTE, etree.tostring(tickets, encoding="unicode"))
 
 
@@ -45,5 +46,5 @@ def unexpired_tickets(text: str, wall: int) -> bytes | None:
     for state in noted.iterchildren("ticket_state"):
         expires = state.get("expires", "")
         if not expires.isdecimal() or not 0 < whole(expires) <= wall:
-            etree.SubElement(tickets, "ticket_state", dict(state.attrib))
+            tickets.append(copy.deepcopy(state))
     return etree.tostring(tickets) if len(tickets) else None
