@@ -65,9 +65,9 @@ def format_result(result: Result) -> str:
     failures = Counter(violation.rule.value for violation in result.violations) + Counter(error=len(result.errors))
     verdict = f"FAILED ({format_counts(failures)})" if failures else "no violation"
     lines = [f"{result.recipe.name}: {result.faults.total()} faults in {result.episodes} episodes, {verdict}"]
-    if outages := result.outages_s:
-        figures = f"median {statistics.median(outages):.1f} s, worst {max(outages):.1f} s"
-        lines.append(f"    {len(outages)} timed failovers: {figures}, limit {result.recipe.power_cut_s:g} s")
+    for (scenario, limit_s), outages in sorted(result.outages_s.items()):
+        figures = f"median {statistics.median(outages):.1f} s, worst {max(outages):.1f} s, limit {limit_s:g} s"
+        lines.append(f"    outage after {scenario} ({len(outages)}): {figures}")
     return "\n".join([*lines, f"    {format_counts(result.faults)}"] if result.faults else lines)
 
 

@@ -38,7 +38,7 @@ class Result(msgspec.Struct, kw_only=True):
     faults: Counter[str] = msgspec.field(default_factory=Counter)
     violations: list[Violation] = []
     errors: list[str] = []  # the lab failed, or the cluster did not become whole
-    outages_s: list[float] = []  # of the episodes for which the recipe promises a time
+    outages_s: dict[tuple[str, float], list[float]] = {}  # by scenario and limit, where the recipe promises a time
 
     @property
     def has_failed(self) -> bool:
@@ -61,7 +61,7 @@ def run_recipe(recipe: Recipe, options: Options, report: Callable[[str], None], 
                 cluster.start()
             episode = draw_episode(recipe, options.seed, number, name, cluster.active_node())
             played = cluster.play(episode)
-            violations = _record(result, episode, played, options)
+            violations = _record(result, name, episode, played, options)
             has_failed = bool(violations or played.trouble)
             seconds = (played.evidence.ended - played.evidence.began) / SECOND
             text = f"{recipe.name} episode {number} ({name}): {played.faults.total()} faults in {seconds:.0f} s, "
@@ -84,7 +84,7 @@ def run_recipe(recipe: Recipe, options: Options, report: Callable[[str], None], 
     return result
 
 
-def _record(result: Result, episode: Episode, played: Played, options: Options) -> list[Violation]:
+def _record(result: Result, scenario: str, episode: Episode, played: Played, options: Options) -> list[Violation]:
     """Judge an episode, add it to the result, and return its violations."""
     violations = judge(played.evidence, episode.promise)
     violations = [violation for violation in violations if options.has_deadlines or not violation.rule.is_deadline]
@@ -95,7 +95,7 @@ def _record(result: Result, episode: Episode, played: Played, options: Options) 
         result.errors.append(played.trouble)
     if episode.promise.outage_s is not None:
         began, ended = longest_outage(played.evidence)
-        result.outages_s.append((ended - began) / SECOND)
+        result.outages_s.setdefault((scenario, episode.promise.outage_s), []).append((ended - began) / SECOND)
     return violations
 
 

@@ -5,14 +5,22 @@ The arbiters and quorum settings are those of the simulator's recipes, from whic
 
 from __future__ import annotations
 
+import re
+from pathlib import Path
+
 import msgspec
 
 from quorate.simulation.random_faults.plan import RECIPES as SIMULATED
 from quorate.simulation.random_faults.plan import Recipe as Defence
+from tests.machines import ROOT
 
+MANUAL = Path(ROOT, "docs", "split-brain.md")
 # The manual's times for a fence device come from the simulator, where agents take almost no time. Here a fence agent, the power switch and
 # the service's start are real processes.
 AGENTS_S = 3.0
+# The manual's table counts the time in which no node runs the service. The client also waits while an isolated node still runs it, which
+# that node does until it has noticed that its arbiter is silent.
+UNREACHABLE_S = 5.0
 WATCHDOG_FAILOVER_S = 12.0  # without a working fence device: three nodes, or two with a lock service
 DISK_FAILOVER_S = 20.0  # the same with a quorum disk and hold = true
 
@@ -53,12 +61,22 @@ class Recipe(msgspec.Struct, frozen=True, kw_only=True):
         return max(self.power_cut_s or 0.0, self.isolation_s or 0.0, 2 * AGENTS_S)
 
 
-def _fenced(name: str, power_cut_s: float | None, isolation_s: float | None) -> Recipe:
+def documented_outcomes() -> dict[str, dict[str, str]]:
+    """Return the manual's table: recipe -> situation -> which node serves, and after what time."""
+    rows = [line.strip("| ").split(" | ") for line in MANUAL.read_text().splitlines() if re.match(r"\| (Defence |`[a-z-]+`: )", line)]
+    return {row[0].split("`")[1]: dict(zip(rows[0], row, strict=True)) for row in rows if row[0].startswith("`")}
+
+
+def _fenced(name: str) -> Recipe:
+    def limit_s(situation: str, allowance_s: float) -> float | None:
+        stated = re.search(r"the other node, after (\d+) s", documented_outcomes()[name][situation])
+        return int(stated[1]) + allowance_s if stated else None
+
     return Recipe(
         name=name,
         defence=SIMULATED[name],
-        power_cut_s=None if power_cut_s is None else power_cut_s + AGENTS_S,
-        isolation_s=None if isolation_s is None else isolation_s + AGENTS_S,
+        power_cut_s=limit_s("the active node loses its power", AGENTS_S),
+        isolation_s=limit_s("the active node loses all networks", AGENTS_S + UNREACHABLE_S),
     )
 
 
@@ -76,17 +94,17 @@ RECIPES = {
         _waiting(Defence(name="lock-bare", text="lock service only", arbiters=SIMULATED["lock"].arbiters, stonith=False)),
         _waiting(Defence(name="three-lapse", text="three nodes, watchdog, no fence device", stonith=False, watchdog=True, sizes=(3,))),
         _waiting(Defence(name="three-dead-switch", text="three nodes, watchdog, a silent fence device", watchdog=True, sizes=(3,))),
-        _fenced("lock-delay", 22, 17),
-        _fenced("delay", 22, None),
-        _fenced("lock-held", 12, 7),
-        _fenced("lock", 2, 1),
-        _fenced("disk", 2, 1),
-        _fenced("witness", 2, 1),
-        _fenced("lock-reference", 2, 1),
-        _fenced("reference", 2, 1),
-        _fenced("reference-reboot", 2, 1),
-        _fenced("fencing", 2, None),
-        _fenced("manual", None, None),
-        _fenced("tie-breaker", 2, 1),
+        _fenced("lock-delay"),
+        _fenced("delay"),
+        _fenced("lock-held"),
+        _fenced("lock"),
+        _fenced("disk"),
+        _fenced("witness"),
+        _fenced("lock-reference"),
+        _fenced("reference"),
+        _fenced("reference-reboot"),
+        _fenced("fencing"),
+        _fenced("manual"),
+        _fenced("tie-breaker"),
     )
 }

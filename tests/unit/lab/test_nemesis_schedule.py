@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 import itertools
-import re
-from pathlib import Path
 
 import pytest
 
 from quorate.model.settings import Settings
-from tests.machines import ROOT
 from tests.machines.nemesis import machines
-from tests.machines.nemesis.recipes import AGENTS_S, RECIPES, Recipe
+from tests.machines.nemesis.recipes import RECIPES, Recipe, documented_outcomes
 from tests.machines.nemesis.scenarios import SCENARIOS, draw_episode, scenario_names
 from tests.machines.nemesis.steps import Command, Fault, Kind, Setting, Step
 
@@ -21,25 +18,19 @@ def schedule(recipe: Recipe, seed: int, episodes: int = 20) -> list[list[Step]]:
     return [draw_episode(recipe, seed, number, name, "n1").steps for number, name in enumerate(names, 1)]
 
 
-def documented_cells() -> dict[str, list[str]]:
-    rows = re.findall(r"^\| `([a-z-]+)`: [^|]*\| (.*) \|$", Path(ROOT, "docs/split-brain.md").read_text(), re.MULTILINE)
-    return {name: cells.split(" | ") for name, cells in rows}
-
-
 def test_a_seed_gives_one_schedule() -> None:
     recipe = RECIPES["lock-lapse"]
     assert schedule(recipe, 1) == schedule(recipe, 1) != schedule(recipe, 2)
 
 
 def test_each_recipe_of_the_manual_is_run() -> None:
-    assert "fencing" in documented_cells() and set(documented_cells()) <= set(RECIPES)
+    assert "fencing" in documented_outcomes() and set(documented_outcomes()) <= set(RECIPES)
 
 
-@pytest.mark.parametrize("name", [name for name, recipe in RECIPES.items() if recipe.has_switch])
-def test_the_limits_with_a_fence_device_are_those_of_the_manual(name: str) -> None:
-    power_cut, _, _, _, isolation, *_ = (re.search(r"after (\d+) s", cell) for cell in documented_cells()[name])
-    limits = [int(cell[1]) + AGENTS_S if cell else None for cell in (power_cut, isolation)]
-    assert [RECIPES[name].power_cut_s, RECIPES[name].isolation_s] == limits
+def test_the_limits_with_a_fence_device_are_read_from_the_manual() -> None:
+    assert [name for name, recipe in RECIPES.items() if recipe.power_cut_s is None] == ["manual"]
+    assert [name for name, recipe in RECIPES.items() if recipe.isolation_s is None] == ["delay", "fencing", "manual"]
+    assert 20 < RECIPES["delay"].wait_s < 30
 
 
 @pytest.mark.parametrize("name", RECIPES)
