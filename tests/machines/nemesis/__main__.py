@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import math
 import random
 import statistics
 import sys
@@ -80,7 +79,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         return 2
     options = Options(
         seed=arguments.seed,
-        faults=math.ceil(arguments.faults / len(recipes)),
+        faults_per_weight=arguments.faults / sum(recipe.weight for recipe in recipes),
         logs=arguments.logs,
         scenarios=arguments.scenarios,
         episode=arguments.episode,
@@ -94,7 +93,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         with printing:
             print(f"[{(boottime_ns() - began) / SECOND:4.0f} s] {text}", flush=True)
 
-    report(f"seed {options.seed}: {options.faults} faults for each of {len(recipes)} recipes, {arguments.jobs} at a time")
+    report(f"seed {options.seed}: {arguments.faults} faults in {len(recipes)} recipes, {arguments.jobs} at a time")
     with ThreadPoolExecutor(arguments.jobs) as pool:
         try:
             results = list(pool.map(lambda recipe: run_recipe(recipe, options, report, stop), recipes))

@@ -21,7 +21,7 @@ from .timeline import format_timeline
 
 class Options(msgspec.Struct, frozen=True, kw_only=True):
     seed: int
-    faults: int  # for each recipe; the last episode is played to its end
+    faults_per_weight: float  # a recipe gets this many times its weight; its last episode is played to the end
     logs: Path  # a failed episode gets a directory here
     scenarios: tuple[str, ...] = ()  # empty: all
     episode: int = 0  # play only the episode of this number; 0: all
@@ -52,7 +52,8 @@ def run_recipe(recipe: Recipe, options: Options, report: Callable[[str], None], 
     cluster: Cluster | None = None
     try:
         for number, name in schedule:
-            if stop.is_set() or (number > options.episode if options.episode else result.faults.total() >= options.faults):
+            has_enough = result.faults.total() >= options.faults_per_weight * recipe.weight
+            if stop.is_set() or (number > options.episode if options.episode else has_enough):
                 break
             if number < options.episode:
                 continue

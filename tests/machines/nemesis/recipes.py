@@ -47,6 +47,11 @@ class Recipe(msgspec.Struct, frozen=True, kw_only=True):
         return self.defence.stonith and not self.has_dead_switch
 
     @property
+    def weight(self) -> int:
+        """Its share of the faults. A recipe that depends on a wait has more ways to go wrong, and more scenarios."""
+        return 1 if self.has_switch else 2
+
+    @property
     def voter(self) -> str:
         """The kind of the arbiter that votes, or "" if there is none."""
         return next((arbiter.kind for arbiter in self.defence.arbiters if arbiter.kind in ("lock", "disk", "witness")), "")

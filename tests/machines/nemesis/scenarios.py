@@ -20,7 +20,6 @@ from .steps import Command, Confirm, Fault, Kind, Repair, Setting, SlowStop, Ste
 COMMAND_S = 20.0  # how long a command that prepares an episode may take
 OVERTIME_S = 3.0  # a fault outlasts the promised failover by this time, so that its repair cannot hide a late one
 LONG_FAILOVER_S = 18  # a failover-time with which a node outlives its lease of 8 s by several seconds
-STORMS = 4  # in each round of the scenarios
 POLICIES = ("freeze", "ignore", "demote")  # with these, a node does not stop its services without quorum
 
 
@@ -73,14 +72,15 @@ class Episode:
 class Scenario(msgspec.Struct, frozen=True):
     write: Callable[[Episode], None]
     applies: Callable[[Recipe], bool]
+    times: int  # how often it is played in each round
 
 
 SCENARIOS: dict[str, Scenario] = {}
 
 
-def scenario(applies: Callable[[Recipe], bool] = lambda recipe: True) -> Callable[[Callable[[Episode], None]], None]:
+def scenario(applies: Callable[[Recipe], bool] = lambda recipe: True, times: int = 1) -> Callable[[Callable[[Episode], None]], None]:
     def register(write: Callable[[Episode], None]) -> None:
-        SCENARIOS[write.__name__.replace("_", "-")] = Scenario(write, applies)
+        SCENARIOS[write.__name__.replace("_", "-")] = Scenario(write, applies, times)
 
     return register
 
@@ -88,8 +88,7 @@ def scenario(applies: Callable[[Recipe], bool] = lambda recipe: True) -> Callabl
 def scenario_names(recipe: Recipe, seed: int, chosen: Collection[str] = ()) -> Iterator[str]:
     """Yield the scenario of each episode: all that apply to the recipe in a random order, round after round."""
     names = [name for name, entry in SCENARIOS.items() if entry.applies(recipe) and (not chosen or name in chosen)]
-    if not chosen:
-        names += ["storm"] * (STORMS - 1)
+    names = [name for name in names for _ in range(SCENARIOS[name].times)]
     rng = random.Random(f"{seed} {recipe.name}")
     while names:
         yield from rng.sample(names, len(names))
@@ -177,13 +176,13 @@ def blackout(episode: Episode) -> None:
 # ---- schedules that have given two owners, or have shot the wrong node ----------------------------------------------
 
 
-@scenario(_waits)
+@scenario(_waits, times=2)
 def maintenance_ended(episode: Episode) -> None:
     """The active node is lost in maintenance mode, and the administrator ends the maintenance on a survivor."""
     _change_back_on_survivor(episode, Setting.MAINTENANCE, "true", "false")
 
 
-@scenario(_waits)
+@scenario(_waits, times=2)
 def policy_changed(episode: Episode) -> None:
     """The active node is lost under a policy that keeps its services, and the administrator sets `stop` on a survivor."""
     _change_back_on_survivor(episode, Setting.POLICY, "freeze", "stop")
@@ -256,7 +255,7 @@ def loosened_alone(episode: Episode) -> None:
     episode.await_failover(extra_s=8)
 
 
-@scenario(lambda recipe: recipe.has_switch and recipe.defence.two_node)
+@scenario(lambda recipe: recipe.has_switch and recipe.defence.two_node, times=2)
 def switch_refuses_once(episode: Episode) -> None:
     """The heartbeats are cut, and the power switch refuses the first attempt."""
     failure = episode.inject(Kind.FENCE_FAILURE, value="fail")
@@ -302,7 +301,7 @@ def hung_and_cut(episode: Episode) -> None:
 # ---- everything at random --------------------------------------------------------------------------------------------
 
 
-@scenario()
+@scenario(times=3)
 def storm(episode: Episode) -> None:
     """Several faults overlap, some are repaired early, and the administrator types commands meanwhile."""
     rng = episode.rng

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+from collections import Counter
 
 import pytest
 
@@ -35,8 +36,8 @@ def test_the_limits_with_a_fence_device_are_read_from_the_manual() -> None:
 
 @pytest.mark.parametrize("name", RECIPES)
 def test_the_first_round_has_every_scenario_that_applies(name: str) -> None:
-    applying = {scenario for scenario, entry in SCENARIOS.items() if entry.applies(RECIPES[name])}
-    assert set(itertools.islice(scenario_names(RECIPES[name], 1), len(applying) + 3)) == applying
+    applying = {scenario: entry.times for scenario, entry in SCENARIOS.items() if entry.applies(RECIPES[name])}
+    assert Counter(itertools.islice(scenario_names(RECIPES[name], 1), sum(applying.values()))) == applying
 
 
 def test_every_kind_of_fault_and_command_occurs() -> None:
