@@ -100,7 +100,7 @@ MISTAKES = {
         given(cib(devices(), service("web", monitor=""))), "web dies", Word.STAYS_DOWN, ("crm configure monitor web 10s:30s",),
     ),
     "a service that does not wait for fencing": (
-        given(cib(devices(), service("web", requires="nothing"))), "db1 hangs", Word.AT_RISK, ("crm resource meta web delete requires",),
+        given(cib(devices(), service("web", requires="nothing"))), "db1 hangs", Word.UNSAFE, ("crm resource meta web delete requires",),
     ),
     "a ticket that nobody has granted": (
         given(cib(devices(), WEB, constraints='<rsc_ticket id="t" rsc="web" ticket="site"/>')), NO_FAULT, Word.STAYS_DOWN,
