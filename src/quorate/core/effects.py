@@ -16,6 +16,7 @@ from quorate.model.agents import for_log
 from quorate.model.arbiters import Question
 from quorate.model.engine import group
 from quorate.model.messages import protocol, remote
+from quorate.model.promises import FeederTerms
 from quorate.model.settings.agreed import Agreed
 from quorate.model.state.history import Reaches, comment
 
@@ -94,6 +95,16 @@ class SavePromise(msgspec.Struct, frozen=True, kw_only=True):
     lineage: int
     dirty: bool = False
     forked: str = ""
+
+
+class SavePromiseTable(msgspec.Struct, frozen=True, kw_only=True):
+    """Store the table of self-fencing promises durably. Answer: `Saved(key)`; given back in `StoredState.promises`.
+
+    `binds_release`: a release without promises must refuse to run with this state directory."""
+
+    key: int
+    data: bytes
+    binds_release: bool
 
 
 class SaveFork(msgspec.Struct, frozen=True, kw_only=True):
@@ -252,6 +263,12 @@ class AskArbiter(msgspec.Struct, frozen=True, kw_only=True):
     question: Question
 
 
+class TellFeeder(msgspec.Struct, frozen=True, kw_only=True):
+    """Give the feeder these terms. From now on the driver checks each start by them (`core/promises/feeding.start_refusal`)."""
+
+    terms: FeederTerms
+
+
 class StopNode(msgspec.Struct, frozen=True, kw_only=True):
     """The effect that ends this node, which must not go on: `reboot`/`off` by self-fencing (sysrq or the like), or `exit` of the manager.
 
@@ -272,6 +289,7 @@ Effect = Union[
     SaveState,
     AppendJournal,
     SavePromise,
+    SavePromiseTable,
     SaveFork,
     SaveFacts,
     SaveSettings,
@@ -288,6 +306,7 @@ Effect = Union[
     RunScheduler,
     Answer,
     AskArbiter,
+    TellFeeder,
     StopNode,
 ]
 

@@ -12,6 +12,7 @@ from quorate.model.arbiters import ArbiterAnswer
 from quorate.model.engine import group
 from quorate.model.graph import Graph
 from quorate.model.messages import protocol, remote
+from quorate.model.promises import FeederReport
 from quorate.model.sentences import Said, Sentence
 from quorate.model.settings.agreed import Agreed
 from quorate.model.zones import UTC, Zone
@@ -23,7 +24,7 @@ class StoredState(msgspec.Struct, frozen=True, kw_only=True):
 
     `journal`: the changes since `cib`, encoded `entries.Change` with the position after each; `position` is that after
     all of them, `base` that of `cib` itself (the lowest of all if it is not known). `dirty` and `forked`: as
-    `SavePromise` kept them."""
+    `SavePromise` kept them. `promises`: as `SavePromiseTable` kept them."""
 
     promised: int
     position: entries.Position
@@ -33,6 +34,7 @@ class StoredState(msgspec.Struct, frozen=True, kw_only=True):
     base: entries.Position = entries.Position(0, 0)
     dirty: bool = False
     forked: str = ""
+    promises: bytes = b""
 
 
 class Started(msgspec.Struct, frozen=True, kw_only=True):
@@ -84,7 +86,8 @@ class AgentExited(msgspec.Struct, frozen=True, kw_only=True):
     or `rc` is it. `ended`, `left`: processes that a successful stop had left behind, in words: those that were ended afterwards, and those
     that live on.
     `system_stops`: the machine is being shut down, which may have ended the service. `is_polled`: it runs, and this node would learn of its
-    end by a monitor only. `said`: the reason with its code, where it is this program's and not the agent's."""
+    end by a monitor only. `said`: the reason with its code, where it is this program's and not the agent's. `is_refused`: the
+    driver did not run the agent, for the reason in `said`."""
 
     key: str
     rc: int
@@ -103,6 +106,7 @@ class AgentExited(msgspec.Struct, frozen=True, kw_only=True):
     system_stops: bool = False
     is_polled: bool = False
     said: Sentence | None = None
+    is_refused: bool = False
 
 
 class ServiceNews(msgspec.Struct, frozen=True, kw_only=True):
@@ -172,6 +176,12 @@ class ClientGone(msgspec.Struct, frozen=True, kw_only=True):
 
 class ArbiterAnswered(msgspec.Struct, frozen=True, kw_only=True):
     answer: ArbiterAnswer
+
+
+class FeederReported(msgspec.Struct, frozen=True, kw_only=True):
+    """The feeder's report has changed."""
+
+    report: FeederReport
 
 
 class FileRead(msgspec.Struct, frozen=True, kw_only=True):
@@ -246,9 +256,9 @@ class Situation(msgspec.Struct, frozen=True, kw_only=True):
     live nodes whose grace has not run out (counted as online, nothing moves). `dc`: None while synchronising.
     `exclusive`: no other partition can have the right to fence now (a majority or an arbiter's grant; not two_node, not
     policy ignore). `postponed`: absent nodes against which nothing is done before time or a person says so. `lapses`:
-    (absent node, milliseconds) where the node is known to obey: so long its right may outlast the last moment in which it
-    could have had one; `lapsed_at`: (absent node, BOOTTIME ns) at which that is over. `unrivalled`: the view alone, synced or
-    not, leaves no other partition the votes for quorum."""
+    (lost node, milliseconds) that this partition waits by the node's promise; `lapsed_at`: (lost node, BOOTTIME ns) at which
+    that wait is over. `unproven`: lost nodes that are not taken for off although fencing is disabled, because no wait proves it.
+    `watchdogs`: nodes whose watchdog may count as a fence device."""
 
     view: group.View | None
     synced: bool
@@ -264,7 +274,8 @@ class Situation(msgspec.Struct, frozen=True, kw_only=True):
     postponed: tuple[str, ...] = ()
     lapses: tuple[tuple[str, int], ...] = ()
     lapsed_at: tuple[tuple[str, int], ...] = ()
-    unrivalled: bool = False
+    unproven: tuple[str, ...] = ()
+    watchdogs: tuple[str, ...] = ()
 
 
 class RemoteHeard(msgspec.Struct, frozen=True, kw_only=True):
@@ -332,7 +343,7 @@ Event = Union[
     ArbiterAnswered,
     StopAsked,
 ]
-Outer = Union[Event, FileRead, RemoteHeard, RemoteLost]  # what a driver tells the manager
+Outer = Union[Event, FeederReported, FileRead, RemoteHeard, RemoteLost]  # what a driver tells the manager
 Inner = Union[Applied, Committed, EntryLost, Situation]
 Routed = Union[  # what a part of the manager can hear; it gets the engine's events without their `FromEngine`
     Outer, Inner, group.EngineEvent, HeartbeatRefused, SituationChanged, LetGo, Drained, AnswersDue, Handled

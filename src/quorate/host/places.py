@@ -44,6 +44,18 @@ class Places(msgspec.Struct, frozen=True, kw_only=True):
         return self.run / "manager.stamp"
 
     @property
+    def renewals(self) -> Path:
+        return self.run / "engine.renewals"
+
+    @property
+    def feeder_terms(self) -> Path:
+        return self.run / "feeder.terms"
+
+    @property
+    def feeder_state(self) -> Path:
+        return self.run / "feeder.state"
+
+    @property
     def courier_socket(self) -> Path:
         return self.run / "courier.sock"
 

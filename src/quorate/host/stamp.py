@@ -1,5 +1,5 @@
 """A process's sign of life: a stamp in shared memory. The manager's is written by its event loop and read by the engine, the
-supervisor, the watchdog and the disk process; those two stamp in the same way.
+supervisor and the disk process. The disk process and the feeder stamp in the same way.
 
 A file of 32 bytes in the run directory, mapped by all: magic, time of the last stamp (BOOTTIME ns), process id, and a word
 of its writer's: the manager's is its view, a bit for each node in the order of the settings. Whoever reads counts from the
@@ -83,7 +83,6 @@ def watchdog_stamp_of(run_dir: Path) -> Path:
 # A large change takes a second of the processor, and on a machine with much other work that second takes a minute. The kernel counts the
 # processor time of this process, and interrupts it for each `_EVERY_S` of it. If the main thread has worked in that time, it says so. It
 # may do so until one turn of the loop has taken `most_ns` of processor time: then it counts as hanging.
-# Not for a node on whose end others count by time alone (`core/quorum/conditions`): there a busy manager is as bad as a dead one.
 
 
 _EVERY_S = 0.05

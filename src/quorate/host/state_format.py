@@ -7,8 +7,9 @@ from pathlib import Path
 from quorate import atomic_file
 from quorate.host.places import PlaceError
 
-FORMAT = 2  # docs/upgrade.md lists them
-_NAME = "format"
+FORMAT = 3  # docs/upgrade.md lists them
+UNBOUND = 2  # is written while the node has made no promise that a release of that format would not keep
+NAME = "format"
 _BYTES_MAX = 32
 
 
@@ -22,19 +23,30 @@ def check(state: Path) -> None:
 
 
 def mark(state: Path) -> None:
-    """Note that the state directory is written in this format from now on. Raises PlaceError."""
-    if _written(state) == FORMAT:
+    """Note that the state directory is written by this release from now on. Raises PlaceError."""
+    if _written(state) >= UNBOUND:
         return
     try:
-        atomic_file.write(state / _NAME, f"{FORMAT}\n".encode(), 0o644)
+        atomic_file.write(state / NAME, f"{UNBOUND}\n".encode(), 0o644)
     except OSError as error:
-        raise PlaceError(f"{state / _NAME}: cannot be written: {error.strerror}") from None
+        raise PlaceError(f"{state / NAME}: cannot be written: {error.strerror}") from None
+
+
+def is_bound(state: Path) -> bool:
+    """Return whether this node has made a promise to self-fence that earlier releases would not keep."""
+    return _written(state) == FORMAT
+
+
+def bind(state: Path, *, is_bound: bool) -> None:
+    """Make earlier releases refuse the state directory, or let them use it again. Raises OSError."""
+    if (_written(state) == FORMAT) != is_bound:
+        atomic_file.write(state / NAME, f"{FORMAT if is_bound else UNBOUND}\n".encode(), 0o644)
 
 
 def _written(state: Path) -> int:
     """The format of the state directory. 0: from before it had a number."""
     try:
-        with open(state / _NAME, "rb") as file:
+        with open(state / NAME, "rb") as file:
             return int(file.read(_BYTES_MAX))
     except (OSError, ValueError):
         return 0

@@ -18,6 +18,7 @@ import msgspec
 
 from quorate.model.decoding import decoded
 from quorate.model.ids import ViewId
+from quorate.model.promises import Promise
 from quorate.model.sentences import Said, Sentence
 from quorate.model.shared_settings import SHARED_KEYS
 from quorate.model.words import readable
@@ -58,7 +59,8 @@ DRILLS = 8  # a courier answers whether its node could start a service
 UPDATES = 8  # an update of the nodes stands in a set of the cluster's own, and the scheduler knows its marks
 BUNDLES = 8  # the containers of bundles are guest nodes, and run what is inside
 FORMER_NAMES = 9  # a node that joins under the name that it had before it was renamed brings no history
-RULES = max(FORMER_NAMES, *(key.rules for key in SHARED_KEYS.values()))  # the newest that this release knows; a shared setting is one, too
+PROMISES = 10  # nodes state self-fencing promises, and an absent node is settled for one holder of an arbiter's grant only
+RULES = max(PROMISES, *(key.rules for key in SHARED_KEYS.values()))  # the newest that this release knows; a shared setting is one, too
 
 
 class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
@@ -81,6 +83,9 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     of itself and of all that it knows as members or as lost, if its configuration has remote nodes; nothing if it has none.
     `active`: of a new manager, the resources that may run on its node, by what the former one has left to it. `least_rules`: those that
     a member must know for the remote nodes of its configuration.
+
+    `promises`: its table of self-fencing promises (`core/promises/table`), if it has one. `may_be_overtaken`: it has been without quorum
+    for so long that another partition may have had an arbiter's grant since.
     """
 
     view: ViewId
@@ -114,6 +119,8 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     admits: tuple[str, ...] = ()
     active: tuple[str, ...] = ()
     least_rules: int = REMOTE_NODES
+    promises: bytes = b""
+    may_be_overtaken: bool = False
 
 
 class Snapshot(msgspec.Struct, frozen=True, kw_only=True, tag="snapshot"):
@@ -403,7 +410,9 @@ class ArbiterGrant(msgspec.Struct, frozen=True, kw_only=True, tag="arbiter"):
 
     `verdict`: a value of `model.arbiters.Verdict`. `counts_ms`: how long it still counted when this was written (0: it does
     not); each member counts it by its own clock, from the moment in which it applies this. `key`: of the question, 0 when the
-    holder takes back what it has told. `holder`: who has the grant; of an arbiter that may object, who asked."""
+    holder takes back what it has told. `holder`: who has the grant; of an arbiter that may object, who asked. `lineage`: what the
+    arbiter has recorded with this grant. `unsettles`: absent nodes that may have had the grant since they were settled; they are lost
+    again."""
 
     arbiter: str
     key: int
@@ -412,10 +421,32 @@ class ArbiterGrant(msgspec.Struct, frozen=True, kw_only=True, tag="arbiter"):
     token: int = 0
     holder: str = ""
     detail: str = ""
+    lineage: int = 0
+    unsettles: tuple[str, ...] = ()
 
     @property
     def takes_back(self) -> bool:
         return not self.key
+
+
+class PromiseStated(msgspec.Struct, frozen=True, kw_only=True, tag="promise"):
+    """A node states its self-fencing promise. With `is_assumed` it withdraws it, and follows the options as earlier releases do."""
+
+    node: str
+    promise: Promise
+    is_assumed: bool = False
+    serial: int = 0  # tells equal statements of one manager apart
+
+
+class PromisesStored(msgspec.Struct, frozen=True, kw_only=True, tag="promises-stored"):
+    """A member has all promises on its disk that were stated up to this place in the view's log."""
+
+    node: str
+    index: int
+
+
+class LineageOpened(msgspec.Struct, frozen=True, kw_only=True, tag="lineage"):
+    """Begins the lineage of a view without a majority of the nodes, as its first change would, so that an arbiter can record it."""
 
 
 class TakeoverWord(msgspec.Struct, frozen=True, kw_only=True, tag="word"):
@@ -463,16 +494,22 @@ class Noted(msgspec.Struct, frozen=True, kw_only=True, tag="note"):
 Entry = Union[
     Change, AttributeUpdate, ActionRequest, ActionCancel, ActionResult, HistoryCleared, FenceRequest, FenceResult,
     ManagerLapsed, PeerLapsed, ArbiterGrant, TakeoverWord, ShutdownAsked, ShutdownDone, IdleAsked, Noted,
+    PromiseStated, PromisesStored, LineageOpened,
 ]
 ENTRY_TYPES = (
     Change, AttributeUpdate, ActionRequest, ActionCancel, ActionResult, HistoryCleared, FenceRequest, FenceResult,
     ManagerLapsed, PeerLapsed, ArbiterGrant, TakeoverWord, ShutdownAsked, ShutdownDone, IdleAsked, Noted,
+    PromiseStated, PromisesStored, LineageOpened,
 )
-_OF_ITS_VIEW = (ActionRequest, ActionCancel, FenceRequest, ManagerLapsed, PeerLapsed, ArbiterGrant, ShutdownDone)
+_OF_ITS_VIEW = (
+    ActionRequest, ActionCancel, FenceRequest, ManagerLapsed, PeerLapsed, ArbiterGrant, ShutdownDone, PromiseStated, PromisesStored,
+    LineageOpened,
+)
 Message = Union[
     Hello, Snapshot, Synced, Ack, Proceed, Part,
     Change, AttributeUpdate, ActionRequest, ActionCancel, ActionResult, HistoryCleared, FenceRequest, FenceResult,
     ManagerLapsed, PeerLapsed, ArbiterGrant, TakeoverWord, ShutdownAsked, ShutdownDone, IdleAsked, Noted,
+    PromiseStated, PromisesStored, LineageOpened,
 ]
 
 

@@ -7,14 +7,18 @@ Source: the kernel's Documentation/ABI/testing/sysfs-class-watchdog.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 import msgspec
 
+from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Said, say, with_remedy
 
 FILES = ("identity", "min_timeout", "max_timeout", "nowayout")
 FILE_BYTES_MAX = 256
+SOFTDOG = "Software Watchdog"  # the identity of the module softdog
+_LOGGED_NOBOOT = lazy_pattern(r"(?:softdog|Software Watchdog)[^\n]*initialized[^\n]*soft_noboot=(-?\d+)")
+_NOBOOT = lazy_pattern(r"(?:^|[\s.])soft[_-]noboot=(\S+)")
 _FIRST = (10, 130)  # /dev/watchdog: the old name of /dev/watchdog0, without files of its own
 
 
@@ -73,3 +77,27 @@ def problem_of_stopping(known: DriverLimits, timeout_ms: int) -> Said:
     if not known.is_for_good:
         return ""
     return with_remedy(say("watchdog.not-disarmed", end_s=seconds(timeout_ms)), say("watchdog.let-disarm"))
+
+
+def expiries_to_reset(identity: str) -> int:
+    """Return how often the watchdog may have to expire before it resets the machine. Intel's TCO timer can ignore its first expiry."""
+    return 2 if identity == "iTCO_wdt" else 1
+
+
+def noboot_in_log(records: Iterable[str]) -> bool | None:
+    """Return whether softdog had `soft_noboot` when it was last loaded, or None if the kernel's log does not say."""
+    values = [value for record in records if "soft_noboot" in record for value in _LOGGED_NOBOOT.findall(record)]
+    return int(values[-1]) != 0 if values else None
+
+
+def is_noboot_configured(command_line: str, modprobe_files: Iterable[str]) -> bool:
+    """Return whether the kernel's command line or the files of modprobe set `soft_noboot`. The last value counts."""
+    lines = (line.split() for text in modprobe_files for line in text.replace("\\\n", " ").splitlines())
+    options = [word for words in lines if words[:2] == ["options", "softdog"] for word in words[2:]]
+    options += [word for word in command_line.split() if word.startswith("softdog.")]
+    values = [value for option in options for value in _NOBOOT.findall(option)]
+    return bool(values) and values[-1] != "0"
+
+
+def problem_of_noboot() -> Said:
+    return with_remedy(say("watchdog.never-resets"), say("watchdog.let-reset"))

@@ -81,7 +81,7 @@ class ArbiterModel(msgspec.Struct):
             return told(Verdict.HELD)
         if question.operation is Operation.RELEASE:
             if self.holder == question.holder:
-                self.holder, self.until = "", own
+                self.until = own
             return told(Verdict.FREE)
         if question.operation is Operation.RENEW and not live:
             return told(Verdict.FREE)

@@ -28,6 +28,7 @@ class SimulatedDisk(msgspec.Struct):
     forked: str = ""
     cib: bytes | None = None
     journal: list[tuple[Position, bytes]] = msgspec.field(default_factory=list)
+    promises: bytes = b""
     counter: int = 0
     forks: dict[str, bytes] = msgspec.field(default_factory=dict)
     alerts: list[alert_model.Record] = msgspec.field(default_factory=list)

@@ -7,10 +7,8 @@ from unittest import mock
 
 import msgspec
 
-from quorate.core.arbitration import lost_node_waits
 from quorate.core.arbitration.machine import Arbitration
-from quorate.core.fencing.watchdog_fencing import SelfFence
-from quorate.core.manager import arbitration_inputs, situation
+from quorate.core.manager import situation
 from quorate.core.quorum import rights as quorum
 from quorate.core.quorum.conditions import Presence
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Verdict
@@ -119,15 +117,6 @@ def thinks_for_ever() -> list[Any]:
     return [mock.patch.object(Arbitration, "standing", standing)]
 
 
-@mutant(
-    "lapse does not wait for the other's stops",
-    kinds="partition stop-process agent-trouble",
-    recipes="lock-lapse disk-lapse",
-)
-def lapse_too_short() -> list[Any]:
-    return [mock.patch.object(lost_node_waits, "lapse_wait_ms", lambda **times: times["token_ms"])]
-
-
 @mutant("a postponed takeover is not waited for", kinds="partition power-cut", recipes="delay manual lock-delay")
 def postponement_ignored() -> list[Any]:
     return [mock.patch.object(Arbitration, "postponed", lambda self, now: ())]
@@ -139,15 +128,6 @@ def tie_to_both() -> list[Any]:
         return bool(2 * quorum.present_votes(electorate, presences) == electorate.expected)
 
     return [mock.patch.object(quorum, "breaks_tie", breaks_tie)]
-
-
-@mutant(
-    "a node whose right has ended stays up with what it could not stop",
-    kinds="parted-and-stuck",
-    recipes="lock-lapse disk-lapse",
-)
-def right_gone_and_stays() -> list[Any]:
-    return [mock.patch.object(arbitration_inputs.ArbitrationInputs, "_keep_ends", lambda self, now: [])]
 
 
 @mutant("arbiters have no votes, and one of two nodes is enough", kinds="partition", recipes=_VOTING)
@@ -169,18 +149,3 @@ def minority_shrinks() -> list[Any]:
         return original(msgspec.structs.replace(electorate, voters=here, former=None), known)
 
     return [mock.patch.object(quorum, "is_quorate", is_quorate)]
-
-
-@mutant("a node that the others count off by its watchdog stays up", kinds="cut-off", recipes="watchdog", sizes=(3,))
-def outvoted_and_stays() -> list[Any]:
-    return [mock.patch.object(SelfFence, "timer", lambda self, now, wait_ms: [])]
-
-
-@mutant(
-    "a manager that is started again forgets that the others count its node off",
-    kinds="cut-off",
-    recipes="watchdog",
-    sizes=(3,),
-)
-def outvoted_forgotten() -> list[Any]:
-    return [mock.patch.object(SelfFence, "recall", lambda self, quorum, now, wait_ms: [])]

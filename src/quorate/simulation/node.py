@@ -24,14 +24,18 @@ from quorate.model.engine import group
 from quorate.model.entries import Position
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
 from quorate.model.messages import protocol
+from quorate.model.promises import Renewals
 from quorate.model.settings.agreed import Agreed
 
 from .agent_runner import AgentNode, SimulatedRunner
+from .feeder import SimulatedFeeder
 from .ground_truth import SimulatedDisk, SimulatedMachine
 from .network import Network
 from .supervisor import SimulatedSupervisor, SupervisorSurroundings
 
 WALL_EPOCH = 1_700_000_000
+REBOOT_NS = 8 * SECOND
+DiskWrite = fx.SaveState | fx.SavePromise | fx.SavePromiseTable | fx.AppendJournal
 AGENT_CLIENT = 2  # the connection over which agents ask their manager
 
 
@@ -66,6 +70,7 @@ class SimulatedNode(SimulatedSupervisor):
         self.runner = around.runner_for(self)
         self._incarnations = 0
         self._meeting = Meeting()
+        self.feeder = SimulatedFeeder(around.world, self, manager.watchdog_ms)
 
     @property
     def wall(self) -> int:
@@ -78,6 +83,25 @@ class SimulatedNode(SimulatedSupervisor):
 
     def _hang_up(self) -> None:
         self.around.hang_up(self)
+
+    def _end_feeder(self, *, disarms: bool) -> None:
+        self.feeder.end(disarms=disarms)
+
+    def renewals(self) -> Renewals:
+        """Return what the engine has last written for the feeder. Corosync's writes nothing."""
+        return Renewals()
+
+    def self_fence(self, cause: str) -> None:
+        """Reset the machine, as its feeder or its watchdog does."""
+        self.around.world.note(self.name, f"is reset: {cause}")
+        self.around.notify(lambda observer: observer.self_fenced(self.name, cause))
+        self.power_off()
+        self.around.world.after(REBOOT_NS, self.boot)
+
+    def pause(self, duration: int, *, with_watchdog: bool) -> None:
+        """Let all of the cluster software stand still. The watchdog of a paused virtual machine stands still, too."""
+        self.feeder.stop(duration, with_watchdog=with_watchdog)
+        self.stop_process("both", duration)
 
     def _start_manager(self, boot: int) -> None:
         machine = self.machine
@@ -105,7 +129,9 @@ class SimulatedNode(SimulatedSupervisor):
             base=disk.position,
             dirty=disk.dirty,
             forked=disk.forked,
+            promises=disk.promises,
         )
+        self.feeder.on_manager_started()
         self.learns(
             ev.Started(
                 boot_id=machine.boot_id,
@@ -198,7 +224,7 @@ class SimulatedNode(SimulatedSupervisor):
                         else None
                     ),
                 )
-            case fx.SaveState() | fx.SavePromise() | fx.AppendJournal():
+            case fx.SaveState() | fx.SavePromise() | fx.SavePromiseTable() | fx.AppendJournal():
                 self._save(effect)
             case fx.SaveFork():
                 self.machine.disk.forks[effect.name] = effect.cib.serialize()
@@ -212,6 +238,10 @@ class SimulatedNode(SimulatedSupervisor):
                 clock.after(max(0, effect.at - clock.now), lambda: self._switch_engine(effect, run))
             case fx.SaveFacts():
                 self.machine.facts = effect.data
+            case fx.TellFeeder():
+                self.feeder.tell(effect.terms)
+            case fx.RunAgent() if (refusal := self.feeder.refusal(effect)) is not None:
+                self.learns_later(MILLISECOND, refusal)
             case fx.RunAgent():
                 self.runner.run(effect)
             case fx.RunFenceAgent():
@@ -277,6 +307,7 @@ class SimulatedNode(SimulatedSupervisor):
             self.kill_manager()
         elif effect.how == "left":
             self.departed = True
+            self.feeder.end(disarms=effect.is_emptied)
             self.machine.knows_all = False
             self._end(self.manager_process)
             self.manager = None
@@ -286,11 +317,11 @@ class SimulatedNode(SimulatedSupervisor):
             self.around.notify(lambda observer: observer.ended_itself(self.name, effect.cause))
             self.power_off()
             if effect.how == "reboot":
-                self.around.world.after(8 * SECOND, self.boot)
+                self.around.world.after(REBOOT_NS, self.boot)
 
     # ---- disk ------------------------------------------------------------------------------------
 
-    def _save(self, effect: fx.SaveState | fx.SavePromise | fx.AppendJournal) -> None:
+    def _save(self, effect: DiskWrite) -> None:
         """Durable after a moment, in the order of asking (one thread writes); a crash before that loses it."""
         data = effect.document() if isinstance(effect, fx.SaveState) else b""
         run, boot = self.manager_process.run, self.machine.boot
@@ -298,9 +329,7 @@ class SimulatedNode(SimulatedSupervisor):
         disk.busy_until = max(disk.busy_until, clock.now + self.around.between(*disk.delay_ns))
         clock.after(disk.busy_until - clock.now, lambda: self._saved(effect, data, run, boot))
 
-    def _saved(
-        self, effect: fx.SaveState | fx.SavePromise | fx.AppendJournal, data: bytes, run: int, boot: int
-    ) -> None:
+    def _saved(self, effect: DiskWrite, data: bytes, run: int, boot: int) -> None:
         machine = self.machine
         if not machine.is_on or machine.boot != boot:
             return
@@ -319,6 +348,8 @@ class SimulatedNode(SimulatedSupervisor):
                 disk.promised = max(disk.promised, effect.promised)
                 disk.lineage = max(disk.lineage, effect.lineage)
                 disk.dirty, disk.forked = effect.dirty, effect.forked
+            case fx.SavePromiseTable():
+                disk.promises = effect.data
             case fx.AppendJournal():
                 disk.journal.extend(effect.records)
         self.learns(ev.Saved(key=effect.key))

@@ -55,6 +55,9 @@ class Observer:
     def ended_itself(self, node: str, cause: str) -> None:
         """A node switches itself off, or reboots."""
 
+    def self_fenced(self, node: str, cause: str) -> None:
+        """A node is reset by its feeder or its watchdog."""
+
     def granted(self, arbiter: Arbiter, holder: str) -> None:
         """An arbiter has given its grant to another node."""
 

@@ -126,7 +126,7 @@ class SimulatedRemote(SimulatedNode):
 
     def learns(self, event: ev.Outer) -> None:
         """What agents and timers tell."""
-        if self.daemon is None or isinstance(event, ev.FileRead | ev.RemoteHeard | ev.RemoteLost):
+        if self.daemon is None or isinstance(event, ev.FeederReported | ev.FileRead | ev.RemoteHeard | ev.RemoteLost):
             return
         now, wall = self.around.world.now, self.wall
         if wall != self._wall_told:

@@ -108,6 +108,7 @@ class SimulatedSupervisor:
             process.end()
             process.forget_failures()
         self.manager = None
+        self._end_feeder(disarms=True)
         self._engine_loses_power()
         if was_on:
             self._hang_up()
@@ -141,6 +142,7 @@ class SimulatedSupervisor:
         self.gave_up = True
         self._to_engine(engine_ev.StopRequested(cause="the manager fails again and again"))
         self._end(self.engine_process)
+        self._end_feeder(disarms=False)
         self.around.refuse(self.name)
 
     def kill_engine(self) -> None:
@@ -244,6 +246,9 @@ class SimulatedSupervisor:
         raise NotImplementedError
 
     def _hang_up(self) -> None:
+        raise NotImplementedError
+
+    def _end_feeder(self, *, disarms: bool) -> None:
         raise NotImplementedError
 
     def hears(self, event: group.EngineEvent) -> None:

@@ -335,7 +335,7 @@ def test_a_member_that_is_still_joining_the_new_view_is_not_lost(joining: tuple[
 
 def test_the_moment_of_thought_comes_once_for_each_loss_and_is_bounded() -> None:
     one = ArbitrationRig(LOCK)
-    one.machine.noted(quorate=True)
+    one.machine.noted(one.now, quorate=True)
     one.view()
     moment = 2 * LOCK.timeout_ms * MILLISECOND
     began = one.now
@@ -350,7 +350,7 @@ def test_the_moment_of_thought_comes_once_for_each_loss_and_is_bounded() -> None
 
 def test_an_objection_counts_and_silence_when_the_last_word_has_run_out() -> None:
     one = ArbitrationRig(GATE)
-    one.machine.noted(quorate=True)
+    one.machine.noted(one.now, quorate=True)
     one.view()
     assert one.machine.standing(one.now).unheard == ("gate",)
     one.answer(Verdict.CLEAR)

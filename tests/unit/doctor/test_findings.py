@@ -178,7 +178,6 @@ BITES: list[tuple[str, Severity, Facts]] = [
     ("arbiter-is-node", W, facts(ARBITRATED.replace("192.0.2.9", "10.0.0.2"))),
     ("arbiter-is-node", U, facts(ARBITRATED.replace("192.0.2.9", "localhost"))),
     ("grace-short", W, facts(SETTINGS.replace('node = "n1"', 'node = "n1"\nmanager_grace_ms = 500', 1))),
-    ("watchdog-short", W, facts(SETTINGS + WATCHDOG + "timeout_ms = 9000\n")),
     ("watchdog-wait-short", U, facts(ARBITRATED, pair_cib(POWER, have_watchdog="true", stonith_watchdog_timeout="10s"))),
     ("watchdog-wait-short", U, facts(ARBITRATED + WATCHDOG, pair_cib(POWER, have_watchdog="true", stonith_watchdog_timeout="10s"))),
     ("watchdog-wait-short", W, facts(ARBITRATED + WATCHDOG, pair_cib(POWER, have_watchdog="true", stonith_watchdog_timeout="20s"))),

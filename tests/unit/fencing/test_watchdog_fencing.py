@@ -2,18 +2,15 @@
 
 from __future__ import annotations
 
-import msgspec
 import pytest
 
 from quorate.core import effects as fx
-from quorate.core.fencing.watchdog_fencing import UNARMED, HadQuorum, SelfFence
 from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
-from quorate.model.cib import status
-from quorate.model.ids import SECOND
+from quorate.model.ids import MILLISECOND
 from quorate.model.messages import protocol
 from tests.build import device
-from tests.unit.controller.rig import RIGHTS, ControllerRig, cib_with
+from tests.unit.controller.rig import ControllerRig, cib_with
 
 from .test_fencer import request_for, requests, results, want
 
@@ -24,13 +21,18 @@ def rig_with(options: dict[str, str], node: str = "n1", resources: str = "", top
     rig = ControllerRig(cib_with(options, resources=resources, topology=topology), node=node)
     rig.dc = "n1"
     rig.presence(n1="online", n2="online", n3="online")
-    rig.situation(exclusive=True)
+    rig.situation(exclusive=True, watchdogs=("n1", "n2", "n3"))
     return rig
+
+
+def promise_of_n3(rig: ControllerRig, wait_ms: int = 8_000) -> dict[str, object]:
+    """Return what the situation says of n3 if the wait for its promise begins now."""
+    return {"lapses": (("n3", wait_ms),), "lapsed_at": (("n3", rig.now + wait_ms * MILLISECOND),), "watchdogs": ("n1", "n2", "n3")}
 
 
 def lost(rig: ControllerRig, **changes: object) -> None:
     rig.presence(n3="lost")
-    rig.situation(**({"exclusive": True} | changes))
+    rig.situation(**({"exclusive": True} | promise_of_n3(rig) | changes))
 
 
 def stops(rig: ControllerRig) -> list[str]:
@@ -41,7 +43,7 @@ def test_a_lost_node_counts_as_fenced_once_its_watchdog_has_surely_fired() -> No
     rig = rig_with(WATCHDOG)
     lost(rig)
     want(rig)
-    assert requests(rig)[0].devices == ("watchdog",)
+    assert requests(rig)[0].devices == ("watchdog", "(lapse)")
     rig.wait(9_900)
     assert results(rig) == [] and rig.agents() == []
     rig.wait(200)
@@ -58,7 +60,7 @@ def test_the_wait_begins_anew_when_the_view_changes() -> None:
     rig.synced = False
     rig.situation()
     rig.synced = True
-    rig.situation(exclusive=True)
+    lost(rig)
     rig.wait(6_000)
     assert results(rig) == []
     rig.wait(4_100)
@@ -66,29 +68,46 @@ def test_the_wait_begins_anew_when_the_view_changes() -> None:
 
 
 @pytest.mark.parametrize(
-    ("options", "exclusive"),
+    ("options", "has_promise"),
     [
         ({"stonith-watchdog-timeout": "10s"}, True),  # nobody has a watchdog
         ({"have-watchdog": "true"}, True),  # it is not to be relied upon
         ({"have-watchdog": "true", "stonith-watchdog-timeout": "-1"}, True),  # not known here how long
-        (WATCHDOG, False),  # the other side may have the same right, and goes on
+        (WATCHDOG, False),  # the node has promised nothing
     ],
 )
-def test_where_the_watchdog_is_not_counted_on(options: dict[str, str], exclusive: bool) -> None:
+def test_where_the_watchdog_is_not_counted_on(options: dict[str, str], has_promise: bool) -> None:
     rig = rig_with(options)
-    lost(rig, exclusive=exclusive)
+    lost(rig, **({} if has_promise else {"lapses": (), "lapsed_at": ()}))
     want(rig)
     rig.wait(25_000)
-    assert not any(result.confirmed for result in results(rig))
-    assert rig.state.presence("n3") is Presence.LOST
+    assert not any(result.confirmed and result.device == "watchdog" for result in results(rig))
+    assert rig.state.presence("n3") is (Presence.LAPSED if has_promise else Presence.LOST)
 
 
-def test_a_watchdog_that_its_node_could_not_arm_is_not_counted_on() -> None:
+def test_a_node_that_promised_only_to_stop_its_services_is_not_said_to_be_off() -> None:
     rig = rig_with(WATCHDOG)
-    status.set_attribute(rig.state.cib, "n3", UNARMED, "1")
-    lost(rig)
+    lost(rig, watchdogs=("n1", "n2"))
     want(rig)
     rig.wait(25_000)
+    assert [result.device for result in results(rig) if result.confirmed] == ["(lapse)"]
+
+
+def test_a_promise_that_is_longer_than_the_watchdog_timeout_is_waited_for() -> None:
+    rig = rig_with(WATCHDOG)
+    lost(rig, **promise_of_n3(rig, 14_000))
+    want(rig)
+    rig.wait(13_900)
+    assert results(rig) == []
+    rig.wait(200)
+    assert results(rig)[0].confirmed
+
+
+def test_a_member_is_not_counted_off_by_time_while_it_stays_in_the_view() -> None:
+    rig = rig_with(WATCHDOG)
+    want(rig)
+    assert requests(rig)[0].devices == ("watchdog",)
+    rig.wait(60_000)
     assert not any(result.confirmed for result in results(rig))
 
 
@@ -108,7 +127,8 @@ def test_a_real_device_comes_first_and_a_level_may_name_the_watchdog() -> None:
     lost(rig)
     want(rig)
     rig.agent_exits(rc=1)
-    assert not results(rig)[0].confirmed, "Pacemaker too uses the watchdog only where there is no other device"
+    rig.wait(10_100)
+    assert results(rig)[0].device != "watchdog", "Pacemaker too uses the watchdog only where there is no other device"
     levels = (
         '<fencing-level id="l1" target="n3" index="1" devices="f"/>'
         '<fencing-level id="l2" target="n3" index="2" devices="watchdog"/>'
@@ -126,12 +146,12 @@ def test_a_device_may_stand_for_the_watchdogs_of_some_nodes() -> None:
     rig = rig_with(WATCHDOG, resources=some)
     lost(rig)
     want(rig)
-    assert requests(rig)[0].devices == ("dogs",)
+    assert requests(rig)[0].devices == ("dogs", "(lapse)")
     rig.wait(10_100)
     assert results(rig)[0].confirmed and rig.agents() == []
     assert rig.fencer.devices(rig.state, "n2") == ()
     rig = rig_with({}, resources=some)
-    lost(rig)
+    lost(rig, lapses=(), lapsed_at=(), watchdogs=())
     want(rig)
     rig.wait(20_000)
     assert not any(result.confirmed for result in results(rig)), "nobody is known to have a watchdog"
@@ -147,40 +167,6 @@ def test_a_member_that_hears_of_it_ends_itself() -> None:
     rig = rig_with(WATCHDOG, node="n3")
     rig.foreign(request_for("n1", devices=("f",)))
     assert stops(rig) == []
-
-
-@pytest.mark.parametrize("synced", [True, False])
-def test_a_node_that_lost_its_quorum_ends_itself_in_half_the_time_that_the_others_wait(synced: bool) -> None:
-    rig = rig_with(WATCHDOG, node="n3")
-    without = msgspec.structs.replace(RIGHTS, quorate=False, fence=False, keep=False, take_over=False)
-    rig.synced = synced
-    rig.situation(rights=without)
-    rig.wait(4_900)
-    assert stops(rig) == []
-    rig.wait(200)
-    assert stops(rig) == ["reboot"]
-
-
-def test_a_node_in_a_majority_whose_disks_are_slow_stays() -> None:
-    """Nobody outside its view can have quorum, so nobody counts on its end."""
-    rig = rig_with(WATCHDOG, node="n3")
-    rig.synced = False
-    rig.situation(unrivalled=True)
-    rig.wait(60_000)
-    assert stops(rig) == []
-    rig.situation(unrivalled=False)
-    rig.wait(5_100)
-    assert stops(rig) == ["reboot"]
-
-
-def test_a_manager_that_is_started_again_goes_on_counting() -> None:
-    wait_ms, lost_at = 10_000, 100 * SECOND
-    former, later = SelfFence("n3"), SelfFence("n3")
-    former.quorum = HadQuorum(ever=True, outvoted_since=lost_at)
-    (timer,) = later.recall(former.quorum, lost_at + 3 * SECOND, wait_ms)
-    assert isinstance(timer, fx.SetTimer) and timer.at == lost_at + 5 * SECOND
-    assert later.timer(timer.at - 1, wait_ms) == []
-    assert isinstance(later.timer(timer.at, wait_ms)[-1], fx.StopNode)
 
 
 def test_a_member_that_is_to_be_fenced_over_the_disk_does_not_wait_for_the_letter() -> None:
@@ -211,27 +197,12 @@ def test_who_is_coming_back_during_the_wait_is_no_failure() -> None:
     assert [(result.confirmed, result.void) for result in results(rig)] == [(False, True)]
 
 
-def test_a_short_interruption_costs_nothing_and_one_that_never_had_quorum_waits_for_it() -> None:
-    without = msgspec.structs.replace(RIGHTS, quorate=False, fence=False, keep=False, take_over=False)
-    rig = rig_with(WATCHDOG, node="n3")
-    rig.situation(rights=without)
-    rig.wait(4_000)
-    rig.situation(exclusive=True)
-    rig.wait(10_000)
-    assert stops(rig) == []
-    rig = ControllerRig(cib_with(WATCHDOG), node="n3")
-    rig.presence(n3="online")
-    rig.situation(rights=without)
-    rig.wait(30_000)
-    assert stops(rig) == []
-
-
 # ---- a lapsed right -------------------------------------------------------------------------------------------------
 
 
 def test_a_lapsed_right_is_the_last_way() -> None:
     rig = rig_with({}, resources=device("f", pcmk_host_list="n3", pcmk_reboot_retries="1"))
-    lost(rig, lapses=(("n3", 8_000),))
+    lost(rig)
     want(rig)
     rig.agent_exits(rc=1)
     assert results(rig) == []
@@ -253,7 +224,7 @@ def test_a_node_whose_right_lapsed_is_not_told_to_go_down() -> None:
 
 def test_a_node_that_is_here_does_not_lapse() -> None:
     rig = rig_with({})
-    rig.situation(exclusive=True, lapses=(("n3", 8_000),))
+    rig.situation(exclusive=True, **promise_of_n3(rig))
     want(rig)
     rig.wait(9_000)
     assert not any(result.confirmed for result in results(rig))

@@ -4,19 +4,15 @@ from __future__ import annotations
 
 from typing import Any
 
-import msgspec
 import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.fencing.watchdog_fencing import UNARMED
-from quorate.core.manager import Manager
-from quorate.core.manager.arbitration_inputs import KEEP_TIMER
 from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Operation, Question, Verdict
 from quorate.model.engine import group
-from quorate.model.entries import Position
 from quorate.model.ids import MILLISECOND, SECOND, ViewId
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
@@ -259,27 +255,8 @@ def test_a_node_that_boots_alone_and_is_objected_to_does_not_reboot_for_ever() -
     assert not any(isinstance(effect, fx.StopNode) for effect in nodes.effects["n1"])
 
 
-def test_what_has_not_stopped_in_time_takes_the_node_down() -> None:
-    nodes = WithArbiters(LOCK)
-    nodes.views((1, 2))
-    web = entries.ActionRequest(
-        key="1:1:0:u", node="n2", executor="n2", resource="web", agent_class="ocf", provider="p", agent="d", operation="start",
-        interval_ms=0, timeout_ms=1, target_rc=0, parameters={}, meta={},
-    )  # fmt: skip
-    nodes.managers["n2"].executor.recall([web])
-    nodes.views((1,), (2,))
-    nodes.later(600)
-    assert not nodes.rights("n2").keep
-    timers = {effect.name: effect.at for effect in nodes.effects["n2"] if isinstance(effect, fx.SetTimer)}
-    nodes.now += 20 * SECOND
-    assert nodes.now - SECOND < timers["arbitration-keep"] <= nodes.now
-    nodes.give("n2", ev.TimerFired(name="arbitration-keep"))
-    stops = [effect for effect in nodes.effects["n2"] if isinstance(effect, fx.StopNode)]
-    assert [stop.how for stop in stops] == ["reboot"] and "web" in stops[0].cause
-
-
 @pytest.mark.parametrize("verdict", [Verdict.CLEAR, Verdict.OBJECTS])
-def test_what_the_policy_demote_lets_stay_ends_no_node_unless_an_arbiter_objects(verdict: Verdict) -> None:
+def test_what_the_policy_demote_lets_stay_is_not_stopped_unless_an_arbiter_objects(verdict: Verdict) -> None:
     nodes = WithArbiters(GATE, count=3, watchdog_ms=15_000)
     nodes.views((1, 2, 3))
     assert set_option(nodes, 1, "no-quorum-policy", "demote") == 0
@@ -291,25 +268,8 @@ def test_what_the_policy_demote_lets_stay_ends_no_node_unless_an_arbiter_objects
     nodes.words = {("n1", "gate"): verdict}
     nodes.views((1,), (2, 3))
     nodes.later(20_000)
-    nodes.give("n1", ev.TimerFired(name="arbitration-keep"))
     done = [type(effect) for effect in nodes.effects["n1"] if isinstance(effect, (fx.RunAgent, fx.StopNode))]
-    assert done == ([] if verdict is Verdict.CLEAR else [fx.RunAgent, fx.StopNode])
-
-
-def test_a_manager_that_is_started_again_has_no_second_longest_stop() -> None:
-    nodes = WithArbiters(LOCK)
-    nodes.views((1, 2))
-    nodes.views((1,), (2,))
-    nodes.later(600)
-    lost_at = nodes.now
-    facts = [effect.data for effect in nodes.effects["n2"] if isinstance(effect, fx.SaveFacts)][-1]
-    nodes.now += 19 * SECOND
-    again = Manager(nodes.managers["n2"].configuration)
-    stored = ev.StoredState(promised=0, position=Position(0, 0), cib=None)
-    boot_id = nodes.managers["n2"]._cluster.boot_id
-    started = again.handle(ev.Started(boot_id=boot_id, incarnation=99, stored=stored, wall=1, facts=facts), nodes.now)
-    timers = {effect.name: effect.at for effect in started if isinstance(effect, fx.SetTimer)}
-    assert lost_at + 19 * SECOND < timers["arbitration-keep"] <= lost_at + 30 * SECOND
+    assert done == ([] if verdict is Verdict.CLEAR else [fx.RunAgent])
 
 
 def test_a_manager_that_is_started_again_has_its_moment_of_thought() -> None:
@@ -325,22 +285,13 @@ def test_a_manager_that_is_started_again_has_its_moment_of_thought() -> None:
     assert not nodes.rights("n1").keep, "one moment for one loss of quorum"
 
 
-def test_who_has_stopped_stays_up() -> None:
-    nodes = WithArbiters(LOCK)
-    nodes.views((1, 2))
-    nodes.views((1,), (2,))
-    nodes.now += 20 * SECOND
-    nodes.give("n2", ev.TimerFired(name="arbitration-keep"))
-    assert not any(isinstance(effect, fx.StopNode) for effect in nodes.effects["n2"])
-
-
-def test_a_right_that_lapses_is_told_with_its_wait() -> None:
+def test_a_node_that_states_no_promise_is_waited_for_as_long_as_earlier_releases_need() -> None:
     nodes = WithArbiters(LOCK, watchdog_ms=15_000)
     nodes.views((1, 2))
     nodes.views((1,), (2,))
     lapses = dict(nodes.managers["n1"].situation.lapses)
     least = 4 * 1_000 + 2 * LOCK.timeout_ms + 20_000 + 10_000 + 15_000
-    assert lapses == {"n2": least + least // 100}
+    assert lapses == {"n2": least + least // 100 + 1_000}
     assert nodes.managers["n2"].situation.lapses == (), "without the right to fence there is nothing to wait for"
 
 
@@ -496,16 +447,3 @@ def test_the_engine_gone_ends_what_was_granted() -> None:
     nodes.give("n1", ev.FromEngine(event=group.EngineGone(cause="killed")))
     assert nodes.managers["n1"].arbitration_inputs.standing(nodes.now).granted == 0
     assert nodes.managers["n1"].state.presence("n2") is Presence.LOST
-
-
-@pytest.mark.parametrize("keeps", [True, False])
-def test_a_node_that_no_arbiter_binds_any_more_does_not_end_itself(keeps: bool) -> None:
-    """The arbiter was removed while this node was away: it learns that when it has come back, and may keep what it runs."""
-    nodes = WithArbiters(LOCK)
-    manager = nodes.managers["n1"]
-    judge, cluster = manager.arbitration_inputs, manager._cluster
-    judge.keepless_since = nodes.now
-    cluster.configuration = msgspec.structs.replace(cluster.configuration, arbiters=())
-    situation = msgspec.structs.replace(manager.situation, rights=msgspec.structs.replace(manager.situation.rights, keep=keeps))
-    assert fx.CancelTimer(name=KEEP_TIMER) in judge._situation_changed(manager.situation, situation, nodes.now)
-    assert judge.keepless_since is None

@@ -46,8 +46,9 @@ class Several:
         self.managers[name] = Manager(
             ManagerConfiguration(cluster="c", node=name, nodes=self.nodes, **self.options)
         )
+        tables = [effect.data for effect in self.effects.get(name, ()) if isinstance(effect, fx.SavePromiseTable)]
         self.answers[name], self.effects[name] = [], []
-        stored = ev.StoredState(promised=0, position=Position(0, 0), cib=None)
+        stored = ev.StoredState(promised=0, position=Position(0, 0), cib=None, promises=tables[-1] if tables else b"")
         started = ev.Started(boot_id=boot_id, incarnation=incarnation, stored=stored, wall=1_700_000_000, facts=facts)
         self.give(name, started)
 
@@ -57,7 +58,7 @@ class Several:
             match effect:
                 case fx.ToEngine(request=group.Submit() as submit):
                     self.wire.append((name, submit))
-                case fx.SaveState(key=key) | fx.SavePromise(key=key) | fx.AppendJournal(key=key):
+                case fx.SaveState(key=key) | fx.SavePromise(key=key) | fx.SavePromiseTable(key=key) | fx.AppendJournal(key=key):
                     if name not in self.disk_hangs:
                         self.give(name, ev.Saved(key=key))
                 case fx.Answer():

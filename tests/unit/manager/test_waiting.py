@@ -6,7 +6,6 @@ from typing import Any
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.fencing.watchdog_fencing import HadQuorum
 from quorate.core.quorum.conditions import Presence
 from quorate.model.engine import group
 from quorate.model.graph import Graph
@@ -82,11 +81,11 @@ def test_a_wait_ends_in_words_when_its_time_is_over():
 
 def test_who_has_left_is_not_counted_upon_when_it_starts_again():
     """The last of all to leave had lost its quorum then: the others are off too, and nobody counts on its end."""
-    nodes = Cluster(3)
+    nodes = Cluster(3, watchdog_ms=15_000)
     nodes.views((1, 2, 3))
     nodes.schedule()
     nodes.views((1,), (2,), (3,))
-    assert nodes.managers["n1"].fencer.self_fence.quorum.outvoted_since is not None
+    assert nodes.managers["n1"].feeder_link.had_quorum
     nodes.views((1, 2))
     nodes.views((1,), (2,))
     nodes.give("n1", ev.FromEngine(event=group.EngineGone(cause="stopped")))
@@ -94,7 +93,7 @@ def test_who_has_left_is_not_counted_upon_when_it_starts_again():
     facts = [effect.data for effect in nodes.effects["n1"] if isinstance(effect, fx.SaveFacts)][-1]
     assert any(isinstance(effect, fx.StopNode) and effect.how == "left" for effect in nodes.effects["n1"])
     nodes.boot("n1", "b-n1", incarnation=8, facts=facts)
-    assert nodes.managers["n1"].fencer.self_fence.quorum == HadQuorum()
+    assert not nodes.managers["n1"].feeder_link.had_quorum
 
 
 def test_a_restarted_manager_shows_the_scheduler_who_had_left():

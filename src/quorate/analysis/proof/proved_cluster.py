@@ -6,6 +6,7 @@ switches, of which each knows its machines; watchdogs; and what the status secti
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Callable, Collection, Iterable
 from functools import partial
 
@@ -27,7 +28,7 @@ from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.containers import add_containers
 from quorate.simulation.faults.nodes import ServiceDies, StopProcess
 from quorate.simulation.faults.surroundings import RemoteCut
-from quorate.simulation.node import SimulatedNode
+from quorate.simulation.node import REBOOT_NS, SimulatedNode
 from quorate.simulation.observers import Observer
 from quorate.simulation.remotes import SimulatedRemote
 from quorate.simulation.services import plain
@@ -101,18 +102,14 @@ class ProvedCluster(SimulatedCluster):
         self.guests = Guests(self, self.watch, provided, containers(cib))
         self.guest_names = frozenset(provided.values())
         self.machines = machines(self.power.values(), tuple(self.places))
-        self.observers += [self.watch, _Pings(self), *([self.guests] if provided else [])]
+        self.observers += [self.watch, _Pings(self), _Resets(self), *([self.guests] if provided else [])]
         self._attributes = _attributes(cib, tuple(self.places))
         self._tickets = cib.status.find("tickets")
         for link in settings.links:
             if isinstance(link, SerialLink):
                 self._join_two(link)
-        if settings.watchdog.device:
-            self._starves_ns = (disk_timing.STALE_MS + settings.watchdog.timeout_ms) * MILLISECOND
-            self._patience_ns = (settings.manager_stall_ms + settings.watchdog.timeout_ms) * MILLISECOND
-            self._fed: dict[str, int] = {}
-            self._armed: set[str] = set()  # boots; membership only
-            self.world.after(SECOND, self._look_at_watchdogs)
+        for node in self.nodes.values():
+            node.feeder.is_healthy = functools.partial(self._is_content, node)
 
     def _join_two(self, link: SerialLink) -> None:
         for a in self.nodes.values():
@@ -349,23 +346,17 @@ class ProvedCluster(SimulatedCluster):
         votes = {each.id: each.votes for each in self.settings.nodes}
         return view is not None and 2 * sum(votes.get(member, 0) for member in view.members) > sum(votes.values())
 
-    def _look_at_watchdogs(self) -> None:
-        now, awake = self.world.now, {node.name for node in self.awake()}
-        for name, node in self.nodes.items():
-            boot = node.machine.boot_id
-            is_content = name in awake and self._is_content(node)
-            if is_content:
-                self._armed.add(boot)
-            is_idle = name in awake and boot not in self._armed
-            patience_ns = self._starves_ns if name in awake else self._patience_ns
-            if is_content or is_idle or not node.machine.is_on or node.departed or boot not in self._fed:
-                self._fed[boot] = now
-            elif now - self._fed[boot] >= patience_ns:
-                self.world.note(name, "the watchdog strikes")
-                self.watch.struck.add(name)
-                node.power_off()
-                self.world.after(BOOT_NS, lambda node=node: self._boots(node))  # type: ignore[misc]
-        self.world.after(SECOND, self._look_at_watchdogs)
+
+class _Resets(Observer):
+    """Notes the nodes that self-fence, and their next boot."""
+
+    def __init__(self, cluster: ProvedCluster) -> None:
+        self._cluster = cluster
+
+    def self_fenced(self, node: str, cause: str) -> None:
+        cluster = self._cluster
+        cluster.watch.struck.add(node)
+        cluster.world.after(REBOOT_NS, lambda: cluster._boots(cluster.nodes[node]))
 
 
 class _Pings(Observer):

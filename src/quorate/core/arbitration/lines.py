@@ -19,6 +19,7 @@ class ArbiterWord(msgspec.Struct, frozen=True, kw_only=True):
     token: int = 0
     holder: str = ""
     detail: str = ""
+    lineage: int = 0  # that the arbiter has recorded with a grant
 
     def counts(self, now: int) -> bool:
         return self.verdict in POSITIVE and now < self.until
@@ -50,8 +51,8 @@ class ArbiterLine(msgspec.Struct):
     last: ArbiterAnswer | None = None
     last_at: int = 0
     until: dict[int, int] = msgspec.field(default_factory=dict)  # key of a question -> end of its grant, until the log has it
-    renewals_due: int = 0  # grants that must still come by the log, until the arbiter surely knows of a change of the settings
-    renewals_until: int = 0  # the change waits for them no longer than this
+    accepted_lineage: int = 0  # the highest that the arbiter is known to have recorded from this partition
+    counted_token: int = 0  # of the last grant to this node that came through the log
 
     @property
     def votes(self) -> bool:

@@ -14,7 +14,7 @@ happens while one of these waits runs; only the lapse delays no fence device. Se
 | rejoin          | a node that left with services is to be fenced  | `dc-deadtime`                                       |
 | late order      | an order to fence its former boot is still open | until it ends, or hangs: after 15 s at the earliest |
 | boot after it   | such an order has switched the new boot off     | as long as the order took, and 5 s                  |
-| lapse           | the node is lost, and is known to end itself    | until it has stopped for certain                    |
+| lapse           | the node is lost, and has promised to self-fence | until its promise has expired                      |
 
 | Who may end a wait early                  | Which waits                                                             |
 |-------------------------------------------|-------------------------------------------------------------------------|
@@ -156,27 +156,14 @@ def late_order_boot_until(begun_at: int, ended_at: int) -> int:
     return ended_at + (ended_at - begun_at) + BOOT_RESERVE_NS
 
 
-# ---- lapse (manager/arbitration_inputs) ------------------------------------------------------------------------------
-
-DETECTION_TOKENS = 4  # the other side has installed its view by then, or its engine stands still (then the watchdog counts)
+# ---- lapse (manager/watchdog_waits) ----------------------------------------------------------------------------------
 
 
-def lapse_wait_ms(*, token_ms: int, moment_ms: int, stop_ms: int, stall_ms: int, watchdog_ms: int, drift_ppm: int) -> int:
-    """The time after which an absent node that obeys holds nothing any more. `quorum/conditions` says where that is sound.
-
-    The node has to notice the loss, to ask its arbiter (`moment_ms`), and to stop what it runs (`stop_ms`), after which it ends itself.
-    If its manager hangs, the watchdog is not fed after `stall_ms`, and strikes after `watchdog_ms` (0: there is none). All this goes by the
-    node's own clock, which may be slow by `drift_ppm`."""
-    total = DETECTION_TOKENS * token_ms + moment_ms + stop_ms + stall_ms + watchdog_ms
-    return total + -(-total * drift_ppm // 1_000_000)
-
-
-def lapse_until(lost_at: int, granted_at: int, wait_ms: int) -> int:
-    """The end of a lost node's right. It is counted from the last instant at which the node could have had the right to keep: when its
-    loss was agreed here, or since when an arbiter has granted to this side. `lost_at` begins again when somebody joins who may have been
-    with the node. Without fencing the DC then takes the node for off. With fencing this wait delays no device: it is the last way to
-    fence, after all of them."""
-    return max(lost_at, granted_at) + wait_ms * MILLISECOND
+def lapse_until(renewed_until: int, granted_at: int, wait_ms: int) -> int:
+    """The expiry of a lost node's promise. It counts from the last instant at which the node could have been renewed: by a member of this
+    partition, or by an arbiter before it granted to this partition. Without fencing the DC then takes the node for off. With fencing this
+    wait delays no device: it is the last way to fence, after all of them."""
+    return max(renewed_until, granted_at) + wait_ms * MILLISECOND
 
 
 # ---- which step waits for what ---------------------------------------------------------------------------------------

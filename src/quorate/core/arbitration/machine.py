@@ -16,6 +16,8 @@ Decided here:
   other members count from the moment of applying the entry, less one token, within which a member that hears nothing has
   lost the view; so with a long token a longer lease is asked for. The word that nothing is against it counts as long. At the
   end of it the votes are gone, silently.
+* Which lineage an arbiter is told. To acquire a grant, only one that it or a majority has confirmed. A newer one goes with a renewal, so
+  only the holder raises the arbiter's record, and a change that it never heard of outranks nothing there.
 * The moment of thought: how long the right to keep outlives the votes after the loss of a member (`moment_ms`: twice the
   slowest timeout), once for each loss of quorum.
 * Postponing: when each node was lost, and when people are told of a takeover that waits. How long it waits is in `lost_node_waits`.
@@ -29,6 +31,7 @@ acquired under the same epoch: an arbiter refuses questions with an older one.
 from __future__ import annotations
 
 from collections.abc import Callable
+from itertools import takewhile
 
 import msgspec
 
@@ -39,6 +42,7 @@ from quorate.model.arbiters import Arbiter, ArbiterAnswer, Nature, Operation, Qu
 from quorate.model.ids import MILLISECOND, SECOND
 
 from . import lost_node_waits as waits
+from .continuity import Continuity
 from .lines import POSITIVE, ArbiterLine, ArbiterWord, PendingQuestion, lines_of
 from .lost_node_waits import NEVER
 
@@ -46,7 +50,6 @@ TIMER = "arbitration-next"
 LOOK_EVERY = 5  # intervals between two looks at an arbiter whose word is not needed now
 HEAD_START_NS = 500 * MILLISECOND  # of the side that serves: what two healthy nodes differ by in noticing their loss
 RETRY_NS = 200 * MILLISECOND  # before something is said again that the log lost
-RENEWALS = 2  # of a grant while the settings change: the first may have been asked for before they did
 MARGIN_NS = SECOND  # beyond an arbiter's timeout: then its driver is taken to be silent
 
 
@@ -67,7 +70,8 @@ class ArbitrationFacts(msgspec.Struct, frozen=True, kw_only=True):
     """What the manager knows when it computes its situation. `votes`: those of the members that count; `largest`: the most
     that one of them has; `complete`: every node of the electorate is here with its manager: one in its grace may be lost next,
     without a moment of thought. `leads`: what the members serve outweighs what the others did. `joining`: who has said hello in this
-    view, and does not hold the state yet."""
+    view, and does not hold the state yet. `settled`: absent nodes that are known to run nothing; `holding`: those that left with
+    services."""
 
     synced: bool
     is_dc: bool
@@ -78,6 +82,8 @@ class ArbitrationFacts(msgspec.Struct, frozen=True, kw_only=True):
     lost: tuple[LostNode, ...]
     leads: bool = True
     joining: tuple[str, ...] = ()
+    settled: tuple[str, ...] = ()
+    holding: tuple[str, ...] = ()
 
 
 NO_FACTS = ArbitrationFacts(synced=False, is_dc=False, votes=0, largest=0, complete=False, members=(), lost=())
@@ -113,6 +119,11 @@ class Arbitration:
         self.facts = NO_FACTS
         self.lost_at: dict[tuple[str, str], int] = {}  # (node, boot id) -> BOOTTIME ns at which its loss was agreed
         self.granted_at = 0  # BOOTTIME ns since when this view has had a grant; before, another side may have had it
+        self.continuity = Continuity()
+        self.renewal_interval_ns = 0  # a grant on which a promise rests is renewed at least so often; 0: none does
+        self._trusted_lineage: int | None = None  # see `present_lineage`
+        self._durable_lineage = 0
+        self._is_quorate = False
         self._token_ns = token_ms * MILLISECOND
         self._place = place
         self._serves = serves
@@ -155,19 +166,8 @@ class Arbitration:
         self._moved |= {each.name for each in asked if not (each.name in self._given and self._given[each.name].is_one_with(each))}
         self._lines = lines_of([each for each in asked if each.nature is not Nature.POSTPONE], self._lines)
         self._postponing = tuple(each for each in arbiters if each.nature is Nature.POSTPONE)
-        for line in self._lines.values():
-            line.renewals_due = 0
-            if electorate.former is not None and not self.facts.complete:
-                self._renew_for_change(line, now)
         self._recount(now)
         self.version += 1
-
-    def _renew_for_change(self, line: ArbiterLine, now: int) -> None:
-        """Has a grant that counts renewed at once. The change needs it to end, so it waits for half of what is left of it at most."""
-        heard = line.heard
-        if line.votes and heard is not None and heard.counts(now):
-            line.renewals_due, line.next_at = RENEWALS, min(line.next_at, now)
-            line.renewals_until = now + min(RENEWALS * line.arbiter.timeout_ms * MILLISECOND, (heard.until - now) // 2)
 
     # ---- what others ask --------------------------------------------------------------------------------------------
 
@@ -177,15 +177,12 @@ class Arbitration:
         return 2 * max((line.arbiter.timeout_ms for line in self._lines.values()), default=0)
 
     @property
-    def drift_ppm(self) -> int:
-        return max((arbiter.drift_ppm for arbiter in self.arbiters), default=10_000)
-
-    @property
     def lines(self) -> tuple[ArbiterLine, ...]:
         return tuple(self._lines.values())
 
-    def standing(self, now: int, leaving: frozenset[str] | None = None) -> Standing:
-        """What the rights of this side follow from, now. `leaving`: as if these were about to go."""
+    def standing(self, now: int, leaving: frozenset[str] | None = None, lineage: int | None = None) -> Standing:
+        """What the rights of this side follow from, now. `leaving`: as if these were about to go. `lineage`: only grants count with which
+        the arbiter has recorded it."""
         leaving = self.leaving if leaving is None else leaving
         thinking = now < self._grace_until
         granted = awaited = going = arriving = 0
@@ -197,7 +194,7 @@ class Arbitration:
                 before = line.arbiter.weight if name in leaving else 0
                 after = self.coming.get(name, 0)
                 votes = before + after if name in leaving or name in self.coming else line.arbiter.weight
-                if heard is not None and heard.counts(now):
+                if heard is not None and heard.counts(now) and lineage in (None, heard.lineage):
                     granted, going, arriving = granted + votes, going + before, arriving + after
                 elif heard is None:
                     awaited += votes
@@ -212,11 +209,29 @@ class Arbitration:
             grace=thinking,
         )  # fmt: skip
 
-    def knows_change(self, now: int) -> bool:
-        """Whether the arbiters whose grants count here have recorded the lineage of the change that is under way. From then on they refuse
-        a node that was away and has the former settings, also when nobody holds them any more. One that does not answer in time is not
-        waited for."""
-        return not any(line.renewals_due and now < line.renewals_until for line in self._lines.values())
+    @property
+    def needed_token(self) -> int:
+        """The token of the grant on which this partition's quorum rests, or 0 if it needs none."""
+        tokens = (line.heard.token for line in self._lines.values() if line.votes and line.heard is not None)
+        return max(tokens, default=0) if self.facts.votes < self.electorate.needed else 0
+
+    def grant_times(self) -> tuple[list[tuple[int, int, str]], list[tuple[int, int, str]]]:
+        """Return when each grant of this view was asked for, its votes and who asked: by the former settings, and by the next ones."""
+        before, after = [], []
+        for line in self._lines.values():
+            if line.votes and line.heard is not None and line.heard.verdict is Verdict.GRANTED:
+                asked_at = line.heard.until - self._counted_ns(line.arbiter)
+                before.append((asked_at, self._votes_before(line), line.heard.holder))
+                after.append((asked_at, self._votes_after(line), line.heard.holder))
+        return before, after
+
+    def may_be_overtaken(self, now: int) -> bool:
+        """Return whether another partition may have had quorum, by an arbiter's grant, since this one had it."""
+        leases = [self._counted_ns(line.arbiter) for line in self._lines.values() if line.votes]
+        return bool(leases) and not self.continuity.holds(min(leases), now)
+
+    def _counted_ns(self, arbiter: Arbiter) -> int:
+        return msgspec.structs.replace(arbiter, lease_ms=self.lease_ms(arbiter)).counted_ms * MILLISECOND
 
     def postponed(self, now: int) -> tuple[str, ...]:
         """Lost nodes against which nothing may be done yet, sorted."""
@@ -277,10 +292,38 @@ class Arbitration:
         self._advance(now)
         return self._drain()
 
-    def noted(self, *, quorate: bool) -> None:
+    def noted(self, now: int, *, quorate: bool) -> None:
         """The rights that followed: a side that had quorum is given a moment at its next loss."""
-        if quorate:
-            self._armed = True
+        self._armed, self._is_quorate = self._armed or quorate, quorate
+        self._note_continuity(now)
+
+    def recall(self, *, quorate: bool, exclusive_until: int | None) -> None:
+        """Take over what the former manager of this boot knew."""
+        self._armed, self.continuity.exclusive_until = quorate, exclusive_until
+
+    def _note_continuity(self, now: int) -> None:
+        ends = [line.heard.until for line in self._lines.values() if line.votes and line.heard is not None and line.heard.counts(now)]
+        if self._is_quorate and self.facts.synced and ends and self.facts.votes < self.electorate.needed:
+            self.continuity.note(now, leases_until=min(ends))
+        else:
+            self.continuity.note(now, by_nodes=self._is_quorate and self.facts.synced)
+
+    def present_lineage(self, trusted: int, durable: int, now: int) -> list[fx.Effect]:
+        """Set the lineages that arbiters are told: `trusted` to acquire a grant, and `durable` (0: as before) to renew it.
+
+        A grant of this node is renewed at once if there is a newer lineage to record."""
+        self._trusted_lineage = trusted
+        if durable > self._durable_lineage:
+            self._durable_lineage = durable
+            self._hurry_lineage(now)
+            self._advance(now)
+        return self._drain()
+
+    def _hurry_lineage(self, now: int) -> None:
+        for line in self._lines.values():
+            is_own = line.is_holder and line.heard is not None and line.heard.counts(now)
+            if is_own and line.accepted_lineage < self._lineage_for(line, Operation.RENEW, now):
+                line.next_at = min(line.next_at, now)
 
     def answered(self, answer: ArbiterAnswer, now: int) -> list[fx.Effect]:
         line = self._lines.get(answer.arbiter)
@@ -307,15 +350,19 @@ class Arbitration:
         before = line.words.get(entry.holder) if verdict is Verdict.OBJECTS else line.heard
         if verdict is Verdict.GRANTED and not (before is not None and before.counts(now)):
             self.granted_at = now
-        if verdict is Verdict.GRANTED and line.renewals_due:
-            line.renewals_due -= 1
-            line.next_at = now if line.renewals_due else line.next_at
+        if verdict is Verdict.GRANTED and mine:
+            line.counted_token = entry.token
         if line.votes:
             line.words.clear()
         line.words[entry.holder] = ArbiterWord(
-            verdict=verdict, until=until, token=entry.token, holder=entry.holder, detail=entry.detail
+            verdict=verdict, until=until, token=entry.token, holder=entry.holder, detail=entry.detail, lineage=entry.lineage
         )
         line.heard = max(line.words.values(), key=lambda word: word.until)
+        if verdict is Verdict.GRANTED:
+            self._note_continuity(now)
+            self._hurry_lineage(now)
+        if entry.unsettles:
+            self._report("warning", "settled-no-more", arbiter=entry.arbiter, nodes=" ".join(entry.unsettles))
         if before is None or before.verdict is not verdict:
             severity = "warning" if verdict in (Verdict.OBJECTS, Verdict.STALE) else "notice"
             code = "arbiter-objects" if verdict is Verdict.OBJECTS else "arbiter-says"
@@ -341,12 +388,12 @@ class Arbitration:
         self._advance(now)
         return self._drain()
 
-    def leave(self, now: int) -> list[fx.Effect]:
+    def leave(self, now: int, *, releases: bool = True) -> list[fx.Effect]:
         """Release this node's leases as it leaves cleanly, so that others need not wait for them to run out. Nothing is asked any more."""
         self._has_left = True
         for line in self._lines.values():
             if line.votes and line.is_holder:
-                if now >= line.lost_until:  # else it runs out by itself
+                if releases and now >= line.lost_until:  # else it runs out by itself
                     self._ask(line, Operation.RELEASE, now)
                 line.is_holder = False
         return self._drain()
@@ -444,9 +491,13 @@ class Arbitration:
                 self._ask(line, Operation.RELEASE, now)
             elif is_counted:
                 self._ask(line, Operation.RENEW, now)
+            elif self._awaits_leaving(line, now):
+                line.next_at = now + RETRY_NS
+                return
             else:
                 self._ask(line, Operation.ACQUIRE, now)
-            line.next_at = now + interval
+            is_renewal = self.renewal_interval_ns > 0 and self.facts.votes < self.electorate.needed
+            line.next_at = now + (min(interval, self.renewal_interval_ns) if is_renewal else interval)
         elif line.is_holder and is_counted:
             if line.arbiter.name not in self._second:  # else it runs out: of two words that take it back one may be lost
                 self._withdraw(line)  # first nobody here counts it any more
@@ -462,9 +513,19 @@ class Arbitration:
                 self._ask(line, Operation.LOOK, now)
             line.next_at = now + (interval if line.arbiter.hold else rest)  # the service may come here meanwhile
 
+    def _awaits_leaving(self, line: ArbiterLine, now: int) -> bool:
+        """Return whether this arbiter is new, and one that the partition still needs has not accepted the lineage yet."""
+        former = self.electorate.former
+        if former is None or self._votes_before(line) or self.facts.votes >= former.needed:
+            return False
+        leaving = [other for other in self._lines.values() if self._votes_before(other)]
+        lineage = self._lineage_for(line, Operation.ACQUIRE, now)
+        accepted = (other for other in leaving if other.heard is not None and other.heard.counts(now) and other.heard.lineage >= lineage)
+        return self.facts.votes + sum(map(self._votes_before, accepted)) < former.needed
+
     def _ask(self, line: ArbiterLine, operation: Operation, now: int) -> None:
         self._key += 1
-        epoch, lineage = self._place()
+        epoch, lineage = self._place()[0], self._lineage_for(line, operation, now)
         arbiter = line.arbiter
         has_lease = line.is_holder and now < line.told_until
         question = Question(
@@ -484,8 +545,20 @@ class Arbitration:
             line.is_holder = True  # from now on: even if the answer is lost
         elif operation is Operation.RELEASE:
             line.unreleased = question.epoch
+            self.continuity.on_release(now)
         line.open = PendingQuestion(question, now, now + arbiter.timeout_ms * MILLISECOND + MARGIN_NS)
         self._out.append(fx.AskArbiter(question=question))
+
+    def _lineage_for(self, line: ArbiterLine, operation: Operation, now: int) -> int:
+        """Return the lineage for a question. Arbiters record a new one in their order, so two partitions never raise one each."""
+        lineage = self._place()[1]
+        if self._trusted_lineage is None or operation not in (Operation.ACQUIRE, Operation.RENEW):
+            return lineage
+        known = max(self._trusted_lineage, line.accepted_lineage)
+        earlier = takewhile(lambda other: other is not line, self._lines.values())
+        words = [other.heard for other in earlier if other.votes and other.heard is not None and other.heard.counts(now)]
+        may_raise = operation is Operation.RENEW and all(word.lineage >= self._durable_lineage for word in words)
+        return min(lineage, max(known, self._durable_lineage) if may_raise else known)
 
     def lease_ms(self, arbiter: Arbiter) -> int:
         """What is asked for."""
@@ -534,6 +607,9 @@ class Arbitration:
             return
         if operation is Operation.LOOK:
             return
+        if answer.verdict is Verdict.STALE and self._is_own_record(asked.question, answer):
+            line.accepted_lineage, line.next_at = answer.lineage, now
+            return
         if answer.verdict is Verdict.STALE:
             self._refused_as_stale(line, asked.question, answer, now)
             if may_tell:
@@ -544,7 +620,7 @@ class Arbitration:
             line.token, line.next_at = answer.token, now  # a question to acquire was carried out late: go on with its token
             return
         if answer.verdict is Verdict.GRANTED:
-            line.token = answer.token
+            line.token, line.accepted_lineage = answer.token, max(line.accepted_lineage, asked.question.lineage)
         elif operation is Operation.RENEW and answer.verdict is Verdict.FREE:
             line.next_at = now  # it has forgotten: ask for it anew
         if answer.verdict is Verdict.HELD:
@@ -555,6 +631,10 @@ class Arbitration:
                 return
         if may_tell:
             self._tell(line, asked, answer, now)
+
+    def _is_own_record(self, question: Question, answer: ArbiterAnswer) -> bool:
+        """Return whether the arbiter refuses because of a lineage that a member gave it in a renewal whose answer was lost."""
+        return question.lineage < answer.lineage <= self._place()[1] and answer.holder in self.facts.members
 
     def _refused_as_stale(self, line: ArbiterLine, question: Question, answer: ArbiterAnswer, now: int) -> None:
         """Within one lineage a number that is merely too low is raised to the one recorded, which proves that this is no late
@@ -601,10 +681,22 @@ class Arbitration:
             token=answer.token,
             holder=answer.holder or (self.node if answer.verdict is Verdict.GRANTED or not line.votes else ""),
             detail=answer.detail[:200],
+            lineage=asked.question.lineage if answer.verdict is Verdict.GRANTED else 0,
+            unsettles=self._unsettled_by(line, answer.token, now) if answer.verdict is Verdict.GRANTED else (),
         )
         if second := self._second.get(word.arbiter):  # members of rule 7 and before count one that gets other votes under two names
             self._out.append(fx.Log(entry=msgspec.structs.replace(word, arbiter=second)))
         self._out.append(fx.Log(entry=word))
+
+    def _unsettled_by(self, line: ArbiterLine, token: int, now: int) -> tuple[str, ...]:
+        """Return the absent nodes that may have had this grant since they were settled.
+
+        The same token, or the next, shows that nobody had it. A node that left with services is suspected only if the token has jumped:
+        after a restart of the whole cluster nothing is known, and it would be fenced for that."""
+        is_only_voter = sum(other.votes for other in self._lines.values()) == 1
+        if not self.may_be_overtaken(now) or (is_only_voter and line.counted_token and 0 <= token - line.counted_token <= 1):
+            return ()
+        return (*self.facts.settled, *(self.facts.holding if line.counted_token else ()))
 
     # ---- postponing -------------------------------------------------------------------------------------------------
 
@@ -644,7 +736,6 @@ class Arbitration:
     def _instants(self, now: int) -> list[int]:
         """What lies ahead by which rights may change."""
         ahead = [line.heard.until for line in self._lines.values() if line.heard is not None and line.heard.counts(now)]
-        ahead += [line.renewals_until for line in self._lines.values() if line.renewals_due and now < line.renewals_until]
         if self._grace_until > now:
             ahead.append(self._grace_until)
         ahead += [at for lost in self.facts.lost if now < (at := self.postponed_until(lost)) < NEVER]

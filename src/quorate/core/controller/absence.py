@@ -2,7 +2,7 @@
 
 Decided here: when four waits of `arbitration/lost_node_waits` begin: for nodes never seen, after a regained quorum, for a manager that is
 gone, and for a node that left with services; which lost nodes are spared for now. Without fencing an absent node is taken for off when its
-right has lapsed, where it is known to obey; else the operator's standing word is all there is, and it is said aloud each time it is used.
+promise has expired. In a cluster that has no promises, `stonith-enabled=false` is all there is, and each use of it is reported.
 """
 
 from __future__ import annotations
@@ -100,6 +100,7 @@ class Absence:
         """Lost nodes whose fencing is held back, and asked for by nobody else. What would only follow from it is not begun either."""
         lost = {name for name in situation.absent if state.presence(name) is Presence.LOST}
         held_back = {name for name in lost if self.is_held_back(name, situation, now, state, patient=False)}
+        held_back |= lost & {*situation.unproven} if situation.rights.fence else set()
         return frozenset(held_back - state.being_fenced)
 
     # ---- without fencing --------------------------------------------------------------------------------------------
@@ -118,6 +119,8 @@ class Absence:
             record = state.nodes.get(name)
             if record is None or record.presence not in (Presence.LOST, Presence.UNSEEN):
                 continue
+            if name in situation.unproven:
+                continue  # it is spared, and the other nodes go on with what they have
             if self.is_held_back(name, situation, now, state, patient=patient):
                 self.awaits_lapse = True
                 continue

@@ -276,6 +276,10 @@ class Controller(ManagerPart):
             case entries.PeerLapsed():
                 self._absence.told(entry)
                 self._want(f"{entry.node} is taken for off ({entry.cause})", AT_ONCE)
+            case entries.ArbiterGrant() if entry.unsettles:
+                self._want(f"{' '.join(entry.unsettles)} may have had the grant of {entry.arbiter}", AT_ONCE)
+            case entries.PromiseStated() | entries.PromisesStored() | entries.LineageOpened():
+                pass
             case entries.IdleAsked() | entries.Noted() | entries.ArbiterGrant() | entries.TakeoverWord():
                 pass  # what follows from them is told by the situation
             case _:

@@ -101,7 +101,6 @@ CODES = (
     "arbiter-faulty",
     "arbiter-is-node",
     "grace-short",
-    "watchdog-short",
     "watchdog-wait-short",
     "watchdog-wait-unused",
     "lease-long",

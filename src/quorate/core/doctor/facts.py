@@ -6,13 +6,13 @@ from collections.abc import Mapping
 
 import msgspec
 
-from quorate.core.quorum.conditions import is_bound, is_sound
 from quorate.model.arbiters import Nature
 from quorate.model.cib import Cib, options_at
 from quorate.model.fencing.devices import Device, read_devices
 from quorate.model.messages import protocol
 from quorate.model.messages.courier import MachineProblem as MachineProblem
 from quorate.model.options import DEFAULTS, ClusterOptions
+from quorate.model.promises import has_feeder
 from quorate.model.settings import Settings
 from quorate.model.state.drills import DrillRecord
 from quorate.model.state.durations import Durations
@@ -108,18 +108,13 @@ def stance_of(facts: Facts) -> Stance:
     votes = any(arbiter.nature is Nature.VOTE for arbiter in settings.arbiters)
     shares = settings.quorum.two_node and len(settings.nodes) == 2
     both = shares or (options.policy == "ignore" and not votes)
+    is_enforced = own_ms > 0 or not options.stonith_enabled
     return Stance(
         fencing=options.stonith_enabled,
         devices=read_devices(cib) if cib is not None else (),
         watchdog_wait_ms=0 if both else options.watchdog_wait_ms,
         policy=options.policy,
         votes=votes,
-        lapses=is_sound(
-            bound=is_bound(own_ms, settings.arbiters),
-            policy=options.policy,
-            shares_quorum=shares,
-            watchdog_ms=own_ms,
-            fencing=options.stonith_enabled,
-        ),
+        lapses=has_feeder(own_ms, settings.arbiters) and options.policy in ("stop", "suicide") and not shares and is_enforced,
         both_may_go_on=both,
     )

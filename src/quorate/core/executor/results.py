@@ -103,6 +103,8 @@ def outcome(event: AgentExited, request: ActionRequest) -> Outcome:
     if request.operation == "notify":  # however it ended: what it tells of must not depend on it
         return OCF_OK, COMPLETE, ""
     told = event.said or event.reason
+    if event.is_refused:
+        return refused(told)
     if event.missing:
         return OCF_NOT_INSTALLED, NOT_INSTALLED, told or say("reasons.no-such-agent", agent=agent_name(request))
     if event.timed_out:

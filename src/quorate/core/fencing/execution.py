@@ -339,7 +339,7 @@ class FenceExecution:
         return turns.wait_ns(now) if turns is not None and is_race else 0
 
     def _ways(self, target: str, state: ReplicatedState) -> Ways:
-        return ways(state.cib, options_at(state.cib, self._wall.local), self._situation, state.presence(target), target)
+        return ways(options_at(state.cib, self._wall.local), self._situation, state.presence(target), target)
 
     def _levels(self, request: entries.FenceRequest, state: ReplicatedState) -> tuple[FenceLevel, ...]:
         usable = self._ways(request.target, state)
@@ -377,7 +377,7 @@ class FenceExecution:
         return max(1, timeout_ms - (now - job.began) // MILLISECOND) if job.began else timeout_ms
 
     def _let_pass(self, job: FenceJob, step: FenceStep, now: int, state: ReplicatedState) -> None:
-        """A virtual device: the target ends itself, or has lost its right, within so long."""
+        """Wait for a virtual device, until the target's promise has expired."""
         if state.presence(job.request.target) is Presence.JOINING:  # in a moment it is back, and spared
             job.passes_at = 0
             self._wait(job, now + SECOND)
@@ -387,15 +387,14 @@ class FenceExecution:
         if not wait_ms:
             self._level_failed(job, say("reasons.device-gone", device=step.device.id), now, state)
             return
-        more_ms = max(0, wait_ms - step.device.wait_ms)  # an arbiter granted later than was known
+        over_at = usable.over_at(step.device)
         if not job.passes_at:
-            job.passes_at = now + (step.device.wait_ms + more_ms) * MILLISECOND
             self._report("notice", "fencing-waits", job, device=step.device.id, wait_ms=str(wait_ms))
-            self._wait(job, job.passes_at)
-        elif now >= job.passes_at + more_ms * MILLISECOND:
+        job.passes_at = over_at or now + SECOND  # a member first has to fence itself and leave the view
+        if now >= job.passes_at:
             self._step_done(job, now, state)
         else:
-            self._wait(job, job.passes_at + more_ms * MILLISECOND)
+            self._wait(job, job.passes_at)
 
     def _knows(self, job: FenceJob, device: Device, now: int, state: ReplicatedState) -> bool:
         """Whether the device can fence the target; if it must be asked, the answer continues the job."""

@@ -91,7 +91,7 @@ class _Counted:
 
 _SAYS_NOTHING = (  # entries after which every node runs what it ran
     entries.AttributeUpdate, entries.ActionCancel, entries.FenceRequest, entries.ArbiterGrant, entries.TakeoverWord, entries.ShutdownAsked,
-    entries.IdleAsked, entries.Noted,
+    entries.IdleAsked, entries.Noted, entries.PromiseStated, entries.PromisesStored, entries.LineageOpened,
 )  # fmt: skip
 
 

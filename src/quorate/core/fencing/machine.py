@@ -50,7 +50,7 @@ from .race import TIMER as LINKS_TIMER
 from .race import LateOrders, OwnLinks, occupied, struck_by
 from .takeover import Takeovers
 from .wall import WallTime
-from .watchdog_fencing import SELF_TIMER, SelfFence, counts_on_target, ways
+from .watchdog_fencing import counts_on_target, ways
 
 LOST_RETRY_NS = 200 * MILLISECOND
 GUARD_MARGIN_NS = 30 * SECOND  # beyond a request's own time, before its outcome counts as unknown
@@ -94,7 +94,6 @@ class Fencer(ManagerPart):
         self._words: dict[str, tuple[entries.FenceResult, int]] = {}  # operators' words on their way, and until when
         self._postponed: set[tuple[str, str]] = set()  # (target, boot id) whose postponement has been told
         self._links = OwnLinks(node, token_ms)
-        self.self_fence = SelfFence(node)
         self.takeovers = Takeovers(node)
         self._liars: dict[str, str] = {}  # as they were last told
         self._configuration_at = -1
@@ -140,7 +139,7 @@ class Fencer(ManagerPart):
         return options_at(state.cib, self._wall.local)
 
     def _levels(self, target: str, state: ReplicatedState, action: str = "off") -> tuple[FenceLevel, ...]:
-        usable = ways(state.cib, self._options(state), self._situation, state.presence(target), target)
+        usable = ways(self._options(state), self._situation, state.presence(target), target)
         return levels_for(state.cib, target, self._facts, usable, action=action, doubted=doubted_for(state, target))
 
     def pursues(self, target: str, action: str, state: ReplicatedState) -> bool:
@@ -211,7 +210,6 @@ class Fencer(ManagerPart):
     def _situation_changed(self, situation: ev.Situation, now: int, state: ReplicatedState) -> None:
         self._situation = situation
         self._incarnation = situation.incarnation
-        self._effects += self.self_fence.situation(situation, now, self._options(state).watchdog_wait_ms)
         self._effects += self._execution.situation(situation, now, state)
         if not situation.synced:
             return
@@ -344,8 +342,6 @@ class Fencer(ManagerPart):
             self._pursue(now, state)
         elif name == GUARD_TIMER:
             self._guard(now, state)
-        elif name == SELF_TIMER:
-            self._effects += self.self_fence.timer(now, self._options(state).watchdog_wait_ms)
         elif name == WORD_TIMER:
             self._say_again(now, state)
         elif name == LINKS_TIMER:

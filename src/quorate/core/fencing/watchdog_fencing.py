@@ -1,12 +1,9 @@
-"""Fencing without a device: the target ends itself, and the others wait until that is certain.
+"""Fencing without a device: the target fences itself, and the other nodes wait until its promise has expired.
 
-Decided here: when the watchdog counts as a device (`stonith-watchdog-timeout`, `have-watchdog`) and when a right that has
-lapsed does (0120: the arbitration says for which node and after how long); when a node ends itself because the others
-count on it. Both are waits and nothing else, so they are worth something only where no other partition can have the right
-to fence at the same time (`Situation.exclusive`), and a wait that a change of view interrupts begins anew: the target may
-have been back meanwhile.
+Two virtual devices stand for that wait. `watchdog` (`stonith-watchdog-timeout`) confirms that the node was reset. `(lapse)` comes after
+all other devices, and confirms only that the node runs no service. When a promise expires is decided in `manager/watchdog_waits`.
 
-Source: Pacemaker Explained, "Fencing" (watchdog-based self-fencing); the project's decision 0120, point 8.
+Source: Pacemaker Explained, "Fencing" (watchdog-based self-fencing); docs/decisions/0500-self-fencing-promises.md.
 """
 
 from __future__ import annotations
@@ -15,8 +12,8 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
-from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.promises.choice import WATCHDOG_AGENT as WATCHDOG_AGENT
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.apply import LAPSE
 from quorate.model.cib import Cib, status
@@ -26,9 +23,7 @@ from quorate.model.options import ClusterOptions
 
 WATCHDOG = "watchdog"  # the name that Pacemaker's fencing topology knows
 DISK_AGENT = "fence_quorate_disk"
-WATCHDOG_AGENT = "fence_watchdog"  # Pacemaker's: a device that stands for the watchdogs of the nodes in its list
-SELF_TIMER = "fencing-self"
-UNARMED = "#watchdog-unarmed"  # transient attribute of a node whose watchdog could not be armed: nobody counts on that
+UNARMED = "#watchdog-unarmed"  # transient attribute of a node whose watchdog could not be armed, for assumed promises
 
 
 class Ways(msgspec.Struct, frozen=True, kw_only=True):
@@ -36,6 +31,8 @@ class Ways(msgspec.Struct, frozen=True, kw_only=True):
 
     watchdog_ms: int = 0
     lapse_ms: int = 0
+    watchdog_at: int = 0  # BOOTTIME ns at which that wait is over; 0 while the target is still a member
+    lapse_at: int = 0
     listens: bool = True  # the target reads letters on the quorum disk, or its watchdog strikes
 
     def watchdog(self) -> Device | None:
@@ -47,6 +44,10 @@ class Ways(msgspec.Struct, frozen=True, kw_only=True):
     def wait_ms(self, device: Device) -> int:
         """How long to wait at present for a virtual device; 0 if it cannot be counted on."""
         return self.lapse_ms if device.id == LAPSE else self.watchdog_ms
+
+    def over_at(self, device: Device) -> int:
+        """Return when the wait for a virtual device is over, or 0 if it has not begun."""
+        return self.lapse_at if device.id == LAPSE else self.watchdog_at
 
 
 NO_WAYS = Ways()
@@ -80,69 +81,15 @@ def may_be_armed(cib: Cib, node: str) -> bool:
     return status.get_attribute(cib, node, UNARMED) is None
 
 
-def ways(
-    cib: Cib, options: ClusterOptions, situation: ev.Situation | None, presence: Presence, target: str
-) -> Ways:
+def ways(options: ClusterOptions, situation: ev.Situation | None, presence: Presence, target: str) -> Ways:
     """What may be counted on for this target now."""
     if situation is None:
         return NO_WAYS
     if presence is Presence.HOLDING:  # it left, its watchdog was disarmed, and its services run on: its silence says nothing
         return Ways(listens=False)
-    here = is_present(presence)
-    hears = presence is not Presence.JOINING  # a member without the view's state may not hear that it is to end
-    counted = hears and (here or situation.exclusive) and may_be_armed(cib, target)
-    return Ways(
-        watchdog_ms=options.watchdog_wait_ms if counted else 0,
-        lapse_ms=dict(situation.lapses).get(target, 0) if not here and situation.exclusive else 0,
-    )
-
-
-class HadQuorum(msgspec.Struct, frozen=True):
-    """Whether this node has had quorum, and since when it is outvoted. `ever`: it has had quorum since it booted. `outvoted_since`:
-    BOOTTIME ns since when it has none, and another partition may have it."""
-
-    ever: bool = False
-    outvoted_since: int | None = None
-
-
-class SelfFence:
-    """Ends this node when it has lost the quorum that it had and the others count on its watchdog. It does so after half
-    of their wait, so that a short interruption costs nothing and a late notice of the loss does no harm. While its view holds
-    the majority there are no such others, however long its disks take to agree. `wait_ms`: theirs; 0: nobody counts on it."""
-
-    def __init__(self, node: str) -> None:
-        self.node = node
-        self.quorum = HadQuorum()
-
-    def recall(self, quorum: HadQuorum, now: int, wait_ms: int) -> list[fx.Effect]:
-        """What an earlier manager of this boot counted goes on: the others wait only once."""
-        self.quorum = quorum
-        return self._set_timer(now, wait_ms)
-
-    def situation(self, situation: ev.Situation, now: int, wait_ms: int) -> list[fx.Effect]:
-        if situation.synced and situation.rights.quorate:
-            self.quorum = HadQuorum(ever=True)
-        elif situation.unrivalled:
-            self.quorum = HadQuorum(ever=self.quorum.ever)
-        elif self.quorum.ever and self.quorum.outvoted_since is None:
-            self.quorum = HadQuorum(ever=True, outvoted_since=now)
-            return self._set_timer(now, wait_ms)
-        return []
-
-    def _set_timer(self, now: int, wait_ms: int) -> list[fx.Effect]:
-        due = self._due(wait_ms)
-        return [] if due is None else [fx.SetTimer(name=SELF_TIMER, at=max(now, due))]
-
-    def _due(self, wait_ms: int) -> int | None:
-        since = self.quorum.outvoted_since
-        return None if since is None or not wait_ms else since + wait_ms * MILLISECOND // 2
-
-    def timer(self, now: int, wait_ms: int) -> list[fx.Effect]:
-        due = self._due(wait_ms)
-        if due is None or now < due:
-            return []
-        cause = f"no quorum for {wait_ms // 2} ms, and the others count on this node's end (stonith-watchdog-timeout)"
-        return [
-            fx.Report(severity="critical", code="self-fencing", fields={"cause": cause}),
-            fx.StopNode(how="reboot", cause=cause),
-        ]
+    lapse_ms = 0 if is_present(presence) else dict(situation.lapses).get(target, 0)
+    lapse_at = dict(situation.lapsed_at).get(target, 0) if lapse_ms else 0
+    is_counted = options.watchdog_wait_ms > 0 and target in situation.watchdogs and (is_present(presence) or lapse_ms > 0)
+    watchdog_ms = max(options.watchdog_wait_ms, lapse_ms) if is_counted else 0
+    watchdog_at = lapse_at + (watchdog_ms - lapse_ms) * MILLISECOND if lapse_ms else 0
+    return Ways(watchdog_ms=watchdog_ms, lapse_ms=lapse_ms, watchdog_at=watchdog_at, lapse_at=lapse_at)

@@ -1,14 +1,12 @@
 """Arbitration within one node's manager: facts in, rights' standing out, and what follows from a right that is gone.
 
-Decided here: what arbitration is told of the replicated state; how long an absent node's right lasts at most (`lapses`);
-that a node whose right to keep has ended, and that has not stopped what it runs by its longest stop, goes down; that one
-objected to by an arbiter with the option `reboot` goes down at once. Where neither an arbiter nor a watchdog is
-configured nothing of this happens: others fence such a node.
+Decided here: what arbitration is told of the replicated state, and that a node stops its services, or reboots with the option `reboot`,
+when an arbiter objects to it. A node that does not stop them in time is reset by its feeder (`core/promises`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
@@ -18,9 +16,8 @@ from quorate.core.effects import Output
 from quorate.core.executor import Executor
 from quorate.core.fencing.last_owners import LastOwners
 from quorate.core.fencing.race import weight
-from quorate.core.fencing.watchdog_fencing import may_be_armed
 from quorate.core.parts import ClusterMoment, ManagerPart
-from quorate.core.quorum.conditions import Presence, all_stops_ms, blocks_takeover, is_bound, is_sound, longest_stop_ms
+from quorate.core.quorum.conditions import Presence, all_stops_ms, blocks_takeover, settled_by
 from quorate.core.quorum.last_man import change_of_voters, next_voters
 from quorate.core.quorum.rights import Standing, present_votes
 from quorate.core.replication.guard import CLIENT
@@ -31,7 +28,6 @@ from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
 
 from .cluster import KnownCluster
-from .effective_token import EffectiveToken
 from .engine_restarts import EngineRestarts
 
 # ---- last man standing -----------------------------------------------------------------------------------------------
@@ -83,7 +79,6 @@ class LastManStanding:
 # ---- the inputs of the arbitration -----------------------------------------------------------------------------------
 
 
-KEEP_TIMER = "arbitration-keep"
 RETURN_TIMER = "arbitration-return"
 _COUNTED = (Presence.ONLINE, Presence.GRACED)
 
@@ -97,20 +92,16 @@ class ArbitrationInputs(ManagerPart):
     )  # fmt: skip
     TIMERS = ("arbitration-",)
 
-    def __init__(self, cluster: KnownCluster, executor: Executor, last_owners: LastOwners, effective_token: EffectiveToken) -> None:
+    def __init__(self, cluster: KnownCluster, executor: Executor, last_owners: LastOwners) -> None:
         configuration = cluster.configuration
         self._cluster = cluster
         self._executor = executor
         self._last_owners = last_owners
-        self._effective_token = effective_token
         self._last_man_standing = LastManStanding(cluster)
-        self.keepless_since: int | None = None
+        self._may_keep = True
         self.ring = (0, 0)  # the view's id without the comings and goings of managers
-        self._stop_at = -1
-        self._stop_ms = 0
         self.engine_restarts = EngineRestarts()
         self._awaited: set[str] = set()  # nodes of which it was told that they are expected back
-        self.unmoved: set[tuple[str, str]] = set()  # (node, boot id): lost in maintenance mode, so nothing stops there
         self.arbitration = Arbitration(
             node=configuration.node,
             cluster=configuration.cluster,
@@ -152,12 +143,6 @@ class ArbitrationInputs(ManagerPart):
     def version(self) -> int:
         return self.arbitration.version + self.engine_restarts.version
 
-    @property
-    def is_bound(self) -> bool:
-        """Whether this node ends itself when it has not stopped in time: others may count on it."""
-        configuration = self._cluster.configuration
-        return is_bound(configuration.watchdog_ms, configuration.arbiters)
-
     # ---- inputs -----------------------------------------------------------------------------------------------------
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
@@ -188,6 +173,7 @@ class ArbitrationInputs(ManagerPart):
         if (view.id.counter, view.id.coordinator) != self.ring:
             self.ring = (view.id.counter, view.id.coordinator)
             self._count_anew(view)
+        self._cluster.log.may_be_overtaken = self.arbitration.may_be_overtaken(now)
         return self.arbitration.view_changed(now)
 
     def _count_anew(self, view: group.View) -> None:
@@ -211,16 +197,15 @@ class ArbitrationInputs(ManagerPart):
         return self.arbitration.lost(event.entry, now)
 
     def _timer(self, name: str, now: int) -> list[Output]:
-        if name == KEEP_TIMER:
-            return self._keep_ends(now)
         if name == VOTERS_TIMER:
             return self._last_man_standing.move(now)
         if name == RETURN_TIMER:
             return self._look_for_returning(now)
         return list(self.arbitration.timer(now))
 
-    def leave(self, now: int) -> list[fx.Effect]:
-        return self.arbitration.leave(now)
+    def leave(self, now: int, *, is_serving: bool) -> list[fx.Effect]:
+        """Give the grants back. One under which services run on expires instead, so the next holder knows that time has passed."""
+        return self.arbitration.leave(now, releases=not (is_serving and self.arbitration.needed_token))
 
     def _machine_lives(self, name: str, now: int) -> list[Output]:
         """A sign that a peer's machine is alive without its engine."""
@@ -269,9 +254,9 @@ class ArbitrationInputs(ManagerPart):
             leads=not lost
             or weight(cluster.state, sorted(counted), with_won=True) > weight(cluster.state, others, with_won=True),
             joining=tuple(sorted(replica.hellos.keys() - counted)),
+            settled=tuple(name for name in electorate.votes if settled_by(presences.get(name, Presence.UNSEEN)) is not None),
+            holding=tuple(name for name in electorate.votes if presences.get(name) is Presence.HOLDING),
         )
-        owed = {each.boot for each in facts.lost}
-        self.unmoved = (self.unmoved & owed if synced else self.unmoved) | (owed if self._is_maintained() else set())
         return [*awaited, *self.arbitration.consider(facts, now)]
 
     def _lost(self, name: str) -> LostNode:
@@ -287,66 +272,19 @@ class ArbitrationInputs(ManagerPart):
         """Lost nodes against which nothing is done yet."""
         return waits.postponed(self.arbitration.postponed(now), self.engine_restarts.names)
 
-    def longest_stop_ms(self) -> int:
-        at = self._cluster.state.cib.configuration_changes
-        if at != self._stop_at:
-            self._stop_at, self._stop_ms = at, longest_stop_ms(self._cluster.state.cib)
-        return self._stop_ms
-
-    def lapses(self, rights: ev.Rights, presences: Mapping[str, Presence]) -> tuple[tuple[str, int, int], ...]:
-        """The times at which the rights of lost nodes lapse. For each lost node: how many milliseconds its right may outlast the last
-        moment in which it could have had one, and the BOOTTIME ns at which that is over. It is empty where the other side may keep without
-        votes, or where no node certainly ends itself."""
-        cluster, arbitration = self._cluster, self.arbitration
-        configuration = cluster.configuration
-        sound = is_sound(
-            bound=self.is_bound,
-            policy=rights.policy,
-            shares_quorum=cluster.electorate.shares_quorum,
-            watchdog_ms=configuration.watchdog_ms,
-            fencing=cluster.options.stonith_enabled,
-        )
-        if not (sound and rights.quorate and rights.fence):
-            return ()
-        wait = waits.lapse_wait_ms(
-            token_ms=self._effective_token.token_ms,
-            moment_ms=arbitration.moment_ms,
-            stop_ms=self.longest_stop_ms(),
-            stall_ms=configuration.stall_ms,
-            watchdog_ms=configuration.watchdog_ms,
-            drift_ppm=arbitration.drift_ppm,
-        )
-        found = []
-        for lost in arbitration.facts.lost:
-            since = arbitration.lost_at.get(lost.boot)
-            if lost.boot in self.unmoved or not may_be_armed(cluster.state.cib, lost.name):
-                continue
-            if since is not None and blocks_takeover(presences.get(lost.name, Presence.UNSEEN)):
-                found.append((lost.name, wait, waits.lapse_until(since, arbitration.granted_at, wait)))
-        return tuple(found)
-
-    def _is_maintained(self) -> bool:
-        return self._cluster.options.maintenance_mode
-
     # ---- a right that is gone ----------------------------------------------------------------------------------------
 
     def _situation_changed(self, before: ev.Situation, situation: ev.Situation, now: int) -> list[Output]:
         rights = situation.rights
-        self.arbitration.noted(quorate=situation.synced and rights.quorate)
+        self.arbitration.noted(now, quorate=situation.synced and rights.quorate)
         out = self._last_man_standing.move(now)
-        if not self.is_bound or rights.keep or self._is_demoted(situation, now):  # an arbiter may just have been removed
-            had, self.keepless_since = self.keepless_since, None
-            return [*out, fx.CancelTimer(name=KEEP_TIMER)] if had is not None else out
-        lost_now = before.synced and situation.synced and self.keepless_since is None
-        objection = self.arbitration.ends_itself(self.standing(now)) if lost_now else ""
-        if objection:
+        had_right, self._may_keep = self._may_keep, rights.keep or self._is_demoted(situation, now)
+        if self._may_keep or not (had_right and before.synced and situation.synced and self._cluster.configuration.self_fences):
+            return out
+        if objection := self.arbitration.ends_itself(self.standing(now)):
             return [fx.StopNode(how="reboot", cause=f"an arbiter objects to this node ({objection})")]
-        if lost_now and rights.policy not in ("stop", "suicide"):
+        if rights.policy not in ("stop", "suicide"):
             out += self._executor.stop_all(now)  # an objection: the scheduler, by this policy, would not
-        if self.keepless_since is None:
-            self.keepless_since = now
-            patience_ms = self.longest_stop_ms() + (0 if situation.synced else self.arbitration.moment_ms)
-            out.append(fx.SetTimer(name=KEEP_TIMER, at=now + patience_ms * MILLISECOND))
         return out
 
     def _is_demoted(self, situation: ev.Situation, now: int) -> bool:
@@ -354,25 +292,3 @@ class ArbitrationInputs(ManagerPart):
         objection takes that, too."""
         objected = self.arbitration.facts.lost and self.standing(now).objections
         return situation.synced and situation.rights.policy == "demote" and not objected
-
-    def recall(self, keepless_since: int | None, now: int) -> list[Output]:
-        """What the former manager of this boot counted goes on: the others wait one longest stop, and no second one."""
-        if keepless_since is None or not self.is_bound:
-            return []
-        self.keepless_since = keepless_since
-        patience_ms = self.longest_stop_ms() + self.arbitration.moment_ms
-        return [fx.SetTimer(name=KEEP_TIMER, at=max(now, keepless_since + patience_ms * MILLISECOND))]
-
-    def _keep_ends(self, now: int) -> list[Output]:
-        """The right to keep has been gone for as long as the longest stop may take."""
-        if self.keepless_since is None or not self.is_bound:
-            return []
-        running = self._executor.services()
-        if not running or self._is_maintained():
-            return []
-        names = " ".join(running)
-        cause = f"the right to keep has been gone for the longest stop, and {names} still runs"
-        return [
-            fx.Report(severity="critical", code="keep-lapsed", fields={"resources": names}),
-            fx.StopNode(how="reboot", cause=cause),
-        ]

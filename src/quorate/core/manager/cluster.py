@@ -12,12 +12,15 @@ from collections.abc import Iterable
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.effects import Output
+from quorate.core.promises.choice import Timing
+from quorate.core.promises.table import PromiseTable
 from quorate.core.quorum.agreement import electorate_in
 from quorate.core.quorum.rights import NO_RIGHTS, Electorate
 from quorate.core.replication.machine import Replication
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import reading_at
 from quorate.model.options import ClusterOptions
+from quorate.model.promises import FeederReport
 from quorate.model.zones import UTC, LocalTime
 
 from .configuration import ManagerConfiguration
@@ -40,6 +43,10 @@ class KnownCluster:
         self.boot_id = ""
         self.wall = 0
         self.local = LocalTime(0, UTC)
+        self.promises = PromiseTable()
+        self.still_bound: tuple[str, ...] = ()  # members that should promise nothing by the options, and are not released yet
+        self.still_bound_since = 0  # the place in the view's log from which that is so
+        self.feeder_report: FeederReport | None = None
         self._electorate = configuration.electorate
 
     @property
@@ -63,6 +70,11 @@ class KnownCluster:
     def options(self) -> ClusterOptions:
         """The cluster's, as they hold at this second."""
         return reading_at(self.state.cib, self.local).options
+
+    @property
+    def timing(self) -> Timing:
+        """The settings from which the nodes' promises follow."""
+        return self.configuration.timing(shares_quorum=self.electorate.shares_quorum)
 
     def policy_key(self) -> tuple[int, int, ClusterOptions]:
         """Changes with the configuration (the document may be another one after a snapshot: the replica counts that) and with the

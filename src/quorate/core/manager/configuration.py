@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import msgspec
 
+from quorate.core.promises.choice import Timing
 from quorate.core.quorum.agreement import arbiters_of, coming_arbiters, leaving_arbiters
 from quorate.core.quorum.rights import Electorate
 from quorate.model.arbiters import Arbiter
+from quorate.model.promises import has_feeder
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import Agreed
 
@@ -94,6 +96,17 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
             tie_breakers=self.tie_breakers,
             last_man_standing=self.last_man_standing_ms >= 0,
         )
+
+    @property
+    def self_fences(self) -> bool:
+        """Whether the nodes have a feeder, and so can make promises."""
+        return has_feeder(self.watchdog_ms, (*self.arbiters, *self.coming_arbiters))
+
+    def timing(self, *, shares_quorum: bool) -> Timing:
+        return Timing(
+            token_ms=self.token_ms, watchdog_ms=self.watchdog_ms, arbiters=(*self.arbiters, *self.coming_arbiters), stall_ms=self.stall_ms,
+            grace_ms=self.grace_ms, engine=self.engine, shares_quorum=shares_quorum,
+        )  # fmt: skip
 
     def name_of(self, node_id: int) -> str:
         return next((name for name, known, _ in self.nodes if known == node_id), str(node_id))

@@ -21,6 +21,7 @@ from quorate.model.ids import MILLISECOND
 
 from .arbitration_inputs import ArbitrationInputs
 from .cluster import KnownCluster, Outputs
+from .own_promise import OwnPromise
 from .restart_facts import RestartFacts
 
 DEPARTURE_TIMER = "node-departure"
@@ -34,7 +35,7 @@ class Departure(ManagerPart):
 
     def __init__(
         self, cluster: KnownCluster, out: Outputs, *, attributes: Attributes, executor: Executor, arbitration_inputs: ArbitrationInputs,
-        restart_facts: RestartFacts,
+        restart_facts: RestartFacts, own_promise: OwnPromise,
     ) -> None:  # fmt: skip
         self._cluster = cluster
         self._out = out
@@ -42,6 +43,7 @@ class Departure(ManagerPart):
         self._executor = executor
         self._arbitration_inputs = arbitration_inputs
         self._restart_facts = restart_facts
+        self._own_promise = own_promise
         self._is_awaited = False  # the cluster has been asked to let this node go
         self.is_wanted = False
 
@@ -124,8 +126,10 @@ class Departure(ManagerPart):
             self._out.pass_on([fx.Log(entry=entry)])
 
     def _go(self, now: int) -> None:
-        self._out.do(*self._arbitration_inputs.leave(now))
+        self._out.do(*self._arbitration_inputs.leave(now, is_serving=bool(self._executor.services())))
         self._out.do(self._restart_facts.of_the_end(is_expected=True), fx.ToEngine(request=group.Leave()))
         running = " ".join(self._executor.services())  # left alone, and remembered by the others: no watchdog is to end it
+        if running:
+            self._out.do(*self._own_promise.withdraw())
         cause = f"let go by the DC; {running} runs on" if running else "emptied and let go by the DC"
         self._out.do(fx.StopNode(how="left", cause=cause, is_emptied=True))

@@ -19,6 +19,7 @@ from quorate.core.controller import Controller
 from quorate.core.executor import Executor
 from quorate.core.fencing import Fencer
 from quorate.core.parts import ClusterMoment, ManagerPart
+from quorate.core.promises.table import PromiseTable
 from quorate.core.quorum.conditions import stop_ms
 from quorate.core.quorum.rights import Electorate
 from quorate.core.remotes import Absent, Hosts
@@ -33,6 +34,7 @@ from quorate.model.cib import Cib, bundles
 from quorate.model.cib.remotes import is_connection
 from quorate.model.engine import group
 from quorate.model.messages import remote
+from quorate.model.promises import AUTO
 from quorate.model.settings.agreed import Agreed
 from quorate.model.zones import LocalTime
 
@@ -44,10 +46,13 @@ from .configuration import ManagerConfiguration
 from .departure import Departure
 from .effective_token import EffectiveToken
 from .engine_restarts import REFUSED
+from .feeder_terms import FeederLink, is_start
 from .link_facts import LinkFacts
 from .log_input import LogInput, OwnerNotes
 from .losses import Losses
 from .no_view import NoView
+from .own_promise import OwnPromise
+from .promise_records import PromiseRecords
 from .restart_facts import RestartFacts, restore
 from .router import receivers
 from .settings import AgreedSettings
@@ -56,6 +61,7 @@ from .situation import OptionDates, situation_now
 from .updating import Updating
 from .upkeep import Members, Safety, rests_on_fencing
 from .waiting_for import WaitingFor
+from .watchdog_waits import WatchdogWaits
 
 # ---- the first CIB ---------------------------------------------------------------------------------------------------
 
@@ -70,6 +76,7 @@ def first_cib(configuration: ManagerConfiguration) -> Cib:
         ("dc-version", f"quorate-{configuration.version}"),
         # Pacemaker's grammar has no room for the name of the embedded engine, which a stack of old had.
         ("cluster-infrastructure", "quorate" if configuration.engine == "heartbeat" else configuration.engine),
+        ("failover-time", AUTO),  # an upgraded, imported or restored configuration lacks it, and keeps its time for a clean stop
     ):
         etree.SubElement(options, "nvpair", {"id": f"cib-bootstrap-options-{name}", "name": name, "value": value})
     if rests_on_fencing(configuration, "stop"):
@@ -113,10 +120,14 @@ class Manager:
         self.fencer = Fencer(node, token_ms=token_ms)
         self.controller = Controller(node, grace_ms=configuration.grace_ms, token_ms=token_ms, fencer=self.fencer)
         self.alerts = Alerts(node, _names(configuration))
-        self.arbitration_inputs = ArbitrationInputs(cluster, self.executor, self.fencer.last_owners, self.effective_token)
+        self.arbitration_inputs = ArbitrationInputs(cluster, self.executor, self.fencer.last_owners)
         arbitration, engine_restarts = self.arbitration_inputs.arbitration, self.arbitration_inputs.engine_restarts
         signs = Signs(cluster, arbitration)
-        self.settings = AgreedSettings(cluster, arbitration, engine_restarts, self.executor, signs)
+        self.promise_records = PromiseRecords(cluster, arbitration, self.executor)
+        self.settings = AgreedSettings(cluster, arbitration, engine_restarts, self.executor, signs, self.promise_records)
+        self.own_promise = OwnPromise(cluster, self.promise_records, arbitration, self.settings)
+        self.feeder_link = FeederLink(cluster, self.own_promise, arbitration, self.executor, self.settings)
+        self.watchdog_waits = WatchdogWaits(cluster, self.promise_records, arbitration)
         self.waiting_for = WaitingFor(cluster, arbitration, engine_restarts, self.fencer, signs)
         self.safety = Safety(cluster)
         self.members = Members(cluster)
@@ -124,11 +135,12 @@ class Manager:
         self.losses = Losses(cluster, arbitration)
         self.restart_facts = RestartFacts(
             cluster, out, executor=self.executor, arbitration_inputs=self.arbitration_inputs, losses=self.losses,
-            effective_token=self.effective_token, self_fence=self.fencer.self_fence,
+            effective_token=self.effective_token, records=self.promise_records, feeder_link=self.feeder_link,
+            watchdog_waits=self.watchdog_waits,
         )  # fmt: skip
         self.departure = Departure(
             cluster, out, attributes=self.attributes, executor=self.executor, arbitration_inputs=self.arbitration_inputs,
-            restart_facts=self.restart_facts,
+            restart_facts=self.restart_facts, own_promise=self.own_promise,
         )  # fmt: skip
         page = StatusPage(
             cluster, arbitration=arbitration, controller=self.controller, executor=self.executor, losses=self.losses,
@@ -171,6 +183,10 @@ class Manager:
         return self._cluster.replica
 
     @property
+    def promises(self) -> PromiseTable:
+        return self._cluster.promises
+
+    @property
     def leaving(self) -> bool:
         """Whether this manager was asked to stop."""
         return self.departure.is_wanted
@@ -185,7 +201,20 @@ class Manager:
         self._drain(now)
         self._route(_HANDLED, now)
         effects = self._out.take()
+        if self.promise_records.is_in_use and self._cluster.replica is not None:
+            effects = self._with_feeder_terms(effects, now)
         return until_the_end([*self._told_to_people(effects, now), *effects]) if effects else effects
+
+    def _with_feeder_terms(self, effects: list[fx.Effect], now: int) -> list[fx.Effect]:
+        """Put before the effects what the feeder, and the next manager of this boot, must know of them."""
+        found_at = self.feeder_link.found_at
+        terms = self.feeder_link.terms(effects, now)
+        if any(isinstance(effect, fx.StopNode) for effect in effects):
+            return [*terms, *effects]
+        if self.feeder_link.found_at == found_at and not (self.own_promise.requested.off_ms and any(map(is_start, effects))):
+            return [*terms, *effects]
+        facts = self.restart_facts.before_start()
+        return [*facts, *terms, *(effect for effect in effects if not (facts and isinstance(effect, fx.SaveFacts)))]
 
     def _told_to_people(self, effects: list[fx.Effect], now: int) -> list[fx.Effect]:
         """Alerts that follow from reports: kept before anything that the reports stand beside."""
@@ -307,10 +336,7 @@ class Manager:
                 case ev.Applied() | ev.Committed() | ev.EntryLost() | ev.AgentExited():  # the last: of a connection
                     self._route(output, now)
                 case ev.Situation():
-                    had = self.fencer.self_fence.quorum
                     self._route(output, now)
-                    if self.fencer.self_fence.quorum != had:
-                        self.restart_facts.keep()
                 case fx.RunAgent() if is_connection(output):
                     out.pass_on(self.hosts.run(output, now))
                 case fx.RunScheduler() if bundles.has_nodes(output.cib) and (old := self._cluster.log.older_than(entries.BUNDLES)):
@@ -332,15 +358,17 @@ class Manager:
         if self.settings.follow():
             self._reconfigure(now)
         awaits_engine = self.settings.awaits_engine
-        if (cluster.replica.changes, cluster.options, self.arbitration_inputs.version, awaits_engine) != self._situation_seen:
+        if self._situation_inputs(awaits_engine) != self._situation_seen:
             seeks_engine = self.settings.seeks_engine
             pass_on(self.arbitration_inputs.consider(now))
-            self._situation_seen = (cluster.replica.changes, cluster.options, self.arbitration_inputs.version, awaits_engine)
-            situation = situation_now(cluster, self.arbitration_inputs, now, seeks_engine=seeks_engine, awaits_engine=awaits_engine)
+            self._situation_seen = self._situation_inputs(awaits_engine)
+            situation = situation_now(
+                cluster, self.arbitration_inputs, self.watchdog_waits, now, seeks_engine=seeks_engine, awaits_engine=awaits_engine
+            )
         if situation == before:
-            away_until = self.settings.away_until
+            kept = (self.settings.away_until, self.promise_records.served_in)
             self._route(_DRAINED, now)
-            if self.settings.away_until != away_until:
+            if (self.settings.away_until, self.promise_records.served_in) != kept:
                 self.restart_facts.keep()  # a manager that is started again in between must not take the others for lost
             self._route(_ANSWERS_DUE, now)
             return bool(self._out.inner) or self.settings.awaits_engine != awaits_engine
@@ -349,12 +377,15 @@ class Manager:
             self.restart_facts.resume()
         self._note_in_cib(situation)
         self._tell_situation(before, situation)
-        keepless_since = self.arbitration_inputs.keepless_since
         pass_on([situation])
         self._route(ev.SituationChanged(before=before, after=situation), now)
-        if situation.synced or self.arbitration_inputs.keepless_since != keepless_since:
+        if situation.synced or before.synced:
             self.restart_facts.keep()
         return True
+
+    def _situation_inputs(self, awaits_engine: bool) -> tuple[object, ...]:
+        cluster = self._cluster
+        return cluster.log.changes, cluster.options, self.arbitration_inputs.version, self.promise_records.version, awaits_engine
 
     def _note_in_cib(self, situation: ev.Situation) -> None:
         """Write the quorum and the DC into the CIB, where Pacemaker's tools look for them."""

@@ -10,8 +10,8 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.effects import Output
 from quorate.core.executor import Executor
-from quorate.core.fencing.watchdog_fencing import HadQuorum, SelfFence
 from quorate.core.parts import ClusterMoment, ManagerPart
+from quorate.core.promises.table import Term
 from quorate.core.quorum.agreement import Counts
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.apply import write_node_state
@@ -20,21 +20,26 @@ from quorate.core.replication.stored import replayed
 from quorate.model import entries
 from quorate.model.cib import CibError
 from quorate.model.cib.handovers import active_on, is_replaced, last_call
-from quorate.model.ids import MILLISECOND
+from quorate.model.engine import group
+from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages.protocol import Loss
 
 from .arbitration_inputs import ArbitrationInputs
 from .cluster import InvariantError, KnownCluster, Outputs
 from .effective_token import EffectiveToken
+from .feeder_terms import FeederLink
 from .losses import Losses
+from .promise_records import PromiseRecords
+from .watchdog_waits import WatchdogWaits
 
 FACTS_TIMER = "node-facts"
 FACTS_DELAY_NS = 100 * MILLISECOND  # what begins and ends within this is written once
+LEASE_STEP_NS = 2 * SECOND  # the end of a lease is kept to this precision, so that not every renewal is written
 
 
 class _Absent(msgspec.Struct, frozen=True, array_like=True):
-    """A node that was lost, or settled since. `lost_at`: BOOTTIME ns; None once nothing is owed for it. `unmoved`: it was lost in
-    maintenance mode."""
+    """A node that was lost, or settled since. `lost_at`: BOOTTIME ns; None once nothing is owed for it. `unmoved`: it has promised
+    nothing; only a manager of an earlier release reads that."""
 
     presence: Presence
     boot_id: str
@@ -54,13 +59,17 @@ class _Facts(msgspec.Struct, frozen=True, kw_only=True):
     quorate: bool
     last_dc: str | None = None
     activities: tuple[entries.ActionRequest, ...] = ()  # what this node may be running
-    keepless_since: int | None = None  # BOOTTIME ns since when it has not had the right to keep it
-    quorum: HadQuorum = HadQuorum()
     counts: Counts = ()
     is_outcast: bool = False
     token_ms: int = 0  # the longest that counted
     losses: tuple[Loss, ...] = ()
     changing: tuple[tuple[str, int], ...] = ()  # nodes that get another engine, and until when they may be away (BOOTTIME ns)
+    found_at: int | None = None  # these two as in `FeederLink`
+    had_quorum: bool = False
+    served_in: Term | None = None  # as in `PromiseRecords`
+    exclusive_until: int | None = -1  # as in `Continuity`; -1: of an earlier release
+    view: group.View | None = None  # these two as in `WatchdogWaits`
+    left_at: dict[int, int] = {}
 
 
 def restore(state: ReplicatedState, stored: ev.StoredState, out: Outputs) -> None:
@@ -94,7 +103,7 @@ class RestartFacts(ManagerPart):
 
     def __init__(
         self, cluster: KnownCluster, out: Outputs, *, executor: Executor, arbitration_inputs: ArbitrationInputs, losses: Losses,
-        effective_token: EffectiveToken, self_fence: SelfFence,
+        effective_token: EffectiveToken, records: PromiseRecords, feeder_link: FeederLink, watchdog_waits: WatchdogWaits,
     ) -> None:  # fmt: skip
         self._cluster = cluster
         self._out = out
@@ -102,7 +111,9 @@ class RestartFacts(ManagerPart):
         self._arbitration_inputs = arbitration_inputs
         self._losses = losses
         self._effective_token = effective_token
-        self._self_fence = self_fence
+        self._records = records
+        self._feeder_link = feeder_link
+        self._watchdog_waits = watchdog_waits
         self._kept = b""
         self._is_due = False
         self._activity_seen = 0
@@ -115,6 +126,8 @@ class RestartFacts(ManagerPart):
                 self._note_activities(moment.now)
             case ev.Applied(entry=entries.TakeoverWord()) | ev.EntryLost(entry=entries.TakeoverWord()):
                 self.keep()  # no situation changes by a "no"
+            case ev.Applied(entry=entries.ArbiterGrant()) if self._arbitration_inputs.arbitration.needed_token:
+                self.keep()
             case ev.TimerFired():
                 self._is_due = False
                 self._activities = self._executor.activities()
@@ -145,11 +158,13 @@ class RestartFacts(ManagerPart):
         for name, until in facts.changing:
             self._arbitration_inputs.engine_restarts.changes(name, until)
         self._arbitration_inputs.ring = facts.ring
-        self._arbitration_inputs.arbitration.noted(quorate=facts.quorate)
+        exclusive_until = facts.exclusive_until if facts.exclusive_until != -1 else now if facts.quorate else None
+        self._arbitration_inputs.arbitration.recall(quorate=facts.quorate, exclusive_until=exclusive_until)
         self._executor.recall(facts.activities)
         self._activities = facts.activities
-        self._out.pass_on(self._arbitration_inputs.recall(facts.keepless_since, now))
-        self._out.pass_on(self._self_fence.recall(facts.quorum, now, self._cluster.options.watchdog_wait_ms))
+        self._feeder_link.found_at, self._feeder_link.had_quorum = facts.found_at, facts.had_quorum
+        self._records.served_in = facts.served_in
+        self._watchdog_waits.view, self._watchdog_waits.left_at = facts.view, dict(facts.left_at)
 
     def _recall_absent(self, name: str, absent: _Absent) -> None:
         state = self._cluster.state
@@ -161,7 +176,7 @@ class RestartFacts(ManagerPart):
         if absent.lost_at is not None:
             self._arbitration_inputs.arbitration.lost_at[name, absent.boot_id] = absent.lost_at
         if absent.unmoved:
-            self._arbitration_inputs.unmoved.add((name, absent.boot_id))
+            self._records.recall_unpromised(name)
 
     def resume(self) -> None:
         """Tell the executor what runs on from an earlier manager, when this manager has the cluster's state for the first time."""
@@ -175,23 +190,31 @@ class RestartFacts(ManagerPart):
 
     def keep(self) -> None:
         """The facts, when they have changed."""
-        facts = self._facts(self._self_fence.quorum, self._activities)
-        if facts != self._kept:
-            self._kept = facts
-            self._out.do(fx.SaveFacts(data=facts))
+        self._out.do(*self._changed_facts())
+
+    def before_start(self) -> list[fx.Effect]:
+        """Return the effect that keeps the facts at once. The next manager must tell the feeder of a service that this one begins."""
+        self._activities = self._executor.activities()
+        return self._changed_facts()
+
+    def _changed_facts(self) -> list[fx.Effect]:
+        facts, kept = self._facts(self._activities), self._kept
+        self._kept = facts
+        return [] if facts == kept else [fx.SaveFacts(data=facts)]
 
     def of_the_end(self, *, is_expected: bool, spared: Collection[str] | None = None) -> fx.SaveFacts:
         """The cluster software ends, so that it will not hear what becomes of the others: who is off, and who may be serving, it has to
         find out anew when it is started again. `is_expected`: nobody counts on this node's end any more. `spared`: all else will have been
         stopped by then; None: what runs runs on."""
         stays = tuple(each for each in self._executor.activities() if spared is None or each.resource in spared)
-        return fx.SaveFacts(data=self._facts(HadQuorum() if is_expected else self._self_fence.quorum, stays, ends=True))
+        return fx.SaveFacts(data=self._facts(stays, ends=True, is_expected=is_expected))
 
-    def _facts(self, quorum: HadQuorum, activities: tuple[entries.ActionRequest, ...], *, ends: bool = False) -> bytes:
+    def _facts(self, activities: tuple[entries.ActionRequest, ...], *, ends: bool = False, is_expected: bool = False) -> bytes:
         cluster, replica, arbitration_inputs = self._cluster, self._cluster.log, self._arbitration_inputs
-        lost_at, unmoved = arbitration_inputs.arbitration.lost_at, arbitration_inputs.unmoved
+        lost_at, exclusive_until = arbitration_inputs.arbitration.lost_at, arbitration_inputs.arbitration.continuity.exclusive_until
+        unpromised = {name for name, record in cluster.promises.records.items() if not record.promise.off_ms}
         absent = {
-            name: _Absent(each.presence, each.boot_id, each.losses, each.word, lost_at.get(boot), boot in unmoved)
+            name: _Absent(each.presence, each.boot_id, each.losses, each.word, lost_at.get(boot), name in unpromised)
             for name, each in sorted(cluster.state.nodes.items())
             if not is_present(each.presence) and each.presence is not Presence.UNSEEN
             for boot in [(name, each.boot_id)]
@@ -205,13 +228,17 @@ class RestartFacts(ManagerPart):
                 quorate=cluster.situation.rights.quorate,
                 last_dc=cluster.situation.dc or replica.last_dc,
                 activities=activities,
-                keepless_since=arbitration_inputs.keepless_since,
-                quorum=quorum,
                 counts=() if ends else replica.counts,
                 is_outcast=replica.is_outcast and not ends,
                 token_ms=self._effective_token.token_ms,
                 losses=self._losses.known,
                 changing=() if ends else arbitration_inputs.engine_restarts.changing(),
+                found_at=None if is_expected else self._feeder_link.found_at,
+                had_quorum=self._feeder_link.had_quorum and not is_expected,
+                served_in=None if is_expected else self._records.served_in,
+                exclusive_until=None if ends or exclusive_until is None else exclusive_until - exclusive_until % LEASE_STEP_NS,
+                view=self._watchdog_waits.view,
+                left_at=self._watchdog_waits.left_at,
             )
         )
 

@@ -22,21 +22,29 @@ from quorate.core.remotes import Absent, Hosts
 from .arbitration_inputs import ArbitrationInputs
 from .clients import Requests
 from .departure import Departure
+from .feeder_terms import FeederLink
 from .link_facts import LinkFacts
 from .log_input import LogInput, OwnerNotes
 from .losses import Losses
 from .no_view import NoView
+from .own_promise import OwnPromise
+from .promise_records import PromiseRecords
 from .restart_facts import RestartFacts
 from .settings import AgreedSettings
 from .situation import OptionDates
 from .updating import Updating
 from .upkeep import Members, Safety
 from .waiting_for import WaitingFor
+from .watchdog_waits import WatchdogWaits
 
 PARTS: Mapping[str, type[ManagerPart]] = {  # by the attribute of the manager
     "link_facts": LinkFacts,
     "requests": Requests,
     "arbitration_inputs": ArbitrationInputs,
+    "watchdog_waits": WatchdogWaits,
+    "promise_records": PromiseRecords,
+    "own_promise": OwnPromise,  # after the records, from which it follows
+    "feeder_link": FeederLink,
     "safety": Safety,
     "members": Members,
     "settings": AgreedSettings,

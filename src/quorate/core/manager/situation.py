@@ -18,13 +18,15 @@ from quorate.model.ids import SECOND
 from .arbitration_inputs import ArbitrationInputs
 from .cluster import KnownCluster, Outputs, before_any_view
 from .waiting_for import is_accounted_for
+from .watchdog_waits import WatchdogWaits
 
 TURN_TIMER = "node-options"
 
 
 def situation_now(
-    cluster: KnownCluster, arbitration_inputs: ArbitrationInputs, now: int, *, seeks_engine: bool = False, awaits_engine: bool = False
-) -> ev.Situation:
+    cluster: KnownCluster, arbitration_inputs: ArbitrationInputs, watchdog_waits: WatchdogWaits, now: int, *, seeks_engine: bool = False,
+    awaits_engine: bool = False,
+) -> ev.Situation:  # fmt: skip
     replica, electorate, presences = cluster.log, cluster.electorate, cluster.state.presences
     policy = cluster.options.policy
     # a DC stands once a majority (or everybody) is synced: before that, rights would flap with each member's disk
@@ -35,7 +37,6 @@ def situation_now(
             before_any_view(cluster.node, incarnation=cluster.situation.incarnation),
             view=replica.view,
             rights=nobody,
-            unrivalled=_is_unrivalled(cluster),
         )
     accounted_for = is_accounted_for(electorate, presences)
     granted = rights(
@@ -50,10 +51,10 @@ def situation_now(
             standing=arbitration_inputs.standing(now),
             disputed=bool(replica.differing),
             seeks_engine=seeks_engine and not accounted_for,
-            awaits_engine=awaits_engine and not arbitration_inputs.is_bound,  # else others count on its end by time alone
+            awaits_engine=awaits_engine and not cluster.configuration.self_fences,  # else the others count on its promise
         ),
     )
-    lapses = arbitration_inputs.lapses(granted, presences)
+    expiries = watchdog_waits.expiries(granted, now)
     return ev.Situation(
         view=replica.view,
         synced=True,
@@ -69,18 +70,11 @@ def situation_now(
         incarnation=cluster.situation.incarnation,
         exclusive=granted.quorate and not electorate.shares_quorum and granted.policy != "ignore",
         postponed=arbitration_inputs.postponed(now),
-        lapses=tuple((name, wait_ms) for name, wait_ms, _ in lapses),
-        lapsed_at=tuple((name, at) for name, _, at in lapses),
-        unrivalled=_is_unrivalled(cluster),
+        lapses=tuple((expiry.node, expiry.wait_ms) for expiry in expiries),
+        lapsed_at=tuple((expiry.node, expiry.at) for expiry in expiries),
+        unproven=watchdog_waits.unproven(expiries),
+        watchdogs=watchdog_waits.reset_by_watchdog(),
     )
-
-
-def _is_unrivalled(cluster: KnownCluster) -> bool:
-    view = cluster.log.view
-    if view is None or view.vetoed:
-        return False
-    here = tuple(name for name, node_id, _ in cluster.configuration.nodes if node_id in view.nodes)
-    return cluster.electorate.shuts_out(here)
 
 
 class OptionDates(ManagerPart):

@@ -10,7 +10,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.effects import Output
 from quorate.core.parts import ClusterMoment, ManagerPart
-from quorate.core.quorum.conditions import is_bound, is_present, is_sound, settled_by
+from quorate.core.quorum.conditions import is_present, settled_by
 from quorate.core.quorum.rights import one_may_take_over, sides_may_overlap
 from quorate.core.replication.guard import CLIENT, refusal, refusal_element
 from quorate.core.replication.state import ReplicatedState
@@ -123,9 +123,7 @@ def rests_on_fencing(configuration: ManagerConfiguration, policy: str) -> bool:
         return True
     if len(configuration.nodes) != 2 or not one_may_take_over(electorate, policy):
         return False
-    watchdog_ms = configuration.watchdog_ms
-    bound = is_bound(watchdog_ms, configuration.arbiters)
-    return not is_sound(bound=bound, policy=policy, shares_quorum=False, watchdog_ms=watchdog_ms, fencing=False)
+    return not (configuration.self_fences and policy in ("stop", "suicide"))
 
 
 class Safety(Upkeep):

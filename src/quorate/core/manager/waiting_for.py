@@ -34,6 +34,7 @@ from quorate.model.cib.holdings import held
 from quorate.model.cib.private import known_attribute
 from quorate.model.ids import SECOND
 from quorate.model.messages.protocol import Waiting
+from quorate.model.promises import describe
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.store import won
 from quorate.model.words import in_words
@@ -343,6 +344,10 @@ class WaitingFor(ManagerPart):
                     continue
                 command = f"{CONFIRM} {name}"
                 yield Awaited(code="lapse", said=say("manager.lapse", node=name, seconds=seconds, command=command), command=command)
+            elif name in situation.unproven and (record := cluster.promises.records.get(name)) is not None and not record.promise.off_ms:
+                command = f"{CONFIRM} {name}"
+                said = say("promise.unproven", node=name, promise=describe(record.promise), command=command)
+                yield Awaited(code="unproven", said=said, command=command)
             else:
                 yield of_lost(cluster.state, situation.online, self._fencer, name, sign)
 

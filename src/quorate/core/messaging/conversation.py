@@ -319,12 +319,12 @@ class Conversation:
             self._queue.control(wire.KIND_JOIN, self.manager)
 
     @property
-    def _is_member(self) -> bool:
+    def is_member(self) -> bool:
         return self.manager != 0 and self.view is not None and self.view.managers.get(self._me) == self.manager
 
     def _tell_view(self, transitional: Iterable[int]) -> None:
         view = self.view
-        if not self._is_member or view is None:
+        if not self.is_member or view is None:
             return
         members = tuple(NodeId(node) for node in sorted(view.managers))
         together = {*transitional, self._me}
@@ -552,7 +552,7 @@ class Conversation:
         token = self._queue.delivered(number) if sender == self._me else None
         view = self.view
         assert view is not None
-        if sender not in view.managers or not self._is_member:
+        if sender not in view.managers or not self.is_member:
             return
         self.counters["delivered"] += 1
         self._outbox.to_manager(group.Delivered(view=view.id, sender=NodeId(sender), payload=payload, token=token))

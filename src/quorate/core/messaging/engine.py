@@ -37,6 +37,7 @@ from quorate.core.messaging.interface import (
     TimerFired,
 )
 from quorate.core.messaging.outbox import Outbox
+from quorate.core.messaging.renewals import HeartbeatRenewals
 from quorate.core.messaging.rounds import TOGETHER_NS, ViewChanges
 from quorate.model.engine import group, wire
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
@@ -69,6 +70,7 @@ class HeartbeatEngine:
         self._neighbourhood = Neighbourhood(configuration.node, self.detector, configuration.token_ns)
         self._conversation = Conversation(configuration, self.detector, self._outbox)
         self._changes = ViewChanges(configuration, self.detector, self._neighbourhood, self._conversation, self._outbox)
+        self.renewals = HeartbeatRenewals(self._conversation)
         self._started = False
         self._stopped = False
         self._last_now = 0
@@ -302,15 +304,20 @@ class HeartbeatEngine:
         )
 
     def _echoes(self, link: LinkConfiguration, now: int) -> tuple[tuple[int, int, int], ...]:
-        """To some peers in turn how long ago their last beat was heard, for their round-trip times."""
+        """To some peers in turn how long ago their last beat was heard, for their round-trip times and their renewals.
+
+        A peer that is heard only on other links gets the echo from one of these, because each link may pass one direction only."""
         fresh = now - self.configuration.token_ns // 5
         nodes = tuple(self.detector.peers)
         first = self._beat_numbers[link.number] * ECHOES_MAX
         chosen = {nodes[(first + turn) % len(nodes)]: None for turn in range(ECHOES_MAX)}
         echoes = []
         for node in chosen:
-            heard = self.detector.peers[node].links.get(link.name)
-            if heard is not None and heard.stamp and heard.stamp_at >= fresh:
+            links = self.detector.peers[node].links
+            heard = links.get(link.name)
+            if heard is not None and heard.stamp_at < fresh:
+                heard = max(links.values(), key=lambda other: other.stamp_at)
+            if heard is not None and heard.stamp and heard.stamp_at >= now - self.configuration.token_ns:
                 echoes.append((int(node), heard.stamp, (now - heard.stamp_at) // 1000))
         return tuple(echoes)
 
@@ -386,6 +393,7 @@ class HeartbeatEngine:
         for node, stamp, held_us in beat.echoes:
             if node == self._me:
                 link.rtt_us = max(0, now // 1000 - stamp - held_us)
+                self.renewals.on_echo(peer, beat, stamp * 1000, now)
         self._changes.saw_counter(beat.counter)
         self._changes.on_confirmed(peer, beat.view)
         self._conversation.on_beat(peer, beat, now)

@@ -10,14 +10,14 @@ An absent node is *settled* by exactly one method; anything else, silence above 
 from __future__ import annotations
 
 import enum
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 
-from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
 from quorate.model.cib.holdings import held
 from quorate.model.cib.nvpairs import ordered_sets, pair_value
 from quorate.model.time import parse_interval_ms
+from quorate.model.values import is_true
 
 
 class Presence(enum.Enum):
@@ -66,25 +66,10 @@ def writes_no_more(presence: Presence) -> bool:
     return settled_by(presence) is not None or presence is Presence.HOLDING
 
 
-# ---- lapse -----------------------------------------------------------------------------------------------------------
-# Lapse: when the right of an absent node has ended for certain, by time alone.
-# Decided here: where that is sound at all, and how long the stops of a node may take. It is not sound where the other side may keep
-# without votes (no-quorum-policy ignore, freeze, demote; `two_node`). How long the whole wait is, and from when it counts, is in
-# `lost_node_waits`.
+# ---- stop times ------------------------------------------------------------------------------------------------------
+# How long the stops of a node may take by the configuration.
 
 STOP_MS_DEFAULT = 20_000  # Pacemaker's default for an operation without a timeout
-SOUND_POLICIES = ("stop", "suicide")
-
-
-def is_bound(watchdog_ms: int, arbiters: Iterable[Arbiter]) -> bool:
-    """Whether a node ends itself when it has lost its right and has not stopped in time: others may count on it."""
-    return watchdog_ms > 0 or any(arbiter.nature is not Nature.POSTPONE for arbiter in arbiters)
-
-
-def is_sound(*, bound: bool, policy: str, shares_quorum: bool, watchdog_ms: int, fencing: bool) -> bool:
-    """Whether the right of a lost node ends for certain by time alone. A watchdog sees to a machine that stood still and goes
-    on later; without one only the operator can say so (stonith-enabled=false)."""
-    return bound and policy in SOUND_POLICIES and not shares_quorum and (watchdog_ms > 0 or not fencing)
 
 
 def operations_of(cib: Cib, primitive: Element) -> Iterator[Element]:
@@ -116,8 +101,23 @@ def _timeouts(operation: Element) -> list[str]:
     return [text for text in found if text]
 
 
+def _services(cib: Cib) -> Iterator[str]:
+    """Yield the ids of the primitives that are not fence devices."""
+    resources = cib.section("resources")
+    for primitive in resources.iter("primitive") if resources is not None else ():
+        if primitive.get("class") != "stonith":
+            yield primitive.get("id", "")
+
+
 def longest_stop_ms(cib: Cib) -> int:
-    """The longest time that one stop may take: what has not stopped by then takes its node down."""
+    """Return the longest time that one stop may take. The default counts only for a stop that has no other timeout."""
+    return max((stop_ms(cib, resource) for resource in _services(cib)), default=0)
+
+
+def stop_limit_ms(cib: Cib) -> int:
+    """Return the longest timeout that is written for a stop or demotion, and at least the default.
+
+    Releases without promises give a node this time for all of its stops."""
     longest = 0
     resources = cib.section("resources")
     for operation in resources.iter("op") if resources is not None else ():
@@ -130,6 +130,28 @@ def longest_stop_ms(cib: Cib) -> int:
     return max(longest, STOP_MS_DEFAULT)
 
 
+def clean_stop_ms(cib: Cib) -> int:
+    """Return how long a node gets to stop its services: the sum of their stop timeouts, and at most `stop_limit_ms`."""
+    limit_ms, total_ms = stop_limit_ms(cib), 0
+    resources = cib.section("resources")
+    if resources is None:
+        return 0
+    if _stops_in_several_steps(resources):
+        return limit_ms
+    for resource in _services(cib):
+        total_ms += stop_ms(cib, resource)
+        if total_ms >= limit_ms:
+            return limit_ms
+    return total_ms
+
+
+def _stops_in_several_steps(resources: Element) -> bool:
+    """Return whether a demotion, a notification or the end of a container may come on top of a resource's stop."""
+    pairs = (pair for clone in resources.iter("clone") for pair in clone.iterfind("meta_attributes/nvpair"))
+    has_steps = any(pair.get("name") in ("promotable", "notify") and is_true(pair.get("value")) for pair in pairs)
+    return has_steps or next(resources.iter("master", "bundle"), None) is not None
+
+
 def all_stops_ms(cib: Cib, node: str) -> int:
     """How long this node may take to stop what it holds: it stops one after the other."""
-    return max(longest_stop_ms(cib), sum(stop_ms(cib, resource) for resource in held(cib, node)))
+    return max(stop_limit_ms(cib), sum(stop_ms(cib, resource) for resource in held(cib, node)))

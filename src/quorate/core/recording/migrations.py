@@ -21,11 +21,15 @@ from quorate.core.manager import Manager
 
 # The tags of classes, events and methods that no longer exist. A replay skips such an event. Such a value is left out of the list, set,
 # dict, attribute or field that held it. A tuple that held it, or a struct that has no default for the field, is left out with it.
-RETIRED: set[str] = set()
+RETIRED: set[str] = {"had-quorum", "self-fence"}
 
 # Attributes and fields that no longer exist, by the tag of their class. Their values are dropped.
 REMOVED: dict[str, tuple[str, ...]] = {
+    "arbiter-line": ("renewals_due", "renewals_until"),
+    "arbitration-inputs": ("_effective_token", "_stop_at", "_stop_ms", "keepless_since", "unmoved"),
+    "boot-facts": ("keepless_since", "quorum"),
     "fencer": ("_races",),
+    "situation": ("unrivalled",),
 }
 
 # Attributes that an earlier release did not have, by the tag of their class. The function gets the restored object and its manager.

@@ -18,7 +18,7 @@ from quorate.core.alerts import machine as alerts_machine
 from quorate.core.alerts import news as alerts_news
 from quorate.core.alerts import questions as alerts_questions
 from quorate.core.alerts import queue as alerts_queue
-from quorate.core.arbitration import lines
+from quorate.core.arbitration import continuity, lines
 from quorate.core.arbitration import machine as arbitration_machine
 from quorate.core.controller import absence, backoff, firing, scheduler_runs, transition
 from quorate.core.controller import machine as controller_machine
@@ -37,7 +37,6 @@ from quorate.core.fencing import (
     takeover,
     turns,
     wall,
-    watchdog_fencing,
 )
 from quorate.core.fencing import machine as fencing_machine
 from quorate.core.manager import (
@@ -47,16 +46,20 @@ from quorate.core.manager import (
     departure,
     effective_token,
     engine_restarts,
+    feeder_terms,
     link_facts,
     log_input,
     losses,
     no_view,
+    own_promise,
+    promise_records,
     restart_facts,
     signs,
     situation,
     updating,
     upkeep,
     waiting_for,
+    watchdog_waits,
 )
 from quorate.core.manager import machine as manager_machine
 from quorate.core.manager.clients import doubts, fence_requests, open_requests, queries, status_page, writes
@@ -65,6 +68,7 @@ from quorate.core.manager.clients import requests as clients_requests
 from quorate.core.manager.clients import waits as clients_waits
 from quorate.core.manager.settings import clients, files, steps, switching
 from quorate.core.manager.settings import machine as settings_machine
+from quorate.core.promises import table as promise_table
 from quorate.core.quorum import conditions, rights
 from quorate.core.remotes import absent, hosts
 from quorate.core.replication import commits, establish, notices, outbox, replica, saving, state
@@ -76,6 +80,7 @@ from quorate.model import (
     graph,
     ids,
     node_names,
+    promises,
     reports,
     secrets,
     sentences,
@@ -194,6 +199,7 @@ CLASSES: dict[str, type] = {
     "committed": ev.Committed,
     "configured-node": settings_parts.ConfiguredNode,
     "console-table": settings_parts.ConsoleTable,
+    "continuity": continuity.Continuity,
     "controller": controller_machine.Controller,
     "delivered": group.Delivered,
     "departure": departure.Departure,
@@ -220,6 +226,10 @@ CLASSES: dict[str, type] = {
     "exit-code": reports.ExitCode,
     "failing": scheduler_runs.Failing,
     "fate": protocol.Fate,
+    "feeder-link": feeder_terms.FeederLink,
+    "feeder-report": promises.FeederReport,
+    "feeder-reported": ev.FeederReported,
+    "feeder-terms": promises.FeederTerms,
     "fence-asked": protocol.FenceAsked,
     "fence-confirmed": protocol.FenceConfirmed,
     "fence-devices": protocol.FenceDevices,
@@ -244,7 +254,6 @@ CLASSES: dict[str, type] = {
     "gone": remote.Gone,
     "graph": graph.Graph,
     "habit": backoff.Habit,
-    "had-quorum": watchdog_fencing.HadQuorum,
     "handled": ev.Handled,
     "hang-up": fx.HangUp,
     "heartbeat-refused": ev.HeartbeatRefused,
@@ -276,6 +285,7 @@ CLASSES: dict[str, type] = {
     "leave": group.Leave,
     "leaving": remote.Leaving,
     "let-go": ev.LetGo,
+    "lineage-opened": entries.LineageOpened,
     "link-changed": group.LinkChanged,
     "link-facts": link_facts.LinkFacts,
     "link-state": protocol.LinkState,
@@ -301,6 +311,7 @@ CLASSES: dict[str, type] = {
     "news": executor_news.News,
     "no-view": no_view.NoView,
     "node-facts": protocol.NodeFacts,
+    "node-promise": protocol.NodePromise,
     "node-record": state.NodeRecord,
     "node-remove": protocol.NodeRemove,
     "node-settings": messages_settings.NodeSettings,
@@ -317,6 +328,7 @@ CLASSES: dict[str, type] = {
     "outbox": outbox.Outbox,
     "outputs": cluster.Outputs,
     "own-links": race.OwnLinks,
+    "own-promise": own_promise.OwnPromise,
     "owner-notes": log_input.OwnerNotes,
     "parameter-facts": results.ParameterFacts,
     "part": entries.Part,
@@ -328,6 +340,12 @@ CLASSES: dict[str, type] = {
     "presence": conditions.Presence,
     "proceed": entries.Proceed,
     "process-sample": agents_waits.ProcessSample,
+    "promise": promises.Promise,
+    "promise-record": promises.PromiseRecord,
+    "promise-records": promise_records.PromiseRecords,
+    "promise-stated": entries.PromiseStated,
+    "promise-table": promise_table.PromiseTable,
+    "promises-stored": entries.PromisesStored,
     "queries": queries.Queries,
     "question-put": alerts.QuestionPut,
     "questions": alerts_questions.Questions,
@@ -371,6 +389,7 @@ CLASSES: dict[str, type] = {
     "save-facts": fx.SaveFacts,
     "save-fork": fx.SaveFork,
     "save-promise": fx.SavePromise,
+    "save-promise-table": fx.SavePromiseTable,
     "save-settings": fx.SaveSettings,
     "save-state": fx.SaveState,
     "saved": ev.Saved,
@@ -379,7 +398,6 @@ CLASSES: dict[str, type] = {
     "search": switching.Search,
     "secret": secrets.Secret,
     "secrets": remote.Secrets,
-    "self-fence": watchdog_fencing.SelfFence,
     "sentence": sentences.Sentence,
     "serial-link": settings_parts.SerialLink,
     "service-news": ev.ServiceNews,
@@ -432,6 +450,7 @@ CLASSES: dict[str, type] = {
     "takeover-story": takeover.TakeoverStory,
     "takeover-word": entries.TakeoverWord,
     "takeovers": takeover.Takeovers,
+    "tell-feeder": fx.TellFeeder,
     "ticket-orders": writes.TicketOrders,
     "timer-fired": ev.TimerFired,
     "to-engine": fx.ToEngine,
@@ -453,6 +472,7 @@ CLASSES: dict[str, type] = {
     "view": group.View,
     "view-changed": group.ViewChanged,
     "view-id": ids.ViewId,
+    "vote-rule": promises.VoteRule,
     "wait": clients_waits.Wait,
     "wait-idle": protocol.WaitIdle,
     "wait-sample": agents_waits.WaitSample,
@@ -463,6 +483,7 @@ CLASSES: dict[str, type] = {
     "wall-time": wall.WallTime,
     "wall-times": clients_questions.WallTimes,
     "watchdog-settings": settings_parts.WatchdogSettings,
+    "watchdog-waits": watchdog_waits.WatchdogWaits,
     "whole": alerts.Whole,
     "won": won.Won,
     "writes": writes.Writes,

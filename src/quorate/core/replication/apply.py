@@ -12,7 +12,7 @@ from typing import assert_never
 
 import msgspec
 
-from quorate.core.quorum.conditions import Presence, is_present, settled_by
+from quorate.core.quorum.conditions import Presence, is_present, settled_by, writes_no_more
 from quorate.model import entries
 from quorate.model.cib import CibVersion, Operation, status
 from quorate.model.cib.clearing import clear_history
@@ -115,7 +115,11 @@ def _applied(state: ReplicatedState, entry: entries.Entry, rules: Rules) -> Appl
         case entries.PeerLapsed():
             return _peer_lapsed(state, entry)
         case entries.ArbiterGrant():
+            for name in entry.unsettles if rules.later >= entries.PROMISES else ():
+                unsettle(state, name)
             return Applied()  # volatile: each node's arbitration counts it by its own clock
+        case entries.PromiseStated() | entries.PromisesStored() | entries.LineageOpened():
+            return Applied()  # each node keeps its own table of promises, and `entry_log` opens the lineage
         case entries.TakeoverWord():
             return _takeover_word(state, entry)
         case entries.ShutdownAsked():
@@ -444,6 +448,16 @@ def settle(state: ReplicatedState, name: str, presence: Presence, later: int = e
         doubt_arrivals(state.cib)
     write_node_state(state, name)
     bump_status(state)
+
+
+def unsettle(state: ReplicatedState, name: str) -> None:
+    """Take an absent node for lost again: it may have booted, got an arbiter's grant and started services since it was settled."""
+    record = state.nodes.get(name)
+    if record is not None and writes_no_more(record.presence):
+        record.presence, record.word = Presence.LOST, ""
+        record.losses += 1
+        write_node_state(state, name)
+        bump_status(state)
 
 
 def _manager_lapsed(state: ReplicatedState, entry: entries.ManagerLapsed) -> Applied:

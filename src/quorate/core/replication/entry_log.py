@@ -66,7 +66,9 @@ class EntryLog(Replica):
                 if self.state.position.index % DIGEST_EVERY == 0:
                     self._check = (index, self.state.cib.config_digest())
                 self._follow_settings(index)
-            if isinstance(entry, _MOVES_NODES):
+            if isinstance(entry, entries.LineageOpened) and self._lineage_due:
+                self._begin_lineage(index=0)
+            if isinstance(entry, _MOVES_NODES) or (isinstance(entry, entries.ArbiterGrant) and entry.unsettles):
                 self.changes += 1
             if outcome.fault:
                 fields = {"entry": type(entry).__name__, "fault": outcome.fault}

@@ -24,7 +24,7 @@ from quorate.model.sentences import Said, say
 from quorate.model.settings.agreed import agreed_in, has_place
 from quorate.model.words import in_words
 
-from .apply import bump_status, drop_requests, settle, write_node_state
+from .apply import bump_status, drop_requests, settle, unsettle, write_node_state
 from .membership import enrol
 from .notices import lose_node
 from .refuted import refute
@@ -185,6 +185,8 @@ def establish(
     for name in sorted(hellos):
         _welcome(state, plan, hellos[name], carried_out)
     before = state.presences
+    if plan.rules >= entries.PROMISES and plan.needs and hellos[plan.source].may_be_overtaken:
+        _unsettle_absent(state, hellos, agreed.awaited if agreed is not None else ())
     for name in sorted(state.nodes):
         if name not in hellos:
             _miss(state, name, view, plan.rules)
@@ -195,6 +197,13 @@ def establish(
         _doubt_the_rebooted(state)
     doubt_arrivals(state.cib)
     bump_status(state)
+
+
+def _unsettle_absent(state: ReplicatedState, members: Collection[str], awaited: Collection[str]) -> None:
+    """Forget who was settled. The nodes that join may come from a partition that has had an arbiter's grant together with them."""
+    for name, record in sorted(state.nodes.items()):
+        if record.id and name not in members and name not in awaited and settled_by(record.presence) is not None:
+            unsettle(state, name)
 
 
 def goes_down(

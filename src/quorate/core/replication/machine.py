@@ -168,6 +168,8 @@ class Replication(EntryLog):
             admits=self._admitted() if remote_names(self.state.cib) else (),
             least_rules=least_rules(self.state.cib),
             active=() if self.has_state else self.active(),
+            promises=self.promises,
+            may_be_overtaken=self.may_be_overtaken,
             **self._settings_told(),
         )
         self._send(hello)

@@ -74,6 +74,8 @@ class Replica:
         self.is_outcast = False  # this node was one of them since its cluster software was started
         self.serves: Callable[[], bool] = lambda: True
         self.active: Callable[[], tuple[str, ...]] = lambda: ()  # resources that may run on this node
+        self.promises = b""  # this node's table of self-fencing promises, for its hello
+        self.may_be_overtaken = False  # as in its hello
         self._agreed: Agreed | None = None
         self.phase = Phase.NO_VIEW
         self.view: group.View | None = None
@@ -128,6 +130,21 @@ class Replica:
     def writable(self) -> bool:
         """The epoch is lineage: configuration entries can be committed."""
         return self.is_synced and self.lineage_reached
+
+    @property
+    def plan(self) -> SyncPlan | None:
+        """How this view came to its starting state, once this node has that state."""
+        return self._plan if self.phase in (Phase.SAVING, Phase.SYNCED) else None
+
+    @property
+    def is_lineage_due(self) -> bool:
+        """Whether this view has no majority of the nodes, and its next change would open a lineage."""
+        return self._lineage_due
+
+    @property
+    def durable_lineage(self) -> int:
+        """The lineage of this node's configuration if the disk certainly has it, else 0."""
+        return 0 if self._saving.disk.is_busy else self.state.position.lineage
 
     @property
     def promised(self) -> int:

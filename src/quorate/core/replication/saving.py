@@ -197,6 +197,10 @@ class DiskWrites:
         self._records = {}
 
     @property
+    def is_busy(self) -> bool:
+        return bool(self._since)
+
+    @property
     def has_records(self) -> bool:
         return bool(self._records)
 

@@ -31,6 +31,7 @@ from quorate.core.messaging import interface, replay
 from quorate.core.messaging.engine import HeartbeatEngine
 from quorate.host import clock, confinement, keys, places
 from quorate.host.log import Log
+from quorate.host.shared_record import RecordWriter
 from quorate.host.stamp import StampReader
 from quorate.host.timers import Timers
 from quorate.model import settings
@@ -38,7 +39,7 @@ from quorate.model.confinement import Need
 from quorate.model.engine import control as engine_control
 from quorate.model.engine import group, wire
 from quorate.model.files import authkey
-from quorate.model.ids import MILLISECOND, SECOND, NodeId
+from quorate.model.ids import MILLISECOND, SECOND, NodeId, ViewId
 from quorate.model.settings.agreed import Agreed
 from quorate.model.words import LANGUAGES, table
 
@@ -58,6 +59,7 @@ if TYPE_CHECKING:
 _PACKETS_PER_TURN = 128  # of one link
 _SERIAL_TICK_NS = 5 * MILLISECOND
 _PAUSE_NS = SECOND
+_RENEWALS_NS = 150 * MILLISECOND  # between two updates for the feeder
 _ADVANCES_MAX = 100  # what is still there then waits for the next turn
 _RUN_BITS = 63
 _TROUBLES_MAX = 256
@@ -81,7 +83,11 @@ class EngineProcess:
         stall_ms: int,
         log: Log,
         random: Callable[[int], bytes] = os.urandom,
+        renewals: RecordWriter | None = None,
     ) -> None:
+        self._renewals = renewals
+        self._renewals_at = 0
+        self._renewals_view: ViewId | None = None
         self._engine = HeartbeatEngine(config)
         self._seal = Seal(secret, config.cluster, config.node, incarnation)
         self._key_file = key_file
@@ -520,8 +526,16 @@ class EngineProcess:
             wanted = self._engine.handle_all(gathered, now)
             if self._engine.configuration is not self._config:
                 self._change_over(now)
+            self._publish_renewals(now)
             for effect in interface.in_runs(wanted):
                 self._carry_out(effect, now)
+
+    def _publish_renewals(self, now: int) -> None:
+        """Tell the feeder of the renewals. A new view stands there before the manager hears of it."""
+        renewals = self._engine.renewals
+        if self._renewals is not None and (now >= self._renewals_at + _RENEWALS_NS or renewals.view != self._renewals_view):
+            self._renewals_at, self._renewals_view = now, renewals.view
+            self._renewals.write(renewals.snapshot())
 
     def _carry_out(self, effect: list[interface.SendPacket] | interface.Local, now: int) -> None:
         if isinstance(effect, list):
@@ -608,6 +622,7 @@ def run(chosen: settings.Settings, tolerant: bool) -> int:
         where.stamp,
         chosen.manager_stall_ms,
         log,
+        renewals=RecordWriter(where.renewals),
     )
     confinement.enter_and_tell("engine", _needs(chosen, where), log)
     process.stop(turn_until_stopped(process, log, process.start, process.hang_up, rehearse))

@@ -30,7 +30,6 @@ from quorate import __version__
 from quorate.core import effects, events
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.manager.settings.meeting import Meeting
-from quorate.core.quorum.conditions import is_bound
 from quorate.host import clock, places, realtime
 from quorate.host.alerts.service import AlertService
 from quorate.host.arbiters.arbiter_client import ArbiterClient, surroundings
@@ -54,6 +53,7 @@ from .absent_nodes import LifeLook, Refusals
 from .disk_health import DiskHealth, Disks
 from .engine_client import EngineClient
 from .experience import AgentTimes, FencingRecord
+from .feeder_client import FeederClient
 from .following import Following
 from .inbox import Inbox, of_remote
 from .link_watch import LinkWatch, Troubles
@@ -145,6 +145,7 @@ class Daemon:
         self._life = LifeLook(chosen, self.post)
         self._refusals = Refusals(chosen, self._from_engine)
         self._disk_guard = DiskGuardLook(self.post)
+        self._feeder = FeederClient(where, self.post)
         self._watchdog = WatchdogLook(where.run, self.post) if chosen.watchdog.device else None
         self._looks: tuple[LocalCheck, ...] = (
             *looks,
@@ -166,7 +167,7 @@ class Daemon:
         signal.pthread_sigmask(signal.SIG_UNBLOCK, (signal.SIGTERM, signal.SIGINT))  # what came since the fork comes now
         self._loop.add_signal_handler(signal.SIGHUP, self._log.reopen)
         self._log.write("notice", "started", {"process": "The manager", "version": __version__})
-        self._choose_signs()
+        self._at_work.begin()
         self._arbiters.begin()
         self._links.begin()
         self._life.begin()
@@ -310,7 +311,6 @@ class Daemon:
     def _work_by(self, chosen: settings.Settings) -> None:
         """The cluster has agreed on other settings."""
         former, self._settings = self._settings, chosen
-        self._choose_signs()
         if (chosen.arbiters, chosen.nodes) != (former.arbiters, former.nodes):
             self._let_go(self._arbiters.close())
             self._arbiters = ArbiterClient(chosen.arbiters, lambda: surroundings(chosen, self._places), self.post)
@@ -380,6 +380,12 @@ class Daemon:
                 self._writer.put(effect)
                 if _brings_remotes(effect):  # what serves them is loaded before an upgrade replaces the files
                     self._calls()
+            case effects.SavePromiseTable():
+                self._writer.put(effect)
+            case effects.TellFeeder():
+                self._feeder.tell(effect.terms)
+            case effects.RunAgent() if self._feeder.refuses(effect):
+                pass
             case effects.SaveSettings():
                 self._following.take(effect.agreed, effect.passed)
             case effects.SwitchEngine():
@@ -472,14 +478,6 @@ class Daemon:
     def _sign(self) -> None:
         self._stamp.stamp(clock.now(), self._view)
 
-    def _choose_signs(self) -> None:
-        """Whether it may give signs of life while it is busy with one event."""
-        watchdog = self._settings.watchdog
-        if is_bound(watchdog.timeout_ms if watchdog.device else 0, self._settings.arbiters):
-            self._at_work.end()
-        else:
-            self._at_work.begin()
-
     def _beat(self) -> None:
         """The sign of life; also finds timers that came due while the machine slept, which asyncio's clock does not
         see."""
@@ -489,6 +487,7 @@ class Daemon:
         self._next_beat = self._loop.call_later(STAMP_EVERY_NS / SECOND, self._beat)
         if self._watchdog is not None:
             self._watchdog.look(now)
+        self._feeder.poll()
         self._disk_guard.look(now)
         self._losses.look(now)
         if self._meeting.until and now >= self._meeting.until:

@@ -23,6 +23,7 @@ import msgspec
 
 from quorate import atomic_file, directories
 from quorate.core.events import StoredState
+from quorate.host import state_format
 from quorate.model.entries import MAJORITY_STEP, Position
 from quorate.model.state.files import (
     GENERATION_NAME,
@@ -49,6 +50,9 @@ FORKS_MAX = 50
 PROMISE_GAP = MAJORITY_STEP  # added when a promise may have been lost to damage
 
 _FULL = (errno.ENOSPC, errno.EDQUOT)
+
+
+PROMISE_TABLE = "self-fencing"
 
 
 class StorageError(Exception):
@@ -113,6 +117,7 @@ class Storage:
             base=chosen.position if chosen else NOWHERE,
             dirty=promise.dirty,
             forked=promise.forked,
+            promises=self._read_promise_table(),
         )
 
     def save_state(self, promised: int, position: Position, xml: bytes) -> None:
@@ -172,6 +177,21 @@ class Storage:
         self._promised = promise
         if lineage > self._position.lineage:
             self._position = Position(lineage, 0)
+
+    def save_promise_table(self, data: bytes, *, binds_release: bool) -> None:
+        """Store the table of self-fencing promises. While it binds the release, earlier ones refuse the state directory."""
+        try:
+            if binds_release:
+                self._with_room(lambda: state_format.bind(self.directory.parent, is_bound=True))
+            self._write_whole(PROMISE_TABLE, data)
+            if not binds_release:
+                self._with_room(lambda: state_format.bind(self.directory.parent, is_bound=False))
+        except OSError as error:
+            raise _failed("write", self.directory.parent / state_format.NAME, error) from error
+
+    def _read_promise_table(self) -> bytes:
+        """Return the stored table. If it is gone although this node has made a promise, the core gets what is no table."""
+        return self._read(PROMISE_TABLE) or (b"missing" if state_format.is_bound(self.directory.parent) else b"")
 
     def save_fork(self, name: str, xml: bytes, note: bytes = b"") -> Path:
         """Keep a configuration that the cluster has not chosen; the newest FORKS_MAX are kept. The file's path. `note`: for whoever

@@ -50,6 +50,8 @@ class StateStore(Protocol):
 
     def save_promise(self, promised: int, lineage: int, *, dirty: bool, forked: str) -> None: ...
 
+    def save_promise_table(self, data: bytes, *, binds_release: bool) -> None: ...
+
     def save_fork(self, name: str, xml: bytes, note: bytes) -> Path: ...
 
     @property
@@ -79,7 +81,7 @@ class _Fork(msgspec.Struct, frozen=True):
     base: Position | None
 
 
-_Job = _State | _Fork | effects.AppendJournal | effects.SavePromise | None
+_Job = _State | _Fork | effects.AppendJournal | effects.SavePromise | effects.SavePromiseTable | None
 
 
 class Writer:
@@ -98,7 +100,7 @@ class Writer:
         self._thread.start()
 
     def put(
-        self, effect: effects.SaveState | effects.AppendJournal | effects.SavePromise | effects.SaveFork
+        self, effect: effects.SaveState | effects.AppendJournal | effects.SavePromise | effects.SavePromiseTable | effects.SaveFork
     ) -> None:
         """The configuration is serialised before this returns."""
         if isinstance(effect, effects.SaveState):
@@ -136,7 +138,7 @@ class Writer:
             error = str(failure) or type(failure).__name__
             self._tell("error", "storage-failed", {"what": _what(group[0]), "error": error})
         for job in reversed(group):  # the oldest last: then all of them count, and one acknowledgement tells it
-            if isinstance(job, (_State, effects.AppendJournal, effects.SavePromise)):
+            if isinstance(job, (_State, effects.AppendJournal, effects.SavePromise, effects.SavePromiseTable)):
                 self._post(events.Saved(key=job.key, error=error, shortage=shortage))
         if not error and self._history is not None:
             self._remember(group, self._history)
@@ -170,6 +172,8 @@ class Writer:
             self._disk.save_state(job.promised, job.position, job.xml)
         elif isinstance(job, effects.SavePromise):
             self._disk.save_promise(job.promised, job.lineage, dirty=job.dirty, forked=job.forked)
+        elif isinstance(job, effects.SavePromiseTable):
+            self._disk.save_promise_table(job.data, binds_release=job.binds_release)
         elif isinstance(job, _Fork):
             note = note_text(LossNote(at=clock.wall(), base=job.base)) if job.lost else b""
             path = self._disk.save_fork(job.name, job.xml, note)
@@ -193,7 +197,7 @@ def _what(job: _Job) -> str:
         return "The configuration"
     if isinstance(job, _Fork):
         return f"The fork {job.name}"
-    return "A promise" if isinstance(job, effects.SavePromise) else "A change of the configuration"
+    return "A promise" if isinstance(job, (effects.SavePromise, effects.SavePromiseTable)) else "A change of the configuration"
 
 
 # ---- the history -----------------------------------------------------------------------------------------------------

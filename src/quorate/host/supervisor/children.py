@@ -20,6 +20,7 @@ from quorate.host.log import Log
 from quorate.host.log_for_others import LogForOthers
 from quorate.host.places import change_mark
 from quorate.model import settings
+from quorate.model.promises import has_feeder
 from quorate.model.settings.parts import ConsoleTable
 
 from . import engine_switch, preloading
@@ -73,11 +74,12 @@ def children_of(chosen: settings.Settings, config: Path) -> list[Child]:
     etcd = {ETCD: table.listen} if has_store and table.listen else {}
     shown = {name: at for name, at in ((PAGES, chosen.console.listen), (METRICS, chosen.console.metrics)) if at is not None}
     answered = {ANSWERS: chosen.alerts.listen} if chosen.alerts.listen else {}
+    self_fences = has_feeder(chosen.watchdog.timeout_ms if chosen.watchdog.device else 0, chosen.arbiters)
     return [
         *(Child(name, program) for name, program in engine_switch.programs(chosen.engine, config)),
         *(Child(f"disk-{name}", _program("quorate.host.disk.service", config, "--arbiter", name), held=without_console) for name in disks),
         *(Child(f"disk-{each.name}", _program("quorate.host.disk.service", config, "--arbiter", each.name), held=each) for each in to_come),
-        *([Child("watchdog", _program("quorate.host.watchdog.feeder", config))] if chosen.watchdog.device else []),
+        *([Child("watchdog", _program("quorate.host.watchdog.feeder", config))] if self_fences else []),
         Child("scheduler", lambda: _call("quorate.host.scheduler.worker", chosen)),
         Child("manager", lambda: _call("quorate.host.manager.daemon", chosen), node=chosen.node),
         Child("tools", lambda: _serve_tools(config)),

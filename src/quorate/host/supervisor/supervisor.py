@@ -14,6 +14,7 @@ At a reload the supervisor makes way for the installed one (`succession`), in th
 after the other.
 
 When the supervisor itself is killed, its children are too (parent-death signal): nothing is left without its guardian.
+Only a feeder without a watchdog stays, because nothing else would keep the node's promise to self-fence.
 SIGTERM is the clean departure: the manager empties the node, then the engine says good-bye. A second one leaves
 services running, a third kills; then an armed watchdog stays armed, and takes the node down.
 """
@@ -33,6 +34,7 @@ from quorate.host import clock, memory, places, realtime
 from quorate.host.log import STANDARD_ERROR, Log
 from quorate.host.spare import GO, WAIT
 from quorate.host.stamp import StampReader
+from quorate.host.watchdog.device import ORPHANED
 from quorate.model import settings
 from quorate.model.ids import MILLISECOND, SECOND
 
@@ -303,7 +305,7 @@ class Supervisor:
                 child.is_renewed = True
                 send(child.process, signal.SIGTERM)
         for name in wanted.keys() - self._children.keys():
-            if holds_settings(name):
+            if holds_settings(name) or name == "watchdog":  # the first arbiter needs a feeder, which stays when the last one goes
                 self._children[name] = wanted[name]
                 self._start(wanted[name])
         self._listeners.keep_only({name for child in self._children.values() for name in child.listens})
@@ -395,7 +397,7 @@ class Supervisor:
             self._log.use(STANDARD_ERROR)  # each opens its own, and lets go of it when the file is rotated
             if child.name not in ("corosync", "engine", "watchdog") and not child.name.startswith("disk-"):
                 realtime.set_oom_score(0)  # what the manager starts must not outlive everything else
-            realtime.end_with_parent(parent)  # holds across exec
+            realtime.end_with_parent(parent, ORPHANED if child.name == "watchdog" else signal.SIGKILL)  # holds across exec
             if isinstance(child.program, list):
                 os.execv(child.program[0], child.program)
             name = {"manager": "quorated"}.get(child.name, f"quorate-{child.name}")
@@ -419,6 +421,9 @@ class Supervisor:
             gently = child in polite and self._exit == EXIT_LEFT
             if child.name == "watchdog":
                 gently = gently and self._is_emptied or self._exit == EXIT_CONFIGURATION
+            if child.name == "watchdog" and not gently:
+                send(child.process, ORPHANED)
+                child.process = 0
             send(child.process, signal.SIGTERM if gently else signal.SIGKILL)
         until = clock.now() + _LAST_MOMENT_NS
         while any(child.process for child in self._children.values()):

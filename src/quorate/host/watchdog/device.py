@@ -15,6 +15,7 @@ Source: the kernel's Documentation/watchdog/watchdog-api.rst.
 from __future__ import annotations
 
 import contextlib
+import errno
 import fcntl
 import os
 import select
@@ -27,6 +28,7 @@ from typing import Protocol
 
 import msgspec
 
+from quorate import softdog
 from quorate.host import ioctl, sockets
 from quorate.host.spare import GO, shown_ready
 from quorate.model import watchdog_driver
@@ -52,6 +54,9 @@ class Watchdog(Protocol):
     stays: str
 
     def feed(self) -> None: ...
+
+    def set_timeout(self, timeout_ms: int) -> None:
+        """Ask for another timeout, which also feeds it. The device may take a longer one. Raises OSError."""
 
     def disarm(self) -> None: ...
 
@@ -79,7 +84,7 @@ class KernelWatchdog:
             self._descriptor = os.open(path, os.O_WRONLY | os.O_CLOEXEC)
         except OSError as error:
             remedy = (
-                "another program has it; stop that one" if error.errno == 16 else "load its driver (modprobe softdog)"
+                "another program has it; stop that one" if error.errno == errno.EBUSY else "load its driver (modprobe softdog)"
             )
             raise WatchdogError(f"{path}: cannot be opened: {error.strerror}; {remedy}") from None
         self._path = path
@@ -95,6 +100,8 @@ class KernelWatchdog:
     def _set_up(self, timeout_ms: int) -> None:
         _, _, name = _IDENTITY.unpack(fcntl.ioctl(self._descriptor, _GETSUPPORT, bytes(_IDENTITY.size)))
         self.name = name.rstrip(b"\0").decode(errors="replace") or str(self._path)
+        if self.name == watchdog_driver.SOFTDOG and softdog.ignores_expiry():
+            raise WatchdogError(f"{self._path}: {in_words(watchdog_driver.problem_of_noboot())}")
         wanted = watchdog_driver.seconds(timeout_ms)
         try:
             (given,) = struct.unpack("i", fcntl.ioctl(self._descriptor, _SETTIMEOUT, struct.pack("i", wanted)))
@@ -106,6 +113,18 @@ class KernelWatchdog:
         self.timeout_ms = given * 1000
         if problem := watchdog_driver.problem_of_time(watchdog_driver.DriverLimits(least_s=given), timeout_ms):
             raise WatchdogError(f"{self._path}: {in_words(problem)}")
+
+    def set_timeout(self, timeout_ms: int) -> None:
+        """Take the shortest timeout from `timeout_ms` on that the driver accepts. If it accepts none, the present one stays."""
+        for wanted in range(watchdog_driver.seconds(timeout_ms), max(timeout_ms, self.timeout_ms) // 1000 + 1):
+            try:
+                (given,) = struct.unpack("i", fcntl.ioctl(self._descriptor, _SETTIMEOUT, struct.pack("i", wanted)))
+            except OSError as error:
+                if error.errno != errno.EINVAL:
+                    raise
+            else:
+                self.timeout_ms = given * 1000
+                return
 
     def feed(self) -> None:
         fcntl.ioctl(self._descriptor, _KEEPALIVE, 0)
@@ -142,6 +161,10 @@ class SimulatedWatchdog:
             raise WatchdogError(
                 f"{path}: no simulated watchdog answers ({error.strerror or error}); start it first"
             ) from None
+
+    def set_timeout(self, timeout_ms: int) -> None:
+        self._socket.sendall(b"T%d\n" % timeout_ms)
+        self.timeout_ms = timeout_ms
 
     def feed(self) -> None:
         self._socket.sendall(b".")
@@ -198,6 +221,7 @@ def open_watchdog(path: Path, timeout_ms: int) -> Watchdog:
 # on; then both may do so until the supervisor ends one of them.
 
 
+ORPHANED = signal.SIGUSR1  # to a feeder: its supervisor has ended, and services may still run
 HAND_OVER = signal.SIGUSR2  # to a feeder: another one listens
 _NAME = "watchdog.next"
 _ANSWER_SECONDS = 0.5  # with the time since it was fed last, less than any watchdog waits

@@ -1,19 +1,19 @@
-"""The process that feeds the watchdog, and with it decides whether this node may live.
+"""The feeder: the process that keeps this node's promise to self-fence, with a watchdog if there is one.
 
-It feeds while everything it watches has stamped lately: the manager (within `manager_stall_ms`), and each disk process that it
-is content (`core/arbitration/disk`). The watchdog is armed when all of them have stamped for the first time: a node that
-cannot even start holds nothing and need not die for it. From then on there is no way back but a clean departure (SIGTERM from
-the supervisor: the watchdog is disarmed); killed in any other way, it leaves the watchdog armed, and the node goes down. At a reload
-the next feeder takes the armed watchdog over (`device.take_over`).
+It reads the manager's terms and the engine's renewals from shared memory, and does what `core/promises/feeding` decides. It also stops
+feeding when the process of a quorum disk is not healthy (`core/arbitration/disk`). It has real-time priority and touches no disk.
 
-A machine that was suspended or stood still finds every stamp old when it wakes. That accuses nobody and feeds nothing either: the
-next stamps are a moment away, and what was dead before the pause makes none. But one that should have struck by now and has not
-(softdog sleeps with its machine) is no reason to go on: the others count on the end of this node, so it ends itself.
+The watchdog is armed when the manager has given terms and every disk process has stamped: a node that cannot even start runs nothing. Only
+a clean departure disarms it (SIGTERM from the supervisor). If the feeder is killed, the watchdog stays armed and resets the node. At a
+reload the next feeder takes the armed watchdog over (`device.take_over`).
+
+If the watchdog should have reset the node and has not, as in a machine that was suspended, the feeder resets the node itself.
 """
 
 from __future__ import annotations
 
 import functools
+import os
 import signal
 import sys
 from pathlib import Path
@@ -21,23 +21,27 @@ from pathlib import Path
 import msgspec
 
 from quorate.core.arbitration import disk_timing
+from quorate.core.promises.feeding import URGENT_CHECK_NS, Enforcer, Verdict
 from quorate.host import clock, places, realtime
 from quorate.host.disk.service import stamp_of
 from quorate.host.ending import at_once, end_node
 from quorate.host.kept_settings import node_settings
 from quorate.host.log import Log
+from quorate.host.shared_record import RecordReader, RecordWriter
 from quorate.host.spare import WAIT
-from quorate.host.stamp import ARMED, StampReader, StampWriter, watchdog_stamp_of
+from quorate.host.stamp import StampReader, StampWriter, watchdog_stamp_of
 from quorate.model import settings
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.promises import FeederState, FeederTerms, Renewals
 from quorate.model.words import LANGUAGES, table
 
-from .device import HAND_OVER, Watchdog, WatchdogError, hand_over, open_watchdog, take_over
+from .arming import ArmedWatchdog
+from .device import HAND_OVER, ORPHANED, Watchdog, take_over
 
 EXIT_CONFIGURATION = 78
-_OPEN_AGAIN_NS = 5 * SECOND
 _WAKING_NS = SECOND  # for so long after a pause nothing is said of old stamps
-_STRIKES_NS = SECOND  # a watchdog is given so long beyond its time
+_RESET_NS = SECOND  # a command may take a moment to reset the node
+_SUCCESSION_NS = 30 * SECOND  # the terms that a feeder enforced so lately still hold for the next one
 _PRIORITY = realtime.PRIORITY + 1
 
 
@@ -58,164 +62,152 @@ class Watched(msgspec.Struct):
 
 
 class Feeder:
-    """Feeds the watchdog while the node's processes live. Call `turn(now)`, and again after `wait_ns`; `close` disarms."""
+    """Keeps the node's promise. Call `turn(now)`, and again after `pause_ns(now)`; `close` disarms the watchdog."""
 
-    def __init__(self, device: Path, timeout_ms: int, watched: list[Watched], own: StampWriter, log: Log) -> None:
+    def __init__(self, device: Path | None, timeout_ms: int, watched: list[Watched], where: places.Places, log: Log, now: int) -> None:
         table(LANGUAGES[0], "watchdog")  # when a disk hangs, no file can be read
-        self._device = device
-        self._timeout_ms = timeout_ms
+        self._watchdog = ArmedWatchdog(device, timeout_ms, StampWriter(watchdog_stamp_of(where.run), 0), log)
         self._watched = watched
-        self._own = own
         self._log = log
-        self._watchdog: Watchdog | None = None
-        self._open_at = 0
-        self._fed_at = 0
-        self._starving = ""  # as it was told
-        self._starving_since = 0
-        self._trouble = ""
-        self.every_ns = disk_timing.feed_ms(timeout_ms) * MILLISECOND
+        self._terms = RecordReader(where.feeder_terms, FeederTerms)
+        self._renewals = RecordReader(where.renewals, Renewals)
+        self._states = RecordReader(where.feeder_state, FeederState)
+        self._state = RecordWriter(where.feeder_state)
+        self._manager = StampReader(where.stamp)
+        self._started_at = now
+        former = self._states.read()
+        self._has_terms = former is not None and 0 < former.checked_at > now - _SUCCESSION_NS
+        self._enforcer = Enforcer(former if self._has_terms else None)
+        self._is_late = False
+        self._silent = ""  # the disk processes that were reported as silent
+        self._silent_since = 0
+        self.is_orphaned = False
 
     def take(self, watchdog: Watchdog, fed_at: int) -> None:
         """Take over a watchdog that a former feeder has armed, and has last fed at `fed_at`."""
-        self._watchdog, self._fed_at = watchdog, fed_at
-        self._own.stamp(clock.now(), ARMED)
+        self._watchdog.take(watchdog, fed_at)
 
     def hand_over(self, run: Path) -> bool:
-        """Whether another process has the watchdog from now on, and this one nothing more to do."""
-        return hand_over(run, self._watchdog, self._fed_at)
+        """Return whether another process has the watchdog from now on, and this one nothing more to do."""
+        return self._watchdog.hand_over(run)
 
     @property
     def is_armed(self) -> bool:
-        return self._watchdog is not None
+        return self._watchdog.reset_ms > 0
 
-    @property
-    def wait_ns(self) -> int:
-        """The time until the next turn. It is shorter while somebody is silent: after a pause the watchdog may have little time left."""
-        return min(self.every_ns, disk_timing.STAMP_MS * MILLISECOND) if self._starving_since else self.every_ns
+    def pause_ns(self, now: int) -> int:
+        """Return the time until the next turn. It is shorter while the watchdog is not fed, because it may have little time left."""
+        is_urgent = self._silent_since or not self._has_terms
+        return min(self._enforcer.pause_ns(now), URGENT_CHECK_NS if is_urgent else self._watchdog.feed_every_ns)
 
-    def turn(self, now: int) -> None:
-        silent = [each.name for each in self._watched if not each.lives(now)]
-        if self._watchdog is None:
-            if not silent:
-                self._arm(now)
-            return
-        self._own.stamp(now, ARMED)  # starved it strikes all the more certainly
-        if silent:
-            self._starve(", ".join(silent), now)
-            return
-        self._starving_since = 0
-        if self._starving:
-            self._log.write("notice", "watchdog-fed", {"device": self._watchdog.name})
-            self._starving = ""
-        self._feed(now)
+    def turn(self, now: int) -> bool:
+        """Feed the watchdog if the node may live on. Return whether the node must self-fence now."""
+        if missed_ms := self._watchdog.missed_ms(now):
+            return self._report_end("watchdog-missed", {"device": self._watchdog.name, "timeout_ms": str(missed_ms)})
+        enforcer, is_healthy = self._enforcer, self._are_disks_healthy(now)
+        if (terms := self._current_terms()) is not None:
+            self._enforce(terms, is_healthy, now)
+        verdict, age_ms = enforcer.verdict(now), (now - enforcer.renewed_at) // MILLISECOND
+        if verdict is Verdict.SELF_FENCE:
+            return self._report_end("keep-lapsed", {"age_ms": str(age_ms), "off_ms": str(enforcer.report.enforced.off_ms)})
+        if self.is_orphaned:
+            return False
+        self._watchdog.turn(now, feeds=verdict is Verdict.FEED and is_healthy)
+        if terms is not None:
+            self._state.write(enforcer.state(now, os.getpid()))
+        self._report_lateness(age_ms, now)
+        return False
 
-    def has_missed(self, now: int) -> bool:
-        """Whether the watchdog should have taken this node down and has not."""
-        return self.is_armed and now - self._fed_at > self._timeout_ms * MILLISECOND + _STRIKES_NS
+    def is_needed(self, now: int) -> bool:
+        """Return whether a feeder whose supervisor has ended must stay, because nothing else would keep the promise.
 
-    def _feed(self, now: int) -> None:
-        assert self._watchdog is not None
-        self._fed_at = now
-        try:
-            self._watchdog.feed()
-            self._trouble = ""
-        except OSError as error:
-            if self._trouble != (told := f"{self._watchdog.name}: {error.strerror or error}"):
-                self._trouble = told
-                self._log.write("critical", "watchdog-fails", {"error": told})
-            if isinstance(error, ConnectionError):  # a simulated one that has gone; the kernel's stays, armed, and is fed again
-                self._watchdog = None
-                self._own.stamp(now, 0)
-                self._open_at = now + _OPEN_AGAIN_NS
-
-    def _arm(self, now: int) -> None:
-        if now < self._open_at:
-            return
-        try:
-            self._watchdog = open_watchdog(self._device, self._timeout_ms)
-        except WatchdogError as error:
-            self._open_at = now + _OPEN_AGAIN_NS
-            if str(error) != self._trouble:
-                self._trouble = str(error)
-                self._log.write("error", "watchdog-fails", {"error": self._trouble})
-            return
-        self._trouble = ""
-        fields = {"device": self._watchdog.name, "timeout_ms": str(self._watchdog.timeout_ms)}
-        self._log.write("notice", "watchdog-armed", fields)
-        if self._watchdog.stays:
-            self._log.write("warning", "watchdog-stays", {"device": self._watchdog.name, "why": self._watchdog.stays})
-        self._own.stamp(now, ARMED)
-        self._feed(now)
-
-    def _starve(self, names: str, now: int) -> None:
-        self._starving_since = self._starving_since or now
-        if names != self._starving and now - self._starving_since >= _WAKING_NS:
-            self._starving = names
-            fields = {"names": names, "timeout_ms": str(self._timeout_ms)}
-            self._log.write("critical", "watchdog-starves", fields)
+        The kernel feeds a watchdog once more when its process exits, so the feeder also stays if that would be too late."""
+        state = self._states.read()
+        if self._enforcer.deadline is None or (state is not None and state.pid != os.getpid()):
+            return False
+        return not self.is_armed or self._enforcer.verdict(now) is not Verdict.FEED
 
     def close(self) -> None:
-        """Disarm the watchdog. This node has left: it may live."""
-        if self._watchdog is not None:
-            if self._watchdog.stays:
-                fields = {"device": self._watchdog.name, "timeout_ms": str(self._watchdog.timeout_ms)}
-                self._log.write("critical", "watchdog-strikes", fields)
-            try:
-                self._watchdog.disarm()
-            except OSError as error:
-                self._log.write("critical", "watchdog-fails", {"error": f"it could not be disarmed: {error.strerror}"})
-            self._watchdog = None
-            self._own.stamp(clock.now(), 0)
+        """Disarm the watchdog. This node has left the cluster: it may live, and the terms do not hold for the next feeder."""
+        self._watchdog.disarm()
+        self._state.write(self._enforcer.state(0))
+
+    def _current_terms(self) -> FeederTerms | None:
+        """Return the terms, unless they are left over from an earlier run of the cluster software."""
+        terms = self._terms.read()
+        if terms is not None and not self._has_terms:
+            stamp = self._manager.read()
+            self._has_terms = stamp is not None and stamp[0] == terms.manager_pid and stamp[1] >= self._started_at
+        return terms if self._has_terms else None
+
+    def _enforce(self, terms: FeederTerms, is_healthy: bool, now: int) -> None:
+        promise = self._enforcer.choose(terms, self._renewals.read() or Renewals(), now)
+        if is_healthy and not self.is_orphaned:
+            self._watchdog.adjust(promise, terms.fresh_ms, now)
+        is_pending = not self.is_armed and not self._watchdog.is_unavailable  # it waits for a disk process
+        self._enforcer.enforce(promise, self._watchdog.reset_ms, self._watchdog.problem, is_pending=is_pending)
+
+    def _are_disks_healthy(self, now: int) -> bool:
+        silent = ", ".join(process.name for process in self._watched if not process.lives(now))
+        self._silent_since = (self._silent_since or now) if silent else 0
+        if self.is_armed and silent != self._silent and (not silent or now - self._silent_since >= _WAKING_NS):
+            self._silent = silent
+            if silent:
+                self._log.write("critical", "watchdog-starves", {"names": silent, "timeout_ms": str(self._watchdog.reset_ms)})
+            else:
+                self._log.write("notice", "watchdog-fed", {"device": self._watchdog.name})
+        return not silent
+
+    def _report_lateness(self, age_ms: int, now: int) -> None:
+        """Log when half of the promised time has passed without a renewal. The log may hang on a disk, so nobody waits for it."""
+        deadline = self._enforcer.deadline
+        left_ms = 0 if deadline is None else (deadline - now) // MILLISECOND
+        was_late, self._is_late = self._is_late, deadline is not None and 2 * left_ms < self._enforcer.report.enforced.off_ms
+        if self._is_late and not was_late:
+            at_once(functools.partial(self._log.write, "warning", "renewal-late", {"age_ms": str(age_ms), "left_ms": str(left_ms)}))
+        elif was_late and not self._is_late:
+            at_once(functools.partial(self._log.write, "notice", "renewal-back", {}))
+
+    def _report_end(self, code: str, fields: dict[str, str]) -> bool:
+        at_once(functools.partial(self._log.write, "critical", code, fields))
+        return True
 
 
 def watched_of(chosen: settings.Settings, where: places.Places) -> list[Watched]:
     stale_ns = disk_timing.STALE_MS * MILLISECOND
-    disks = [arbiter.name for arbiter in chosen.arbiters if arbiter.kind == "disk"]
-    return [
-        Watched("the manager", StampReader(where.stamp), chosen.manager_stall_ms * MILLISECOND),
-        *(Watched(f"the disk process of {name}", StampReader(stamp_of(where.run, name)), stale_ns) for name in disks),
-    ]
+    disks = [arbiter.name for arbiter in chosen.arbiters if arbiter.kind == "disk" and chosen.watchdog.device]
+    return [Watched(f"the disk process of {name}", StampReader(stamp_of(where.run, name)), stale_ns) for name in disks]
 
 
 def run(chosen: settings.Settings, waits: bool = False) -> int:
     """Run the feeder. `waits`: it first waits for the watchdog of the feeder that runs."""
     where = places.places(chosen)
     log = Log(chosen.node, "watchdog", chosen.log_file)
-    stop = is_followed = False
-
-    def stopping(*_: object) -> None:
-        nonlocal stop
-        stop = True
-
-    def followed(*_: object) -> None:
-        nonlocal is_followed
-        is_followed = True
-
-    signal.signal(signal.SIGTERM, stopping)
+    received: set[int] = set()
+    for number in (signal.SIGTERM, HAND_OVER):
+        signal.signal(number, lambda number, _: received.add(number))
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGHUP, lambda *_: log.reopen())
-    signal.signal(HAND_OVER, followed)
-    watchdog = chosen.watchdog
     for refused in realtime.become_realtime(_PRIORITY):
         log.write("warning", "realtime-refused", {"what": refused})
     taken = take_over(where.run) if waits else None
-    own = StampWriter(watchdog_stamp_of(where.run), 0)
-    feeder = Feeder(Path(watchdog.device), watchdog.timeout_ms, watched_of(chosen, where), own, log)
+    device = Path(chosen.watchdog.device) if chosen.watchdog.device else None
+    feeder = Feeder(device, chosen.watchdog.timeout_ms, watched_of(chosen, where), where, log, clock.now())
     if taken is not None:
         feeder.take(*taken)
-    while not stop:
-        if is_followed:
-            is_followed = False
+    signal.signal(ORPHANED, lambda number, _: received.add(number))
+    while signal.SIGTERM not in received or ORPHANED in received:
+        if HAND_OVER in received:
+            received.remove(HAND_OVER)
             if feeder.hand_over(where.run):
                 return 0
-        now = clock.now()
-        if feeder.has_missed(now):
-            missed = {"device": watchdog.device, "timeout_ms": str(watchdog.timeout_ms)}
-            at_once(functools.partial(log.write, "critical", "watchdog-missed", missed))
+        feeder.is_orphaned = ORPHANED in received
+        if feeder.turn(clock.now()):
             end_node("reboot", chosen.self_fence_command, log)
-        else:
-            feeder.turn(now)
-        signal.sigtimedwait([], feeder.wait_ns / SECOND)
+            signal.sigtimedwait([], _RESET_NS / SECOND)
+        if feeder.is_orphaned and not feeder.is_needed(clock.now()):
+            return 0
+        signal.sigtimedwait([], feeder.pause_ns(clock.now()) / SECOND)
     feeder.close()
     return 0
 

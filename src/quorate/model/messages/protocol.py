@@ -12,6 +12,7 @@ from typing import Any, Union
 import msgspec
 
 from quorate.model.decoding import decoded
+from quorate.model.promises import Promise
 from quorate.model.sentences import Said, Sentence
 from quorate.model.state.usage import NodeUsage
 from quorate.model.store.won import Won
@@ -382,6 +383,15 @@ class Waiting(msgspec.Struct, frozen=True, kw_only=True):
     said: Sentence | None = None
 
 
+class NodePromise(msgspec.Struct, frozen=True, kw_only=True):
+    """A node's last known promise to self-fence."""
+
+    node: str
+    promise: Promise
+    failover_ms: int  # from the loss of the node until its services may start elsewhere without a fence device; 0: never
+    is_assumed: bool  # the node has not stated it, and follows the options as earlier releases do
+
+
 class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply"):
     """`rights` in {"keep", "fence", "write", "take-over"}; `banners`: sentences that must stand at the top of any
     status (fencing switched off, no arbiter, forked configuration, ...), the texts of `waiting` among them. `sentences`: the same
@@ -424,6 +434,8 @@ class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply")
     updates: Updates | None = None  # None: not for this user, or a release that knows none
     update_stands: bool = False  # a node may act on them: they are committed, and all members know them
     won: tuple[tuple[str, Won], ...] = ()  # in the store of two nodes, by the nodes that are up or may be
+    promises: tuple[NodePromise, ...] = ()  # empty in a cluster without watchdog and arbiter
+    renewal_gap_ms: int = 0  # the longest time without a renewal while this node was serving, since its feeder started
 
 
 class Trouble(msgspec.Struct, frozen=True, kw_only=True):

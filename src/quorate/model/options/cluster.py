@@ -267,8 +267,20 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         minimum=ANY,
         newer=("fencing-watchdog-timeout",),
         short="After how long a lost node counts as switched off by its watchdog",
-        long="0 or a negative value means that watchdogs are not used for fencing. The time must be longer than the sum of "
-        "manager_stall_ms and the watchdog's own timeout, on every node. The option has an effect only with have-watchdog=true.",
+        long="0 or a negative value means that watchdogs are not used for fencing. Otherwise a node without quorum resets itself "
+        "within this time, also in maintenance mode and when it runs no service. The other nodes wait at least this long, and longer if "
+        "the node could not promise so short a time. The option has an effect only with have-watchdog=true and a watchdog in quorate.toml.",
+    ),
+    Option(
+        name="failover-time",
+        kind=_T,
+        default="clean-stop",
+        values=("auto", "clean-stop", "compatible"),
+        short="How soon the services of a lost node start elsewhere if no fence device confirms that it is off",
+        long="A time, such as 15s. A node that is cut off for almost this long, and still runs a service, resets itself. clean-stop leaves "
+        "a node the time to stop its services. auto, with which a new cluster begins, means about 10s without a fence device and "
+        "clean-stop with one. compatible gives the longer time of releases without this option; set it before you go back to one. The "
+        "option has an effect only with a watchdog or an arbiter.",
     ),
     Option(
         name="concurrent-fencing",

@@ -28,7 +28,7 @@ class ValueKind(enum.Enum):
     STRING = "string"
     INTEGER = "integer"
     BOOLEAN = "boolean"
-    TIME = "time"  # parsed to milliseconds
+    TIME = "time"  # parsed to milliseconds, unless it is one of the option's `values`
     PERCENTAGE = "percentage"  # parsed to whole per cent
     SELECT = "select"
     SCORE = "score"  # INFINITY is 1000000
@@ -103,8 +103,12 @@ def _score(option: Option, text: str) -> int:
     return clamp(value)
 
 
-def _time(option: Option, text: str) -> int:
+def _time(option: Option, text: str) -> int | str:
+    if text.lower() in option.values:
+        return text.lower()
     value = parse_interval_ms(text)
+    if value is None and option.values:
+        raise OptionError(say("values.time-or-listed", name=option.name, value=text, values=option.values))
     if value is None:
         raise OptionError(say("values.time", name=option.name, value=text))
     return value

@@ -59,6 +59,7 @@ class ClusterOptions(msgspec.Struct, frozen=True, kw_only=True):
     stonith_action: str
     stonith_timeout_ms: int
     stonith_watchdog_timeout_ms: int
+    failover_time_ms: int | str = "clean-stop"  # the default is for recordings of releases without it
     concurrent_fencing: bool
     startup_fencing: bool
     priority_fencing_delay_ms: int | None

@@ -277,10 +277,3 @@ def _on_times(settings: Settings) -> Iterator[Advice]:
             remedy=say("advice.longer-grace", grace_ms=enough_ms),
             lines=(f"manager_grace_ms = {enough_ms}",),
         )
-    if settings.watchdog.device and settings.watchdog.timeout_ms <= settings.manager_grace_ms:
-        yield Advice(
-            code="watchdog-short",
-            what=say("advice.watchdog-short", timeout_ms=settings.watchdog.timeout_ms, grace_ms=settings.manager_grace_ms),
-            remedy=say("advice.longer-watchdog"),
-            lines=("[watchdog]", f"timeout_ms = {settings.manager_grace_ms + 5_000}"),
-        )

@@ -133,7 +133,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         minimum=5_000,
         maximum=600_000,
         text="If the manager (quorate's main process) shows no activity for this time, it counts as absent and is restarted. Long "
-        "computations count as activity, but not on a node with a watchdog or an arbiter.",
+        "computations count as activity.",
     ),
     SettingsKey(
         table="",
@@ -214,8 +214,8 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="device",
         kind=SettingType.TEXT,
         default="",
-        text="The watchdog device, such as `/dev/watchdog`. Empty: none. The watchdog resets this node if its manager hangs, or if the "
-        "node has lost the right to run services and does not stop them.",
+        text="The watchdog device, such as `/dev/watchdog`. Empty: none. The watchdog resets this node if it runs a service and a majority "
+        "of the votes has not answered it in time ([split-brain.md](split-brain.md#failover-without-a-fence-device)).",
     ),
     SettingsKey(
         table="watchdog",
@@ -224,7 +224,8 @@ OPTIONS: tuple[SettingsKey, ...] = (
         default=15_000,
         minimum=2_000,
         maximum=600_000,
-        text="Time-out of the watchdog: it resets the node if quorate has not fed it for this time. Must be more than manager_grace_ms.",
+        text="The longest timeout of the watchdog: it resets the node if quorate has not fed it for this time. quorate sets a shorter one "
+        "if the cluster option `failover-time` needs it.",
     ),
     SettingsKey(
         table="arbiters",

@@ -161,6 +161,9 @@ class Health(Observer):
         if not any(each.manager is not None and each.manager.situation.synced and not each.departed for each in nodes.values()):
             self._forgotten.update(name for name, each in nodes.items() if each.departed)
 
+    def self_fenced(self, node: str, cause: str) -> None:
+        self.ended_itself(node, cause)
+
     def ended_itself(self, node: str, cause: str) -> None:
         if not self._excused:
             raise Violation("ended-itself", f"nothing was wrong, and {node} ended itself: {cause}")

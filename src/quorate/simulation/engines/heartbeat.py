@@ -12,6 +12,7 @@ from quorate.core.messaging.engine import HeartbeatEngine
 from quorate.core.messaging.replay import ReplayWindow
 from quorate.model.engine import group, wire
 from quorate.model.ids import NodeId
+from quorate.model.promises import Renewals
 from quorate.simulation.ground_truth import SimulatedMachine, SimulatedProcess
 from quorate.simulation.network import Network
 from quorate.simulation.node import SimulatedNode, Surroundings
@@ -128,6 +129,12 @@ class HeartbeatNode(SimulatedNode):
         self._engines, self._engine_configuration = engines, engine
         self.engine: HeartbeatEngine | None = None
         self.engine_incarnation = 0
+        self._last_renewals = Renewals()
+
+    def renewals(self) -> Renewals:
+        if self.engine is not None:
+            self._last_renewals = self.engine.renewals.snapshot()
+        return self._last_renewals
 
     def _start_engine(self) -> None:
         self._incarnations += 1
@@ -138,11 +145,12 @@ class HeartbeatNode(SimulatedNode):
         self._to_engine(started)
 
     def _engine_loses_power(self) -> None:
-        self.engine = None
+        self.engine, self._last_renewals = None, Renewals()
 
     def _end(self, process: SimulatedProcess) -> None:
         super()._end(process)
         if process is self.engine_process:
+            self.renewals()
             self.engine = None
 
     def _to_engine(self, event: engine_ev.Event) -> None:

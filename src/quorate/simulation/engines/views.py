@@ -17,6 +17,7 @@ import msgspec
 
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, NodeId, ViewId
+from quorate.model.promises import Renewals
 from quorate.model.settings.agreed import Agreed
 from quorate.simulation.network import Network
 from quorate.simulation.world import World
@@ -170,6 +171,17 @@ class Views:
     def is_crowded(self) -> bool:
         """Some line is slow."""
         return self.world.now <= self._crowded_until
+
+    def renewals(self, node: int) -> Renewals | None:
+        """Return the renewals that heartbeats would give this node now, or None while its engine does not run."""
+        seat, now = self._seats[node], self.world.now
+        ring = seat.ring
+        if ring is None or seat.away_since is not None:
+            return None
+        answering = (peer for peer in ring.nodes if peer != node and self._seats[peer].ring is ring)
+        peers = tuple((peer, now) for peer in answering if self._hears(node, peer) and self._hears(peer, node))
+        is_member = seat.manager != 0 and seat.managers.get(node) == seat.manager
+        return Renewals(view=ViewId(ring.id.counter, ring.id.coordinator, seat.minor), peers=peers, manager_at=now if is_member else 0)
 
     def heard(self, node: int) -> tuple[int, bool]:
         """How much of its view's order this node has heard, and whether there is more for it, or from it."""

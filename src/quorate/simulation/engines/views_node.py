@@ -9,6 +9,7 @@ from quorate.core.manager import ManagerConfiguration
 from quorate.core.messaging import interface as engine_ev
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
+from quorate.model.promises import Renewals
 from quorate.simulation.ground_truth import SimulatedMachine, SimulatedProcess
 from quorate.simulation.network import Network
 from quorate.simulation.node import SimulatedNode, Surroundings
@@ -35,9 +36,19 @@ class ViewsNode(SimulatedNode):
     def __init__(self, machine: SimulatedMachine, around: Surroundings, manager: ManagerConfiguration, views: Views) -> None:
         super().__init__(machine, around, manager)
         self._views = views
+        self._last_renewals = Renewals()
         views.add(self)
 
+    def renewals(self) -> Renewals:
+        former = self._last_renewals
+        present = self._views.renewals(self.id) if self.runs_engine == "heartbeat" else None
+        if present is not None:
+            peers = tuple(dict((*former.peers, *present.peers)).items())
+            self._last_renewals = Renewals(view=present.view, peers=peers, manager_at=present.manager_at or former.manager_at)
+        return self._last_renewals
+
     def _engine_loses_power(self) -> None:
+        self._last_renewals = Renewals()
         self._views.ended(self.id)
 
     def stop_process(self, which: str, duration: int, is_killable: bool = True) -> None:

@@ -8,10 +8,7 @@ from unittest import mock
 
 import msgspec
 
-from quorate.core.arbitration.machine import Arbitration
-from quorate.core.effects import CancelTimer, StopNode
 from quorate.core.manager import cluster, configuration, no_view
-from quorate.core.manager.arbitration_inputs import KEEP_TIMER, ArbitrationInputs
 from quorate.core.manager.engine_restarts import EngineRestarts
 from quorate.core.manager.settings import clients, steps, switching
 from quorate.core.manager.settings.clients import SettingsRequests
@@ -22,7 +19,7 @@ from quorate.core.replication import establish, membership, replica
 from quorate.core.replication.replica import Replica
 from quorate.model.arbiters import Arbiter
 from quorate.model.cib import status
-from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.ids import SECOND
 from quorate.model.messages.settings import SettingsChange
 from quorate.model.sentences import Said, Sentence
 from quorate.model.settings.agreed import Agreed
@@ -125,36 +122,4 @@ def quorum_given_away() -> list[Any]:
 
 @bug("an arbiter is let go before it knows of the change: it grants to a node that has the former settings", "arbiter-remove")
 def arbiter_not_told() -> list[Any]:
-    def reconfigure(self: Arbitration, *given: Any) -> None:
-        original(self, *given)
-        for line in self.lines:
-            line.renewals_due, line.next_at = 0, max(line.next_at, line.last_at + line.arbiter.interval_ms * MILLISECOND)
-
-    original = Arbitration.reconfigure
-    return [mock.patch.object(Arbitration, "reconfigure", reconfigure)]
-
-
-@bug("the wait for a node's own end goes on when no arbiter binds it any more", "arbiter-remove")
-def keep_timer_goes_on() -> list[Any]:
-    original = ArbitrationInputs._situation_changed
-
-    def situation_changed(self: ArbitrationInputs, before: Any, situation: Any, now: int) -> Any:
-        if self.is_bound:
-            return original(self, before, situation, now)
-        since, self.keepless_since = self.keepless_since, None
-        try:
-            return [each for each in original(self, before, situation, now) if not _ends_wait(each)]
-        finally:
-            self.keepless_since = since
-
-    def keep_ends(self: ArbitrationInputs, now: int) -> Any:
-        return [] if self.keepless_since is None else [StopNode(how="reboot", cause="the right to keep is gone")]
-
-    return [
-        mock.patch.object(ArbitrationInputs, "_situation_changed", situation_changed),
-        mock.patch.object(ArbitrationInputs, "_keep_ends", keep_ends),
-    ]
-
-
-def _ends_wait(output: object) -> bool:
-    return isinstance(output, CancelTimer) and output.name == KEEP_TIMER
+    return [mock.patch.object(steps.Steps, "_is_recorded", lambda self, now: True)]

@@ -1,4 +1,4 @@
-"""The rules about arbiters and the rights that follow from them, and the watchdog on which some of these rights rely."""
+"""The rules about arbiters and the rights that follow from them."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from quorate.simulation.world import Violation
 from .checkers import OneOwner, is_whole_view
 from .plan import SeedPlan
 
-KEEP_SLACK_NS = 12 * SECOND  # for a stop that fails, the agents' own time, and the disk
+KEEP_SLACK_NS = 2 * SECOND  # rights are checked once a second
 RACE_NS = 8 * SECOND
 
 
@@ -122,19 +122,21 @@ class ArbiterChecker(Observer):
     def _check_kept(self, name: str, node: SimulatedNode, now: int) -> None:
         manager = node.manager
         exclusive = [each for each in sorted(node.machine.services) if each in self._owners.exclusive]
-        if manager is None or not manager.arbitration_inputs.is_bound or not _acts(node, now) or not exclusive:
+        if manager is None or not manager.promises.owed.off_ms or not _acts(node, now) or not exclusive:
             self._keepless.pop(name, None)
             return
-        if manager.situation.rights.keep or manager.situation.rights.policy not in ("stop", "suicide"):
+        if not manager.situation.synced or dict(manager.situation.rights.why).get("fence") != "votes":
             self._keepless.pop(name, None)
             return
         since = self._keepless.setdefault(name, now)
-        inputs = manager.arbitration_inputs
-        limit = (inputs.longest_stop_ms() + inputs.arbitration.moment_ms) * MILLISECOND + KEEP_SLACK_NS
+        limit = manager.promises.owed.off_ms * MILLISECOND + KEEP_SLACK_NS
         if now > since + limit:
             raise Violation(
                 "kept-without-right", f"{name} has {' '.join(exclusive)} {(now - since) // SECOND} s after its right"
             )
+
+    def self_fenced(self, node: str, cause: str) -> None:
+        self._cluster.excuse(node)
 
     def reported(self, node: str, report: fx.Report) -> None:
         """Forgets the shots when all nodes are in one view again: their contention is over."""
@@ -182,27 +184,3 @@ def _acts(node: SimulatedNode, now: int) -> bool:
     """Whether the node's manager can do anything at this moment."""
     process = node.manager_process
     return node.machine.is_on and process.alive and process.stopped_until <= now and node.manager is not None
-
-
-class Watchdog:
-    """The simulated /dev/watchdog of every node: fed while the manager shows signs of life, and for its stall after."""
-
-    def __init__(self, cluster: SimulatedCluster, timeout_ms: int, stall_ns: int) -> None:
-        self._cluster = cluster
-        self._patience = timeout_ms * MILLISECOND + stall_ns
-        self._fed: dict[str, int] = {}
-        self.strikes = 0
-
-    def look(self) -> None:
-        """Once a second."""
-        now = self._cluster.world.now
-        for name, node in sorted(self._cluster.nodes.items()):
-            if not node.machine.is_on or node.departed or _acts(node, now) or node.machine.boot_id not in self._fed:
-                self._fed[node.machine.boot_id] = now
-                continue
-            if now - self._fed[node.machine.boot_id] >= self._patience:
-                self.strikes += 1
-                self._cluster.world.note(name, "the watchdog strikes")
-                self._cluster.excuse(name)
-                node.power_off()
-                self._cluster.world.after(8 * SECOND, node.boot)

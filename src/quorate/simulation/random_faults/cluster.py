@@ -20,11 +20,10 @@ from quorate.simulation.engines import MakeEngine
 from quorate.simulation.engines.corosync_node import CorosyncEngines
 from quorate.simulation.engines.heartbeat import HeartbeatEngines
 from quorate.simulation.observers import Observer
-from quorate.simulation.supervisor import STALL_NS
 from quorate.simulation.world import Violation, World
 
 from .agents import RandomRunner, SimpleAgents
-from .arbiter_checkers import ArbiterChecker, Watchdog
+from .arbiter_checkers import ArbiterChecker
 from .checkers import FencingChecker, OneOwner, SoundLog, WaitForAll
 from .plan import WATCHDOG_MS, SeedOutcome, SeedPlan, simulated_configuration
 
@@ -78,7 +77,6 @@ class PlannedCluster(SimulatedCluster):
         self.one_owner = OneOwner(self, self.configuration.exclusive if plan.is_exclusive else frozenset())
         self._arbiter_rules = ArbiterChecker(self, plan, self.one_owner)
         self.observers += [self.one_owner, SoundLog(self, plan), WaitForAll(self, plan), FencingChecker(self, plan), self._arbiter_rules]
-        self._watchdog = Watchdog(self, WATCHDOG_MS, STALL_NS) if plan.defence.watchdog else None
         self._orders = 0  # that fence devices have yet to carry out, whether or not somebody still waits for them
         self.acknowledged: set[str] = set()
         self.forced: set[str] = set()  # acknowledged, and written without quorum
@@ -239,8 +237,6 @@ class PlannedCluster(SimulatedCluster):
     def _watch(self) -> None:
         """Once a second, where the defence has arbiters or a watchdog."""
         self._arbiter_rules.check_rights()
-        if self._watchdog is not None:
-            self._watchdog.look()
         self.world.after(SECOND, self._watch)
 
     def form(self) -> None:
@@ -378,6 +374,8 @@ def _manager_settings(plan: SeedPlan, name: str, ids: dict[str, int]) -> Manager
         tie_breakers=tuple(ids) if plan.defence.tie_breaker else (),
         last_man_standing_ms=plan.defence.last_man_standing_ms,
         settings_digest="simulated",
+        token_ms=plan.token_ms,
+        engine=plan.engine,
     )
 
 

@@ -18,7 +18,7 @@ from pathlib import Path
 
 import click
 
-from quorate import locations
+from quorate import locations, softdog
 from quorate.locations import config_path
 from quorate.model import python, watchdog_driver
 from quorate.model.alerts.answers import USER as ANSWERS
@@ -305,8 +305,10 @@ def examine_driver(settings: Settings, directory: Path) -> Iterator[MachineProbl
         with contextlib.suppress(OSError), open(directory / name, errors="replace") as file:
             files[name] = file.read(watchdog_driver.FILE_BYTES_MAX)
     known, timeout_ms = watchdog_driver.driver(files), settings.watchdog.timeout_ms
+    never_resets = known.identity == watchdog_driver.SOFTDOG and softdog.ignores_expiry()
     problems = {
         "watchdog-unfit": watchdog_driver.problem_of_time(known, timeout_ms),
+        "watchdog-missing": watchdog_driver.problem_of_noboot() if never_resets else "",
         "machine": watchdog_driver.problem_of_stopping(known, timeout_ms),
     }
     for code, problem in problems.items():

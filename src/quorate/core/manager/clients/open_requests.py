@@ -224,15 +224,20 @@ class Logged:
             return []
         return [self._open.close(key, rc=waiting.rc, message=waiting.message)] if self._is_due(waiting, replica) else []
 
-    @staticmethod
-    def _is_due(waiting: OpenRequest, replica: Replication) -> bool:
+    def _is_due(self, waiting: OpenRequest, replica: Replication) -> bool:
         if not waiting.applied:
             return False
         if waiting.rc != 0 or not isinstance(waiting.entry, entries.Change):
             return True
-        return waiting.committed and replica.is_everywhere(waiting.index)
+        return waiting.committed and replica.is_everywhere(waiting.index) and not self._awaits_release(waiting)
+
+    def _awaits_release(self, waiting: OpenRequest) -> bool:
+        """Return whether this change is to release nodes from their promise to self-fence, and some are still bound."""
+        return bool(self._cluster.still_bound) and waiting.committed and waiting.index == self._cluster.still_bound_since
 
     def expire(self, key: str, waiting: OpenRequest) -> Output:
+        if self._awaits_release(waiting):
+            return self._open.close(key, rc=RC_INDETERMINATE, message=say("promise.not-released", nodes=self._cluster.still_bound))
         if waiting.logged or getattr(waiting.entry, "request", "") in self._cluster.state.fates:
             return self._open.close(key, rc=RC_INDETERMINATE, message=say("refusals.not-confirmed"))
         if not self._cluster.situation.synced:

@@ -39,6 +39,7 @@ from ..signs import Signs
 from ..updating import Updating
 from ..upkeep import Safety
 from ..waiting_for import Awaited, WaitingFor
+from .promise_status import node_promises, promise_banners
 from .questions import WallTimes, open_questions
 
 # ---- a thin quorum ---------------------------------------------------------------------------------------------------
@@ -187,6 +188,8 @@ class StatusPage:
             updates=self._updating.updates,
             update_stands=self._updating.stands,
             won=tuple(won_by(cluster.state.cib, cluster.state.presences)),
+            promises=node_promises(cluster),
+            renewal_gap_ms=cluster.feeder_report.longest_gap_ms if cluster.feeder_report is not None else 0,
         )
 
     def _rights(self) -> tuple[str, ...]:
@@ -274,6 +277,7 @@ class StatusPage:
         if options.stonith_enabled:
             yield from untrusted_devices(cluster.state)
         yield from arbiters_told.banners(self._arbitration)
+        yield from promise_banners(cluster)
         yield from self._settings.banners()
         yield from store_banners(cluster.state.cib, situation.online)
         for name in cluster.replica.strangers if cluster.replica is not None else ():
@@ -293,7 +297,10 @@ class StatusPage:
         for name in sorted(state.nodes):
             for fork in (status.get_attribute(state.cib, name, LOST) or "").split():
                 yield say("manager.changes-lost", node=name, fork=fork)
-            if not may_be_armed(state.cib, name):
+            record = self._cluster.promises.records.get(name)
+            if record is not None and record.promise.off_ms and not record.promise.has_watchdog:
+                continue  # the other nodes count on it all the same, and `promise_banners` says so
+            if not may_be_armed(state.cib, name) or (record is not None and record.promise.reason == "unarmed"):
                 yield say("manager.watchdog-unarmed", node=name)
 
 

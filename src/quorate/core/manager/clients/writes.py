@@ -36,6 +36,7 @@ from ..upkeep import element_of, objection_to_removal
 from . import restricted
 from .answers import RC_CONFIGURATION, RC_NO_SUCH, RC_PERMISSION, RC_QUORUM, RC_UNSAFE, RC_USAGE, reply
 from .open_requests import Logged, OpenRequest, OpenRequests
+from .promise_status import failover_time_refusal
 from .queries import Queries
 
 # ---- tickets without quorum ------------------------------------------------------------------------------------------
@@ -211,6 +212,8 @@ class Writes:
         if request.request not in state.fates and (objection := objection_to_newcomers(cluster, request.xml)):
             return [reply(event, rc=RC_CONFIGURATION, message=objection)]
         if not request.forced and request.request not in state.fates:
+            if too_short := failover_time_refusal(cluster, request.xml):
+                return [reply(event, rc=RC_CONFIGURATION, message=too_short)]
             if (found := unsupported.objection(state.cib, request.xml)) is not None:
                 problem, rests = found
                 told = say("refusals.rests-by-force" if rests else "refusals.stored-by-force", problem=problem)

@@ -22,6 +22,7 @@ from quorate.model.settings.agreed import Agreed, agreed_in, differences
 
 from ..cluster import KnownCluster
 from ..engine_restarts import EngineRestarts
+from ..promise_records import PromiseRecords
 from ..signs import Signs
 from ..waiting_for import row
 from .clients import SettingsRequests
@@ -41,8 +42,9 @@ class AgreedSettings(ManagerPart):
     TIMERS = ("settings-",)
 
     def __init__(
-        self, cluster: KnownCluster, arbitration: Arbitration, engine_restarts: EngineRestarts, executor: Executor, signs: Signs
-    ) -> None:
+        self, cluster: KnownCluster, arbitration: Arbitration, engine_restarts: EngineRestarts, executor: Executor, signs: Signs,
+        records: PromiseRecords,
+    ) -> None:  # fmt: skip
         self._cluster = cluster
         self._local = cluster.configuration
         self.agreed: Agreed | None = None
@@ -51,7 +53,7 @@ class AgreedSettings(ManagerPart):
         self._files = SettingsFiles(cluster)
         self._search = Search(cluster, executor, signs)
         self._switching = Switching(cluster, engine_restarts, self._search)
-        self._steps = Steps(cluster, arbitration, self._files, self._switching)
+        self._steps = Steps(cluster, arbitration, self._files, self._switching, records)
         self._clients = SettingsRequests(cluster, arbitration, self._files, self._switching)
 
     def start(self) -> None:
@@ -68,6 +70,11 @@ class AgreedSettings(ManagerPart):
     def away_until(self) -> int:
         """The time until which this node may be without a group, because all change their engine; 0 if they do not."""
         return self._switching.away_until
+
+    @property
+    def running_engine(self) -> str:
+        """The engine that runs on this node. While it is being changed, it is not the agreed one."""
+        return self._switching.engine
 
     @property
     def seeks_engine(self) -> bool:

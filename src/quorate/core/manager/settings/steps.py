@@ -21,11 +21,13 @@ from quorate.core.replication.guard import CLIENT
 from quorate.core.replication.machine import Replication
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.engine import group
+from quorate.model.entries import PROMISES
 from quorate.model.ids import MILLISECOND
 from quorate.model.sentences import Said, say
 from quorate.model.settings.agreed import Agreed
 
 from ..cluster import KnownCluster
+from ..promise_records import PromiseRecords
 from .files import SettingsFiles
 from .switching import Switching
 
@@ -75,8 +77,11 @@ STEP_TIMER = "settings-step"
 
 
 class Steps:
-    def __init__(self, cluster: KnownCluster, arbitration: Arbitration, files: SettingsFiles, switching: Switching) -> None:
+    def __init__(
+        self, cluster: KnownCluster, arbitration: Arbitration, files: SettingsFiles, switching: Switching, records: PromiseRecords
+    ) -> None:
         self._cluster = cluster
+        self._records = records
         self._arbitration = arbitration
         self._files = files
         self._switching = switching
@@ -92,7 +97,8 @@ class Steps:
             return []
         step = self._first(replica) if agreed is None else self._next(replica, agreed, now)
         if step is None:
-            return []
+            is_unrecorded = agreed is not None and agreed.former is not None and replica.settings_everywhere
+            return self._records.open_lineage(situation.online, now) if is_unrecorded else []
         text = step.text
         if self._last[0] == text and now < self._last[1] + RETRY_NS:
             return []
@@ -122,7 +128,7 @@ class Steps:
                 return None
             if self._is_void(agreed):
                 return agreement.undone(agreed)
-            if not self._arbitration.knows_change(now):
+            if not self._is_recorded(now):
                 return None
             return None if to_ending(cluster.state, cluster.situation.view, agreed) else agreement.ended(agreed)
         if come := set(agreed.awaited) & set(cluster.situation.online):
@@ -133,6 +139,16 @@ class Steps:
             step = agreement.begun(agreed, msgspec.structs.replace(agreed, engine=engine))
             return None if membership.objection(cluster.state, step) else step
         return self._of_all_files(agreed, now)
+
+    def _is_recorded(self, now: int) -> bool:
+        """Return whether a node that missed the first step can get no quorum by the former settings any more. No timeout ends this wait.
+
+        A member of an earlier release can neither open a lineage nor tell that an arbiter has recorded one."""
+        cluster = self._cluster
+        former = cluster.electorate.former
+        if former is None or not former.arbiter_votes or cluster.log.older_than(PROMISES):
+            return True
+        return self._records.is_known_to_majority(cluster.situation.online, now)
 
     def _is_void(self, step: Agreed) -> bool:
         """Whether a node that is being removed has come back meanwhile."""

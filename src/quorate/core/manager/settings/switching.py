@@ -14,7 +14,7 @@ the end of an engine that nobody wanted: for `CHANGE_AWAY_NS` from the change on
 * Where the operator has done without fencing, time must do. The node begins to stop `CHANGE_AWAY_NS` after its change. The others count
   from their own, and it may be later by `CHANGE_LEAD_NS` and a token: a node that hears of the change later than that sees that the others
   are gone, and does not begin. So they wait for that, too, and then for all of its stops (`arbitration/lost_node_waits`).
-* The right of a node with a watchdog ends by its own clock (`arbitration_inputs`), which no change of the engine moves.
+* A node that has made a self-fencing promise makes it longer by `CHANGE_AWAY_NS` before its engine ends (`own_promise`).
 """
 
 from __future__ import annotations

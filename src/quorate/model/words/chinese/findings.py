@@ -72,7 +72,6 @@ SENTENCES: Mapping[str, str] = {
     "arbiter-faulty": "一个仲裁器不能使用或没有响应；原因可能是证书、令牌、磁盘或网络",
     "arbiter-is-node": "一个仲裁器运行在集群的节点上，或每个节点询问自己机器上的仲裁器",
     "grace-short": "manager_grace_ms 小于 token_ms",
-    "watchdog-short": "看门狗的 timeout_ms 不大于 manager_grace_ms",
     "watchdog-wait-short": "stonith-watchdog-timeout 可能在看门狗停止失联的节点之前结束",
     "watchdog-wait-unused": "stonith-watchdog-timeout 不起作用，因为两个节点中的每一个都可以单独继续",
     "lease-long": "一个仲裁器的租约过长，会推迟接管",

@@ -8,6 +8,7 @@ SENTENCES: Mapping[str, str] = {
     "truth": "{name}={value!r}：必须是 true 或 false",
     "whole": "{name}={value!r}：必须是整数",
     "score": "{name}={value!r}：必须是整数、INFINITY 或 -INFINITY",
+    "time-or-listed": "{name}={value!r}：必须是时间（例如 15s），或以下之一：{values}",
     "time": "{name}={value!r}：必须是时间，例如 30、30s、5min、100ms 或 PT5M",
     "percentage": "{name}={value!r}：必须是百分比，例如 80%",
     "listed": "{name}={value!r}：必须是以下之一：{values:row}",

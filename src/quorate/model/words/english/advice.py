@@ -25,11 +25,6 @@ SENTENCES: Mapping[str, str] = {
     "set-wait-for-all": "set wait_for_all = true under [quorum]",
     "grace-short": "manager_grace_ms ({grace_ms}) is shorter than token_ms ({token_ms}): a manager's restart may cost the node its power",
     "longer-grace": "use {grace_ms} or more",
-    "watchdog-short": (
-        "the watchdog's timeout_ms ({timeout_ms}) is not longer than manager_grace_ms ({grace_ms}): a manager that is started again "
-        "may cost the node its power"
-    ),
-    "longer-watchdog": "make it longer, on all nodes",
     # ---- what services are bound to
     "bound-to-device": (
         "{service} runs only where or after the fence device {device} runs: when the device does not answer, "

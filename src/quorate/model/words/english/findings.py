@@ -72,7 +72,6 @@ SENTENCES: Mapping[str, str] = {
     "arbiter-faulty": "an arbiter cannot be used or does not answer; the cause can be a certificate, token, disk or network",
     "arbiter-is-node": "an arbiter runs on a node of the cluster, or each node asks an arbiter on itself",
     "grace-short": "manager_grace_ms is shorter than token_ms",
-    "watchdog-short": "the watchdog's timeout_ms is not longer than manager_grace_ms",
     "watchdog-wait-short": "stonith-watchdog-timeout may end before the watchdog has stopped the lost node",
     "watchdog-wait-unused": "stonith-watchdog-timeout has no effect, because each of the two nodes may continue alone",
     "lease-long": "an arbiter's lease is so long that it delays a takeover",

@@ -132,7 +132,8 @@ SENTENCES: Mapping[str, str] = {
         "`quorate takeover no {node}`"
     ),
     "lapse": (
-        "{node} was lost; its right ends in {seconds} s, and what it held is started then. \nIf its power is off for certain: {command}"
+        "{node} was lost; it will have self-fenced in {seconds} s, and its services fail over then. "
+        "\nIf its power is off for certain: {command}"
     ),
     "unfenced": (
         "{node} was lost and is not fenced, so these are not started elsewhere: {services}. \n{look}"
@@ -197,7 +198,7 @@ SENTENCES: Mapping[str, str] = {
     "alive-serving": " ({services})",
     "alive-postponed": "{node} is alive, but not in the cluster: {sign}. Its takeover waits for time or a word. \n{remedy}",
     "alive-lapse": (
-        "{node} is alive, but not in the cluster: {sign}. Its right ends in {seconds} s, and what it held is started then. \n{remedy}"
+        "{node} is alive, but not in the cluster: {sign}. Its services fail over in {seconds} s, when it has stopped them. \n{remedy}"
     ),
     "alive-outside": "The cluster software runs on {node}, but it cannot join: {sign}. \n{remedy}",
     "alive-holding": (

@@ -77,10 +77,15 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "disk-foreign": ("Quorum disk {arbiter}: {cause}",),
     "disk-letter": ("This node is told to end itself ({how}) by {cause}",),
     "watchdog-armed": ("{device} is armed: this node goes down when it is not fed for {timeout_ms} ms",),
+    "watchdog-slower": ("{device} cannot wait as little as {wanted_ms} ms and waits {timeout_ms} ms, so a failover takes longer",),
     "watchdog-stays": ("{device} {why}",),
     "watchdog-strikes": ("{device} cannot be disarmed (nowayout): this node goes down within {timeout_ms} ms",),
     "watchdog-fed": ("{device} is fed again",),
     "watchdog-starves": ("No sign of life of {names}: the watchdog is not fed any more and strikes within {timeout_ms} ms",),
+    "renewal-late": (
+        "A majority of the votes has not answered for {age_ms} ms: this node self-fences in {left_ms} ms if it still runs a service",
+    ),
+    "renewal-back": ("This node no longer has to self-fence: a majority of the votes has answered, or its services have stopped",),
     "watchdog-missed": (
         "{device} was not fed for more than {timeout_ms} ms and did not strike, as when the machine slept: the others count on "
         "this node's end, so it ends itself",
@@ -273,11 +278,20 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "arbiter-silent": ("Arbiter {arbiter} gives no answer: {detail}",),
     "arbiter-answers": ("Arbiter {arbiter} answers again",),
     "arbiter-word-unknown": ("A word of arbiter {arbiter} in the log is of a newer version and is passed over",),
-    "keep-lapsed": ("The right to keep is gone and {resources} has not stopped in time: this node goes down",),
+    "keep-lapsed": (
+        "A majority of the votes has not answered for {age_ms} ms, and this node has promised to run no service after {off_ms} ms: it "
+        "self-fences",
+    ),
+    "promise-changed": ("This node {promise}",),
+    "promises-unreadable": (
+        "The stored promises to self-fence cannot be read ({error}). This node keeps the shortest promise until it has stated a new one",
+    ),
+    "settled-no-more": ("{nodes} may have had the grant of {arbiter} in the meantime, and counts as lost again",),
+    "taken-for-off": ("The other nodes have taken this node for off, and {resources} still runs here: it self-fences",),
     "return-awaited": (
         "{node} left the cluster while services ran there, managed again: it has {patience_ms} ms to come back before it is fenced",
     ),
-    "right-lapsed": ("The right of {node} has lapsed: what it had is free",),
+    "right-lapsed": ("The promise of {node} to self-fence has expired: its services can fail over",),
     "electorate-changes": ("The electorate becomes {voters}: {why}",),
     # ---- transitions and actions
     "scheduler": ("The scheduler warns: {text}",),

@@ -8,6 +8,7 @@ SENTENCES: Mapping[str, str] = {
     "truth": "{name}={value!r}: must be true or false",
     "whole": "{name}={value!r}: must be a whole number",
     "score": "{name}={value!r}: must be a whole number, INFINITY or -INFINITY",
+    "time-or-listed": "{name}={value!r}: must be a time such as 15s, or one of {values}",
     "time": "{name}={value!r}: must be a time such as 30, 30s, 5min, 100ms or PT5M",
     "percentage": "{name}={value!r}: must be a percentage such as 80%",
     "listed": "{name}={value!r}: must be one of {values:row}",

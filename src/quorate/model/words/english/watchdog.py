@@ -11,5 +11,7 @@ SENTENCES: Mapping[str, str] = {
     "not-disarmed": (
         "cannot be disarmed (nowayout), so this node goes down {end_s} s after quorate is stopped there, for an upgrade too"
     ),
+    "never-resets": "is softdog with soft_noboot, which never resets the node",
+    "let-reset": "remove soft_noboot from /etc/modprobe.d and the kernel's command line, and load softdog again",
     "let-disarm": "load the driver with nowayout=0, or move the services away and reboot the node instead",
 }

@@ -1,0 +1,73 @@
+"""What clients are told about the nodes' self-fencing promises: in the status, and when they set a failover time that cannot be kept."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from lxml import etree
+
+from quorate.model.cib import CibError, option_name, parse_fragment
+from quorate.model.entries import PROMISES
+from quorate.model.messages import protocol
+from quorate.model.promises import COMPATIBLE, failover_ms
+from quorate.model.sentences import Said, Sentence, say
+from quorate.model.time import parse_interval_ms
+
+from ..cluster import KnownCluster
+
+OPTION = "failover-time"
+
+
+def node_promises(cluster: KnownCluster) -> tuple[protocol.NodePromise, ...]:
+    """Return the last known promise of each node, or nothing if this cluster has no promises."""
+    if not cluster.configuration.self_fences:
+        return ()
+    timing = cluster.timing
+    return tuple(
+        protocol.NodePromise(
+            node=name,
+            promise=record.promise,
+            failover_ms=failover_ms(record.promise.off_ms, timing.token_ms, timing.drift_ppm) if record.promise.off_ms else 0,
+            is_assumed=record.is_assumed,
+        )
+        for name, record in sorted(cluster.promises.records.items())
+    )
+
+
+def promise_banners(cluster: KnownCluster) -> Iterator[Sentence]:
+    """Yield a warning for each promise that is not what the options and settings ask for."""
+    promises = [entry for entry in node_promises(cluster) if entry.node in cluster.situation.online and entry.promise.off_ms]
+    if cluster.still_bound:
+        yield say("promise.still-bound", nodes=cluster.still_bound)
+    if too_short := next((entry for entry in promises if entry.promise.reason == "too-short"), None):
+        is_set = isinstance(cluster.options.failover_time_ms, int)
+        name = OPTION if is_set else option_name(cluster.state.cib, "stonith-watchdog-timeout")
+        yield say("promise.too-short", name=name, failover_ms=too_short.failover_ms)
+    for entry in promises:
+        if entry.promise.reason == "slow-watchdog":
+            yield say("promise.slow-watchdog", node=entry.node, failover_ms=entry.failover_ms)
+        if cluster.configuration.watchdog_ms and not entry.promise.has_watchdog:
+            yield say("promise.no-device", node=entry.node)
+    if promises and cluster.options.failover_time_ms != COMPATIBLE:
+        records = cluster.promises.records
+        unmet = tuple(name for name in cluster.electorate.votes if name not in records or records[name].is_older_release)
+        if older := cluster.log.older_than(PROMISES):
+            yield say("promise.older-release", nodes=older)
+        elif unmet and any(entry.is_assumed for entry in promises):
+            yield say("promise.not-met", nodes=unmet)
+
+
+def failover_time_refusal(cluster: KnownCluster, xml: bytes | None) -> Said:
+    """Return why the change must not set this failover time, or "" if it sets no new one that is too short."""
+    if xml is None or OPTION.encode() not in xml:
+        return ""
+    try:
+        values = [pair.get("value", "") for pair in parse_fragment(xml).iter("nvpair") if pair.get("name") == OPTION]
+    except (CibError, etree.XMLSyntaxError, ValueError):
+        return ""  # the change is refused with a better message when it is applied
+    timing = cluster.timing
+    for value in values:
+        time_ms = parse_interval_ms(value)
+        if time_ms is not None and time_ms < timing.shortest_failover_ms and time_ms != cluster.options.failover_time_ms:
+            return say("promise.refused-short", value=value, token_ms=timing.token_ms, least_ms=timing.shortest_failover_ms)
+    return ""

@@ -1,0 +1,151 @@
+"""Tells the feeder what it must know: the promise, whether services may run here, and which answers renew the node.
+
+The terms come first among the effects of an event, so the feeder knows of a start before the agent runs (rule 2 of
+docs/decisions/0500-self-fencing-promises.md). With Corosync this part also gets the renewals, because no heartbeats of ours carry them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from quorate.core import effects as fx
+from quorate.core import events as ev
+from quorate.core.arbitration.machine import Arbitration
+from quorate.core.effects import Output
+from quorate.core.executor import Executor
+from quorate.core.executor.activity import GRANTING
+from quorate.core.parts import ClusterMoment, ManagerPart
+from quorate.core.promises.feeding import start_refusal
+from quorate.core.quorum.rights import Electorate
+from quorate.model import entries
+from quorate.model.cib import start_rights
+from quorate.model.cib.status import RC_REFUSED
+from quorate.model.engine import group
+from quorate.model.ids import MILLISECOND
+from quorate.model.promises import FeederState, FeederTerms, Renewals, VoteRule
+
+from .cluster import KnownCluster
+from .own_promise import OwnPromise
+from .settings import AgreedSettings
+
+PING_TIMER = "renewal-ping"
+PING_NS = 500 * MILLISECOND
+
+
+def is_start(effect: fx.Effect) -> bool:
+    """Return whether the effect starts or promotes a service that is covered by the promise."""
+    return isinstance(effect, fx.RunAgent) and effect.operation in GRANTING and _needs_quorum(effect.meta)
+
+
+def _needs_quorum(meta: Mapping[str, str]) -> bool:
+    """Return False for the start of a resource with `requires=nothing`: it may run anywhere at any time, so no node is reset for it."""
+    return meta.get(start_rights.START_REQUIRES) != start_rights.NOTHING
+
+
+def refusal_event(key: str, terms: FeederTerms, renewals: Renewals, feeder: FeederState | None, now: int) -> ev.AgentExited | None:
+    """Return what the driver tells the manager in place of running the start with this key, or None if it may run it."""
+    reason = start_refusal(terms, renewals, feeder, now)
+    return None if reason is None else ev.AgentExited(key=key, rc=RC_REFUSED, said=reason, is_refused=True)
+
+
+class FeederLink(ManagerPart):
+    """Builds the feeder's terms after each event."""
+
+    EVENTS = (ev.AgentExited, ev.Applied, ev.EntryLost, ev.Drained, group.ViewChanged, group.EngineGone)
+    TIMERS = (PING_TIMER,)
+
+    def __init__(
+        self, cluster: KnownCluster, own_promise: OwnPromise, arbitration: Arbitration, executor: Executor, settings: AgreedSettings
+    ) -> None:
+        self._cluster = cluster
+        self._own_promise = own_promise
+        self._arbitration = arbitration
+        self._executor = executor
+        self._settings = settings
+        self.found_at: int | None = None  # as in `FeederTerms`; None until this run of the cluster software has told the feeder anything
+        self.had_quorum = False
+        self._terms: FeederTerms | None = None
+        self._has_services = False
+        self._activity_seen = -1
+        self._ping: tuple[entries.Noted, int] | None = None  # the one under way, and when it was sent
+        self._returned_ping_at = 0  # when the last ping was sent that came back in this view
+        self._next_ping_at = 0
+        self._peers: tuple[tuple[int, int], ...] = ()
+
+    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+        match event:
+            case ev.AgentExited():
+                self._activity_seen = -1
+            case group.ViewChanged() | group.EngineGone():
+                self._ping, self._returned_ping_at, self._next_ping_at = None, 0, 0
+            case ev.Applied(mine=True) if self._ping is not None and event.entry == self._ping[0]:
+                self._on_ping_returned(self._ping[1])
+            case ev.EntryLost() if self._ping is not None and event.entry == self._ping[0]:
+                self._ping = None
+            case ev.Drained():
+                return self._send_ping(moment.now)
+        return ()
+
+    def terms(self, effects: Sequence[fx.Effect], now: int) -> list[fx.Effect]:
+        """Return the effect that tells the feeder the terms, if they have changed. `effects` are the others of the same event."""
+        cluster, former = self._cluster, self._terms
+        if self._activity_seen != self._executor.activity_changes:
+            self._activity_seen, requests = self._executor.activity_changes, self._executor.activities()
+            self._has_services = any(request.agent_class != "stonith" and _needs_quorum(request.meta) for request in requests)
+        self.had_quorum = self.had_quorum or cluster.situation.rights.quorate
+        owed, requested = cluster.promises.owed, self._own_promise.requested
+        is_serving = self._has_services or (requested.resets_when_idle and self.had_quorum)
+        if self.found_at is None or (former is not None and owed.off_ms and not former.owed.off_ms and not former.requested.off_ms):
+            self.found_at = now
+        if former is not None and is_serving and not former.is_serving:
+            self.found_at = 0 if any(is_start(effect) for effect in effects) else now
+        electorate, view = cluster.electorate, cluster.log.view
+        before, after = self._arbitration.grant_times()
+        rules = [self._rule(electorate, after), *([self._rule(electorate.former, before)] if electorate.former is not None else [])]
+        self._terms = FeederTerms(
+            node_id=cluster.log.identity.node_id,
+            owed=owed,
+            requested=requested,
+            needs_watchdog=cluster.options.stonith_enabled,
+            fresh_ms=cluster.timing.fresh_ms,
+            is_serving=is_serving,
+            found_at=self.found_at,
+            rules=tuple(rules),
+            view=view.id if view is not None and not self._pings else None,
+            peers=self._peers,
+        )
+        return [] if self._terms == former else [fx.TellFeeder(terms=self._terms)]
+
+    def _rule(self, electorate: Electorate, grants: Sequence[tuple[int, int, str]]) -> VoteRule:
+        ids = {name: record.id for name, record in self._cluster.state.nodes.items() if record.id}
+        ids |= {name: node_id for name, node_id, _ in self._cluster.configuration.nodes}
+        return VoteRule(
+            votes=tuple((ids.get(name, -1), electorate.count((name,))) for name in electorate.votes),
+            needed=electorate.needed,
+            tie_breaker=ids.get(electorate.tie_breaker or "", 0),
+            grants=tuple((asked_at, votes, ids.get(holder, 0)) for asked_at, votes, holder in grants),
+        )
+
+    # ---- renewals with Corosync -------------------------------------------------------------------------------------
+
+    @property
+    def _pings(self) -> bool:
+        return self._settings.running_engine == "corosync"
+
+    def _send_ping(self, now: int) -> list[Output]:
+        if not self._pings or self._ping is not None or now < self._next_ping_at:
+            return []
+        if not self._cluster.log.is_synced or not self._own_promise.requested.off_ms:
+            return []
+        self._ping = (entries.Noted(request="", rc=0, message=f"renewal {now}"), now)
+        self._next_ping_at = now + PING_NS if self._returned_ping_at else now
+        return [fx.Log(entry=self._ping[0]), fx.SetTimer(name=PING_TIMER, at=now + PING_NS)]
+
+    def _on_ping_returned(self, sent_at: int) -> None:
+        """Count the ping before this one as answered by every node of the view.
+
+        A node sends only while it has Totem's token. Between two pings that follow each other, the token has passed all the others."""
+        view = self._cluster.log.view
+        if self._returned_ping_at and view is not None:
+            self._peers = tuple((node, self._returned_ping_at) for node in view.nodes)
+        self._ping, self._returned_ping_at = None, sent_at

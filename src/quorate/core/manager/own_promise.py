@@ -1,0 +1,163 @@
+"""This node's own promise: what it asks the feeder to enforce, what it states in the log, and when it may keep a weaker one.
+
+A stronger promise is enforced and on disk before it is stated (rule 5). A weaker one is stated first, and kept only when a majority of the
+votes has recorded it (rule 6). The rules are in docs/decisions/0500-self-fencing-promises.md.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import msgspec
+
+from quorate.core import effects as fx
+from quorate.core import events as ev
+from quorate.core.arbitration.lost_node_waits import CHANGE_AWAY_NS
+from quorate.core.arbitration.machine import Arbitration
+from quorate.core.effects import Output
+from quorate.core.parts import ClusterMoment, ManagerPart
+from quorate.core.promises.choice import desired_promise
+from quorate.model import entries
+from quorate.model.engine import group
+from quorate.model.entries import PROMISES
+from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.promises import COMPATIBLE, NOTHING, Promise, describe, strongest
+from quorate.model.words import in_words
+
+from .cluster import KnownCluster
+from .promise_records import PromiseRecords
+from .settings import AgreedSettings
+
+RETRY_TIMER = "promise-retry"
+RETRY_NS = 200 * MILLISECOND  # before a promise that the log lost is stated again
+
+
+class OwnPromise(ManagerPart):
+    """Decides `PromiseTable.owed`, and what the feeder is requested to enforce."""
+
+    EVENTS = (ev.FeederReported, ev.Applied, ev.EntryLost, ev.Drained, group.ViewChanged, group.EngineGone)
+    TIMERS = (RETRY_TIMER,)
+
+    def __init__(self, cluster: KnownCluster, records: PromiseRecords, arbitration: Arbitration, settings: AgreedSettings) -> None:
+        self._cluster = cluster
+        self._records = records
+        self._arbitration = arbitration
+        self._settings = settings
+        self._desired = NOTHING
+        self._chosen: tuple[tuple[object, ...], Promise, Promise] = ((), NOTHING, NOTHING)  # for what, the desired and the assumed one
+        self._statement: entries.PromiseStated | None = None  # the last one of this view
+        self._is_sent = self._is_applied = False
+        self._serial = 0
+        self._retry_at = 0
+
+    @property
+    def requested(self) -> Promise:
+        """The promise that the feeder is to enforce."""
+        return strongest(self._desired, self._cluster.promises.owed)
+
+    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+        match event:
+            case ev.FeederReported():
+                self._cluster.feeder_report = event.report
+            case group.ViewChanged() | group.EngineGone():
+                self._statement = None
+            case ev.Applied(mine=True) if event.entry == self._statement:
+                self._is_applied = True
+            case ev.EntryLost() if event.entry == self._statement:
+                self._is_sent, self._retry_at = False, moment.now + RETRY_NS
+                return [fx.SetTimer(name=RETRY_TIMER, at=self._retry_at)]
+            case ev.Drained() if self._cluster.situation.synced and self._records.is_in_use:
+                return self._advance(moment.now)
+        return ()
+
+    def withdraw(self) -> list[fx.Effect]:
+        """Owe nothing any more, because this node leaves with running services. The others know that from its departure."""
+        if not self._records.is_in_use:
+            return []
+        table = self._cluster.promises
+        table.owed, table.is_stated, self._desired = Promise(reason="left-serving"), False, NOTHING
+        return self._records.save()
+
+    def _advance(self, now: int) -> list[Output]:
+        cluster, table = self._cluster, self._cluster.promises
+        record = table.records.get(cluster.node)
+        if record is None or cluster.state.record(cluster.node).leaving:
+            return []
+        before = table.owed
+        if not record.is_assumed and not (table.is_stated and table.owed.covers(record.promise)):  # this node has lost its disk
+            table.owed, table.is_stated = strongest(table.owed, record.promise), True
+        elif not table.is_stated:
+            table.owed, self._desired = record.promise, NOTHING
+        outputs = self._negotiate(now) if cluster.situation.rights.quorate else []
+        is_bound = any(self._records.promise_of(name).off_ms for name in cluster.situation.online) or table.owed.off_ms > 0
+        self._arbitration.renewal_interval_ns = (SECOND if len(cluster.situation.online) == 1 else SECOND // 2) if is_bound else 0
+        if table.owed != before and (before.off_ms or table.owed.off_ms):
+            fields = {"promise": in_words(describe(table.owed)), "off_ms": str(table.owed.off_ms), "reason": table.owed.reason}
+            outputs.append(fx.Report(severity="notice", code="promise-changed", fields=fields))
+        return [*self._records.save(), *outputs, *self._send(now)]
+
+    def _negotiate(self, now: int) -> list[Output]:
+        """Take the next step towards the promise that the options ask for."""
+        cluster, table = self._cluster, self._cluster.promises
+        desired, assumed = self._choose(now)
+        is_compatible = cluster.options.failover_time_ms == COMPATIBLE
+        if not table.is_stated and (is_compatible or not self._all_know_promises()):
+            return []
+        if cluster.log.older_than(PROMISES):  # it could not read a statement, and waits only for the assumed time
+            self._desired = assumed
+            return []
+        self._desired = assumed if is_compatible else desired
+        promise = assumed if is_compatible else self._enforceable(desired)
+        if promise is None:
+            return []
+        record, statement = table.records[cluster.node], self._statement
+        is_done = (record.promise, record.is_assumed, table.owed, table.is_stated) == (promise, is_compatible, promise, not is_compatible)
+        if is_done and (statement is None or self._is_applied):
+            return []
+        if statement is None or (statement.promise, statement.is_assumed) != (promise, is_compatible):
+            table.owed, table.is_stated = strongest(promise, table.owed), True
+            self._serial += 1
+            self._statement = entries.PromiseStated(node=cluster.node, promise=promise, is_assumed=is_compatible, serial=self._serial)
+            self._is_sent = self._is_applied = False
+        elif self._is_applied and self._records.is_recorded(cluster.node, now):
+            table.owed, table.is_stated = promise, not is_compatible
+        elif self._is_applied:
+            return self._records.open_lineage(cluster.situation.online, now)
+        return []
+
+    def _send(self, now: int) -> list[Output]:
+        if self._statement is None or self._is_sent or not self._records.is_durable or now < self._retry_at:
+            return []
+        self._is_sent = True
+        return [fx.Log(entry=self._statement)]
+
+    def _all_know_promises(self) -> bool:
+        records = self._cluster.promises.records
+        return all(name in records and not records[name].is_older_release for name in self._cluster.electorate.votes)
+
+    def _choose(self, now: int) -> tuple[Promise, Promise]:
+        """Return the promise that the options ask for, and the assumed one. No renewal comes while all nodes change their engine."""
+        cluster = self._cluster
+        key = (cluster.policy_key(), self._records.version)
+        if key != self._chosen[0]:
+            desired = desired_promise(cluster.state.cib, cluster.options, cluster.timing, cluster.node)
+            self._chosen = (key, desired, self._records.assumed(cluster.node))
+        _, desired, assumed = self._chosen
+        if desired.off_ms and now < self._settings.away_until:
+            desired = msgspec.structs.replace(desired, off_ms=desired.off_ms + CHANGE_AWAY_NS // MILLISECOND, reason="engine-change")
+        return desired, assumed
+
+    def _enforceable(self, desired: Promise) -> Promise | None:
+        """Return as much of the desired promise as the feeder can keep, or None until it has answered."""
+        if not desired.off_ms:
+            return desired
+        report = self._cluster.feeder_report
+        if report is None or report.requested != self.requested:
+            return None
+        if not report.reset_ms and self._cluster.options.stonith_enabled:
+            return Promise(reason="unarmed")
+        if not report.enforced.off_ms:
+            return None
+        if report.enforced.off_ms > desired.off_ms:
+            desired = msgspec.structs.replace(desired, off_ms=report.enforced.off_ms, reason="slow-watchdog")
+        return msgspec.structs.replace(desired, has_watchdog=desired.has_watchdog and report.reset_ms > 0)

@@ -1,0 +1,284 @@
+"""Keeps this node's table of all nodes' promises up to date and on disk.
+
+It decides when a promise is recorded by a majority of the votes (rule 6), which lineage the arbiters are told (rule 7), and that a node
+which was taken for off while it still serves must self-fence (rule 9). The rules are in docs/decisions/0500-self-fencing-promises.md.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+import msgspec
+
+from quorate.core import effects as fx
+from quorate.core import events as ev
+from quorate.core.arbitration.machine import Arbitration
+from quorate.core.effects import Output
+from quorate.core.executor import Executor
+from quorate.core.fencing.watchdog_fencing import UNARMED, WATCHDOG, may_be_armed
+from quorate.core.parts import ClusterMoment, ManagerPart
+from quorate.core.promises.choice import assumed_promise, reason_for_nothing
+from quorate.core.promises.table import PromiseTable, Term, decode_table
+from quorate.core.quorum.conditions import Presence
+from quorate.core.quorum.rights import QuorumFacts, is_quorate
+from quorate.core.replication.apply import LAPSE
+from quorate.core.replication.establish import SyncPlan
+from quorate.model import entries
+from quorate.model.cib.holdings import held
+from quorate.model.engine import group
+from quorate.model.entries import MAJORITY_STEP, PROMISES
+from quorate.model.promises import Promise, PromiseRecord
+
+from .cluster import KnownCluster
+
+
+class PromiseRecords(ManagerPart):
+    """Maintains `KnownCluster.promises`."""
+
+    EVENTS = (ev.Started, ev.Applied, ev.EntryLost, ev.Saved, ev.Drained, group.ViewChanged, group.EngineGone)
+
+    def __init__(self, cluster: KnownCluster, arbitration: Arbitration, executor: Executor) -> None:
+        self._cluster = cluster
+        self._arbitration = arbitration
+        self._executor = executor
+        self.version = 0  # grows with each change of the table, or of a node attribute from which a promise follows
+        self.served_in: Term | None = None  # this node's last term with quorum, while services may be left from it
+        self._written = b""
+        self._write_key = self._durable_key = 0  # negative, unlike the keys of the log's writes
+        self._assumed_for: tuple[object, ...] = ()
+        self._to_release: tuple[str, ...] = ()  # members that should promise nothing by the options
+        self._is_merged = False
+        self._stated_at: dict[str, int] = {}  # where each member's last promise stands in this view's log
+        self._stored: dict[str, int] = {}  # up to which place each member has this view's promises on disk
+        self._acknowledged = 0
+        self._is_opening = False
+
+    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+        match event:
+            case ev.Started():
+                return self._load(event.stored)
+            case group.ViewChanged() | group.EngineGone():
+                self._is_merged = self._is_opening = False
+                self._stated_at, self._stored, self._acknowledged = {}, {}, 0
+            case ev.Applied():
+                self._on_applied(event)
+            case ev.EntryLost(entry=entries.PromisesStored()):
+                self._acknowledged = 0
+            case ev.EntryLost(entry=entries.LineageOpened()):
+                self._is_opening = False
+            case ev.Saved() if not event.error:
+                self._durable_key = min(self._durable_key, event.key)
+            case ev.Drained() if self.is_in_use:
+                return self._update(moment.now)
+        return ()
+
+    # ---- questions of other parts -----------------------------------------------------------------------------------
+
+    @property
+    def is_in_use(self) -> bool:
+        """Whether this cluster has promises, or had them."""
+        return bool(self._written) or self._cluster.configuration.self_fences
+
+    @property
+    def is_durable(self) -> bool:
+        """Whether the table is on disk as it was last saved."""
+        return self._durable_key == self._write_key
+
+    def assumed(self, node: str) -> Promise:
+        """Return what follows from the present options for a node that states no promise."""
+        cluster = self._cluster
+        cib = cluster.state.cib
+        return assumed_promise(cib, cluster.options, cluster.timing, node, is_unarmed=not may_be_armed(cib, node))
+
+    def promise_of(self, node: str) -> Promise:
+        """Return the promise by which this partition waits for a node. One that was never met may run an earlier release."""
+        record = self._cluster.promises.records.get(node)
+        return self.assumed(node) if record is None else record.promise
+
+    def is_recorded(self, node: str, now: int) -> bool:
+        """Return whether the node has stated a promise in this view that every later partition with quorum will know."""
+        index = self._stated_at.get(node)
+        return index is not None and self.is_known_to_majority([name for name, stored in self._stored.items() if stored >= index], now)
+
+    def is_known_to_majority(self, nodes: Collection[str], now: int) -> bool:
+        """Return whether no later partition can have quorum without knowing what these members have on disk.
+
+        An arbiter stands in for nodes if it has confirmed the lineage that this view opened: it then refuses who lacks that lineage."""
+        if self._have_quorum(nodes, now, lineage=-1):
+            return True
+        replica, electorate = self._cluster.log, self._cluster.electorate
+        if self._cluster.state.position.lineage != replica.epoch or not replica.hellos.keys() <= set(nodes):
+            return False
+        others = tuple(name for name in electorate.names if name not in nodes)
+        return not electorate.has_majority(others) and self._have_quorum(nodes, now, lineage=replica.epoch)
+
+    def open_lineage(self, nodes: Collection[str], now: int) -> list[Output]:
+        """Have this view open a lineage, if these members need an arbiter to make a majority and it has nothing to confirm yet."""
+        replica = self._cluster.log
+        if self._is_opening or not replica.is_lineage_due or replica.older_than(PROMISES) or self._have_quorum(nodes, now, lineage=-1):
+            return []
+        self._is_opening = True
+        return [fx.Log(entry=entries.LineageOpened())]
+
+    def _have_quorum(self, nodes: Collection[str], now: int, lineage: int) -> bool:
+        """Return whether these nodes have quorum together with the arbiters that have confirmed this lineage."""
+        facts = QuorumFacts(
+            presences=dict.fromkeys(nodes, Presence.ONLINE), seen_all=True, synced=True, writable=True, policy="stop",
+            standing=self._arbitration.standing(now, lineage=lineage),
+        )  # fmt: skip
+        return is_quorate(self._cluster.electorate, facts)[0]
+
+    # ---- the disk ---------------------------------------------------------------------------------------------------
+
+    def _load(self, stored: ev.StoredState) -> list[Output]:
+        """Read the table. If it is damaged, the node keeps the shortest promise that it can have made until it has stated another."""
+        cluster = self._cluster
+        cluster.promises.trusted_lineage = cluster.state.position.lineage
+        if not stored.promises:
+            return []
+        self._written = cluster.log.promises = stored.promises
+        try:
+            cluster.promises = decode_table(stored.promises)
+        except msgspec.MsgspecError as error:
+            timing = cluster.timing
+            cluster.promises.owed = Promise(off_ms=timing.shortest_off_ms, has_watchdog=timing.watchdog_ms > 0, grace_ms=timing.grace_ms)
+            cluster.promises.is_stated = True
+            return [fx.Report(severity="error", code="promises-unreadable", fields={"error": str(error)}), *self.save()]
+        return []
+
+    def recall_unpromised(self, node: str) -> None:
+        """Note that the former manager of this boot lost the node in maintenance mode. If that manager had a table, the table counts."""
+        record = PromiseRecord(promise=Promise(reason="maintenance"), is_assumed=True, is_older_release=True)
+        self._cluster.promises.records.setdefault(node, record)
+
+    def save(self) -> list[fx.Effect]:
+        """Write the table to disk, and put it into this node's next hello, if it has changed."""
+        table = self._cluster.promises
+        data = table.encode()
+        if data == self._written:
+            return []
+        self._written = self._cluster.log.promises = data
+        self._write_key -= 1
+        self.version += 1
+        return [fx.SavePromiseTable(key=self._write_key, data=data, binds_release=table.binds_release)]
+
+    # ---- the log ----------------------------------------------------------------------------------------------------
+
+    def _on_applied(self, event: ev.Applied) -> None:
+        cluster, entry = self._cluster, event.entry
+        match entry:
+            case entries.PromiseStated():
+                version = (cluster.log.epoch, event.view_index, 0)
+                cluster.promises.records[entry.node] = PromiseRecord(promise=entry.promise, version=version, is_assumed=entry.is_assumed)
+                self._stated_at[entry.node] = event.view_index
+                self.version += 1
+            case entries.AttributeUpdate() if entry.pattern or entry.name in (UNARMED, "maintenance"):
+                self.version += 1
+            case entries.PromisesStored():
+                self._stored[entry.node] = entry.index
+            case entries.PeerLapsed(cause="lapse"):
+                cluster.promises.expire(entry.node, self._term())
+            case entries.FenceResult(confirmed=True) if entry.device in (LAPSE, WATCHDOG):
+                cluster.promises.expire(entry.target, self._term())
+            case entries.ShutdownDone() if self.is_in_use and held(cluster.state.cib, entry.node):
+                self._assume(entry.node, Promise(reason="left-serving"))
+
+    def _term(self) -> Term:
+        return self._cluster.log.epoch // MAJORITY_STEP, self._arbitration.needed_token
+
+    def _update(self, now: int) -> list[Output]:
+        cluster = self._cluster
+        outputs: list[Output] = []
+        if not self._is_merged and (plan := cluster.log.plan) is not None:
+            self._is_merged = True
+            outputs += self._merge(plan)
+        if cluster.situation.synced:
+            self._assume_for_members()
+            self._trust_lineage(now)
+        if cluster.situation.rights.quorate:
+            self.served_in = self._term()
+        elif self.served_in is not None and not self._executor.services():
+            self.served_in = None
+        self._note_still_bound(now)
+        outputs += self.save()
+        lineage = cluster.state.position.lineage
+        outputs += self._arbitration.present_lineage(min(lineage, cluster.promises.trusted_lineage), cluster.log.durable_lineage, now)
+        index = max(self._stated_at.values(), default=0)
+        if index > self._acknowledged and self.is_durable and cluster.log.is_synced:
+            self._acknowledged = index
+            outputs.append(fx.Log(entry=entries.PromisesStored(node=cluster.node, index=index)))
+        return outputs
+
+    def _note_still_bound(self, now: int) -> None:
+        cluster, records = self._cluster, self._cluster.promises.records
+        stated = (name for name in self._to_release if name in records and not records[name].is_assumed)
+        bound = tuple(
+            name for name in stated if records[name].promise.off_ms or (name in self._stated_at and not self.is_recorded(name, now))
+        )
+        if not cluster.still_bound:
+            cluster.still_bound_since = cluster.log.index
+        cluster.still_bound = bound if cluster.situation.synced else ()
+
+    def _merge(self, plan: SyncPlan) -> list[Output]:
+        """Merge the tables of the members. A node that now learns that it was taken for off, and still serves, self-fences."""
+        cluster, table = self._cluster, self._cluster.promises
+        outputs: list[Output] = []
+        known_expiry = table.expired.get(cluster.node)
+        for name, hello in sorted(cluster.log.hellos.items()):
+            try:
+                other = decode_table(hello.promises) if hello.promises else PromiseTable(trusted_lineage=hello.position.lineage)
+            except msgspec.MsgspecError as error:
+                outputs.append(fx.Report(severity="error", code="bad-message", fields={"sender": name, "error": str(error)}))
+                continue
+            table.merge(other)
+            if name == plan.source != cluster.node:  # of a pair, the node that gives up its configuration knows all that both have done
+                gives_way = cluster.node in plan.needs and len(cluster.electorate.names) == 2
+                table.trusted_lineage = max(table.trusted_lineage, hello.position.lineage if gives_way else other.trusted_lineage)
+        expiry = table.expired.get(cluster.node)
+        if expiry is not None and expiry != known_expiry and self.served_in is not None and self.served_in <= expiry:
+            outputs += self._self_fence()
+        return outputs
+
+    def _self_fence(self) -> list[Output]:
+        services = " ".join(self._executor.services())
+        if not services:
+            return []
+        return [
+            fx.Report(severity="critical", code="taken-for-off", fields={"resources": services}),
+            fx.StopNode(how="reboot", cause=f"the other nodes have taken this node for off, and {services} still runs"),
+        ]
+
+    def _assume_for_members(self) -> None:
+        """Follow the options for each member that states no promise. What it was last assumed to promise holds when it is lost."""
+        cluster, records = self._cluster, self._cluster.promises.records
+        online, names = cluster.situation.online, cluster.electorate.names
+        key = (cluster.policy_key(), online, self.version)
+        if key == self._assumed_for:
+            return
+        self._assumed_for = key
+        self._to_release = tuple(name for name in online if reason_for_nothing(cluster.state.cib, cluster.options, cluster.timing, name))
+        older = cluster.log.older_than(PROMISES)
+        for name in online:
+            if (name in older or name not in records or records[name].is_assumed) and not cluster.state.record(name).leaving:
+                self._assume(name, self.assumed(name))
+        if cluster.log.settings_stand:
+            for by_node in (records, cluster.promises.expired):
+                for name in by_node.keys() - names:
+                    del by_node[name]
+
+    def _assume(self, node: str, promise: Promise) -> None:
+        replica, records = self._cluster.log, self._cluster.promises.records
+        is_older = node in replica.older_than(PROMISES)
+        record = PromiseRecord(promise=promise, version=(replica.epoch, replica.index, 1), is_assumed=True, is_older_release=is_older)
+        known = records.get(node)
+        if known is None or known.version[0] != replica.epoch or msgspec.structs.replace(known, version=record.version) != record:
+            records[node] = record
+
+    def _trust_lineage(self, now: int) -> None:
+        cluster, table = self._cluster, self._cluster.promises
+        lineage = cluster.state.position.lineage
+        if lineage <= table.trusted_lineage:
+            return
+        is_majoritys = lineage == cluster.log.epoch and cluster.electorate.has_majority(cluster.situation.online)
+        if is_majoritys or self._have_quorum(cluster.situation.online, now, lineage):
+            table.trusted_lineage = lineage

@@ -1,0 +1,112 @@
+"""When the promise of each lost node expires, so that its services may be failed over without a fence device.
+
+The wait follows from the lost node's promise and from nothing else. It counts from the last moment at which a member of this partition
+could have renewed that node (rules 3 and 4 of docs/decisions/0500-self-fencing-promises.md).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import msgspec
+
+from quorate.core import events as ev
+from quorate.core.arbitration import lost_node_waits as waits
+from quorate.core.arbitration.machine import Arbitration
+from quorate.core.effects import Output
+from quorate.core.parts import ClusterMoment, ManagerPart
+from quorate.core.quorum.conditions import Presence, blocks_takeover
+from quorate.core.quorum.rights import QuorumFacts, is_quorate
+from quorate.core.scheduler.constraints.defence import ACCEPTED
+from quorate.model.engine import group
+from quorate.model.ids import MILLISECOND
+from quorate.model.promises import Promise, wait_ms
+
+from .cluster import KnownCluster
+from .promise_records import PromiseRecords
+from .upkeep import rests_on_fencing
+
+
+class Expiry(msgspec.Struct, frozen=True):
+    """The end of a lost node's promise."""
+
+    node: str
+    wait_ms: int
+    at: int  # BOOTTIME ns
+
+
+class WatchdogWaits(ManagerPart):
+    """Follows the views, and computes the waits for lost nodes."""
+
+    EVENTS = (group.ViewChanged,)
+
+    def __init__(self, cluster: KnownCluster, records: PromiseRecords, arbitration: Arbitration) -> None:
+        self._cluster = cluster
+        self._records = records
+        self._arbitration = arbitration
+        self.view: group.View | None = None
+        self.left_at: dict[int, int] = {}  # by node id: when its manager left the view or, if that was later, its engine
+
+    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+        assert isinstance(event, group.ViewChanged)
+        former, view = self.view, event.view
+        self.view = view
+        if former is None:
+            return ()
+        is_new_ring = (former.id.counter, former.id.coordinator) != (view.id.counter, view.id.coordinator)
+        for node in {*former.nodes, *view.nodes} if is_new_ring else former.members:
+            if node not in view.members:
+                self.left_at[node] = moment.now
+        return ()
+
+    def expiries(self, rights: ev.Rights, now: int) -> tuple[Expiry, ...]:
+        """Return the expiry of each lost node for which waiting proves that it runs nothing."""
+        lost_nodes = self._arbitration.facts.lost
+        if not lost_nodes or not self._records.is_in_use or not (rights.quorate and rights.fence and self._knows_all_promises(now)):
+            return ()
+        cluster, expiries = self._cluster, []
+        for lost in lost_nodes:
+            promise, lost_at = self._records.promise_of(lost.name), self._arbitration.lost_at.get(lost.boot)
+            is_enforced = promise.off_ms > 0 and (promise.has_watchdog or not cluster.options.stonith_enabled)
+            if not is_enforced or lost_at is None or not blocks_takeover(cluster.state.presence(lost.name)):
+                continue
+            if (renewed_until := self._renewed_until(lost.name, promise, lost_at)) is not None:
+                duration_ms = wait_ms(promise.off_ms, cluster.timing.drift_ppm)
+                expiries.append(Expiry(lost.name, duration_ms, waits.lapse_until(renewed_until, self._arbitration.granted_at, duration_ms)))
+        return tuple(expiries)
+
+    def unproven(self, expiries: Sequence[Expiry]) -> tuple[str, ...]:
+        """Return the lost nodes that must not be taken for off although fencing is disabled.
+
+        Where nothing keeps two partitions apart anyway, `stonith-enabled=false` is the operator's word that a lost node is off."""
+        cluster, options = self._cluster, self._cluster.options
+        if options.stonith_enabled or not cluster.configuration.self_fences or cluster.electorate.shares_quorum:
+            return ()
+        is_accepted = options.two_nodes_without_defence == ACCEPTED and rests_on_fencing(cluster.configuration, options.policy)
+        expiring = {expiry.node for expiry in expiries}
+        lost = (node.name for node in self._arbitration.facts.lost if node.name not in expiring)
+        return tuple(name for name in lost if not is_accepted or (self._records.promise_of(name).off_ms and options.policy != "ignore"))
+
+    def reset_by_watchdog(self) -> tuple[str, ...]:
+        """Return the nodes whose watchdog may count as a fence device, because it resets them whether or not they run services."""
+        if not self._cluster.options.watchdog_wait_ms or not self._records.is_in_use:
+            return ()
+        promises = ((name, self._records.promise_of(name)) for name in self._cluster.electorate.names)
+        return tuple(name for name, promise in promises if promise.has_watchdog and promise.resets_when_idle)
+
+    def _knows_all_promises(self, now: int) -> bool:
+        """Return whether the members have quorum without nodes whose manager is absent: only these may know a node's latest promise."""
+        cluster = self._cluster
+        online = {name: presence for name, presence in cluster.state.presences.items() if presence is Presence.ONLINE}
+        standing = self._arbitration.standing(now)
+        facts = QuorumFacts(presences=online, seen_all=True, synced=True, writable=True, policy="stop", standing=standing)
+        return not cluster.electorate.shares_quorum and is_quorate(cluster.electorate, facts)[0]
+
+    def _renewed_until(self, node: str, promise: Promise, lost_at: int) -> int | None:
+        """Return the last moment at which this partition can have renewed a lost node, or None while it still does."""
+        view, node_id = self._cluster.log.view, self._cluster.state.record(node).id
+        if view is None or node_id in view.members:
+            return None
+        if node_id not in view.nodes:
+            return max(lost_at, self.left_at.get(node_id, 0))
+        return max(lost_at, self.left_at.get(node_id, lost_at) + promise.grace_ms * MILLISECOND)

@@ -1,0 +1,140 @@
+"""Which promise a node should make, by the cluster's options and settings.
+
+An option only makes a node ask for a promise. When it may keep a weaker one is decided in `manager/own_promise`. The doctor and
+`quorate prove` use this module, too.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from quorate.core.quorum.conditions import clean_stop_ms, stop_limit_ms
+from quorate.model.arbiters import Arbiter, Nature
+from quorate.model.cib import Cib
+from quorate.model.fencing.devices import node_attributes, read_devices
+from quorate.model.options import ClusterOptions
+from quorate.model.promises import AUTO, DRIFT_PPM, GRANT_MS, MARGIN_MS, Promise, failover_ms, has_feeder, off_ms_within
+from quorate.model.values import is_true
+
+from .feeding import WATCHDOG_MS
+
+FRESH_TOKENS = 2
+FRESH_MS_MIN = 2_000  # a grant is renewed once a second, whatever the token is
+WATCHDOG_MS_MIN = 2_000
+WATCHDOG_AGENT = "fence_watchdog"  # Pacemaker's: a device that stands for the watchdogs of the nodes in its list
+_DETECTION_TOKENS = 4  # a release without promises has noticed its loss by then
+
+
+class Timing(msgspec.Struct, frozen=True, kw_only=True):
+    """The settings from which a promise follows. Times are in milliseconds."""
+
+    token_ms: int
+    watchdog_ms: int  # the configured timeout; 0: the nodes have no watchdog
+    arbiters: tuple[Arbiter, ...]
+    stall_ms: int
+    grace_ms: int
+    engine: str
+    shares_quorum: bool  # each of two partitions may have quorum (two_node)
+
+    @property
+    def fresh_ms(self) -> int:
+        """How long a renewal is fresh. With Corosync the managers renew, and they are less punctual than heartbeats."""
+        return max(FRESH_MS_MIN, FRESH_TOKENS * self.token_ms) * (2 if self.engine == "corosync" else 1)
+
+    @property
+    def drift_ppm(self) -> int:
+        return max([DRIFT_PPM, *(arbiter.drift_ppm for arbiter in self.arbiters)])
+
+    @property
+    def arbiter_wait_ms(self) -> int:
+        """How long a partition keeps its services while it waits for an arbiter's first answer."""
+        return 2 * max((arbiter.timeout_ms for arbiter in self.arbiters if arbiter.nature is not Nature.POSTPONE), default=0)
+
+    @property
+    def shortest_off_ms(self) -> int:
+        return self.fresh_ms + WATCHDOG_MS_MIN
+
+    @property
+    def shortest_failover_ms(self) -> int:
+        """The least value of `failover-time` that the token and a watchdog allow, in whole seconds."""
+        return -(-failover_ms(self.shortest_off_ms, self.token_ms, self.drift_ppm) // 1_000) * 1_000
+
+
+def reason_for_nothing(cib: Cib, options: ClusterOptions, timing: Timing, node: str) -> str:
+    """Return the code of the reason why the node should promise nothing, or "" if it should make a promise.
+
+    With stonith-watchdog-timeout the watchdog is a fence device. It then resets a node in maintenance and under any policy, as SBD does."""
+    if not has_feeder(timing.watchdog_ms, timing.arbiters):
+        return "no-feeder"
+    if timing.shares_quorum:
+        return "two-node"
+    if options.policy == "ignore":
+        return "ignore"
+    if options.stonith_enabled and not timing.watchdog_ms:
+        return "no-watchdog"
+    if _fences_by_watchdog(options, timing):
+        return ""
+    if options.policy in ("freeze", "demote"):
+        return options.policy
+    return "maintenance" if options.maintenance_mode or is_true(node_attributes(cib, node).get("maintenance")) else ""
+
+
+def desired_promise(cib: Cib, options: ClusterOptions, timing: Timing, node: str) -> Promise:
+    """Return the promise that the node should make, if its watchdog works as configured."""
+    if reason := reason_for_nothing(cib, options, timing, node):
+        return Promise(reason=reason)
+    if isinstance(options.failover_time_ms, int):
+        off_ms = off_ms_within(options.failover_time_ms - timing.token_ms - GRANT_MS, timing.drift_ppm)
+        reason = "failover-time"
+    elif _fences_by_watchdog(options, timing):
+        off_ms, reason = off_ms_within(options.watchdog_wait_ms, timing.drift_ppm), "watchdog-timeout"
+    elif options.failover_time_ms == AUTO and not (options.stonith_enabled and _has_fence_device(cib)):
+        off_ms, reason = timing.fresh_ms + WATCHDOG_MS, "auto"
+    else:
+        off_ms, reason = _clean_stop_off_ms(cib, timing), "clean-stop"
+    if off_ms < timing.shortest_off_ms:
+        off_ms, reason = timing.shortest_off_ms, "too-short"
+    return _promise(off_ms, reason, options, timing)
+
+
+def assumed_promise(cib: Cib, options: ClusterOptions, timing: Timing, node: str, *, is_unarmed: bool = False) -> Promise:
+    """Return what a node is taken to promise if it has stated nothing. Releases without promises keep this time, and wait for it.
+
+    Such a node has to notice its loss, wait for its arbiter and stop its services. If its manager hangs, the watchdog resets it."""
+    if is_unarmed:
+        timing = msgspec.structs.replace(timing, watchdog_ms=0)
+    reason = reason_for_nothing(cib, options, timing, node)
+    if reason:
+        return Promise(reason="no-watchdog" if is_unarmed and reason == "no-feeder" else reason)
+    off_ms = _DETECTION_TOKENS * timing.token_ms + timing.arbiter_wait_ms + stop_limit_ms(cib) + timing.stall_ms + timing.watchdog_ms
+    if _fences_by_watchdog(options, timing):
+        off_ms = min(off_ms, off_ms_within(options.watchdog_wait_ms, timing.drift_ppm))
+    return _promise(max(off_ms, timing.shortest_off_ms), "assumed", options, timing)
+
+
+def _promise(off_ms: int, reason: str, options: ClusterOptions, timing: Timing) -> Promise:
+    return Promise(
+        off_ms=off_ms,
+        has_watchdog=timing.watchdog_ms > 0,
+        resets_when_idle=_fences_by_watchdog(options, timing),
+        grace_ms=timing.grace_ms,
+        reason=reason,
+    )
+
+
+def _clean_stop_off_ms(cib: Cib, timing: Timing) -> int:
+    """Return a time that lets a node stop its services, or have a hanging manager replaced, before it is reset."""
+    stop_ms = clean_stop_ms(cib)
+    return max(
+        timing.fresh_ms + stop_ms + timing.watchdog_ms,
+        timing.token_ms + timing.arbiter_wait_ms + stop_ms + MARGIN_MS,
+        timing.stall_ms + max(timing.watchdog_ms, WATCHDOG_MS_MIN),
+    )
+
+
+def _fences_by_watchdog(options: ClusterOptions, timing: Timing) -> bool:
+    return options.stonith_enabled and options.watchdog_wait_ms > 0 and timing.watchdog_ms > 0
+
+
+def _has_fence_device(cib: Cib) -> bool:
+    return any(device.agent != WATCHDOG_AGENT for device in read_devices(cib))

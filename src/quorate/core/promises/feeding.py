@@ -1,0 +1,150 @@
+"""The feeder's decisions: when the node was last renewed, whether the watchdog is fed, and whether a service may start.
+
+The daemon and the simulator both use this module. It implements rules 1, 2 and 5 of docs/decisions/0500-self-fencing-promises.md, and the
+first half of rule 9. Which promise a node makes is decided in `choice`.
+"""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Mapping
+
+import msgspec
+
+from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.promises import NOTHING, FeederReport, FeederState, FeederTerms, Promise, Renewals, VoteRule
+from quorate.model.sentences import Sentence, say
+
+CHECK_NS = 500 * MILLISECOND  # between two turns of the feeder
+URGENT_CHECK_NS = 100 * MILLISECOND  # while the watchdog is not fed: a late renewal must save the node
+FEEDER_SILENT_NS = 3 * SECOND  # a feeder that has not checked for so long enforces nothing
+WATCHDOG_MS = 5_000  # the watchdog's timeout in the shortest promise that a node makes by itself
+
+
+class Verdict(enum.Enum):
+    FEED = "feed"
+    STARVE = "starve"
+    SELF_FENCE = "self-fence"
+
+
+def last_renewal(terms: FeederTerms, renewals: Renewals, now: int) -> int:
+    """Return the latest time since which a majority of every electorate has answered, or 0 if none has.
+
+    The heartbeats count only until the grace of an absent manager is over, because the other nodes then take this node for lost."""
+    limit = renewals.manager_at + terms.requested.grace_ms * MILLISECOND
+    answered = {peer: min(at, limit) for peer, at in renewals.peers}
+    for peer, at in terms.peers:
+        answered[peer] = max(at, answered.get(peer, 0))
+    answered[terms.node_id] = now
+    return min((_majority_since(rule, answered) for rule in terms.rules), default=0)
+
+
+def _majority_since(rule: VoteRule, answered: Mapping[int, int]) -> int:
+    voters = [(answered.get(node, 0), votes, node) for node, votes in rule.votes]
+    grants = [(min(at, answered.get(holder, 0)), votes, 0) for at, votes, holder in rule.grants]  # the holder may be cut off since
+    expected = sum(votes for _, votes in rule.votes)
+    total = of_nodes = 0
+    has_tie_breaker = False
+    for at, votes, node in sorted([*voters, *grants], reverse=True):
+        total += votes
+        of_nodes += votes if node else 0
+        has_tie_breaker = has_tie_breaker or 0 != node == rule.tie_breaker
+        if total >= rule.needed or (has_tie_breaker and 2 * of_nodes >= expected):
+            return at
+    return 0
+
+
+def watchdog_timeout_ms(promise: Promise, fresh_ms: int, configured_ms: int, expiries: int = 1) -> int:
+    """Return the timeout to give the watchdog: the longest that fits the promise, in whole seconds, and at most the configured one.
+
+    `expiries` is how often the device must expire before it resets the node. Such a device gets no timeout below `WATCHDOG_MS` for that
+    reason alone; the promise becomes longer instead."""
+    if not promise.off_ms:
+        return configured_ms
+    room_ms = promise.off_ms - fresh_ms
+    fitting_ms = max(room_ms // expiries, min(room_ms, WATCHDOG_MS))
+    return configured_ms if fitting_ms >= configured_ms else max(1_000, fitting_ms // 1_000 * 1_000)
+
+
+class Enforcer:
+    """Enforces one node's promise. At each turn, call `choose`, give the watchdog its timeout, call `enforce`, and obey `verdict`."""
+
+    def __init__(self, former: FeederState | None = None) -> None:
+        self.renewed_at = former.renewed_at if former is not None else 0
+        self.report = former.report if former is not None else FeederReport()
+        self._terms: FeederTerms | None = None
+        self._was_serving = False
+
+    def choose(self, terms: FeederTerms, renewals: Renewals, now: int) -> Promise:
+        """Take in the latest terms and renewals, and return the promise to enforce.
+
+        A serving node whose renewal is already late does not take on a stronger promise than it owes: that would reset it for nothing."""
+        self._terms = terms
+        renewed_at = max(self.renewed_at, last_renewal(terms, renewals, now))
+        if renewed_at > self.renewed_at > 0 and self._was_serving and self.report.enforced.off_ms:
+            gap_ms = (now - self._counted_from(terms)) // SECOND * 1_000  # in whole seconds, so that the report seldom changes
+            self.report = msgspec.structs.replace(self.report, longest_gap_ms=max(self.report.longest_gap_ms, gap_ms))
+        self.renewed_at, self._was_serving = renewed_at, terms.is_serving
+        is_fresh = now <= renewed_at + terms.fresh_ms * MILLISECOND
+        return terms.requested if is_fresh or not terms.is_serving or terms.requested == self.report.requested else terms.owed
+
+    def enforce(self, promise: Promise, reset_ms: int, problem: str = "", *, is_pending: bool = False) -> None:
+        """Enforce the promise as far as the watchdog allows. `reset_ms` and `problem` are as in `FeederReport`.
+
+        `is_pending` says that the watchdog has not been tried yet. The request then stays unanswered."""
+        terms = self._terms
+        assert terms is not None
+        kept = terms.owed if terms.needs_watchdog and not reset_ms else promise
+        enforced = NOTHING
+        if kept.off_ms:
+            enforced = msgspec.structs.replace(kept, off_ms=max(kept.off_ms, terms.fresh_ms + reset_ms), has_watchdog=bool(reset_ms))
+        answered = NOTHING if is_pending else promise
+        self.report = msgspec.structs.replace(self.report, requested=answered, enforced=enforced, reset_ms=reset_ms, problem=problem)
+
+    @property
+    def deadline(self) -> int | None:
+        """The time at which this node must be off, or None while it need not be."""
+        terms, off_ms = self._terms, self.report.enforced.off_ms
+        if terms is None or not terms.is_serving or not off_ms:
+            return None
+        return self._counted_from(terms) + off_ms * MILLISECOND
+
+    def _counted_from(self, terms: FeederTerms) -> int:
+        """Return the last renewal. Services that were found long after it get the whole time to stop."""
+        return terms.found_at if terms.found_at > self.renewed_at + terms.fresh_ms * MILLISECOND else self.renewed_at
+
+    def verdict(self, now: int) -> Verdict:
+        deadline = self.deadline
+        if deadline is None:
+            return Verdict.FEED
+        if now >= deadline:
+            return Verdict.SELF_FENCE
+        return Verdict.FEED if now + self.report.reset_ms * MILLISECOND <= deadline else Verdict.STARVE
+
+    def pause_ns(self, now: int) -> int:
+        """Return the time until the next turn."""
+        deadline = self.deadline
+        if deadline is None:
+            return CHECK_NS
+        return max(MILLISECOND, min(CHECK_NS if self.verdict(now) is Verdict.FEED else URGENT_CHECK_NS, deadline - now))
+
+    def state(self, now: int, pid: int = 0) -> FeederState:
+        return FeederState(report=self.report, checked_at=now, renewed_at=self.renewed_at, pid=pid)
+
+
+def start_refusal(terms: FeederTerms, renewals: Renewals, feeder: FeederState | None, now: int) -> Sentence | None:
+    """Return why no service may be started or promoted now, or None if one may.
+
+    The driver calls this after it has given `terms` to the feeder, and right before it runs the agent. A manager that hung after its
+    decision therefore starts nothing late."""
+    if not terms.owed.off_ms:
+        return None
+    if feeder is None or now > feeder.checked_at + FEEDER_SILENT_NS:
+        return say("promise.no-feeder")
+    report = feeder.report
+    if not report.enforced.covers(terms.owed):
+        return say("promise.not-armed")
+    if terms.view is not None and terms.view != renewals.view:
+        return say("promise.view-over")
+    feeds_ms = report.enforced.off_ms - report.reset_ms
+    return None if now <= last_renewal(terms, renewals, now) + feeds_ms * MILLISECOND else say("promise.not-renewed")

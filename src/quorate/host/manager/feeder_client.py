@@ -1,0 +1,47 @@
+"""The manager's end of the memory that it shares with the feeder: it writes the terms, passes on the reports, and checks each start."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+
+import msgspec
+
+from quorate.core import effects, events
+from quorate.core.manager.feeder_terms import is_start, refusal_event
+from quorate.host import clock
+from quorate.host.places import Places
+from quorate.host.shared_record import RecordReader, RecordWriter
+from quorate.model.promises import FeederReport, FeederState, FeederTerms, Renewals
+
+
+class FeederClient:
+    """Does nothing until the core has given terms, which it does only in a cluster with a watchdog or an arbiter."""
+
+    def __init__(self, places: Places, post: Callable[[events.Outer], None]) -> None:
+        self._post = post
+        self._writer = RecordWriter(places.feeder_terms)
+        self._feeder = RecordReader(places.feeder_state, FeederState)
+        self._renewals = RecordReader(places.renewals, Renewals)
+        self._terms: FeederTerms | None = None
+        self._report: FeederReport | None = None
+
+    def tell(self, terms: FeederTerms) -> None:
+        self._terms = terms
+        self._writer.write(msgspec.structs.replace(terms, manager_pid=os.getpid()))
+
+    def poll(self) -> None:
+        """Give the core the feeder's report if it has changed."""
+        state = self._feeder.read() if self._terms is not None else None
+        if state is not None and state.report != self._report:
+            self._report = state.report
+            self._post(events.FeederReported(report=state.report))
+
+    def refuses(self, effect: effects.RunAgent) -> bool:
+        """Return whether the agent must not be run. The core is then told so in place of the agent's exit."""
+        if self._terms is None or not is_start(effect):
+            return False
+        refusal = refusal_event(effect.key, self._terms, self._renewals.read() or Renewals(), self._feeder.read(), clock.now())
+        if refusal is not None:
+            self._post(refusal)
+        return refusal is not None

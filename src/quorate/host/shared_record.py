@@ -1,0 +1,85 @@
+"""A value in shared memory, which one process writes and others read without a lock.
+
+The file has two slots, and the writer uses them in turn. Each has a sequence number and a checksum, so a reader gets the latest whole value
+even if the writer is stopped or killed while it writes. The file stays when its writer is replaced: readers map it only once.
+"""
+
+from __future__ import annotations
+
+import mmap
+import os
+import struct
+import zlib
+from pathlib import Path
+from typing import Generic, TypeVar
+
+import msgspec
+
+SLOT_BYTES = 8192  # the terms of 32 nodes and 8 arbiters need less than 3,000
+_HEADER = struct.Struct("<IQI")  # checksum of all that follows, sequence number, length
+_CHECKSUM_BYTES = 4
+_READS_MAX = 3  # the writer may overtake a reader
+
+Value = TypeVar("Value", bound=msgspec.Struct)
+
+
+def _latest(memory: mmap.mmap) -> tuple[int, bytes]:
+    """Return the sequence number and the payload of the latest whole slot, or 0 if there is none."""
+    latest = (0, b"")
+    for start in (0, SLOT_BYTES):
+        _, _, length = _HEADER.unpack(memory[start : start + _HEADER.size])
+        slot = memory[start : start + min(SLOT_BYTES, _HEADER.size + length)]
+        checksum, sequence, _ = _HEADER.unpack_from(slot)
+        if sequence > latest[0] and zlib.crc32(slot[_CHECKSUM_BYTES:]) == checksum:
+            latest = (sequence, slot[_HEADER.size :])
+    return latest
+
+
+class RecordWriter:
+    """The writer's end. The constructor raises OSError."""
+
+    def __init__(self, path: Path) -> None:
+        descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
+        try:
+            os.posix_fallocate(descriptor, 0, 2 * SLOT_BYTES)  # a full file system must not end the writer later, by SIGBUS
+            self._memory = mmap.mmap(descriptor, 2 * SLOT_BYTES)
+        finally:
+            os.close(descriptor)
+        self._sequence = 0
+
+    def write(self, value: msgspec.Struct) -> None:
+        """Publish the value. The first one continues the former writer's sequence, which may have written until now."""
+        payload = msgspec.msgpack.encode(value)
+        if _HEADER.size + len(payload) > SLOT_BYTES:
+            raise ValueError(f"a shared record of {len(payload)} bytes does not fit its slot")
+        self._sequence = (self._sequence or _latest(self._memory)[0]) + 1
+        body = _HEADER.pack(0, self._sequence, len(payload))[_CHECKSUM_BYTES:] + payload
+        start = self._sequence % 2 * SLOT_BYTES
+        self._memory[start : start + _CHECKSUM_BYTES + len(body)] = zlib.crc32(body).to_bytes(_CHECKSUM_BYTES, "little") + body
+
+
+class RecordReader(Generic[Value]):
+    """A reader's end. The file need not exist yet."""
+
+    def __init__(self, path: Path, kind: type[Value]) -> None:
+        self._path = path
+        self._decoder = msgspec.msgpack.Decoder(kind)
+        self._memory: mmap.mmap | None = None
+        self._sequence = 0
+        self._value: Value | None = None
+
+    def read(self) -> Value | None:
+        """Return the latest value, or None if nobody has written one."""
+        if self._memory is None:
+            try:
+                with open(self._path, "rb") as file:
+                    self._memory = mmap.mmap(file.fileno(), 2 * SLOT_BYTES, access=mmap.ACCESS_READ)
+            except (FileNotFoundError, ValueError):  # not there, or its writer is just creating it
+                return None
+        for _ in range(_READS_MAX):
+            sequence, payload = _latest(self._memory)
+            if sequence > self._sequence:
+                self._sequence, self._value = sequence, self._decoder.decode(payload)
+            if sequence == self._sequence:
+                break
+        return self._value

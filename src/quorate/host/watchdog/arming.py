@@ -1,0 +1,140 @@
+"""The feeder's watchdog over its life: it is armed, given the timeout that fits the promise, fed, handed over and disarmed."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from quorate.core.arbitration import disk_timing
+from quorate.core.promises.feeding import watchdog_timeout_ms
+from quorate.host import clock
+from quorate.host.log import Log
+from quorate.host.stamp import ARMED, StampWriter
+from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.promises import Promise
+from quorate.model.watchdog_driver import expiries_to_reset
+
+from .device import Watchdog, WatchdogError, hand_over, open_watchdog
+
+_OPEN_AGAIN_NS = 5 * SECOND
+_STRIKES_NS = SECOND  # a watchdog is given so long beyond its time
+
+
+class ArmedWatchdog:
+    """The configured watchdog of a node, or none if `device` is None. The stamp tells other processes whether it is armed."""
+
+    def __init__(self, device: Path | None, longest_ms: int, stamp: StampWriter, log: Log) -> None:
+        self._device = device
+        self._longest_ms = longest_ms
+        self._stamp = stamp
+        self._log = log
+        self._watchdog: Watchdog | None = None
+        self._asked_ms = 0  # the timeout that the device was last asked for
+        self._open_at = 0
+        self._fed_at = 0
+        self.problem = ""  # why it is not armed, or cannot be fed
+
+    @property
+    def name(self) -> str:
+        return self._watchdog.name if self._watchdog is not None else str(self._device)
+
+    @property
+    def reset_ms(self) -> int:
+        """The time from the last feeding until the node has been reset, or 0 while nothing is armed."""
+        return 0 if self._watchdog is None else self._watchdog.timeout_ms * expiries_to_reset(self._watchdog.name)
+
+    @property
+    def is_unavailable(self) -> bool:
+        """Whether there is no watchdog to arm, as opposed to one that has not been tried yet."""
+        return self._watchdog is None and (self._device is None or bool(self.problem))
+
+    @property
+    def feed_every_ns(self) -> int:
+        return disk_timing.feed_ms(self._watchdog.timeout_ms if self._watchdog is not None else self._longest_ms) * MILLISECOND
+
+    def take(self, watchdog: Watchdog, fed_at: int) -> None:
+        self._watchdog, self._fed_at = watchdog, fed_at
+        self._stamp.stamp(clock.now(), ARMED)
+
+    def hand_over(self, run: Path) -> bool:
+        return hand_over(run, self._watchdog, self._fed_at)
+
+    def missed_ms(self, now: int) -> int:
+        """Return the watchdog's time if it should have reset this node and has not, else 0."""
+        return self.reset_ms if now - self._fed_at > self.reset_ms * MILLISECOND + _STRIKES_NS else 0
+
+    def adjust(self, promise: Promise, fresh_ms: int, now: int) -> None:
+        """Arm the watchdog if it is not armed yet, and give it the timeout that fits the promise."""
+        watchdog = self._watchdog or self._arm(now)
+        if watchdog is None:
+            return
+        timeout_ms = watchdog_timeout_ms(promise, fresh_ms, self._longest_ms, expiries_to_reset(watchdog.name))
+        if timeout_ms == self._asked_ms:
+            return
+        self._asked_ms, former_ms = timeout_ms, watchdog.timeout_ms
+        if timeout_ms == former_ms:
+            return
+        try:
+            watchdog.set_timeout(timeout_ms)
+        except OSError as error:
+            self._on_error(error, now)
+            return
+        if watchdog.timeout_ms != former_ms:
+            self._fed_at = now
+            self._report_armed(watchdog)
+        if watchdog.timeout_ms > timeout_ms + 999:
+            fields = {"device": watchdog.name, "wanted_ms": str(timeout_ms), "timeout_ms": str(watchdog.timeout_ms)}
+            self._log.write("warning", "watchdog-slower", fields)
+
+    def turn(self, now: int, *, feeds: bool) -> None:
+        if self._watchdog is None:
+            return
+        self._stamp.stamp(now, ARMED)  # if it is not fed, it strikes all the more certainly
+        if not feeds:
+            return
+        self._fed_at = now
+        try:
+            self._watchdog.feed()
+            self.problem = ""
+        except OSError as error:
+            self._on_error(error, now)
+
+    def disarm(self) -> None:
+        watchdog, self._watchdog = self._watchdog, None
+        if watchdog is None:
+            return
+        if watchdog.stays:
+            self._log.write("critical", "watchdog-strikes", {"device": watchdog.name, "timeout_ms": str(watchdog.timeout_ms)})
+        try:
+            watchdog.disarm()
+        except OSError as error:
+            self._log.write("critical", "watchdog-fails", {"error": f"it could not be disarmed: {error.strerror}"})
+        self._stamp.stamp(clock.now(), 0)
+
+    def _arm(self, now: int) -> Watchdog | None:
+        if self._device is None or now < self._open_at:
+            return None
+        try:
+            watchdog = self._watchdog = open_watchdog(self._device, self._longest_ms)
+        except WatchdogError as error:
+            self._open_at = now + _OPEN_AGAIN_NS
+            self._report_problem("error", str(error))
+            return None
+        self.problem, self._asked_ms, self._fed_at = "", 0, now
+        self._report_armed(watchdog)
+        if watchdog.stays:
+            self._log.write("warning", "watchdog-stays", {"device": watchdog.name, "why": watchdog.stays})
+        return watchdog
+
+    def _on_error(self, error: OSError, now: int) -> None:
+        self._report_problem("critical", f"{self.name}: {error.strerror or error}")
+        if isinstance(error, ConnectionError):  # a simulated one that has gone; the kernel's stays, armed, and is fed again
+            self._watchdog, self._open_at = None, now + _OPEN_AGAIN_NS
+            self._stamp.stamp(now, 0)
+
+    def _report_armed(self, watchdog: Watchdog) -> None:
+        self._log.write("notice", "watchdog-armed", {"device": watchdog.name, "timeout_ms": str(watchdog.timeout_ms)})
+
+    def _report_problem(self, severity: str, problem: str) -> None:
+        if problem != self.problem:
+            self.problem = problem
+            self._log.write(severity, "watchdog-fails", {"error": problem})

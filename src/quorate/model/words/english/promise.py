@@ -1,0 +1,68 @@
+"""Self-fencing promises: what a node promises and why, and what keeps it from doing so."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+SENTENCES: Mapping[str, str] = {
+    "by-watchdog": "is reset by its watchdog if it is cut off for {off_ms:seconds} and still runs a service ({why})",
+    "by-feeder": "reboots itself, without a watchdog, if it is cut off for {off_ms:seconds} and still runs a service ({why})",
+    "nothing": "does not self-fence ({why})",
+    "why-unknown": "it has not stated why",
+    "why-auto": "failover-time=auto",
+    "why-failover-time": "set by failover-time",
+    "why-clean-stop": "time for a clean stop",
+    "why-watchdog-timeout": "set by stonith-watchdog-timeout",
+    "why-too-short": "the shortest time that the token and a watchdog allow",
+    "why-slow-watchdog": "its watchdog cannot reset it sooner",
+    "why-engine-change": "the engine is being changed",
+    "why-assumed": "the time of releases without failover-time",
+    "why-no-feeder": "the cluster has no watchdog and no arbiter",
+    "why-no-watchdog": "it has no watchdog",
+    "why-unarmed": "its watchdog cannot be armed",
+    "why-two-node": "with two_node, each node has quorum alone",
+    "why-ignore": "no-quorum-policy=ignore",
+    "why-freeze": "no-quorum-policy=freeze",
+    "why-demote": "no-quorum-policy=demote",
+    "why-maintenance": "maintenance",
+    "why-left-serving": "it left the cluster with running services",
+    # why a start is refused
+    "no-feeder": "the feeder process does not run, so this node could not keep its promise to self-fence",
+    "not-armed": "the feeder does not enforce this node's promise to self-fence yet",
+    "view-over": "the membership has changed since the start was ordered",
+    "not-renewed": "a majority of the votes has not answered this node lately",
+    # the status
+    "unproven": (
+        "{node} was lost, and waiting does not prove that its services have stopped: it {promise}. Nothing fails over until it is back. "
+        "\nIf its power is off for certain: {command}"
+    ),
+    "too-short": (
+        "{name} is too short for the token and a watchdog, so a failover without a fence device takes {failover_ms:seconds}. "
+        "\nRaise {name}, or lower token_ms"
+    ),
+    "slow-watchdog": (
+        "The watchdog of {node} cannot reset it as soon as it should, so a failover from it takes {failover_ms:seconds}. "
+        "\nUse another watchdog, or accept this time with failover-time"
+    ),
+    "no-device": (
+        "{node} self-fences without its watchdog, which cannot be armed. That does not help if its kernel hangs. "
+        "\nThe log of {node} says why"
+    ),
+    "still-bound": (
+        "{nodes} still {nodes:resets itself|reset themselves} if cut off: a majority of the votes has not recorded the change yet"
+    ),
+    "older-release": (
+        "{nodes} {nodes:runs|run} an earlier release, so failover-time has no effect yet and the nodes' promises to self-fence do not "
+        "become weaker. \nUpgrade {nodes}"
+    ),
+    "not-met": "{nodes} {nodes:has|have} not joined with this release yet, so failover-time has no effect. \nStart or upgrade {nodes}",
+    # answers to commands
+    "not-released": (
+        "The change is made, but {nodes} still {nodes:resets itself|reset themselves} if cut off: a majority of the votes has not recorded "
+        "it yet. \nSee crm status before you go on"
+    ),
+    "refused-short": (
+        "failover-time={value} is shorter than a token of {token_ms} ms and a watchdog allow. "
+        "\nSet it to {least_ms:seconds} or more, or lower token_ms"
+    ),
+}

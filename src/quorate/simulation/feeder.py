@@ -1,0 +1,125 @@
+"""The feeder and the watchdog of a simulated node. The feeder's decisions are the real ones (`core/promises/feeding`)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Protocol
+
+from quorate.core import effects as fx
+from quorate.core import events as ev
+from quorate.core.manager import feeder_terms
+from quorate.core.promises.feeding import Enforcer, Verdict, watchdog_timeout_ms
+from quorate.model.ids import MILLISECOND
+from quorate.model.promises import FeederReport, FeederState, FeederTerms, Renewals
+
+from .world import World
+
+NOTICE_NS = 100 * MILLISECOND  # until the feeder has seen a request for another promise
+
+
+class FeederHost(Protocol):
+    """What the feeder needs of its node."""
+
+    def renewals(self) -> Renewals: ...
+    def learns(self, event: ev.Outer) -> None: ...
+    def self_fence(self, cause: str) -> None: ...
+
+
+class SimulatedFeeder:
+    """The feeder of one node, with the memory that it shares and its watchdog."""
+
+    def __init__(self, world: World, host: FeederHost, watchdog_ms: int) -> None:
+        self._world = world
+        self._host = host
+        self.watchdog_ms = watchdog_ms  # the configured timeout; 0: there is no watchdog
+        self.is_watchdog_missing = False  # it cannot be armed from the feeder's next start on
+        self.is_healthy: Callable[[], bool] = lambda: True  # whether the node's quorum disk lets the watchdog be fed
+        self.terms: FeederTerms | None = None
+        self.state: FeederState | None = None
+        self._enforcer = Enforcer()
+        self._reported: FeederReport | None = None
+        self._is_running = self._has_watchdog = False
+        self._turn = 0  # the number of the turn that is due next
+        self._stopped_until = 0
+        self._strikes_at: int | None = None  # None: not armed
+
+    # ---- the manager's end ------------------------------------------------------------------------------------------
+
+    def tell(self, terms: FeederTerms) -> None:
+        former, self.terms = self.terms, terms
+        if not self._is_running:
+            self._is_running, self._has_watchdog = True, self.watchdog_ms > 0 and not self.is_watchdog_missing
+            self._plan_turn(NOTICE_NS)
+        elif former is not None and (former.requested, former.owed) != (terms.requested, terms.owed):
+            self._plan_turn(NOTICE_NS)
+
+    def on_manager_started(self) -> None:
+        self._reported = None
+        if self._is_running:
+            self._plan_turn(NOTICE_NS)
+
+    def refusal(self, effect: fx.RunAgent) -> ev.AgentExited | None:
+        """Return what the manager hears in place of the agent's exit, if the agent must not be run."""
+        if self.terms is None or not feeder_terms.is_start(effect):
+            return None
+        return feeder_terms.refusal_event(effect.key, self.terms, self._host.renewals(), self.state, self._world.now)
+
+    # ---- what happens to it -----------------------------------------------------------------------------------------
+
+    def end(self, *, disarms: bool) -> None:
+        """End the feeder, with the cluster software or with the power. A watchdog that is not disarmed strikes."""
+        if disarms or self._strikes_at is not None:  # without a watchdog, the feeder outlives its supervisor
+            self._is_running, self._stopped_until = False, 0
+            self._turn += 1
+        if disarms:
+            self.terms = self.state = self._strikes_at = None
+            self._enforcer = Enforcer()
+
+    def stop(self, duration: int, *, with_watchdog: bool) -> None:
+        """Let the feeder stand still. A watchdog inside a paused virtual machine stands still with it."""
+        self._stopped_until = max(self._stopped_until, self._world.now + duration)
+        if with_watchdog and self._strikes_at is not None:
+            self._strikes_at += duration
+        if self._is_running:
+            self._plan_turn(0)
+
+    # ---- turns ------------------------------------------------------------------------------------------------------
+
+    def _plan_turn(self, delay: int) -> None:
+        self._turn = turn = self._turn + 1
+        self._world.after(max(delay, self._stopped_until - self._world.now), lambda: self._take_turn() if self._turn == turn else None)
+
+    def _take_turn(self) -> None:
+        terms, enforcer, now = self.terms, self._enforcer, self._world.now
+        assert terms is not None
+        promise = enforcer.choose(terms, self._host.renewals(), now)
+        is_healthy = self.is_healthy()
+        is_armed = self._has_watchdog and (is_healthy or self._strikes_at is not None)
+        timeout_ms = watchdog_timeout_ms(promise, terms.fresh_ms, self.watchdog_ms) if is_armed else 0
+        problem = "no such device" if self.watchdog_ms and not self._has_watchdog else ""
+        enforcer.enforce(promise, timeout_ms, problem, is_pending=self._has_watchdog and not is_armed)
+        verdict = enforcer.verdict(now)
+        if verdict is Verdict.SELF_FENCE:
+            self._host.self_fence("its promise has expired")
+            return
+        if is_armed and (self._strikes_at is None or (verdict is Verdict.FEED and is_healthy)):
+            self._feed(now + timeout_ms * MILLISECOND)
+        self.state = enforcer.state(now)
+        self._plan_turn(enforcer.pause_ns(now))
+        if enforcer.report != self._reported:
+            self._reported = enforcer.report
+            self._host.learns(ev.FeederReported(report=enforcer.report))
+
+    def _feed(self, strikes_at: int) -> None:
+        is_sooner = self._strikes_at is None or strikes_at < self._strikes_at
+        self._strikes_at = strikes_at
+        if is_sooner:
+            self._world.after(strikes_at - self._world.now, self._check_watchdog)
+
+    def _check_watchdog(self) -> None:
+        if self._strikes_at is None:
+            return
+        if self._world.now < self._strikes_at:
+            self._world.after(self._strikes_at - self._world.now, self._check_watchdog)
+        else:
+            self._host.self_fence("the watchdog strikes")

@@ -1,0 +1,54 @@
+"""Finds out whether the kernel's software watchdog was loaded with `soft_noboot`, so that it would never reset the machine.
+
+The kernel does not show this parameter in sysfs. It logs it when the module is loaded; if that line is gone, the places that set it count.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Iterator
+from pathlib import Path
+
+from quorate.model.watchdog_driver import is_noboot_configured, noboot_in_log
+
+_MODPROBE_DIRECTORIES = ("usr/lib/modprobe.d", "lib/modprobe.d", "run/modprobe.d", "etc/modprobe.d")
+_FILE_BYTES_MAX = 64 * 1024
+_RECORD_BYTES_MAX = 8192
+_RECORDS_MAX = 200_000
+
+
+def ignores_expiry(root: Path = Path("/")) -> bool:
+    """Return whether softdog is known to have `soft_noboot` set."""
+    logged = noboot_in_log(_kernel_log(root / "dev/kmsg"))
+    if logged is not None:
+        return logged
+    files = [path for name in _MODPROBE_DIRECTORIES for path in sorted((root / name).glob("*.conf"))]
+    return is_noboot_configured(_read(root / "proc/cmdline"), [_read(path) for path in files])
+
+
+def _kernel_log(path: Path) -> Iterator[str]:
+    """Yield the records that the kernel still has. There are none if this user may not read them."""
+    try:
+        descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
+    except OSError:
+        return
+    try:
+        for _ in range(_RECORDS_MAX):
+            try:
+                record = os.read(descriptor, _RECORD_BYTES_MAX)
+            except BrokenPipeError:
+                continue  # the kernel has overwritten the next record
+            except OSError:
+                return  # there are no more
+            if not record:
+                return
+            yield record.decode(errors="replace")
+    finally:
+        os.close(descriptor)
+
+
+def _read(path: Path) -> str:
+    with contextlib.suppress(OSError), open(path, errors="replace") as file:
+        return file.read(_FILE_BYTES_MAX)
+    return ""
