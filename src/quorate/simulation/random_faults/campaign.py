@@ -14,6 +14,7 @@ from collections.abc import Callable, Sequence
 
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation import mutants_arbitration as mutants_arbitration  # registers its own
+from quorate.simulation import mutants_promises as mutants_promises
 from quorate.simulation.campaigns import outcomes
 from quorate.simulation.ground_truth import DISK_DELAY_NS
 from quorate.simulation.mutants import MUTANTS, planted
