@@ -80,8 +80,8 @@ class NodeWatchdog:
             if b"V" in part:
                 return True
             said = (said + part)[-64:]
-            if told := re.search(rb"T(\d+)\n", said):
-                timeout_s = int(told[1]) / 1000
+            if told := re.findall(rb"T(\d+)\n", said):
+                timeout_s = int(told[-1]) / 1000
 
     def _waits(self, timeout_s: float) -> bool:
         """The connection ended without V: it strikes in its time, at once if the node has ended (to have it recorded)."""

@@ -9,6 +9,7 @@ from __future__ import annotations
 import mmap
 import os
 import struct
+import sys
 import zlib
 from pathlib import Path
 from typing import Generic, TypeVar
@@ -16,7 +17,7 @@ from typing import Generic, TypeVar
 import msgspec
 
 SLOT_BYTES = 8192  # the terms of 32 nodes and 8 arbiters need less than 3,000
-_HEADER = struct.Struct("<IQI")  # checksum of all that follows, sequence number, length
+_HEADER = struct.Struct("=IQI")  # checksum of all that follows, sequence number, length
 _CHECKSUM_BYTES = 4
 _READS_MAX = 3  # the writer may overtake a reader
 
@@ -55,7 +56,7 @@ class RecordWriter:
         self._sequence = (self._sequence or _latest(self._memory)[0]) + 1
         body = _HEADER.pack(0, self._sequence, len(payload))[_CHECKSUM_BYTES:] + payload
         start = self._sequence % 2 * SLOT_BYTES
-        self._memory[start : start + _CHECKSUM_BYTES + len(body)] = zlib.crc32(body).to_bytes(_CHECKSUM_BYTES, "little") + body
+        self._memory[start : start + _CHECKSUM_BYTES + len(body)] = zlib.crc32(body).to_bytes(_CHECKSUM_BYTES, sys.byteorder) + body
 
 
 class RecordReader(Generic[Value]):

@@ -5,9 +5,10 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.quorum.conditions import Presence
+from quorate.core.replication.apply import LAPSE
 
 from .test_fencer import requests, want
-from .test_watchdog_fencing import WATCHDOG, rig_with
+from .test_watchdog_fencing import WATCHDOG, promise_of_n3, rig_with
 
 LETTERS = '<primitive id="letters" class="stonith" type="fence_quorate_disk"/>'
 
@@ -19,9 +20,9 @@ def test_nobody_counts_on_a_node_that_has_left_to_end_itself(resources: str, dev
     for presence in ("lost", "holding"):
         rig = rig_with(WATCHDOG if not resources else {}, resources=resources)
         rig.presence(n3=presence)
-        rig.situation(exclusive=True)
+        rig.situation(exclusive=True, **promise_of_n3(rig))
         want(rig)
         asked[presence] = [request.devices for request in requests(rig)]
         assert rig.state.presence("n3") is Presence(presence)
-    assert asked["lost"] == [(device,)]
-    assert (device,) not in asked["holding"]
+    assert asked["lost"] == [(device, LAPSE)]
+    assert not {device, LAPSE} & {name for names in asked["holding"] for name in names}

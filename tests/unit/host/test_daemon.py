@@ -326,14 +326,14 @@ class Busy(Script):
 
 
 @pytest.mark.parametrize("watchdog", ["", '[watchdog]\ndevice = "{0}/watchdog"\n'])
-def test_others_that_count_on_the_end_of_a_node_by_time_are_not_deceived(
+def test_a_busy_manager_gives_signs_of_life_with_or_without_a_watchdog(
     watchdog: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def test(house: House) -> None:
         house.daemon._machine = busy = Busy(house.places.stamp)
         house.daemon.start(NOTHING_STORED)
         await house.until(lambda: bool(busy.ages))
-        assert (busy.ages[0] > 0) == (not watchdog)
+        assert busy.ages[0] > 0  # the feeder keeps the node's promise, whatever the manager does
 
     monkeypatch.setitem(globals(), "SETTINGS", SETTINGS + watchdog)
     inside(test, tmp_path, monkeypatch)

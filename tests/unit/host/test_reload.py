@@ -104,7 +104,12 @@ def test_a_newer_state_is_refused_and_an_older_one_is_marked(tmp_path: Path) -> 
     state_format.check(tmp_path)
     state_format.mark(tmp_path)
     state_format.check(tmp_path)
-    assert (tmp_path / "format").read_text() == f"{state_format.FORMAT}\n"
+    assert (tmp_path / "format").read_text() == "2\n"
+    for is_bound, written in ((True, "3\n"), (False, "2\n")):
+        state_format.bind(tmp_path, is_bound=is_bound)
+        state_format.mark(tmp_path)
+        state_format.check(tmp_path)
+        assert (tmp_path / "format").read_text() == written
     (tmp_path / "format").write_text(f"{state_format.FORMAT + 1}\n")
     with pytest.raises(places.PlaceError, match="newer release"):
         state_format.check(tmp_path)

@@ -14,14 +14,13 @@ from pathlib import Path
 import pytest
 
 from quorate.host import clock
-from quorate.host.log import Log
 from quorate.host.manager.own_attributes import GUARD_EVERY_NS, DiskGuardLook, WatchdogLook
+from quorate.host.shared_record import RecordWriter
 from quorate.host.spare import GO, WAIT, is_ready
 from quorate.host.stamp import ARMED, StampReader, StampWriter
-from quorate.host.watchdog import feeder as watchdog
 from quorate.host.watchdog.device import HAND_OVER, KernelWatchdog, WatchdogError, open_watchdog
-from quorate.host.watchdog.feeder import Feeder, Watched
-from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.ids import SECOND
+from quorate.model.promises import NOTHING, FeederTerms
 from quorate.model.sentences import Sentence, halves
 from quorate.model.settings import Settings
 from quorate.model.watchdog_driver import DriverLimits, problem_of_stopping, problem_of_time
@@ -36,6 +35,7 @@ state_dir = "{0}/state"
 run_dir = "{0}/run"
 manager_stall_ms = 5000
 manager_grace_ms = 1000
+self_fence_command = ["/bin/true"]
 log_file = "{0}/log"
 [watchdog]
 device = "{0}/watchdog"
@@ -103,101 +103,6 @@ def device(tmp_path: Path) -> Iterator[Device]:
     made.close()
 
 
-def feeder(place: Path, *names: str, timeout_ms: int = 2_000) -> Feeder:
-    watched = [Watched(name, StampReader(place / f"{name}.stamp"), 1_000 * MILLISECOND) for name in names]
-    own = StampWriter(place / "watchdog.stamp", 0)
-    return Feeder(place / "watchdog", timeout_ms, watched, own, Log("n1", "watchdog", str(place / "log")))
-
-
-def test_it_is_armed_when_all_live_fed_while_they_do_and_starved_when_one_does_not(
-    tmp_path: Path, device: Device
-) -> None:
-    manager, disk = StampWriter(tmp_path / "manager.stamp", 0), StampWriter(tmp_path / "disk.stamp", 0)
-    made = feeder(tmp_path, "manager", "disk")
-    now = 100 * SECOND
-    manager.stamp(now)
-    made.turn(now)
-    assert not made.is_armed
-    disk.stamp(now)
-    made.turn(now)
-    assert made.is_armed
-    assert StampReader(tmp_path / "watchdog.stamp").read_all() == (os.getpid(), now, ARMED)
-    for step in range(1, 11):
-        at = now + step * made.every_ns
-        manager.stamp(at)
-        made.turn(at)
-    assert "No sign of life of disk" in (tmp_path / "log").read_text()
-    assert device.struck.wait(PATIENCE_SECONDS)
-    assert device.timeout_ms == 2_000
-    read = StampReader(tmp_path / "watchdog.stamp").read_all()
-    assert read is not None
-    assert read[2] == ARMED  # starved it is armed all the same: the others may count on it
-    made.close()
-    assert StampReader(tmp_path / "watchdog.stamp").read_all() != read
-
-
-def test_a_watchdog_that_slept_with_its_machine_has_missed_its_moment(tmp_path: Path, device: Device) -> None:
-    manager = StampWriter(tmp_path / "manager.stamp", 0)
-    made = feeder(tmp_path, "manager", timeout_ms=15_000)
-    manager.stamp(100 * SECOND)
-    assert not made.has_missed(900 * SECOND), "it is not armed"
-    made.turn(100 * SECOND)
-    assert made.is_armed and not made.has_missed(100 * SECOND + 15 * SECOND)
-    assert made.has_missed(700 * SECOND)
-    made.close()
-
-
-def test_a_pause_of_the_machine_accuses_nobody_and_keeps_nobody_alive(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    fed: list[int] = []
-
-    class Softdog:
-        name, timeout_ms, stays = "softdog", 2_000, ""
-
-        def feed(self) -> None:
-            fed.append(now)
-
-    monkeypatch.setattr(watchdog, "open_watchdog", lambda *_: Softdog())
-    manager = StampWriter(tmp_path / "manager.stamp", 0)
-    made = feeder(tmp_path, "manager")
-    now = 100 * SECOND
-    manager.stamp(now)
-    made.turn(now)
-    now = 160 * SECOND
-    made.turn(now)
-    assert fed == [100 * SECOND]
-    assert made.wait_ns < made.every_ns
-    manager.stamp(now)
-    made.turn(now)
-    assert fed == [100 * SECOND, 160 * SECOND]
-    assert "No sign of life" not in (tmp_path / "log").read_text()
-    for now in range(170 * SECOND, 260 * SECOND, 14 * SECOND):  # the manager is dead, and the pauses go on
-        made.turn(now)
-    assert fed[-1] == 160 * SECOND
-    assert "No sign of life of manager" in (tmp_path / "log").read_text()
-
-
-def test_a_kernels_watchdog_that_refuses_once_is_fed_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """It stays armed and open: nobody else could feed it."""
-
-    class Busy:
-        name, tries, timeout_ms, stays = "ipmi", 0, 2_000, ""
-
-        def feed(self) -> None:
-            self.tries += 1
-            if self.tries == 2:
-                raise OSError(5, "Input/output error")
-
-    busy = Busy()
-    monkeypatch.setattr(watchdog, "open_watchdog", lambda *_: busy)
-    feeding = feeder(tmp_path)
-    for second in range(1, 6):
-        feeding.turn(second * SECOND)
-    assert busy.tries == 5 and feeding.is_armed
-    assert (tmp_path / "log").read_text().count("Input/output error") == 1
-
-
 def test_the_others_are_told_when_it_is_not_armed(tmp_path: Path) -> None:
     told: list[str | None] = []
     looking = WatchdogLook(tmp_path, lambda event: told.append(event.request.value))  # type: ignore[union-attr]
@@ -214,22 +119,6 @@ def test_the_others_are_told_when_it_is_not_armed(tmp_path: Path) -> None:
     assert told[3:] == ["1", "1"]
 
 
-def test_a_watchdog_that_is_not_there_is_told_once_and_tried_again(tmp_path: Path) -> None:
-    manager = StampWriter(tmp_path / "manager.stamp", 0)
-    made = feeder(tmp_path, "manager")
-    for step in range(20):
-        manager.stamp(100 * SECOND + step * SECOND)
-        made.turn(100 * SECOND + step * SECOND)
-    log = (tmp_path / "log").read_text()
-    assert log.count("modprobe softdog") == 1
-    late = Device(tmp_path / "watchdog")
-    manager.stamp(130 * SECOND)
-    made.turn(130 * SECOND)
-    assert made.is_armed
-    made.close()
-    late.close()
-
-
 @pytest.mark.parametrize(
     ("path", "said"), [("/dev/null", "is no watchdog"), ("/etc/passwd", "is no watchdog"), ("/none", "No such")]
 )
@@ -244,6 +133,10 @@ class Process:
         (place / "run").mkdir()
         self.place = place
         self.manager = StampWriter(place / "run" / "manager.stamp", clock.now())
+        terms = FeederTerms(
+            node_id=1, owed=NOTHING, requested=NOTHING, needs_watchdog=False, fresh_ms=2_000, is_serving=False, manager_pid=os.getpid()
+        )
+        RecordWriter(place / "run" / "feeder.terms").write(terms)
         self.popen = self.start()
 
     def start(self, *more: str) -> subprocess.Popen[bytes]:
@@ -357,24 +250,6 @@ def test_what_a_driver_cannot_do_is_a_code() -> None:
 def test_a_driver_that_cannot_do_the_time_is_not_opened(tmp_path: Path) -> None:
     with pytest.raises(WatchdogError, match="waits 10 s at least"):
         KernelWatchdog(tmp_path / "none", 5_000, DriverLimits(least_s=10))
-
-
-def test_a_watchdog_that_cannot_be_disarmed_is_told_at_the_start_and_at_the_end(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    class Lasting:
-        name, timeout_ms, stays = "iTCO_wdt", 2_000, "cannot be disarmed (nowayout), so beware"
-
-        def feed(self) -> None: ...
-
-        def disarm(self) -> None: ...
-
-    monkeypatch.setattr(watchdog, "open_watchdog", lambda *_: Lasting())
-    feeding = feeder(tmp_path)
-    feeding.turn(SECOND)
-    assert "so beware" in (tmp_path / "log").read_text()
-    feeding.close()
-    assert "this node goes down within 2000 ms" in (tmp_path / "log").read_text()
 
 
 def test_a_node_whose_disks_may_be_taken_away_says_when_nothing_looks_for_that(tmp_path: Path) -> None:

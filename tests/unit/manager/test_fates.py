@@ -12,6 +12,7 @@ from quorate.core import events as ev
 from quorate.core.attributes import Attributes
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.manager.machine import until_the_end
+from quorate.core.promises.feeding import Enforcer
 from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
 from quorate.model.cib import status
@@ -19,6 +20,7 @@ from quorate.model.engine import group
 from quorate.model.entries import Position
 from quorate.model.ids import SECOND, ViewId
 from quorate.model.messages import protocol
+from quorate.model.promises import Renewals
 from quorate.model.sentences import say
 
 from .test_requests import OPTION, change
@@ -36,6 +38,7 @@ class Several:
         self.view_of: dict[str, group.View] = {}
         self.deaf: set[str] = set()
         self.disk_hangs: set[str] = set()
+        self.feeders: dict[str, int] = {}  # the nodes whose feeder answers, and in how many ms their watchdog resets
         self.answers: dict[str, list[Any]] = {}
         self.effects: dict[str, list[fx.Effect]] = {}
         self.options = options
@@ -63,6 +66,10 @@ class Several:
                         self.give(name, ev.Saved(key=key))
                 case fx.Answer():
                     self.answers[name].append(effect.answer)
+                case fx.TellFeeder(terms=terms) if name in self.feeders:
+                    enforcer = Enforcer()
+                    enforcer.enforce(enforcer.choose(terms, Renewals(), self.now), self.feeders[name])
+                    self.give(name, ev.FeederReported(report=enforcer.report))
 
     def views(self, *components: tuple[int, ...]) -> None:
         self.wire.clear()

@@ -179,6 +179,7 @@ def test_a_misspelt_switch_does_not_take_fencing_away() -> None:
     lapses = {}
     for value in ("ture", "true", "false"):
         nodes = WithArbiters(Arbiter(name="lock", kind="lock"))
+        nodes.feeders = {"n1": 0, "n2": 0}
         nodes.views((1, 2))
         xml = (f'<crm_config><cluster_property_set id="cib-bootstrap-options"><nvpair id="s" name="stonith-enabled" value="{value}"/>'
                "</cluster_property_set></crm_config>")  # fmt: skip

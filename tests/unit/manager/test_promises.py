@@ -1,0 +1,76 @@
+"""How managers state their promises to self-fence, and by which promise they wait for a lost node."""
+
+from quorate.core import effects as fx
+from quorate.core.promises.table import decode_table
+from quorate.model.ids import MILLISECOND
+from quorate.model.promises import wait_ms
+
+from .test_arbitration_inputs import WithArbiters
+from .test_requests import change
+
+
+def cluster(reset_ms=5_000):
+    nodes = WithArbiters(count=3, watchdog_ms=15_000)
+    nodes.feeders = dict.fromkeys(nodes.managers, reset_ms)
+    nodes.views((1, 2, 3))
+    assert set_option(nodes, "stonith-enabled", "false").rc == 0
+    return nodes
+
+
+def set_option(nodes, name, value):
+    pair = f'<nvpair id="cib-bootstrap-options-{name}" name="{name}" value="{value}"/>'
+    xml = f'<crm_config><cluster_property_set id="cib-bootstrap-options">{pair}</cluster_property_set></crm_config>'
+    nodes.now += MILLISECOND
+    return nodes.ask("n1", change(nodes.now, xml.encode()))
+
+
+def saved(nodes, name):
+    return [effect for effect in nodes.effects[name] if isinstance(effect, fx.SavePromiseTable)][-1]
+
+
+def waits(nodes):
+    return dict(nodes.managers["n1"].situation.lapses)
+
+
+def test_the_wait_follows_the_promise_of_the_lost_node_and_not_the_options_of_the_others():
+    nodes = cluster()
+    assert set_option(nodes, "failover-time", "60s").rc == 0
+    nodes.views((1, 2), (3,))
+    before = waits(nodes)
+    assert set_option(nodes, "failover-time", "10s").rc == 0
+    assert waits(nodes) == before and before["n3"] > 55_000
+
+
+def test_nobody_waits_for_a_node_that_was_lost_in_maintenance():
+    nodes = cluster()
+    assert set_option(nodes, "maintenance-mode", "true").rc == 0
+    nodes.views((1, 2), (3,))
+    assert set_option(nodes, "maintenance-mode", "false").rc == 0
+    assert waits(nodes) == {}
+
+
+def test_a_slow_watchdog_makes_the_promise_longer():
+    nodes = cluster(reset_ms=30_000)
+    nodes.views((1, 2), (3,))
+    assert waits(nodes) == {"n3": wait_ms(32_000)}
+
+
+def test_a_weaker_promise_is_kept_only_when_a_majority_has_it_on_disk():
+    nodes = cluster()
+    nodes.disk_hangs = {"n2", "n3"}
+    assert set_option(nodes, "maintenance-mode", "true") is None
+    assert decode_table(saved(nodes, "n1").data).owed.off_ms == 7_000
+
+
+def test_a_failover_time_that_cannot_be_kept_is_refused():
+    nodes = cluster()
+    answer = set_option(nodes, "failover-time", "3s")
+    assert answer.rc != 0 and "7 s" in answer.message
+    assert decode_table(saved(nodes, "n1").data).owed.off_ms == 7_000
+
+
+def test_an_earlier_release_may_run_again_when_the_failover_time_is_compatible():
+    nodes = cluster()
+    assert all(saved(nodes, name).binds_release for name in nodes.managers)
+    assert set_option(nodes, "failover-time", "compatible").rc == 0
+    assert not any(saved(nodes, name).binds_release for name in nodes.managers)
