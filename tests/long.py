@@ -32,7 +32,7 @@ LONG = {
     "cluster/test_membership.py": "to_five",
     "cluster/test_metrics_live.py": "dashboards",
     "cluster/test_mixed_versions.py": "move_between|while_it_serves",
-    "cluster/test_nemesis.py": "random_faults",
+    "cluster/test_nemesis.py": ".",
     "cluster/test_operations.py": r"works_as_it_stands\[(?!Add a node|Two nodes and an arbiter)",
     "cluster/test_order.py": "who_joins",
     "cluster/test_pages_documented.py": "history|prove|replay",

@@ -75,7 +75,7 @@ class Administrator:
     def restore_settings(self) -> bool:
         """Put back what the commands may have changed. Raises LaboratoryError if the cluster refuses; call it again then."""
         node = self._recipe.nodes[0]
-        properties = configuration(self._recipe).properties
+        properties = {Setting.FAILOVER_TIME.value: "auto", **configuration(self._recipe).properties}  # a new cluster writes "auto"
         for setting in Setting:
             if setting in self._changed and setting not in (Setting.ARBITER, Setting.TAKEOVER):
                 line = self._command_line(Command(setting, node, properties.get(setting.value, "")))

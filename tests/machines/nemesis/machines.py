@@ -117,7 +117,7 @@ def _settings(recipe: Recipe, text: str) -> str:
     quorum = f"wait_for_all = {str(defence.wait_for_all).lower()}\nauto_tie_breaker = {str(defence.tie_breaker).lower()}"
     text = text.replace("wait_for_all = false", quorum)
     if defence.watchdog:
-        text = f'manager_grace_ms = {WATCHDOG_MS - 1000}\n{text}[watchdog]\ndevice = "{WATCHDOG}"\ntimeout_ms = {WATCHDOG_MS}\n'
+        text += f'[watchdog]\ndevice = "{WATCHDOG}"\ntimeout_ms = {WATCHDOG_MS}\n'
     return text + "".join(_arbiter_table(arbiter) for arbiter in defence.arbiters)
 
 
