@@ -17,6 +17,7 @@ WAITING = ("tests/cluster/", "tests/contract/")
 ON_COROSYNC = re.compile(r"\[(?:.*-)?corosync(?:-.*)?\]$")
 # A minute or more for one process, the longest first. The others follow by their number of tests.
 LONG = (
+    "tests/cluster/test_nemesis.py",
     "tests/cluster/test_lock_documented.py", "tests/cluster/test_operations.py", "tests/cluster/test_quorum_disk.py",
     "tests/contract/test_alerts.py", "tests/cluster/test_reload.py", "tests/cluster/test_two_nodes.py",
     "tests/cluster/test_people.py", "tests/cluster/test_started_alone.py", "tests/cluster/test_lock_service.py",
