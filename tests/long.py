@@ -38,6 +38,7 @@ LONG = {
     "cluster/test_pages_documented.py": "history|prove|replay",
     "cluster/test_people.py": "test_s9|test_s10_s12",
     "cluster/test_power_devices.py": f"cables_are_out|both_shoot|device_that_fails|{AGAIN}",
+    "cluster/test_promises.py": "maintenance|upgraded",
     "cluster/test_proof_is_true.py": "reads_the_running_cluster",
     "cluster/test_quorum_disk.py": f"dead_holders|plain_lock_is_with|{AGAIN}",
     "cluster/test_reference.py": "with_reboot",

@@ -19,6 +19,7 @@ ON_COROSYNC = re.compile(r"\[(?:.*-)?corosync(?:-.*)?\]$")
 LONG = (
     "tests/cluster/test_nemesis.py",
     "tests/cluster/test_lock_documented.py", "tests/cluster/test_operations.py", "tests/cluster/test_quorum_disk.py",
+    "tests/cluster/test_promises.py",
     "tests/contract/test_alerts.py", "tests/cluster/test_reload.py", "tests/cluster/test_two_nodes.py",
     "tests/cluster/test_people.py", "tests/cluster/test_started_alone.py", "tests/cluster/test_lock_service.py",
     "tests/cluster/test_galera.py", "tests/cluster/test_membership.py", "tests/cluster/test_upgrade.py",

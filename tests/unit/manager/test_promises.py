@@ -1,11 +1,12 @@
 """How managers state their promises to self-fence, and by which promise they wait for a lost node."""
 
 from quorate.core import effects as fx
+from quorate.core import events as ev
 from quorate.core.promises.table import decode_table
 from quorate.model.ids import MILLISECOND
 from quorate.model.promises import wait_ms
 
-from .test_arbitration_inputs import WithArbiters
+from .test_arbitration_inputs import LOCK, WithArbiters
 from .test_requests import change
 
 
@@ -47,6 +48,20 @@ def test_nobody_waits_for_a_node_that_was_lost_in_maintenance():
     nodes.views((1, 2), (3,))
     assert set_option(nodes, "maintenance-mode", "false").rc == 0
     assert waits(nodes) == {}
+
+
+def test_a_lone_node_with_the_grant_says_why_it_may_not_end_the_maintenance():
+    nodes = WithArbiters(LOCK, watchdog_ms=15_000)
+    nodes.feeders = dict.fromkeys(nodes.managers, 5_000)
+    nodes.views((1, 2))
+    assert set_option(nodes, "maintenance-mode", "true").rc == 0
+    nodes.words = {("n2", "lock"): None}
+    nodes.views((1,), (2,))
+    nodes.later(2_000)
+    assert set_option(nodes, "maintenance-mode", "false") is None
+    nodes.later(21_000)
+    nodes.give("n1", ev.TimerFired(name="request-deadline"))
+    assert "stonith_admin --confirm n2" in nodes.answers["n1"][-1].message
 
 
 def test_a_slow_watchdog_makes_the_promise_longer():

@@ -10,6 +10,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.access import changes
 from quorate.core.effects import Output
+from quorate.core.quorum.conditions import blocks_takeover
 from quorate.core.replication.machine import Replication
 from quorate.core.replication.outbox import NO_ROOM
 from quorate.model import entries
@@ -242,4 +243,7 @@ class Logged:
             return self._open.close(key, rc=RC_INDETERMINATE, message=say("refusals.not-confirmed"))
         if not self._cluster.situation.synced:
             return self._open.close(key, rc=RC_DISCONNECTED, message=say("refusals.not-joined"))
+        lost = [name for name in self._cluster.electorate.names if blocks_takeover(self._cluster.state.presence(name))]
+        if lost and self._cluster.situation.rights.quorate:
+            return self._open.close(key, rc=RC_QUORUM, message=say("refusals.node-not-off", node=lost[0]))
         return self._open.close(key, rc=RC_QUORUM, message=say("refusals.no-quorum"))

@@ -26,6 +26,7 @@ SENTENCES: Mapping[str, str] = {
     "slow-search": "搜索 {search} 可能耗时过长，集群管理进程不执行它：请读取该部分，然后在其中搜索",
     # ---- changing the configuration
     "no-quorum": "集群的这一侧没有达到法定票数，不能更改配置",
+    "node-not-off": "在 {node} 恢复或确认已关机之前，集群的这一侧不能更改配置。如果确定它已断电：stonith_admin --confirm {node}",
     "no-right": "集群的这一侧不能更改配置（{why}）；{remedy}",
     "force-forks": "--force 会写入一个带名称的分叉配置",
     "force-is-no-help": "{user} 受访问控制列表（ACL）限制，--force 不起作用",

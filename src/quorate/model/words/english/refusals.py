@@ -29,6 +29,8 @@ SENTENCES: Mapping[str, str] = {
     "slow-search": "{search!r} may take long, so the cluster's manager does not search for it: ask for the section and search in that",
     # ---- changing the configuration
     "no-quorum": "this partition may not change the configuration: no quorum",
+    "node-not-off": "this partition may not change the configuration until {node} is back or known to be off. If its power is off for "
+    "certain: stonith_admin --confirm {node}",
     "no-right": "this partition may not change the configuration ({why}); {remedy}",
     "force-forks": "--force writes a named fork",
     "force-is-no-help": "{user} is restricted by acls, so --force does not help",

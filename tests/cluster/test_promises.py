@@ -1,0 +1,142 @@
+"""Two live nodes with a lock service and watchdogs, and no fence device: the promises to self-fence, also across an upgrade."""
+
+import contextlib
+import dataclasses
+import itertools
+import subprocess
+import time
+from pathlib import Path
+
+import pytest
+
+from quorate.lab import Laboratory, LaboratoryError
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import FLOATING, QuorateStack, StackError
+from quorate.lab.stacks.quorate import BIN
+from tests.machines.nemesis import machines
+from tests.machines.nemesis.machines import SERVICE, SETTINGS
+from tests.machines.nemesis.recipes import RECIPES
+
+pytestmark = pytest.mark.namespaces
+OLD = "f90bde2e"  # the last release without promises
+NODES = ("n1", "n2")
+START = "/etc/quorate/start"
+NEW_START = f"exec {BIN}/quorate run --config {SETTINGS}\n"
+PATIENCE_S = 240
+
+
+class Pair:
+    def __init__(self, lab, shared_file):
+        self.lab, self.shared_file, self.stack = lab, shared_file, QuorateStack()
+
+    def until(self, what, ask):
+        return self.stack.until(what, ask, PATIENCE_S)
+
+    def settle(self):
+        """Wait until the cluster is whole, and return the active node and the standby node."""
+        self.stack.settled(self.lab, NODES, (SERVICE,), PATIENCE_S)
+        self.lab.run("n1", ["crm_resource", "--wait"], timeout=PATIENCE_S)
+        active = self.lab.await_answer(boottime_ns(), PATIENCE_S).answer
+        return active, next(node for node in NODES if node != active)
+
+    def set_option(self, node, name, value):
+        self.until(f"{name}={value}", lambda: self.lab.run(node, ["crm_attribute", "--name", name, "--update", value]))
+
+    def change_release(self, node, start):
+        self.lab.run(node, ["quorate", "stop"], timeout=PATIENCE_S)
+        self.until(f"quorate has ended on {node}", lambda: not self.lab.pids(node, "quorate", "run"))
+        self.lab.run(node, ["sh", "-c", f"cat > {START}; setsid sh {START} </dev/null >>/var/log/boot-0.log 2>&1 &"], input=start)
+        self.settle()
+
+    def fail_over(self):
+        """Cut the active node off until the other one serves."""
+        active, standby = self.settle()
+        self.lab.cut(active)
+        self.lab.await_answer(boottime_ns(), PATIENCE_S, [standby])
+        self.lab.heal(active)
+        return self.settle()
+
+    def state_formats(self):
+        return [self.lab.read(node, "/var/lib/quorate/format").strip() for node in NODES]
+
+    def boots(self):
+        return [self.lab.state(node)["boots"] for node in NODES]
+
+    def instances(self):
+        """Return the service's instances in the order in which they wrote. One that wrote after another began appears twice."""
+        lines = (tuple(line.split()[:2]) for line in self.shared_file.read_text().splitlines()[:-1])
+        return [instance for instance, _ in itertools.groupby(lines)]
+
+
+@contextlib.contextmanager
+def started(start=NEW_START, keep_paths=()):
+    stack, recipe = QuorateStack(), RECIPES["lock-lapse"]
+    if problem := stack.missing():
+        pytest.skip(problem)
+    plan = machines.plan_lab(recipe)
+    files, keep_paths = {**plan.files, START: (start, 0o644)}, (*plan.keep_paths, *keep_paths)
+    with Laboratory(dataclasses.replace(plan, boot=(("/bin/sh", START),), files=files, keep_paths=keep_paths)) as lab:
+        pair = Pair(lab, machines.make_shared_files(lab, recipe))
+        try:
+            lab.power_on()
+            stack.all_online(lab, NODES)
+            stack.configure(lab, "n1", machines.configuration(recipe))
+            lab.client_start(FLOATING, every_ms=100)
+            yield pair
+        except (AssertionError, LaboratoryError, StackError) as error:
+            logs = ("\n".join([line for line in stack.logs(lab, node).splitlines() if " info " not in line][-40:]) for node in NODES)
+            raise AssertionError("\n---\n".join([str(error), *logs])) from error
+
+
+def test_a_node_that_was_lost_in_maintenance_is_never_taken_for_off():
+    with started() as pair:
+        active, standby = pair.settle()
+        pair.set_option(active, "maintenance-mode", "true")
+        pair.lab.cut(active)
+        pair.until("the loss is noticed", lambda: f"OFFLINE: [ {active} ]" in pair.lab.run(standby, ["crm_mon", "-1"]).stdout)
+        pair.until("the standby has quorum alone", lambda: "partition with quorum" in pair.lab.run(standby, ["crm_mon", "-1"]).stdout)
+        pair.lab.run(standby, ["crm_attribute", "--name", "maintenance-mode", "--update", "false"], check=False)
+        time.sleep(45)  # with the command's own wait, longer than any that the options give
+        assert [node for node, _ in pair.instances()] == [active]
+        pair.lab.heal(active)
+        assert pair.settle() == (active, standby)
+        assert len(pair.instances()) == 1
+
+
+def test_a_node_that_wakes_after_a_failover_self_fences_and_the_new_instance_is_left_alone():
+    with started() as pair:
+        active, standby = pair.settle()
+        boots = pair.lab.state(active)["boots"]
+        pair.lab.pause(active)
+        pair.lab.await_answer(boottime_ns(), PATIENCE_S, [standby])
+        pair.lab.resume(active)
+        pair.until("the paused node is reset", lambda: pair.lab.state(active)["boots"] > boots)
+        assert pair.settle() == (standby, active)
+        assert len({instance for instance in pair.instances() if instance[0] == standby}) == 1
+
+
+def test_a_cluster_of_the_last_release_is_upgraded_node_by_node_and_goes_back(tmp_path):
+    top = Path(__file__).parents[2]
+    archive = subprocess.run(["git", "-C", str(top), "archive", OLD, "src", "agents", "scripts"], capture_output=True, check=False)
+    if archive.returncode:
+        pytest.skip(f"the history of this checkout has no commit {OLD}: git fetch --unshallow")
+    subprocess.run(["tar", "-x", "-C", str(tmp_path)], input=archive.stdout, check=True)
+    old_start = f"PYTHONPATH={tmp_path}/src exec {BIN}/python -Pm quorate.command run --config {SETTINGS}\n"
+    with started(old_start, (str(tmp_path),)) as pair:
+        first, second = reversed(pair.settle())
+        pair.change_release(first, NEW_START)
+        assert pair.state_formats() == ["2", "2"]
+        assert pair.fail_over() == (first, second)  # this release waits for the last one
+        assert pair.fail_over() == (second, first)  # and the last one for this
+        boots = pair.boots()
+        pair.change_release(second, NEW_START)
+        pair.until("both nodes have stated a promise", lambda: pair.state_formats() == ["3", "3"])
+        assert "failover-time" not in pair.lab.run("n1", ["cibadmin", "--query"]).stdout
+
+        pair.set_option("n1", "failover-time", "compatible")
+        pair.until("the last release may run again", lambda: pair.state_formats() == ["2", "2"])
+        for node in NODES:
+            pair.change_release(node, old_start)
+        assert pair.boots() == boots
+        instances = pair.instances()
+        assert len(instances) == len(set(instances))
