@@ -118,6 +118,12 @@ def test_a_third_node_that_was_away_before_is_on_neither_side() -> None:
     assert waits == [0, HEAD_START_MS]
 
 
+def test_against_an_earlier_release_the_delay_is_the_one_that_it_knows() -> None:
+    rig = half("n2")
+    rig.fencer.last_owners.has_earlier_release = True
+    assert first_shot_ms(rig) == 7_000
+
+
 def shots_ms(rig: ControllerRig, fails_after_ms: int) -> list[int]:
     """Return the times of all orders within two minutes, to devices that refuse each of them after so long."""
     orders: dict[str, int] = {}

@@ -104,6 +104,7 @@ class LastOwners:
         self.shared: Mapping[str, Load] | None = None
         self.parted: frozenset[int] = frozenset()
         self.met: frozenset[int] = frozenset()
+        self.has_earlier_release = False  # the last shared view had a member whose fencing delay leaves no room for retries
         self._members: frozenset[int] = frozenset()
         self._steps: deque[_Step] = deque(maxlen=STEPS_MAX)
         self._seen: tuple[int, ...] = ()

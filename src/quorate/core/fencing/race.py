@@ -221,7 +221,7 @@ def position(
         return None
     if situation.view is not None and node_id(state, target) in situation.view.nodes:
         return None  # the node is heard, its manager is gone: it shoots at nobody
-    head_start = head_start_ms(state, options, devices, token_ms)
+    head_start = head_start_ms(state, options, devices, token_ms, has_earlier_release=last_owners.has_earlier_release)
     if not head_start:
         return None
     here, there = (*situation.online, *situation.graced), situation.absent
@@ -238,14 +238,16 @@ def position(
     )
 
 
-def head_start_ms(state: ReplicatedState, options: ClusterOptions, devices: Sequence[Device], token_ms: int) -> int:
+def head_start_ms(
+    state: ReplicatedState, options: ClusterOptions, devices: Sequence[Device], token_ms: int, *, has_earlier_release: bool = False
+) -> int:
     """The time that the side that should not win waits before it fences; 0 where the configuration says that it does not wait, or sets the
-    delay in another way."""
+    delay in another way. Both sides must come to the same time, so an earlier release on the other side decides it."""
     if any(device.has_delay for device in devices):
         return 0
     if options.priority_fencing_delay_ms is not None:
         return options.priority_fencing_delay_ms
-    return lead_ms(state, devices, token_ms) + (0 if is_measured(state, devices) else UNMEASURED_RETRIES_MS)
+    return lead_ms(state, devices, token_ms) + (0 if has_earlier_release or is_measured(state, devices) else UNMEASURED_RETRIES_MS)
 
 
 def weight(

@@ -81,3 +81,5 @@ class OwnerNotes(ManagerPart):
         cluster, replica = self._cluster, self._cluster.replica
         if replica is not None and replica.is_synced and (cluster.electorate.shares_quorum or cluster.options.policy == "ignore"):
             self._last_owners.note(replica.index, cluster.state, with_won=not replica.older_than(entries.WON_KEYS))
+            if len(replica.hellos) > 1:
+                self._last_owners.has_earlier_release = bool(replica.older_than(entries.PROMISES))
