@@ -286,3 +286,13 @@ def test_a_direct_cable_has_a_carrier_only_with_both_machines() -> None:
         assert carriers() == ["1", "0"]
         lab.power_on("n2")
         until(lambda: carriers() == ["1", "1"], "the carrier is back")
+
+
+def test_a_node_that_its_watchdog_has_reset_has_no_processes() -> None:
+    arm = "import socket; watchdog = socket.socket(socket.AF_UNIX); watchdog.connect('/dev/watchdog'); watchdog.sendall(b'T100\\n')"
+    with Laboratory(Plan(nodes=("n1",), watchdog="/dev/watchdog")) as lab:
+        lab.power_on()
+        lab.run("n1", ["python3", "-c", arm], check=False)
+        until(lambda: not lab.state("n1")["runs"], "the watchdog resets the node")
+        assert lab.pids("n1") == []
+        assert until(lambda: [event["by"] for event in lab.events() if event["event"] == "ended"], "the reset is logged") == ["watchdog"]

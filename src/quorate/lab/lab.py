@@ -334,7 +334,10 @@ class Laboratory:
         init = self.state(node)["pid"]
         if not init:
             return []
-        namespace = os.readlink(f"/proc/{init}/ns/pid")
+        try:
+            namespace = os.readlink(f"/proc/{init}/ns/pid")
+        except (FileNotFoundError, ProcessLookupError):
+            return []  # it has self-fenced, or its watchdog has reset it
         found = []
         for name in os.listdir("/proc"):
             if not name.isdigit():
