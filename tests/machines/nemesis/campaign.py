@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+import traceback
 from collections import Counter
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -75,9 +76,9 @@ def run_recipe(recipe: Recipe, options: Options, report: Callable[[str], None], 
             if played.trouble:
                 cluster.close()
                 cluster = None
-    except (LaboratoryError, StackError) as error:
+    except Exception as error:  # the run fails, but the results of the other recipes are not lost
         result.errors.append(str(error))
-        text = f"{recipe.name}: FAILED\n  {error}"
+        text = f"{recipe.name}: FAILED\n  {error if isinstance(error, LaboratoryError | StackError) else traceback.format_exc()}"
         report(_keep_logs(cluster, options, 0, text) if cluster else text)
     finally:
         if cluster is not None:

@@ -138,7 +138,7 @@ class Injector:
                 return self._lab.pids(node, _DAEMONS[daemon])
             engines = self._lab.pids(node, _DAEMONS["engine"])
             return sorted({_parent(pid) for pid in engines} & set(self._lab.pids(node, " run ")))
-        except (FileNotFoundError, ProcessLookupError):  # the node or the process has just died
+        except (FileNotFoundError, ProcessLookupError):  # the engine has just died
             return []
 
     def _reboot_if_stopped(self, node: str) -> None:

@@ -255,16 +255,27 @@ def loosened_alone(episode: Episode) -> None:
     episode.await_failover(extra_s=8)
 
 
-@scenario(lambda recipe: recipe.has_switch and recipe.defence.two_node, times=2)
+@scenario(lambda recipe: recipe.has_switch and recipe.defence.two_node)
 def switch_refuses_once(episode: Episode) -> None:
-    """The heartbeats are cut, and the power switch refuses the first attempt."""
+    """The heartbeats are cut, and the power switch refuses the first attempt. By default, there is only room for a retry at once."""
+    _refuse_fencing(episode, 0.0)
+
+
+@scenario(lambda recipe: recipe.has_switch and recipe.defence.two_node)
+def switch_refuses_for_seconds(episode: Episode) -> None:
+    """The same for some seconds, with a fencing delay that leaves room for that."""
+    episode.prepare(Setting.FENCING_DELAY, "15s")
+    _refuse_fencing(episode, episode.rng.uniform(1, 4))
+
+
+def _refuse_fencing(episode: Episode, seconds: float) -> None:
     failure = episode.inject(Kind.FENCE_FAILURE, value="fail")
     episode.inject(Kind.HEARTBEAT_CUT, episode.standby)
-    episode.steps.append(Wait(6, Until.FENCE_ORDER))
-    episode.wait(0.3, 0.6)  # an attempt calls the agent twice
+    episode.steps.append(Wait(6, Until.FENCE_ATTEMPT))
+    episode.wait(seconds)
     episode.repair(failure)
     episode.spare_active()
-    episode.await_failover(extra_s=3)
+    episode.await_failover(extra_s=8)
 
 
 @scenario(lambda recipe: recipe.voter in ("lock", "disk"))

@@ -48,6 +48,7 @@ class Setting(enum.Enum):
     MAINTENANCE = "maintenance-mode"
     POLICY = "no-quorum-policy"
     FAILOVER_TIME = "failover-time"
+    FENCING_DELAY = "priority-fencing-delay"
     STOP_TIMEOUT = "stop-timeout"
     STANDBY = "standby"  # the value is the node that goes into standby, or "" to bring all nodes online
     ARBITER = "arbiter-change"  # the arbiter moves to the other of its two places
@@ -73,7 +74,7 @@ class Until(enum.Enum):
     SERVED = "served"  # the client gets answers from one of the nodes of the wait
     COMMANDS_ENDED = "commands-ended"
     QUESTION = "question"  # `quorate arbiter change` has made its checks
-    FENCE_ORDER = "fence-order"  # the power switch has got an order since the episode began
+    FENCE_ATTEMPT = "fence-attempt"  # the power switch has got two orders in this episode: a failing attempt calls the agent twice
 
 
 class Wait(msgspec.Struct, frozen=True):
