@@ -157,7 +157,7 @@ class Cluster:
                 request = self._lab.last_request()
                 return request is not None and request.began > since and request.answer in wait.nodes
             case Until.FENCE_ATTEMPT:
-                return sum(event["event"] == "switch-order" for event in self._events()) >= 2
+                return [event["event"] for event in self._events()].count("switch-order") >= 2
 
     def _recover(self) -> str:
         """Repair everything, and wait until the cluster is whole and serves. Return what went wrong, or ""."""
