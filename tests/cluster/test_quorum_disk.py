@@ -156,15 +156,15 @@ def test_the_plain_lock_is_with_the_node_that_serves_and_a_cut_moves_nothing(hol
         assert interruptions(holding.lab, serving, cut) == []
 
 
-def test_a_dead_holders_plain_lock_is_broken_after_its_lease_and_its_watchdogs_time(holding: DiskCluster) -> None:
+def test_a_dead_holders_service_is_taken_over_after_its_lease_and_its_watchdogs_time(holding: DiskCluster) -> None:
     with explained(holding):
         holder, other = holding.settle()
         holding.stack.until("who serves has the lock", lambda: holding.holder() == holder, timeout=20)
         cut = boottime_ns()
         holding.lab.power_off(holder)
         holding.stack.until("the other has the lock", lambda: holding.holder() == other, timeout=90)
-        assert boottime_ns() - cut > (LEASE_MS + WATCHDOG_MS) * 1_000_000
         holding.lab.await_answer(boottime_ns(), 60, [other])
+        assert holding.taken_at(other, cut) - cut > (LEASE_MS + WATCHDOG_MS) * 1_000_000
         assert holding.lab.double_holders(FLOATING) == []
 
 

@@ -41,8 +41,7 @@ _GONE_BEATS = 6  # a peer whose slot stands still for so many of its beats does 
 
 class Setup(msgspec.Struct, frozen=True, kw_only=True):
     """`names` of the nodes by slot ("" for a free one). `watch_ms`: see Content. `death_ms` and `watchdog_ms` are told to the
-    others while the watchdog is armed (see `disk_timing`); `margin_ms`: how long after its lease this node may act;
-    `end_ms`: how long it may take to end itself."""
+    others while the watchdog is armed (see `disk_timing`); `end_ms`: how long it may take to end itself."""
 
     arbiter: str
     header: Header
@@ -55,7 +54,6 @@ class Setup(msgspec.Struct, frozen=True, kw_only=True):
     drift_ppm: int
     watchdog_ms: int = 0
     death_ms: int = 0
-    margin_ms: int = 0
     end_ms: int = 0
 
 
@@ -174,7 +172,6 @@ class DiskNode:
             names=self._names,
             base_term=setup.header.base_term,
             drift_ppm=setup.drift_ppm,
-            margin_ms=setup.margin_ms,
         )
         self._peers = [_Peer() for _ in self._names]
         self._standing = ManagerWord()

@@ -105,7 +105,7 @@ class Record(msgspec.Struct, frozen=True, kw_only=True):
 
     Lease: `decided` is the highest term whose holder is known; `released` the highest that this node gave back;
     `renewal` grows with each claim of this node, and says for how long it claims (`lease_ms`) and for how much longer it
-    may still act (`margin_ms`).
+    may still act (`margin_ms`; 0 from a release that states a promise to self-fence instead).
 
     Ballot (Disk Paxos) for the holder of `term`: `tried` is the highest number begun, `accepted` the one under which
     `value` was accepted (0: none); `given_up`: `tried` goes no further."""

@@ -7,7 +7,7 @@ A disk has no compare-and-swap, so each term's holder is chosen by Disk Paxos (G
 node writes only its own slot, then reads all slots, and what it wrote before it read is what makes it safe. How late a
 write lands, or how long a node stands still between two steps, costs time and never a second holder. Time comes in at one
 place only: when the holder of term k has shown no new claim for its lease (stretched by the drift of both clocks, plus
-what it says it may still do), a ballot for term k+1 may begin.
+the margin that an earlier release asks for), a ballot for term k+1 may begin.
 
 A claim is what keeps a term: the holder writes `renewal + 1`, reads all slots, and is granted only if nobody has begun
 term k+1. Who begins k+1 writes its ballot first and then looks for a newer claim. Of two that cross, at least one sees the
@@ -74,18 +74,14 @@ class Look(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Lease:
-    """This node's part in choosing who holds the lease on a quorum disk. `names` has the node of each slot; the list may grow. `margin_ms`
-    is how long this node may still act after its lease, and is told to the others."""
+    """This node's part in choosing who holds the lease on a quorum disk. `names` has the node of each slot; the list may grow."""
 
-    def __init__(
-        self, *, slot: int, boot: bytes, names: Sequence[str], base_term: int, drift_ppm: int, margin_ms: int
-    ) -> None:
+    def __init__(self, *, slot: int, boot: bytes, names: Sequence[str], base_term: int, drift_ppm: int) -> None:
         self._slot = slot
         self._boot = boot
         self._names = names
         self._base_term = base_term
         self._drift_ppm = drift_ppm
-        self._margin_ms = margin_ms
         self._stage = Stage.IDLE
         self._question: Question | None = None
         self._own_ballot = False  # for the term after the one that this node holds itself
@@ -166,9 +162,7 @@ class Lease:
     def _claim(self, me: Record, question: Question) -> LeaseStep:
         self._stage = Stage.CLAIM
         holder = msgspec.structs.replace(me.holder, epoch=question.epoch, lineage=question.lineage)
-        claim = msgspec.structs.replace(
-            me, renewal=me.renewal + 1, lease_ms=question.lease_ms, margin_ms=self._margin_ms, holder=holder
-        )
+        claim = msgspec.structs.replace(me, renewal=me.renewal + 1, lease_ms=question.lease_ms, margin_ms=0, holder=holder)
         return LeaseStep(me=claim, again=True)
 
     def _claimed(self, me: Record, look: Look, question: Question) -> LeaseStep:

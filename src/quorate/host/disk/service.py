@@ -209,20 +209,11 @@ class DiskService:
                 drift_ppm=times.drift_ppm,
                 watchdog_ms=times.watchdog_ms,
                 death_ms=disk_timing.death_ms(times),
-                margin_ms=self._margin_ms(),
                 end_ms=COMMAND_MS if self._settings.self_fence_command else 0,
             )
         )
         self._stand(clock.now())
         self._give(disk.Begun())
-
-    def _margin_ms(self) -> int:
-        """A lock that is held for as long as a node serves outlives its lease until that node is off for certain, as far as
-        its watchdog, or without one its supervisor, can see to it."""
-        if not self._arbiter.hold:
-            return 0
-        stall, watchdog = self._times.manager_stall_ms, self._times.watchdog_ms
-        return disk_timing.node_end_ms(stall, watchdog) or stall + disk_timing.MARGIN_MS
 
     def _over(self, key: int, outcome: object) -> None:
         if key == _OPENED:
