@@ -11,7 +11,7 @@ ENGINE ?= heartbeat
 LOWEST = tests/contract/test_lock_interfaces.py tests/unit/agents/test_systemd.py $(patsubst %,tests/unit/%,cib console lock_service settings shell witness)
 CHANGED = $(wildcard $(shell git ls-files --modified --others --exclude-standard))
 
-.PHONY: help setup demo pictures deb rpm demo-rpm demo-machines demo-storage bundles-podman booth soak-storage soak-store soak-claims simulate-store soak-update test test-all test-of unit test-again check lint bench bench-peer bench-commands bench-scheduler bench-locks bench-size bench-size-live bench-growth docs lowest soak soak-access soak-pair soak-reload truth simulate groups planted pairs fuzz matrix lock clean packages conformance
+.PHONY: help setup demo pictures deb rpm demo-rpm demo-machines demo-storage bundles-podman booth soak-storage soak-store soak-claims simulate-store simulate-self-fencing soak-update test test-all test-of unit test-again check lint bench bench-peer bench-commands bench-scheduler bench-locks bench-size bench-size-live bench-growth docs lowest soak soak-access soak-pair soak-reload truth simulate groups planted pairs fuzz matrix lock clean packages conformance
 .DEFAULT_GOAL := help
 
 help:
@@ -57,6 +57,7 @@ help:
 	@echo "make soak-claims the store on live nodes: 10,000 claims at once, long histories under faults, each refusal, an upgrade and the way back"
 	@echo "make soak-access a reader and a limited operator ask a live cluster at random, for HOURS=1 or MINUTES=... (SEED=1)"
 	@echo "make simulate    SEEDS=2000 simulated clusters with faults"
+	@echo "make simulate-self-fencing  SEEDS=2000 simulated runs of failover without a fence device"
 	@echo "make simulate-store  SEEDS=2000 simulated runs of two nodes with a store"
 	@echo "make groups      SEEDS=2000 simulated runs of the group layer, on each number of nodes"
 	@echo "make planted     puts each known bug into the code in turn: within 60 seeds the simulator must find it"
@@ -234,6 +235,9 @@ soak-access: .venv/.ready packages
 
 simulate: .venv/.ready
 	@$(BIN)/quorate simulate --seeds $(SEEDS)
+
+simulate-self-fencing: .venv/.ready
+	@$(BIN)/quorate simulate --self-fencing --seeds $(SEEDS)
 
 simulate-store: .venv/.ready
 	@$(BIN)/quorate simulate --store --seeds $(SEEDS)

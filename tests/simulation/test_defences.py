@@ -26,10 +26,8 @@ QUICK = (
     "refusal-is-grant",
     "objection-ignored",
     "thinks-for-ever",
-    "lapse-too-short",
     "postponement-ignored",
     "tie-to-both",
-    "right-gone-and-stays",
     "arbiters-without-votes",
 )
 

@@ -1,5 +1,6 @@
 """Models of arbiters, with their faults.
 
+Each location of an arbiter has a model of its own, so the old and the new one of a moved arbiter can vote for different partitions.
 A voting arbiter is a durable record (holder, token, epoch, lineage, end of the lease by a clock of its own that may run 1 %
 fast or slow): the lock service, the disk and the witness differ in how they are reached, not in what they promise. A
 vetoing arbiter tells each node a word of its own, a lie if so it is told. A question takes its way there and back; a slow
@@ -38,6 +39,7 @@ class ArbiterModel(msgspec.Struct):
     until: int = 0  # by its own clock
     closed_until: int = 0  # after a restart, by its own clock
     longest_ms: int = 0  # of the leases that it has granted
+    last_token: int = 0  # the highest that it has given, also for the locks of other clusters
 
     def clock(self, now: int) -> int:
         return now + now * self.rate // 1_000_000
@@ -63,7 +65,7 @@ class ArbiterModel(msgspec.Struct):
                 arbiter=question.arbiter,
                 key=question.key,
                 verdict=verdict,
-                token=self.token if verdict is Verdict.GRANTED else 0,
+                token=self.token,
                 holder=self.holder,
                 epoch=self.epoch,
                 lineage=self.lineage,
@@ -75,22 +77,23 @@ class ArbiterModel(msgspec.Struct):
         live = self.holder != "" and own < self.until
         if question.operation is Operation.LOOK:
             return told(Verdict.HELD if live else Verdict.FREE)
+        is_shown = (self.holder, self.token) == (question.holder, question.token)
+        if question.operation is Operation.RELEASE:
+            if is_shown:
+                self.until = min(self.until, own)
+            return told(Verdict.HELD if live and not is_shown else Verdict.FREE)
         if (question.lineage, question.epoch) < (self.lineage, self.epoch):
             return told(Verdict.STALE)
-        if live and self.holder != question.holder:
+        if live and (self.holder != question.holder or (question.operation is Operation.RENEW and not is_shown)):
             return told(Verdict.HELD)
-        if question.operation is Operation.RELEASE:
-            if self.holder == question.holder:
-                self.until = own
-            return told(Verdict.FREE)
         if question.operation is Operation.RENEW and not live:
             return told(Verdict.FREE)
         if not live and own < self.closed_until:
             return told(Verdict.HELD)
-        if not live or self.holder != question.holder:
-            self.token += 1
+        if question.operation is Operation.ACQUIRE:
+            self.token = self.last_token = max(self.token, self.last_token) + 1
         self.holder, self.epoch, self.lineage = question.holder, question.epoch, question.lineage
-        self.until = own + question.lease_ms * MILLISECOND
+        self.until = max(self.until, own + question.lease_ms * MILLISECOND)
         self.longest_ms = max(self.longest_ms, question.lease_ms)
         return told(Verdict.GRANTED)
 
@@ -102,7 +105,8 @@ class Arbiters:
         self._world = world
         self._luck = world.stream("arbiters")
         self._granted = granted
-        self.models: dict[str, ArbiterModel] = {}
+        self.models: dict[str, ArbiterModel] = {}  # by name; a later location of an arbiter has a number after the name
+        self.shares_tokens = False  # other clusters take tokens from the same counter, so the tokens jump
         self.grants = 0
         self.words: set[str] = set()  # nodes about whose takeover a person has decided; membership only
         self.build(arbiters)
@@ -126,8 +130,18 @@ class Arbiters:
         for model in self.models.values():
             model.heal()
 
+    def model_of(self, arbiter: Arbiter) -> ArbiterModel:
+        """Return the model at the arbiter's location. A location that nobody has asked before has an empty record."""
+        name = arbiter.name.removesuffix(COMING)
+        for model in (self.models.get(name), *self.models.values()):
+            if model is not None and model.arbiter.is_one_with(arbiter):
+                return model
+        self.add(msgspec.structs.replace(arbiter, name=f"{name}-{len(self.models) + 1}" if name in self.models else name))
+        return self.model_of(arbiter)
+
     def ask(self, node: str, question: Question, answered: Answered) -> None:
-        model = self.models[question.arbiter.removesuffix(COMING)]
+        assert question.party is not None
+        model = self.model_of(question.party)
         clock, timeout = self._world, model.arbiter.timeout_ms * MILLISECOND
         silent = ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=Verdict.SILENT, detail="no answer")
         there = self._luck.randint(1, 20) * MILLISECOND + model.slow_ns // 2
@@ -149,6 +163,8 @@ class Arbiters:
 
     def _carried_out(self, model: ArbiterModel, question: Question, node: str) -> ArbiterAnswer:
         before = model.holder
+        if self.shares_tokens and question.operation is Operation.ACQUIRE:
+            model.last_token += self._luck.choice((0, 0, 1, 5))
         answer = model.answer(question, node, self._world.now)
         if answer.verdict is Verdict.GRANTED and before != node:
             self.grants += 1

@@ -20,6 +20,8 @@ NOTICE_NS = 100 * MILLISECOND  # until the feeder has seen a request for another
 class FeederHost(Protocol):
     """What the feeder needs of its node."""
 
+    @property
+    def now(self) -> int: ...
     def renewals(self) -> Renewals: ...
     def learns(self, event: ev.Outer) -> None: ...
     def self_fence(self, cause: str) -> None: ...
@@ -43,6 +45,10 @@ class SimulatedFeeder:
         self._stopped_until = 0
         self._strikes_at: int | None = None  # None: not armed
 
+    @property
+    def is_armed(self) -> bool:
+        return self._strikes_at is not None
+
     # ---- the manager's end ------------------------------------------------------------------------------------------
 
     def tell(self, terms: FeederTerms) -> None:
@@ -62,7 +68,7 @@ class SimulatedFeeder:
         """Return what the manager hears in place of the agent's exit, if the agent must not be run."""
         if self.terms is None or not feeder_terms.is_start(effect):
             return None
-        return feeder_terms.refusal_event(effect.key, self.terms, self._host.renewals(), self.state, self._world.now)
+        return feeder_terms.refusal_event(effect.key, self.terms, self._host.renewals(), self.state, self._host.now)
 
     # ---- what happens to it -----------------------------------------------------------------------------------------
 
@@ -90,7 +96,7 @@ class SimulatedFeeder:
         self._world.after(max(delay, self._stopped_until - self._world.now), lambda: self._take_turn() if self._turn == turn else None)
 
     def _take_turn(self) -> None:
-        terms, enforcer, now = self.terms, self._enforcer, self._world.now
+        terms, enforcer, now = self.terms, self._enforcer, self._host.now
         assert terms is not None
         promise = enforcer.choose(terms, self._host.renewals(), now)
         is_healthy = self.is_healthy()
@@ -103,7 +109,7 @@ class SimulatedFeeder:
             self._host.self_fence("its promise has expired")
             return
         if is_armed and (self._strikes_at is None or (verdict is Verdict.FEED and is_healthy)):
-            self._feed(now + timeout_ms * MILLISECOND)
+            self._feed(self._world.now + timeout_ms * MILLISECOND)
         self.state = enforcer.state(now)
         self._plan_turn(enforcer.pause_ns(now))
         if enforcer.report != self._reported:

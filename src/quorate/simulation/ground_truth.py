@@ -74,6 +74,13 @@ class SimulatedMachine(msgspec.Struct):
     powered_off_at: int = -1
     knows_all: bool = False  # since it was started: a view with every node, or a person's word that who is missing is off
     lied_about: bool = False  # a device said this boot is off, and it is not
+    paused_until: int = 0
+    clock_lag: int = 0  # by how much its BOOTTIME is behind the world's time, once the last pause is over
+    clock_stopped_until: int = 0
+
+    def clock(self, now: int) -> int:
+        """Return the machine's BOOTTIME at this time of the world."""
+        return max(now, self.clock_stopped_until) - self.clock_lag
 
     @property
     def boot_id(self) -> str:
@@ -85,6 +92,7 @@ class SimulatedMachine(msgspec.Struct):
         self.agents.clear()
         self.facts = b""
         self.powered_off_at = now
+        self.paused_until = self.clock_lag = self.clock_stopped_until = 0
 
     def power_on(self) -> None:
         self.boot += 1

@@ -28,28 +28,30 @@ from quorate.model.engine import group
 
 class Mutant(msgspec.Struct, frozen=True, kw_only=True):
     """`plant` returns the patches. `sizes`, `kinds` (of faults) and `recipes` (of defences, in turn; else none of them): where
-    it shows soon, if not everywhere."""
+    it shows soon, if not everywhere. `is_of_promises`: it is hunted in the runs of `--self-fencing`."""
 
     text: str
     plant: Callable[[], list[Any]]
     sizes: tuple[int, ...] = ()
     kinds: tuple[str, ...] = ()
     recipes: tuple[str, ...] = ()
+    is_of_promises: bool = False
 
 
 MUTANTS: dict[str, Mutant] = {}
 
 
 def mutant(
-    text: str, sizes: tuple[int, ...] = (), kinds: str = "", recipes: str = ""
+    text: str, sizes: tuple[int, ...] = (), kinds: str = "", recipes: str = "", *, is_of_promises: bool = False
 ) -> Callable[[Callable[[], list[Any]]], Callable[[], list[Any]]]:
     def register(plant: Callable[[], list[Any]]) -> Callable[[], list[Any]]:
         MUTANTS[plant.__name__.replace("_", "-")] = Mutant(
             text=text,
             plant=plant,
-            sizes=sizes or ((2,) if recipes else ()),
+            sizes=sizes or ((2,) if recipes and not is_of_promises else ()),
             kinds=tuple(kinds.split()),
             recipes=tuple(recipes.split()),
+            is_of_promises=is_of_promises,
         )
         return plant
 

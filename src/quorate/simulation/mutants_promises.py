@@ -2,18 +2,74 @@
 
 from __future__ import annotations
 
+import functools
 from typing import Any
 from unittest import mock
 
+import msgspec
+
 from quorate.core.arbitration.machine import Arbitration
+from quorate.core.fencing.turns import Turns
+from quorate.core.manager import feeder_terms, own_promise, watchdog_waits
+from quorate.core.manager.own_promise import OwnPromise
 from quorate.core.manager.promise_records import PromiseRecords
+from quorate.core.promises import feeding
 from quorate.core.promises.choice import desired_promise
-from quorate.model.promises import Promise
+from quorate.core.promises.feeding import Enforcer, Verdict
+from quorate.model.promises import FeederTerms, Promise, Renewals
 
-from .mutants import mutant
+from . import mutants
+
+mutant = functools.partial(mutants.mutant, is_of_promises=True)
+_NO_DEVICE = "lock-lapse majority-lapse"
 
 
-@mutant("rule 4: the survivors wait by their own present options, not by the lost node's promise", kinds="partition", recipes="lock-lapse")
+@mutant("rule 1: the watchdog is fed although no renewal comes", kinds="slow-stop", recipes=_NO_DEVICE)
+def fed_without_renewal() -> list[Any]:
+    return [mock.patch.object(Enforcer, "verdict", lambda self, now: Verdict.FEED), mock.patch.object(Enforcer, "deadline", None)]
+
+
+@mutant("rule 1: a node is reset although heartbeats renew it", kinds="calm-cut", recipes="majority-lapse")
+def renewals_ignored() -> list[Any]:
+    original = Enforcer.choose
+
+    def choose(self: Any, terms: FeederTerms, renewals: Renewals, now: int) -> Promise:
+        return original(self, terms, Renewals() if terms.is_serving else renewals, now)
+
+    return [mock.patch.object(Enforcer, "choose", choose)]
+
+
+@mutant("rule 1: a grant does not renew the node that holds it", kinds="calm-cut", recipes="lock-lapse")
+def grant_renews_nobody() -> list[Any]:
+    return [mock.patch.object(Arbitration, "grant_times", lambda self: ([], []))]
+
+
+@mutant("rule 2: a start is not checked against the last renewal", kinds="late-start", recipes=_NO_DEVICE)
+def start_unchecked() -> list[Any]:
+    return [mock.patch.object(feeder_terms, "start_refusal", lambda terms, renewals, feeder, now: None)]
+
+
+@mutant("rule 2: a node without services is reset when it is not renewed", kinds="long-cut", recipes=_NO_DEVICE)
+def idle_node_starved() -> list[Any]:
+    original = Enforcer.choose
+
+    def choose(self: Any, terms: FeederTerms, renewals: Renewals, now: int) -> Promise:
+        return original(self, msgspec.structs.replace(terms, is_serving=True), renewals, now)
+
+    return [mock.patch.object(Enforcer, "choose", choose)]
+
+
+@mutant("rule 3: heartbeats renew a node whose manager counts as lost", kinds="hung-manager", recipes="majority-lapse")
+def lost_node_renewed() -> list[Any]:
+    original = feeding.last_renewal
+
+    def last_renewal(terms: FeederTerms, renewals: Renewals, now: int) -> int:
+        return original(terms, msgspec.structs.replace(renewals, manager_at=now), now)
+
+    return [mock.patch.object(feeding, "last_renewal", last_renewal)]
+
+
+@mutant("rule 4: the survivors wait by their own options, not by the lost node's promise", kinds="option-while-lost", recipes=_NO_DEVICE)
 def survivor_ignores_promise() -> list[Any]:
     def promise_of(self: Any, node: str) -> Promise:
         cluster = self._cluster
@@ -25,6 +81,100 @@ def survivor_ignores_promise() -> list[Any]:
     return [mock.patch.object(PromiseRecords, "promise_of", promise_of)]
 
 
-@mutant("rule 8: a node stays settled although it may have had the grant since", kinds="partition", recipes="lock-lapse")
+@mutant("rule 4: a node that has promised nothing is taken for off at once", kinds="option-while-lost", recipes=_NO_DEVICE)
+def no_promise_no_wait() -> list[Any]:
+    return [mock.patch.object(watchdog_waits.WatchdogWaits, "unproven", lambda self, expiries: ())]
+
+
+@mutant("rule 4: the survivors wait two seconds less than the promised time", kinds="slow-stop", recipes="majority-lapse")
+def wait_too_short() -> list[Any]:
+    return [mock.patch.object(watchdog_waits, "wait_ms", lambda off_ms, drift_ppm=0: off_ms - 2_000)]
+
+
+@mutant("rule 5: a stronger promise is stated before it is enforced and on disk", kinds="option-at-cut", recipes=_NO_DEVICE)
+def stated_before_armed() -> list[Any]:
+    return [
+        mock.patch.object(own_promise, "strongest", lambda first, second: second if first.covers(second) else first),
+        mock.patch.object(OwnPromise, "_enforceable", lambda self, desired: desired),
+    ]
+
+
+@mutant("rule 5: after a boot a promise counts as enforced without its watchdog", kinds="watchdog-missing", recipes=_NO_DEVICE)
+def not_armed_after_boot() -> list[Any]:
+    original = Enforcer.enforce
+
+    def enforce(self: Any, promise: Promise, reset_ms: int, problem: str = "", *, is_pending: bool = False) -> None:
+        original(self, promise, reset_ms or feeding.WATCHDOG_MS, problem, is_pending=is_pending)
+
+    return [mock.patch.object(Enforcer, "enforce", enforce)]
+
+
+@mutant("rule 6: a weaker promise is kept before anybody has recorded it", kinds="option-at-cut", recipes=_NO_DEVICE)
+def weakened_unrecorded() -> list[Any]:
+    return [mock.patch.object(PromiseRecords, "is_recorded", lambda self, node, now: True)]
+
+
+@mutant("rule 6: a node weakens by an older statement while a stronger one is on its way", kinds="option-at-cut", recipes=_NO_DEVICE)
+def weakened_by_older_entry() -> list[Any]:
+    original = OwnPromise._negotiate
+
+    def negotiate(self: Any, now: int) -> Any:
+        outputs = original(self, now)
+        node, table = self._cluster.node, self._cluster.promises
+        if self._records.is_recorded(node, now):
+            table.owed = table.records[node].promise
+        return outputs
+
+    return [mock.patch.object(OwnPromise, "_negotiate", negotiate)]
+
+
+@mutant("rule 6: any grant counts as the arbiter's record of a promise", kinds="option-alone", recipes="lock-lapse")
+def grant_is_record() -> list[Any]:
+    def is_known_to_majority(self: Any, nodes: Any, now: int) -> bool:
+        return bool(self._have_quorum(nodes, now, lineage=None))
+
+    return [mock.patch.object(PromiseRecords, "is_known_to_majority", is_known_to_majority)]
+
+
+@mutant("rule 7: a grant is acquired with a lineage that nobody has confirmed", kinds="rival-lineages", recipes="lock-lapse")
+def unconfirmed_lineage_wins() -> list[Any]:
+    return [mock.patch.object(Arbitration, "_lineage_for", lambda self, line, operation, now: self._place()[1])]
+
+
+@mutant("rule 8: a node stays settled although it may have had the grant since", kinds="grant-swings", recipes="lock-lapse")
 def settled_across_grants() -> list[Any]:
     return [mock.patch.object(Arbitration, "may_be_overtaken", lambda self, now: False)]
+
+
+@mutant("rule 9: a node that wakes beyond its promised time leaves the reset to its watchdog", kinds="pause", recipes=_NO_DEVICE)
+def wakes_and_goes_on() -> list[Any]:
+    original = Enforcer.verdict
+
+    def verdict(self: Any, now: int) -> Verdict:
+        found = original(self, now)
+        return Verdict.STARVE if found is Verdict.SELF_FENCE else found
+
+    return [mock.patch.object(Enforcer, "verdict", verdict)]
+
+
+@mutant("rule 9: a node that hears that it was taken for off goes on", kinds="pause", recipes=_NO_DEVICE)
+def taken_for_off_and_stays() -> list[Any]:
+    return [mock.patch.object(PromiseRecords, "_self_fence", lambda self: [])]
+
+
+@mutant("rule 9: a boot forgets which nodes were taken for off", kinds="pause-and-reboots", recipes=_NO_DEVICE)
+def expiry_not_on_disk() -> list[Any]:
+    original = PromiseRecords._load
+
+    def load(self: Any, stored: Any) -> Any:
+        outputs = original(self, stored)
+        self._cluster.promises.expired.clear()
+        return outputs
+
+    return [mock.patch.object(PromiseRecords, "_load", load)]
+
+
+@mutant("the serving node does not use its fencing delay for another attempt", kinds="calm-cut", recipes="fencing")
+def fencing_not_retried() -> list[Any]:
+    original = Turns.wait_ns
+    return [mock.patch.object(Turns, "wait_ns", lambda self, now: original(msgspec.structs.replace(self, open_ns=0), now))]

@@ -16,9 +16,10 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core import scheduler
 from quorate.core.manager import Manager, ManagerConfiguration
+from quorate.core.manager.feeder_terms import is_start
 from quorate.core.manager.settings.meeting import Meeting
 from quorate.core.messaging import interface as engine_ev
-from quorate.model.arbiters import ArbiterAnswer, Question
+from quorate.model.arbiters import Arbiter, ArbiterAnswer, Question
 from quorate.model.cib import status
 from quorate.model.engine import group
 from quorate.model.entries import Position
@@ -62,7 +63,9 @@ class SimulatedNode(SimulatedSupervisor):
     ahead_s = 0  # by how much its clock is ahead of the others
     plans = 0  # how often its manager has run the scheduler
     ends_orphans = True  # a new manager kills the agents of the former one
+    before_start: Callable[[], None] | None = None  # called once, when the manager has decided on a start and not yet acted
     _wall_told = 0
+    _first_arbiters: tuple[Arbiter, ...] = ()  # by the settings with which its manager began
 
     def __init__(self, machine: SimulatedMachine, around: Surroundings, manager: ManagerConfiguration) -> None:
         super().__init__(machine, around, manager)
@@ -98,8 +101,14 @@ class SimulatedNode(SimulatedSupervisor):
         self.power_off()
         self.around.world.after(REBOOT_NS, self.boot)
 
-    def pause(self, duration: int, *, with_watchdog: bool) -> None:
-        """Let all of the cluster software stand still. The watchdog of a paused virtual machine stands still, too."""
+    def pause(self, duration: int, *, with_watchdog: bool, with_clock: bool = False) -> None:
+        """Let all of the cluster software stand still. In a paused virtual machine the watchdog stands still too, and often the clock."""
+        machine = self.machine
+        assert not self.is_paused and not (with_clock and self.runs_engine == "corosync")
+        machine.paused_until = self.around.world.now + duration
+        if with_clock:
+            machine.clock_lag += duration
+            machine.clock_stopped_until = machine.paused_until
         self.feeder.stop(duration, with_watchdog=with_watchdog)
         self.stop_process("both", duration)
 
@@ -119,6 +128,7 @@ class SimulatedNode(SimulatedSupervisor):
         self._manager_incarnation = machine.boot * 1000 + self._incarnations
         disk = machine.disk
         self.manager = self.make_manager(self._at_start(disk))
+        self._first_arbiters = self.manager_configuration.arbiters
         self._meeting = Meeting()
         self._wall_told = 0
         stored = ev.StoredState(
@@ -169,13 +179,17 @@ class SimulatedNode(SimulatedSupervisor):
             manager = self.manager
             if manager is None:
                 return
-            now = self.around.world.now
+            now = self.now
             wall = self.wall
             if wall != self._wall_told:
                 self._wall_told = wall
                 self._manager_effects(manager.handle(ev.WallClock(wall=wall), now))
             effects = manager.handle(event, now)
-            if effects:
+            if self.before_start is not None and any(map(is_start, effects)):
+                before_start, self.before_start = self.before_start, None
+                before_start()
+                self._guarded(self.manager_process, lambda: self._manager_effects(effects))
+            elif effects:
                 self._manager_effects(effects)
 
         self._guarded(self.manager_process, run)
@@ -210,7 +224,7 @@ class SimulatedNode(SimulatedSupervisor):
             case fx.SetTimer():
                 process.timers[effect.name] = effect.at
                 run = process.run
-                clock.after(max(0, effect.at - clock.now), lambda: self._manager_timer(effect.name, effect.at, run))
+                clock.after(max(0, effect.at - self.now), lambda: self._manager_timer(effect.name, effect.at, run))
             case fx.CancelTimer():
                 process.timers.pop(effect.name, None)
             case fx.ToEngine():
@@ -290,6 +304,9 @@ class SimulatedNode(SimulatedSupervisor):
         if process.stopped_until > self.around.world.now:
             process.backlog.append(lambda: self._manager_timer(name, at, run))
             return
+        if self.machine.clock_lag and self.now < at:
+            self.around.world.after(at - self.now, lambda: self._manager_timer(name, at, run))
+            return
         del process.timers[name]
         self.learns(ev.TimerFired(name=name))
 
@@ -300,7 +317,9 @@ class SimulatedNode(SimulatedSupervisor):
             if self.manager_process.run == run:
                 self.learns(ev.ArbiterAnswered(answer=answer))
 
-        self.around.ask_arbiter(self.name, effect.question, answered)
+        question = effect.question
+        party = question.party or next(arbiter for arbiter in self._first_arbiters if arbiter.name == question.arbiter)
+        self.around.ask_arbiter(self.name, msgspec.structs.replace(question, party=party), answered)
 
     def _stop_node(self, effect: fx.StopNode) -> None:
         if effect.how == "exit":
@@ -350,6 +369,7 @@ class SimulatedNode(SimulatedSupervisor):
                 disk.dirty, disk.forked = effect.dirty, effect.forked
             case fx.SavePromiseTable():
                 disk.promises = effect.data
+                self.around.notify(lambda observer: observer.stored_promises(self.name))
             case fx.AppendJournal():
                 disk.journal.extend(effect.records)
         self.learns(ev.Saved(key=effect.key))

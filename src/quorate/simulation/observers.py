@@ -58,6 +58,12 @@ class Observer:
     def self_fenced(self, node: str, cause: str) -> None:
         """A node is reset by its feeder or its watchdog."""
 
+    def paused(self, node: str, *, with_watchdog: bool, with_clock: bool) -> None:
+        """A whole machine stands still, until its `paused_until`."""
+
+    def stored_promises(self, node: str) -> None:
+        """A node's table of self-fencing promises has reached its disk."""
+
     def granted(self, arbiter: Arbiter, holder: str) -> None:
         """An arbiter has given its grant to another node."""
 

@@ -95,6 +95,7 @@ class AgentFaults(msgspec.Struct):
     fail: float = 0.0
     slow: float = 0.0
     long_starts: bool = False  # a start takes seconds, as of a database
+    stop_ns: int = 0  # how long each stop takes; 0: a moment
 
 
 class SimulatedAgents:

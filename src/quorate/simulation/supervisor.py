@@ -65,6 +65,17 @@ class SimulatedSupervisor:
         return self.machine.id
 
     @property
+    def now(self) -> int:
+        """The node's BOOTTIME. It is the world's time, unless the clock has stood still in a pause."""
+        machine, now = self.machine, self.around.world.now
+        return machine.clock(now) if machine.clock_lag else now
+
+    @property
+    def is_paused(self) -> bool:
+        """Whether the whole machine stands still. Then none of its processes can be killed."""
+        return self.around.world.now < self.machine.paused_until
+
+    @property
     def takes_heartbeats(self) -> bool:
         """Whether a process has the port of the heartbeats, though it may stand still; else the kernel refuses them."""
         return self.engine_process.alive
@@ -117,7 +128,7 @@ class SimulatedSupervisor:
     def kill_manager(self) -> None:
         """kill -9: services stay, agents become orphans until the next run ends them; the supervisor starts it
         again."""
-        if not self.manager_process.alive:
+        if not self.manager_process.alive or self.is_paused:
             return
         self._end(self.manager_process)
         self.manager = None
@@ -146,7 +157,7 @@ class SimulatedSupervisor:
         self.around.refuse(self.name)
 
     def kill_engine(self) -> None:
-        if not self.engine_process.alive:
+        if not self.engine_process.alive or self.is_paused:
             return
         self._end(self.engine_process)
         self.around.refuse(self.name)
@@ -287,6 +298,9 @@ class SimulatedSupervisor:
             return
         if process.stopped_until > self.around.world.now:
             process.backlog.append(lambda: self._engine_timer(name, at, run))
+            return
+        if self.machine.clock_lag and self.now < at:
+            self.around.world.after(at - self.now, lambda: self._engine_timer(name, at, run))
             return
         del process.timers[name]
         self._to_engine(engine_ev.TimerFired(name=name))

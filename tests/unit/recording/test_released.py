@@ -4,29 +4,37 @@ from __future__ import annotations
 
 import gzip
 import lzma
-import math
 from pathlib import Path
 
 import msgspec
 import pytest
 
-from quorate.core import effects as fx
 from quorate.core.manager import Manager
 from quorate.core.manager.router import PARTS
-from quorate.core.recording import moments
 from quorate.core.recording.restoring import restore
 from quorate.model.arbiters import Verdict
 
+from .decisions import IN_WAITS, play
+
 # of n1 in `simulation/life`: two nodes and a lock service, and n2 has been stopped
 WITH_ARBITER = Path(__file__).with_name("checkpoint-14befdf9.gz")
-# From runs of that release's simulator, by the name of a wait: a checkpoint in the midst of it, and the next 100 to 120 events.
-IN_WAITS = msgspec.msgpack.decode(
-    lzma.decompress(Path(__file__).with_name("waits-4089d070.xz").read_bytes()), type=dict[str, tuple[bytes, bytes]]
+# What f90bde2e decides for each event of `IN_WAITS`. Its effects had the digests that 4089d070 recorded.
+RELEASED = msgspec.json.decode(
+    lzma.decompress(Path(__file__).with_name("decisions-f90bde2e.xz").read_bytes()), type=dict[str, list[list[str]]]
 )
-# Waits after which this release acts differently on purpose: the number of the event that ends the wait, and the report that shows it.
-# The effects are equal before that event only.
-CHANGED_AFTER = {
-    "pause after a failed fencing": (3, "fencing-requested"),  # The delay of a retry now follows `core/fencing/turns`.
+NEW_REPORT = "report notice promise-changed"
+RENEWAL = "arbiter office renew"  # A grant on which a promise rests is renewed more often, so not at the same events.
+# Where this release decides otherwise on purpose: the wait, the number of the event, and what it decides.
+CHANGED = {
+    # With Corosync a manager sends itself a message to be renewed.
+    ("engine restart", 82): ["submit note"],
+    # Arbitration learns its lineage at the first event, and takes back a grant that is not needed without waiting for its timer.
+    ("engine change", 0): ["submit arbiter"],
+    # The shorter interval of renewals is over at this event, so the grant is given back earlier.
+    ("quorum regained", 98): ["report notice arbiter-says", "submit arbiter"],
+    # A retry that would reach into the other node's turn is left out (`core/fencing/turns`).
+    ("pause after a failed fencing", 43): ["report warning fencing-step-failed", "submit fenced"],
+    ("pause after a failed fencing", 48): [],
 }
 
 
@@ -38,16 +46,13 @@ def test_a_released_manager_with_an_arbiter_is_built_again_and_goes_on() -> None
 
 
 @pytest.mark.parametrize("wait", IN_WAITS)
-def test_a_released_manager_goes_on_from_the_midst_of_a_wait_with_equal_effects(wait: str) -> None:
-    checkpoint, events = IN_WAITS[wait]
-    manager = restore(checkpoint)
-    changed_at, code = CHANGED_AFTER.get(wait, (math.inf, ""))
-    for number, recorded in enumerate(moments.decode(events)):
-        effects = manager.handle(moments.event_of(recorded), recorded.at)
-        if number < changed_at:
-            assert moments.digest(effects) == recorded.effects, f"event {number}, {recorded.kind}: {effects}"
-        elif number == changed_at:
-            assert code in [effect.code for effect in effects if isinstance(effect, fx.Report)]
+def test_a_released_manager_goes_on_from_the_midst_of_a_wait_with_equal_decisions(wait: str) -> None:
+    decided, released = play(wait), RELEASED[wait]
+    assert sum(map(len, released)) >= 20
+    for number, (present, former) in enumerate(zip(decided, released, strict=True)):
+        expected = CHANGED.get((wait, number), [decision for decision in former if decision != RENEWAL])
+        assert [decision for decision in present if decision not in (NEW_REPORT, RENEWAL)] == expected, f"event {number}"
+    assert sum(RENEWAL in decisions for decisions in decided) >= sum(RENEWAL in decisions for decisions in released)
 
 
 def test_no_attribute_of_a_released_manager_is_left_under_a_former_name() -> None:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+import msgspec
+
 from quorate.core.manager import ManagerConfiguration
 from quorate.core.membership.configuration import EngineConfiguration, LinkConfiguration, LinkKind, NodeConfiguration
 from quorate.core.messaging import interface as engine_ev
@@ -139,7 +141,8 @@ class HeartbeatNode(SimulatedNode):
     def _start_engine(self) -> None:
         self._incarnations += 1
         super()._start_engine()
-        self.engine = HeartbeatEngine(self._engine_configuration)
+        agreed = self.machine.disk.settings or self._engine_configuration.agreed
+        self.engine = HeartbeatEngine(msgspec.structs.replace(self._engine_configuration, agreed=agreed))
         self.engine_incarnation = self.machine.id << 64 | self.machine.boot << 32 | self._incarnations
         started = engine_ev.Started(incarnation=self.engine_incarnation, counter_floor=self.machine.disk.counter)
         self._to_engine(started)
@@ -156,7 +159,7 @@ class HeartbeatNode(SimulatedNode):
     def _to_engine(self, event: engine_ev.Event) -> None:
         def run() -> None:
             if self.engine is not None:
-                self._engine_effects(self.engine.handle(event, self.around.world.now))
+                self._engine_effects(self.engine.handle(event, self.now))
 
         self._guarded(self.engine_process, run)
 
@@ -177,7 +180,7 @@ class HeartbeatNode(SimulatedNode):
                     process.timers[effect.name] = effect.at
                     run = process.run
                     clock.after(
-                        max(0, effect.at - clock.now),
+                        max(0, effect.at - self.now),
                         lambda name=effect.name, at=effect.at, run=run: self._engine_timer(name, at, run),  # type: ignore[misc]
                     )
                 case engine_fx.CancelTimer():

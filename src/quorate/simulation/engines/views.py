@@ -172,9 +172,9 @@ class Views:
         """Some line is slow."""
         return self.world.now <= self._crowded_until
 
-    def renewals(self, node: int) -> Renewals | None:
-        """Return the renewals that heartbeats would give this node now, or None while its engine does not run."""
-        seat, now = self._seats[node], self.world.now
+    def renewals(self, node: int, now: int) -> Renewals | None:
+        """Return the renewals that heartbeats would give this node, or None while its engine does not run. `now` is by its own clock."""
+        seat = self._seats[node]
         ring = seat.ring
         if ring is None or seat.away_since is not None:
             return None
@@ -301,13 +301,16 @@ class Views:
             for node, seat in sorted(self._seats.items())
             if seat.away_since is None or now - seat.away_since < self.token_ns
         ]
+        is_waiting = False
         for nodes in self._groups(present):
             rings = {id(self._seats[node].ring) for node in nodes}
             ring = self._seats[nodes[0]].ring
             if len(rings) == 1 and ring is not None and ring.nodes == nodes:
                 continue
             if any(self._seats[node].away_since is not None or self._is_cut_off(node, nodes) for node in nodes):
-                self._look_after(SLEEPER_NS)
+                if not is_waiting:  # once for all groups, or the checks would double each time
+                    self._look_after(SLEEPER_NS)
+                is_waiting = True
                 continue
             stayed = tuple(node for node in nodes if self._seats[node].ring is not None)
             if self._has_restarted(nodes) and self._luck.random() < 0.5:

@@ -41,7 +41,7 @@ class ViewsNode(SimulatedNode):
 
     def renewals(self) -> Renewals:
         former = self._last_renewals
-        present = self._views.renewals(self.id) if self.runs_engine == "heartbeat" else None
+        present = self._views.renewals(self.id, self.now) if self.runs_engine == "heartbeat" else None
         if present is not None:
             peers = tuple(dict((*former.peers, *present.peers)).items())
             self._last_renewals = Renewals(view=present.view, peers=peers, manager_at=present.manager_at or former.manager_at)

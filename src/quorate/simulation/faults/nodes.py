@@ -98,6 +98,38 @@ class SlowDisk(Fault, frozen=True, kw_only=True):
         return f"all disks are slow for {self.seconds} s"
 
 
+class Pause(NodeFault, frozen=True, kw_only=True):
+    """A whole machine stands still for `ns`, with its feeder. In a virtual machine the watchdog does too, and perhaps the clock."""
+
+    with_watchdog: bool = False
+    with_clock: bool = False
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        assert self.ns is not None
+        node = cluster.nodes[self.node]
+        if node.is_paused or not all(process.alive for process in node.processes.values()):
+            return  # the supervisor would start the missing process during the pause
+        node.pause(self.ns, with_watchdog=self.with_watchdog, with_clock=self.with_clock)
+        cluster.notify(lambda observer: observer.paused(self.node, with_watchdog=self.with_watchdog, with_clock=self.with_clock))
+
+    def text(self) -> str:
+        also = ", with its watchdog" * self.with_watchdog + " and its clock" * self.with_clock
+        return f"{self.node} is paused for {(self.ns or 0) / SECOND:.1f} s{also}"
+
+
+class WatchdogMissing(NodeFault, frozen=True, kw_only=True):
+    """A node has no watchdog device when it boots during this time."""
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        cluster.nodes[self.node].feeder.is_watchdog_missing = True
+
+    def end(self, cluster: SimulatedCluster) -> None:
+        cluster.nodes[self.node].feeder.is_watchdog_missing = False
+
+    def hits(self, cluster: SimulatedCluster) -> Collection[str]:
+        return ()
+
+
 class ClockAhead(NodeFault, frozen=True, kw_only=True):
     """The wall clock of a node jumps ahead."""
 
@@ -182,6 +214,18 @@ class AgentTrouble(Fault, frozen=True, kw_only=True):
 
     def text(self) -> str:
         return f"agents fail {self.fail:.0%} and hang {self.hang:.0%} of the time for {self.seconds} s"
+
+
+class SlowStops(Fault, frozen=True, kw_only=True):
+    """Each stop of a running service takes `stop_ns`. Only the agents of `random_faults` do this."""
+
+    stop_ns: int
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        cluster.agent_faults.stop_ns = self.stop_ns
+
+    def end(self, cluster: SimulatedCluster) -> None:
+        cluster.agent_faults.stop_ns = 0
 
 
 class ActionsFail(NodeFault, frozen=True, kw_only=True):

@@ -31,6 +31,8 @@ class RandomRunner(SimulatedRunner):
         duration = timeout + SECOND if slow else around.between(5 * MILLISECOND, 300 * MILLISECOND)
         if faults.long_starts and effect.operation == "start" and not slow:
             duration = around.between(2 * SECOND, 12 * SECOND)
+        if faults.stop_ns and effect.operation == "stop" and not slow and effect.resource in self._machine.services:
+            duration = faults.stop_ns
         running, boot = self._begin(effect), self._machine.boot
 
         def becomes_active() -> None:
@@ -40,7 +42,9 @@ class RandomRunner(SimulatedRunner):
         def ends() -> None:
             if self._is_current(running, boot):
                 del self._machine.agents[running.key]
-                self._tell_end(running, self._result(effect, fails or duration > timeout), duration > timeout)
+                rc = self._result(effect, fails or duration > timeout)
+                around.notify(lambda observer: observer.ended(self._name, effect, rc))
+                self._tell_end(running, rc, duration > timeout)
 
         if effect.operation in ("start", "promote") and not (fails and around.chance(0.5)):
             around.world.after(around.between(0, min(duration, timeout)), becomes_active)

@@ -33,15 +33,21 @@ class ArbiterChecker(Observer):
         now = self._cluster.world.now
         mine = self._view_of(holder)
         for name, node in sorted(self._cluster.nodes.items()):
-            if name == holder or not _acts(node, now) or self._view_of(name) == mine:
+            if name == holder or not _acts(node, now) or self._view_of(name) == mine or self._has_slow_clock(name):
                 continue
             assert node.manager is not None
             for line in node.manager.arbitration_inputs.arbitration.lines:
-                counted = line.heard is not None and line.heard.counts(now)
-                if line.arbiter.name == arbiter.name and line.votes and counted:
+                counted = line.heard is not None and line.heard.counts(node.now)
+                if line.arbiter.is_one_with(arbiter) and line.votes and counted:
                     raise Violation(
                         "two-grants", f"{arbiter.name} grants to {holder}, and {name} still counts it"
                     )
+
+    def _has_slow_clock(self, name: str) -> bool:
+        """Return whether the node's clock stood still less than a lease ago. It then counts a grant that has expired."""
+        machine = self._cluster.nodes[name].machine
+        lease_ms = max((max(model.arbiter.lease_ms, model.longest_ms) for model in self._cluster.arbiters.voting), default=0)
+        return machine.clock_lag > 0 and self._cluster.world.now < machine.clock_stopped_until + lease_ms * MILLISECOND
 
     def _view_of(self, name: str) -> object:
         manager = self._cluster.nodes[name].manager
@@ -111,13 +117,13 @@ class ArbiterChecker(Observer):
             )
 
     def _may_fence(self, node: SimulatedNode, now: int) -> bool:
-        if not _acts(node, now) or node.manager is None:
+        if not _acts(node, now) or node.manager is None or self._has_slow_clock(node.name):
             return False
         situation, judge = node.manager.situation, node.manager.arbitration_inputs
         if not (situation.synced and situation.rights.fence and situation.absent):
             return False
         facts = judge.arbitration.facts
-        return facts.votes + judge.standing(now).granted >= node.manager.electorate.needed
+        return facts.votes + judge.standing(node.now).granted >= node.manager.electorate.needed
 
     def _check_kept(self, name: str, node: SimulatedNode, now: int) -> None:
         manager = node.manager
@@ -136,6 +142,7 @@ class ArbiterChecker(Observer):
             )
 
     def self_fenced(self, node: str, cause: str) -> None:
+        """Excuse the fencing of a node that was reset. `ResetChecker` judges the reset itself."""
         self._cluster.excuse(node)
 
     def reported(self, node: str, report: fx.Report) -> None:

@@ -20,13 +20,14 @@ from quorate.simulation.ground_truth import DISK_DELAY_NS
 from quorate.simulation.mutants import MUTANTS, planted
 from quorate.simulation.world import violation_of
 
+from . import self_fencing
 from .cluster import PlannedCluster
 from .plan import RECIPES, Recipe, SeedOutcome, SeedPlan
-from .scenarios import ALL_FAULTS, ARBITER_FAULTS, COROSYNC_FAULTS, GENERAL_FAULTS, TROUBLES
+from .scenarios import ALL_FAULTS, ARBITER_FAULTS, COROSYNC_FAULTS, GENERAL_FAULTS, strike
 
 SIZES = (2, 3, 5)
 ADAPTS = 0.05  # of the seeds have a token that adapts: they have more heartbeats, and take longer
-ENGINES = ("both", "heartbeat", "corosync")
+ENGINES = ("both", "heartbeat", "corosync", "views")
 Run = Callable[[int], SeedOutcome]  # of a seed
 
 
@@ -98,8 +99,13 @@ def run_seed(
     mutant: str = "",
     engine: str = "both",
     recipes: Sequence[str] | None = None,
+    is_self_fencing: bool = False,
 ) -> SeedOutcome:
-    plan = plan_for(seed, sizes, kinds, engine=engine, recipes=MUTANTS[mutant].recipes if mutant else recipes)
+    recipes = MUTANTS[mutant].recipes if mutant else recipes
+    if is_self_fencing:
+        plan = self_fencing.plan_for(seed, sizes, kinds, engine, recipes or ())
+    else:
+        plan = plan_for(seed, sizes, kinds, engine=engine, recipes=recipes)
     if not mutant:
         return play(PlannedCluster(seed, plan))
     with planted(mutant):
@@ -108,8 +114,9 @@ def run_seed(
 
 def hunt(mutant: str, seeds: Sequence[int], sizes: Sequence[int], jobs: int) -> SeedOutcome | None:
     """The first seed that catches a planted bug, or None. Faults are those that concern it."""
-    kinds = MUTANTS[mutant].kinds or GENERAL_FAULTS
-    run = functools.partial(run_seed, sizes=sizes, kinds=kinds, mutant=mutant, engine="heartbeat")
+    kinds, is_self_fencing = MUTANTS[mutant].kinds or GENERAL_FAULTS, MUTANTS[mutant].is_of_promises
+    engine = "views" if is_self_fencing else "heartbeat"
+    run = functools.partial(run_seed, sizes=sizes, kinds=kinds, mutant=mutant, engine=engine, is_self_fencing=is_self_fencing)
     for outcome in outcomes(run, seeds, jobs, share=1):
         if outcome.violation:
             return outcome
@@ -123,7 +130,7 @@ def play(cluster: PlannedCluster) -> SeedOutcome:
     """The whole seed; a violation is an outcome, not an exception."""
     try:
         cluster.form()
-        _trouble(cluster)
+        (self_fencing.play_rounds if cluster.plan.rounds else _trouble)(cluster)
         _peace(cluster)
     except Exception as error:
         cluster.outcome.violation = violation_of(error)
@@ -139,7 +146,7 @@ def _trouble(cluster: PlannedCluster) -> None:
     cluster.in_trouble = True
     end = cluster.world.now + cluster.plan.trouble_ns
     for kind in cluster.plan.kinds if cluster.plan.in_order else ():
-        _strike(cluster, kind)
+        strike(cluster, kind)
         cluster.world.run_until(cluster.world.now + cluster.luck.randint(300, 8_000) * MILLISECOND)
     if cluster.plan.in_order:
         cluster.world.run_until(end)
@@ -152,15 +159,8 @@ def _trouble(cluster: PlannedCluster) -> None:
             cluster.ask_change(cluster.luck.choice(sorted(cluster.nodes)))
             continue
         kind = cluster.luck.choice(cluster.plan.kinds)
-        _strike(cluster, kind)
+        strike(cluster, kind)
     cluster.in_trouble = False
-
-
-def _strike(cluster: PlannedCluster, kind: str) -> None:
-    told = TROUBLES[kind].strike(cluster, cluster.luck)
-    if told:
-        cluster.outcome.faults[kind] += 1
-        cluster.world.note("fault", f"{kind}: {told}")
 
 
 def _peace(cluster: PlannedCluster) -> None:
@@ -168,16 +168,20 @@ def _peace(cluster: PlannedCluster) -> None:
     failures."""
     cluster.world.note("peace", "everything heals")
     cluster.network.heal()
+    if cluster.plan.engine == "views":
+        cluster.wires_changed()
     cluster.agent_faults.fail = cluster.agent_faults.slow = 0.0
-    cluster.agent_faults.long_starts = False
+    cluster.agent_faults.long_starts = cluster.is_device_dead = False
+    cluster.agent_faults.stop_ns = 0
     cluster.power_switch.fail = cluster.power_switch.hang = cluster.power_switch.lie = 0.0
     cluster.arbiters.heal()
     for node in cluster.nodes.values():
-        node.unplugged = False
+        node.unplugged = node.feeder.is_watchdog_missing = False
+        node.before_start = None
         node.machine.disk.is_full = False
         node.machine.disk.delay_ns = DISK_DELAY_NS
         for process in node.processes.values():
-            if process.stopped_until > cluster.world.now:
+            if process.stopped_until > cluster.world.now and not node.is_paused:
                 process.stopped_until = cluster.world.now
                 node.wake(process)
     cluster.world.after(15 * SECOND, lambda: _switch_on(cluster))
@@ -208,6 +212,8 @@ def _clean_up(cluster: PlannedCluster) -> None:
             cluster.set_standby(node.name, name, "off")
             if "upgrade" in cluster.plan.kinds:
                 cluster.set_maintenance(node.name, name, "false")
+        if cluster.plan.rounds:
+            self_fencing.restore_options(cluster, node.name)
         cluster.clean_up(node.name)
     if cluster.unsettled():
         cluster.world.after(40 * SECOND, lambda: _clean_up(cluster))

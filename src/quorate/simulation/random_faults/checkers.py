@@ -8,7 +8,7 @@ from quorate.core import effects as fx
 from quorate.core.arbitration.lost_node_waits import ENDS_MAX
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.refuted import liars
-from quorate.model.ids import SECOND
+from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.engines.corosync import SimulatedCorosync
 from quorate.simulation.observers import Observer
@@ -26,16 +26,47 @@ def is_whole_view(report: fx.Report, plan: SeedPlan) -> bool:
 
 
 class OneOwner(Observer):
-    """Checks that each `exclusive` instance is active on one machine. A machine about which a fence device has lied does not count."""
+    """Checks that each `exclusive` instance is active on one machine. A machine about which a fence device has lied does not count.
+
+    Nothing can reset a paused machine whose watchdog does not run. It may share a service until its feeder's next turn, or for its
+    promised time if its clock stood still too (rule 9 of docs/decisions/0500-self-fencing-promises.md).
+    """
 
     def __init__(self, cluster: SimulatedCluster, exclusive: frozenset[str]) -> None:
         self._cluster = cluster
         self.exclusive = exclusive
+        self._tolerated_until: dict[str, int] = {}
 
     def came_to_life(self, node: str, resource: str) -> None:
-        honest = [name for name in self._cluster.owners(resource) if not self._cluster.nodes[name].machine.lied_about]
-        if resource in self.exclusive and len(honest) > 1:
-            raise Violation("two-owners", f"{resource} is active on {' and '.join(honest)}")
+        if resource in self.exclusive:
+            self._check(resource, "two-owners")
+
+    def paused(self, node: str, *, with_watchdog: bool, with_clock: bool) -> None:
+        paused, world = self._cluster.nodes[node], self._cluster.world
+        state = paused.feeder.state
+        if state is None or not state.report.enforced.off_ms or (state.report.enforced.has_watchdog and not with_watchdog):
+            return
+        is_behind = paused.machine.clock_lag > 0 and (with_clock or self.is_tolerated(node))
+        until = paused.machine.paused_until + (state.report.enforced.off_ms * MILLISECOND if is_behind else 0) + MILLISECOND
+        self._tolerated_until[node] = max(until, self._tolerated_until.get(node, 0))
+        world.at(until, self._check_overlap)
+
+    def lost_power(self, node: str) -> None:
+        self._tolerated_until.pop(node, None)
+
+    def is_tolerated(self, node: str) -> bool:
+        """Return whether a pause excuses the services of this node."""
+        return self._cluster.world.now < self._tolerated_until.get(node, 0)
+
+    def _check_overlap(self) -> None:
+        for resource in sorted(self.exclusive):
+            self._check(resource, "overlap-too-long")
+
+    def _check(self, resource: str, code: str) -> None:
+        nodes = self._cluster.nodes
+        owners = [name for name in self._cluster.owners(resource) if not nodes[name].machine.lied_about and not self.is_tolerated(name)]
+        if len(owners) > 1:
+            raise Violation(code, f"{resource} is active on {' and '.join(owners)}")
 
 
 class SoundLog(Observer):
@@ -153,7 +184,7 @@ class FencingChecker(Observer):
         manager = self._cluster.nodes[by].manager
         assert manager is not None
         view, engine = manager.situation.view, self._cluster.engine
-        if not self._plan.stonith:
+        if not self._plan.stonith and not self._plan.changes_options:
             raise Violation("fenced-all-the-same", f"{by} fences {target}, and fencing is switched off")
         if view is None or (self._plan.needs_majority and 2 * len(view.nodes) <= self._plan.size):
             raise Violation("fenced-without-quorum", f"{by} fences {target} from a view without a majority")
@@ -169,7 +200,9 @@ class FencingChecker(Observer):
             victim.manager is not None
             and victim.engine_process.alive
             and self._cluster.world.now - self._last_trouble.get(target, -(10**18)) > 90 * SECOND
-            and not self._cluster.agent_faults.fail
+            and not (self._cluster.agent_faults.fail or self._cluster.agent_faults.stop_ns)
+            and not self._cluster.network.has_cuts()
+            and victim.manager_process.stopped_until <= self._cluster.world.now
         ):
             raise Violation(
                 "needless-fencing", f"{by} fences {target}, which has had no trouble: {open_requests[0].cause}"

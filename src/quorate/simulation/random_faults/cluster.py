@@ -12,6 +12,7 @@ from quorate.model.cib import Cib, Operation, apply
 from quorate.model.cib.patchset import diff
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
+from quorate.model.messages.settings import SettingsChange
 from quorate.model.settings import ConfiguredNode, Quorum, UdpLink
 from quorate.model.settings.agreed import Agreed
 from quorate.simulation.agent_runner import AgentNode, SimulatedRunner
@@ -19,18 +20,21 @@ from quorate.simulation.cluster import LINKS, SimulatedCluster
 from quorate.simulation.engines import MakeEngine
 from quorate.simulation.engines.corosync_node import CorosyncEngines
 from quorate.simulation.engines.heartbeat import HeartbeatEngines
+from quorate.simulation.engines.views_node import ViewsEngines
 from quorate.simulation.observers import Observer
 from quorate.simulation.world import Violation, World
 
 from .agents import RandomRunner, SimpleAgents
 from .arbiter_checkers import ArbiterChecker
 from .checkers import FencingChecker, OneOwner, SoundLog, WaitForAll
-from .plan import WATCHDOG_MS, SeedOutcome, SeedPlan, simulated_configuration
+from .plan import WATCHDOG_MS, SeedOutcome, SeedPlan, SimulatedConfiguration, one_service, simulated_configuration
+from .promise_checkers import PromiseChecker, ResetChecker, ServingNodeChecker
 
 FORM_NS = 40 * SECOND
 OPEN_FENCING = "at rest, and still owed: the fencing of"
 STEP_NS = SECOND
-ENGINES: dict[str, MakeEngine] = {"heartbeat": HeartbeatEngines, "corosync": CorosyncEngines}
+ENGINES: dict[str, MakeEngine] = {"heartbeat": HeartbeatEngines, "corosync": CorosyncEngines, "views": ViewsEngines}
+_OPTION_IDS = {"stonith-enabled": "o-stonith", "no-quorum-policy": "o-policy"}  # as in the configurations of `plan`
 
 
 class _Tally(Observer):
@@ -68,21 +72,30 @@ class PlannedCluster(SimulatedCluster):
         self.agents = SimpleAgents(self.between)
         for node in self.nodes.values():
             node.make_manager = make_manager
-        self.configuration = simulated_configuration(
-            list(ids), self.world.stream("configuration"), plan.policy, plan.stonith, accepted=not plan.is_exclusive,
-            watchdog_wait_s=plan.defence.watchdog_wait_s,
-        )  # fmt: skip
+        self.configuration = self._first_configuration()
         self.outcome = SeedOutcome(seed=seed, plan=plan, virtual_s=0.0, steps=0)
         self.trace = _Tally(self.world, self.outcome)
         self.one_owner = OneOwner(self, self.configuration.exclusive if plan.is_exclusive else frozenset())
         self._arbiter_rules = ArbiterChecker(self, plan, self.one_owner)
         self.observers += [self.one_owner, SoundLog(self, plan), WaitForAll(self, plan), FencingChecker(self, plan), self._arbiter_rules]
+        self._resets = ResetChecker(self, self.configuration.exclusive)
+        self._serving_node = ServingNodeChecker(self, plan, self.unsettled)
+        self.observers[:0] = [self._resets, self._serving_node, PromiseChecker(self)]  # they judge a reset before it is excused
         self._orders = 0  # that fence devices have yet to carry out, whether or not somebody still waits for them
         self.acknowledged: set[str] = set()
         self.forced: set[str] = set()  # acknowledged, and written without quorum
         self.by_few: set[str] = set()  # acknowledged by those who were left when the others were certainly down
         self.in_trouble = False
         self.lies = 0
+        self.is_device_dead = plan.defence.is_device_dead
+        self.scripts = 0  # how many scenarios of `--self-fencing` are under way
+
+    def _first_configuration(self) -> SimulatedConfiguration:
+        plan, names, wait_s = self.plan, list(self.nodes), self.plan.defence.watchdog_wait_s
+        if plan.rounds:
+            return one_service(names, stonith=plan.stonith, policy=plan.policy, watchdog_wait_s=wait_s, failover_time=plan.failover_time)
+        rng = self.world.stream("configuration")
+        return simulated_configuration(names, rng, plan.policy, plan.stonith, accepted=not plan.is_exclusive, watchdog_wait_s=wait_s)
 
     # ---- agents and the power switch ------------------------------------------------------------------------------
 
@@ -107,7 +120,7 @@ class PlannedCluster(SimulatedCluster):
             self.world.after(20 * MILLISECOND, lambda: done(2 if is_off else 0))
             return
         self.notify(lambda observer: observer.fences(by, effect, target))
-        fails, lies, ordered = self.chance(device.fail), self.chance(device.lie), self.world.now
+        fails, lies, ordered = self.is_device_dead or self.chance(device.fail), self.chance(device.lie), self.world.now
 
         def act() -> None:
             self._orders -= 1
@@ -173,6 +186,28 @@ class PlannedCluster(SimulatedCluster):
         electorate = manager.electorate
         return electorate.count(manager.replication.synced_names) < electorate.majority
 
+    def set_option(self, node: str, name: str, value: str) -> None:
+        """Set a cluster option through `node`."""
+        pair = f'<nvpair id="{_OPTION_IDS.get(name, f"o-{name}")}" name="{name}" value="{value}"/>'
+        xml = f'<crm_config><cluster_property_set id="cib-bootstrap-options">{pair}</cluster_property_set></crm_config>'
+        self._modify(node, name, "crm_config", xml)
+
+    def set_stop_timeout(self, node: str, resource: str, timeout: str) -> None:
+        """Set the timeout of a resource's stop through `node`."""
+        self._modify(node, "timeout", "resources", f'<op id="{resource}-stop" timeout="{timeout}"/>')
+
+    def change_settings(self, node: str, following: Agreed) -> None:
+        """Ask for other settings through `node`."""
+        serial, request = self.new_request("settings")
+        self.ask(node, SettingsChange(serial=serial, request=request, next=following, force=False))
+
+    def _modify(self, node: str, purpose: str, section: str, xml: str) -> None:
+        serial, request = self.new_request(purpose)
+        change = protocol.CibChange(
+            serial=serial, request=request, client="simulated", kind="modify", section=section, xml=xml.encode(), allow_create=True
+        )
+        self.ask(node, change)
+
     def set_attribute(self, node: str, name: str, value: str | None, target: str) -> None:
         """Sets a transient attribute of the node `target` through `node`."""
         serial, request = self.new_request("attribute")
@@ -208,16 +243,12 @@ class PlannedCluster(SimulatedCluster):
         self._set_of_node(node, name, "maintenance", value)
 
     def _set_of_node(self, node: str, name: str, attribute: str, value: str) -> None:
-        serial, request = self.new_request(attribute)
         uuid = self.nodes[name].id
         xml = (
             f'<nodes><node id="{uuid}" uname="{name}"><instance_attributes id="nodes-{uuid}">'
             f'<nvpair id="nodes-{uuid}-{attribute}" name="{attribute}" value="{value}"/></instance_attributes></node></nodes>'
-        ).encode()
-        change = protocol.CibChange(
-            serial=serial, request=request, client="simulated", kind="modify", section="nodes", xml=xml, allow_create=True
         )
-        self.ask(node, change)
+        self._modify(node, attribute, "nodes", xml)
 
     def configure(self) -> None:
         """Loads the configuration through the first node that may write, again and again until it is acknowledged."""
@@ -235,14 +266,17 @@ class PlannedCluster(SimulatedCluster):
     # ---- time -----------------------------------------------------------------------------------------------------
 
     def _watch(self) -> None:
-        """Once a second, where the defence has arbiters or a watchdog."""
-        self._arbiter_rules.check_rights()
+        """Call the checkers that poll, once a second."""
+        if self.plan.recipe:
+            self._arbiter_rules.check_rights()
+        if self.plan.defence.watchdog or self.arbiters.models:
+            self._resets.poll()
+        self._serving_node.poll()
         self.world.after(SECOND, self._watch)
 
     def form(self) -> None:
         """All nodes start, and the cluster gets its configuration."""
-        if self.plan.recipe:
-            self.world.after(SECOND, self._watch)
+        self.world.after(SECOND, self._watch)
         for i, node in enumerate(self.nodes.values()):
             self.world.after(self.luck.randint(0, 1500) * MILLISECOND + i, node.boot)
         self.world.after(3 * SECOND, self.configure)
@@ -352,7 +386,7 @@ def _file(plan: SeedPlan, ids: dict[str, int]) -> Agreed:
             UdpLink(name=link, number=i, port=5405 + i, addresses={name: f"10.{i}.0.{number}" for name, number in ids.items()})
             for i, link in enumerate(LINKS)
         ),
-        engine=plan.engine,
+        engine="heartbeat" if plan.engine == "views" else plan.engine,
         token_ms=plan.token_ms,
         token_min_ms=plan.token_min_ms,
         quorum=quorum,
@@ -375,7 +409,7 @@ def _manager_settings(plan: SeedPlan, name: str, ids: dict[str, int]) -> Manager
         last_man_standing_ms=plan.defence.last_man_standing_ms,
         settings_digest="simulated",
         token_ms=plan.token_ms,
-        engine=plan.engine,
+        engine="heartbeat" if plan.engine == "views" else plan.engine,
     )
 
 

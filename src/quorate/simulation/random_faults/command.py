@@ -16,10 +16,10 @@ from quorate.simulation.mutants import MUTANTS
 from quorate.simulation.mutants_group import MUTANTS as GROUP_MUTANTS
 from quorate.simulation.mutants_group import hunt as hunt_group
 
-from . import who_serves
+from . import self_fencing, who_serves
 from .campaign import ENGINES, Progress, Run, hunt, run_seed
 from .pairs import run_pairs
-from .plan import RECIPES, SeedOutcome
+from .plan import RECIPES, SELF_FENCING_RECIPES, SeedOutcome
 from .scenarios import ALL_FAULTS, GENERAL_FAULTS
 
 GROUP_BUGS = {mutant.name: mutant for mutant in GROUP_MUTANTS}
@@ -37,6 +37,7 @@ class Chosen(msgspec.Struct, frozen=True, kw_only=True):
     mutant: str
     jobs: int
     lines: int
+    is_self_fencing: bool = False
 
     @property
     def numbers(self) -> range:
@@ -48,7 +49,10 @@ class Chosen(msgspec.Struct, frozen=True, kw_only=True):
         told = {
             "faults": "" if self.kinds == ALL_FAULTS else ",".join(self.kinds), "recipes": ",".join(self.recipes), "mutant": self.mutant
         }  # fmt: skip
-        return "".join(f" --{name} {value}" for name, value in told.items() if value)
+        if self.is_self_fencing:
+            told |= {"nodes": ",".join(map(str, self.sizes)), "engine": self.engine}
+            told["faults"] = "" if self.kinds == self_fencing.KINDS else told["faults"]
+        return " --self-fencing" * self.is_self_fencing + "".join(f" --{name} {value}" for name, value in told.items() if value)
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -68,10 +72,19 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "--first", type=int, default=1, metavar="SEED", help="the first seed, or the first run of --pairs (default 1)"
     )
-    parser.add_argument("--nodes", default="2,3,5", help="the possible numbers of nodes (default 2,3,5)")
-    parser.add_argument("--faults", default=",".join(ALL_FAULTS), help="the possible kinds of faults: " + ", ".join(ALL_FAULTS))
     parser.add_argument(
-        "--engine", choices=ENGINES, default="both", help="the group layer (default: every third seed on Corosync)"
+        "--self-fencing",
+        action="store_true",
+        help="test failover without a fence device: long cuts, pauses, slow stops, and options and arbiters that change meanwhile. "
+        f"It has more faults ({', '.join(self_fencing.SCRIPTS)}) and its own defences ({', '.join(SELF_FENCING_RECIPES)})",
+    )
+    parser.add_argument("--nodes", help="the possible numbers of nodes (default 2,3,5; with --self-fencing 2,3,4,5)")
+    parser.add_argument("--faults", help="the possible kinds of faults: " + ", ".join(ALL_FAULTS))
+    parser.add_argument(
+        "--engine",
+        choices=ENGINES,
+        default="both",
+        help="the group layer (default: every third seed on Corosync). views is a fast model, on which most seeds of --self-fencing run",
     )
     parser.add_argument("--replay", type=int, metavar="SEED", help="run one seed; a violation is printed with its trace")
     parser.add_argument(
@@ -92,32 +105,42 @@ def _parser() -> argparse.ArgumentParser:
 
 def _chosen(parser: argparse.ArgumentParser, options: argparse.Namespace) -> Chosen:
     """Ends with a sentence where nothing could be run, or not what was meant."""
+    is_self_fencing = options.self_fencing or (options.mutant in MUTANTS and MUTANTS[options.mutant].is_of_promises)
+    faults, defences = (self_fencing.KINDS, SELF_FENCING_RECIPES) if is_self_fencing else (ALL_FAULTS, RECIPES)
+    if options.self_fencing and (options.pairs or options.who_serves):
+        parser.error("--self-fencing cannot be combined with --pairs or --who-serves")
+    if options.engine == "views" and not is_self_fencing:
+        parser.error("--engine views needs --self-fencing")
+    if options.nodes is None:
+        options.nodes = "2,3,4,5" if is_self_fencing else "2,3,5"
     try:
         sizes = tuple(int(part) for part in options.nodes.split(","))
     except ValueError:
         parser.error(f"--nodes {options.nodes}: give numbers separated by commas, such as 2,3,5")
-    kinds = tuple(kind for kind in options.faults.split(",") if kind)
-    unknown = [kind for kind in kinds if kind not in ALL_FAULTS]
+    kinds = faults if options.faults is None else tuple(kind for kind in options.faults.split(",") if kind)
+    unknown = [kind for kind in kinds if kind not in faults]
     if unknown or not all(2 <= size <= 8 for size in sizes):
         parser.error(f"unknown faults {unknown}" if unknown else "sizes are 2 to 8")
     if not kinds:
-        parser.error(f"--faults {options.faults}: no fault is named; there are {', '.join(ALL_FAULTS)}")
+        parser.error(f"--faults {options.faults}: no fault is named; there are {', '.join(faults)}")
     if options.seeds is not None and options.seeds < 1 and options.replay is None:
         parser.error(f"--seeds {options.seeds}: nothing would be run; give a number from 1")
     if options.mutant and options.mutant not in MUTANTS and options.mutant not in GROUP_BUGS:
         parser.error(f"no mutant {options.mutant}; there are {', '.join((*MUTANTS, *GROUP_BUGS))}")
     recipes = tuple(name for name in options.recipes.split(",") if name)
-    if strange := [name for name in recipes if name not in RECIPES]:
-        parser.error(f"no defence {', '.join(strange)}; there are {', '.join(RECIPES)}")
+    if strange := [name for name in recipes if name not in defences]:
+        parser.error(f"no defence {', '.join(strange)}; there are {', '.join(defences)}")
     return Chosen(
         seeds=options.seeds, first=options.first, sizes=sizes, kinds=kinds, recipes=recipes, engine=options.engine,
-        mutant=options.mutant, jobs=options.jobs, lines=options.trace,
+        mutant=options.mutant, jobs=options.jobs, lines=options.trace, is_self_fencing=is_self_fencing,
     )  # fmt: skip
 
 
 def _with_recipes(parser: argparse.ArgumentParser, chosen: Chosen) -> Chosen:
     """Narrows the sizes and engines to those that all the named defences can have."""
-    if not chosen.recipes:
+    if chosen.is_self_fencing and not self_fencing.fitting_recipes(chosen.sizes, chosen.recipes):
+        parser.error(f"--nodes {','.join(map(str, chosen.sizes))}: no chosen defence of --self-fencing has so many nodes")
+    if not chosen.recipes or chosen.is_self_fencing:
         return chosen
     sizes = tuple(size for size in chosen.sizes if all(size in RECIPES[name].sizes for name in chosen.recipes))
     if not sizes or chosen.engine == "corosync":
@@ -130,7 +153,10 @@ def _as_hunted(chosen: Chosen) -> Chosen:
     """The options under which a planted bug is hunted, so that the seed that has caught it shows it again."""
     planted = MUTANTS[chosen.mutant]
     kinds = planted.kinds or GENERAL_FAULTS
-    return msgspec.structs.replace(chosen, kinds=kinds, sizes=planted.sizes or chosen.sizes, engine="heartbeat")
+    engine = "views" if planted.is_of_promises else "heartbeat"
+    return msgspec.structs.replace(
+        chosen, kinds=kinds, sizes=planted.sizes or chosen.sizes, engine=engine, is_self_fencing=planted.is_of_promises
+    )
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -149,8 +175,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
         return _mutants((chosen.mutant,), chosen)
     chosen = _as_hunted(chosen) if chosen.mutant else _with_recipes(parser, chosen)
     run = functools.partial(
-        run_seed, sizes=chosen.sizes, kinds=chosen.kinds, mutant=chosen.mutant, engine=chosen.engine, recipes=chosen.recipes or None
-    )
+        run_seed, sizes=chosen.sizes, kinds=chosen.kinds, mutant=chosen.mutant, engine=chosen.engine, recipes=chosen.recipes or None,
+        is_self_fencing=chosen.is_self_fencing,
+    )  # fmt: skip
     if options.replay is not None:
         return _replay(run, options.replay, chosen)
     return _campaign(run, chosen)
@@ -163,12 +190,13 @@ def tell(outcome: SeedOutcome, lines: int, chosen: str) -> None:
     print(
         f"seed {outcome.seed}: {plan.size} nodes on {plan.engine}, no-quorum-policy {plan.policy}, "
         f"{'fencing' if plan.stonith else 'no fencing'}{', defence ' if plan.recipe else ''}{plan.recipe}, "
-        f"token {token} ms, faults {' '.join(plan.kinds)}"
+        f"{f'failover-time {plan.failover_time}, ' if plan.failover_time else ''}token {token} ms, faults {' '.join(plan.kinds)}"
     )
-    for line in outcome.trace[-lines:]:
+    for line in outcome.trace[-lines:] if lines else ():
         print("   ", line)
     print(f"seed {outcome.seed}: VIOLATION {outcome.violation}")
-    print(f"replay: quorate simulate --nodes {plan.size} --engine {plan.engine}{chosen} --replay {outcome.seed}")
+    narrowed = "" if plan.rounds else f" --nodes {plan.size} --engine {plan.engine}"
+    print(f"replay: quorate simulate{narrowed}{chosen} --replay {outcome.seed}", flush=True)
 
 
 def _replay(run: Run, seed: int, chosen: Chosen) -> int:

@@ -11,7 +11,7 @@ from collections import Counter
 
 import msgspec
 
-from quorate.model.arbiters import Arbiter, Nature
+from quorate.model.arbiters import NATURES, Arbiter, Nature
 
 WATCHDOG_MS = 15_000
 
@@ -20,7 +20,7 @@ class Recipe(msgspec.Struct, frozen=True, kw_only=True):
     """A named defence against split brain.
 
     `stonith`: fencing is on, by a power switch, or with `watchdog_wait_s` (stonith-watchdog-timeout) by the watchdogs alone. `watchdog`:
-    every node has one. `text`: for the page.
+    every node has one. `is_device_dead`: the power switch fails until the faults are over. `text`: for the page.
     """
 
     name: str
@@ -31,6 +31,7 @@ class Recipe(msgspec.Struct, frozen=True, kw_only=True):
     stonith: bool = True
     watchdog: bool = False
     watchdog_wait_s: int = 0
+    is_device_dead: bool = False
     tie_breaker: bool = False
     last_man_standing_ms: int = -1
     sizes: tuple[int, ...] = (2,)
@@ -42,11 +43,23 @@ class Recipe(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def is_exclusive(self) -> bool:
         """Two owners are excluded: by power, or by a right that one side at a time has and that lapses."""
-        return self.stonith or (self.watchdog and (self.votes or self.tie_breaker))
+        return self.stonith or self.self_fences
+
+    @property
+    def self_fences(self) -> bool:
+        """Whether the nodes have a feeder, and only one partition can have quorum."""
+        return (self.watchdog or self.votes) and not self.two_node
+
+
+def location(kind: str, number: int = 1) -> dict[str, str]:
+    """Return the options that say where a voting arbiter of this kind is."""
+    if kind == "disk":
+        return {"device": f"/dev/quorum{number}"}
+    return {"url": f"https://{kind}{number}.example.net:5480", "token_file": "/token"}
 
 
 def _arbiter(kind: str, *, hold: bool = False, **options: str) -> Arbiter:
-    return Arbiter(name=kind, kind=kind, hold=hold, options=options)
+    return Arbiter(name=kind, kind=kind, hold=hold, options=location(kind) if NATURES[kind] is Nature.VOTE else options)
 
 
 _GATE = _arbiter("reference", addresses="192.0.2.1")
@@ -70,7 +83,7 @@ RECIPES: dict[str, Recipe] = {
         Recipe(
             name="lock-eager",
             text="lock service asked three times a second, watchdog, no power switch",
-            arbiters=(Arbiter(name="lock", kind="lock", interval_ms=300, timeout_ms=3_000),),
+            arbiters=(Arbiter(name="lock", kind="lock", interval_ms=300, timeout_ms=3_000, options=location("lock")),),
             stonith=False,
             watchdog=True,
         ),
@@ -127,6 +140,19 @@ RECIPES: dict[str, Recipe] = {
     )
 }
 
+_LOCK = (_arbiter("lock"),)
+SELF_FENCING_RECIPES: dict[str, Recipe] = {  # those of `--self-fencing`
+    recipe.name: recipe
+    for recipe in (
+        *(RECIPES[name] for name in ("lock-lapse", "disk-lapse", "watchdog", "lock", "fencing")),
+        Recipe(name="lock-feeder", text="lock service, no watchdog, no fence device", arbiters=_LOCK, stonith=False),
+        Recipe(name="lock-dead-device", text="lock service, watchdog, dead device", arbiters=_LOCK, watchdog=True, is_device_dead=True),
+        Recipe(name="majority-lapse", text="watchdogs, no fence device", stonith=False, watchdog=True, sizes=(3, 4, 5)),
+        Recipe(name="majority-dead-device", text="watchdogs, dead device", watchdog=True, is_device_dead=True, sizes=(3, 4, 5)),
+        Recipe(name="four-lock", text="lock service, watchdogs, no fence device", arbiters=_LOCK, stonith=False, watchdog=True, sizes=(4,)),
+    )
+}
+
 
 class SeedPlan(msgspec.Struct, frozen=True, kw_only=True):
     """What one seed does. `kinds`: the fault kinds that it draws from (swarm: a random subset of all)."""
@@ -138,14 +164,23 @@ class SeedPlan(msgspec.Struct, frozen=True, kw_only=True):
     policy: str
     token_ms: int = 1000
     token_min_ms: int = 0  # 0: the token does not adapt
-    engine: str = "heartbeat"
+    engine: str = "heartbeat"  # "views": the fast model of the heartbeat engine
     stonith: bool = True
     recipe: str = ""  # of `recipes`; empty: as the rest says
     in_order: bool = False  # `kinds` once each, as they stand, the next while the one before works
+    rounds: int = 0  # of `--self-fencing`: how many of `kinds` happen; 0: the plan is not of that campaign
+    failover_time: str = ""  # the option; "": it is not set, as in an upgraded cluster
 
     @property
     def defence(self) -> Recipe:
-        return RECIPES[self.recipe] if self.recipe else Recipe(name="", text="", two_node=self.two_node)
+        if not self.recipe:
+            return Recipe(name="", text="", two_node=self.two_node)
+        return RECIPES.get(self.recipe) or SELF_FENCING_RECIPES[self.recipe]
+
+    @property
+    def changes_options(self) -> bool:
+        """Whether `stonith` and `policy` may hold at the beginning only."""
+        return self.rounds > 0 and self.defence.self_fences
 
     @property
     def is_exclusive(self) -> bool:
@@ -153,7 +188,7 @@ class SeedPlan(msgspec.Struct, frozen=True, kw_only=True):
 
         Without fencing this needs a right that one side at a time has, and that ends by itself.
         """
-        lapses = bool(self.recipe) and self.defence.is_exclusive and self.policy in ("stop", "suicide")
+        lapses = bool(self.recipe) and self.defence.is_exclusive and self.policy != "ignore"
         return self.stonith or lapses
 
     @property
@@ -252,16 +287,18 @@ def simulated_configuration(
     return SimulatedConfiguration(xml=xml, exclusive=frozenset(exclusive), wanted=wanted)
 
 
-def one_service(names: list[str], *, stonith: bool) -> SimulatedConfiguration:
-    """A single service and the fence device: for measuring."""
-    parts = [_power(names), _primitive("service1", 10)]
-    xml = _document(names, parts, [], "stop", stonith, False, 100)
+def one_service(
+    names: list[str], *, stonith: bool, policy: str = "stop", watchdog_wait_s: int = 0, failover_time: str = ""
+) -> SimulatedConfiguration:
+    """Return a configuration with a single service. It has the fence device, unless the watchdogs are one."""
+    parts = [*([] if watchdog_wait_s else [_power(names)]), _primitive("service1", 10)]
+    xml = _document(names, parts, [], policy, stonith, False, 100, watchdog_wait_s, failover_time)
     return SimulatedConfiguration(xml=xml, exclusive=frozenset({"service1"}), wanted={"service1": 1})
 
 
 def _document(
     names: list[str], parts: list[str], constraints: list[str], policy: str, stonith: bool, accepted: bool, stickiness: int,
-    watchdog_wait_s: int = 0,
+    watchdog_wait_s: int = 0, failover_time: str = "",
 ) -> bytes:  # fmt: skip
     nodes = "".join(f'<node id="{i + 1}" uname="{name}"/>' for i, name in enumerate(names))
     return (
@@ -275,6 +312,7 @@ def _document(
             if watchdog_wait_s
             else ""
         )
+        + (f'<nvpair id="o-failover-time" name="failover-time" value="{failover_time}"/>' if failover_time else "")
         + '<nvpair id="o-fatal" name="start-failure-is-fatal" value="false"/>'
         '<nvpair id="o-deadtime" name="dc-deadtime" value="10s"/>'
         + f"</cluster_property_set></crm_config><nodes>{nodes}</nodes><resources>{''.join(parts)}</resources>"

@@ -309,6 +309,14 @@ _SCENARIOS = {
 TROUBLES = _OF_THE_TABLE | _SCENARIOS
 
 
+def strike(cluster: PlannedCluster, kind: str) -> None:
+    """Let a trouble of this kind happen, and count it if it did."""
+    told = TROUBLES[kind].strike(cluster, cluster.luck)
+    if told:
+        cluster.outcome.faults[kind] += 1
+        cluster.world.note("fault", f"{kind}: {told}")
+
+
 def _needing(needs: Needs) -> tuple[str, ...]:
     return tuple(name for name, trouble in TROUBLES.items() if trouble.needs is needs)
 

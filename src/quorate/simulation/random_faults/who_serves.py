@@ -1,7 +1,8 @@
 """Who serves, and after how long: each named defence in a few situations of two nodes, as a table for people.
 
-Each cell is ten runs (`--seeds`), of which the longest time counts: a token of one second, agents and devices that take well below a
-second, but for the last situation. `quorate simulate --who-serves` prints it; docs/split-brain.md holds what it prints.
+The cluster is a new one (`failover-time=auto`). Each cell is ten runs (`--seeds`), of which the longest time counts: a token of one second,
+agents and devices that take well below a second, but for the last situation.
+`quorate simulate --who-serves` prints it; docs/split-brain.md holds what it prints.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ import itertools
 from collections.abc import Callable, Sequence
 
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.promises import AUTO
 from quorate.simulation.faults.nodes import PowerCut, StopProcess
 from quorate.simulation.faults.surroundings import ArbiterCut, ArbiterDown, DeviceTrouble, Partition
 
@@ -81,7 +83,7 @@ SITUATIONS: dict[str, Callable[[PlannedCluster, str], None]] = {
 def outcome(recipe: str, situation: str, seed: int) -> tuple[str, int]:
     """Who serves in the end, and for how many seconds nobody did. Of two nodes one at least must be left alone."""
     cluster = PlannedCluster(seed, plan_of((recipe, ())))
-    cluster.configuration = one_service(sorted(cluster.nodes), stonith=RECIPES[recipe].stonith)
+    cluster.configuration = one_service(sorted(cluster.nodes), stonith=RECIPES[recipe].stonith, failover_time=AUTO)
     cluster.form()
     cluster.in_trouble = True
     cluster.world.run_until(cluster.world.now + SETTLED_S * SECOND)

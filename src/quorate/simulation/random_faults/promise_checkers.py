@@ -1,0 +1,236 @@
+"""The rules about self-fencing: a promise is kept, and no node is reset or fenced that should have been left alone."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+
+import msgspec
+
+from quorate.core import effects as fx
+from quorate.core.promises.table import PromiseTable, decode_table
+from quorate.model.ids import MILLISECOND, SECOND
+from quorate.simulation.cluster import SimulatedCluster
+from quorate.simulation.ground_truth import DISK_DELAY_NS
+from quorate.simulation.node import SimulatedNode
+from quorate.simulation.observers import Observer
+from quorate.simulation.world import Violation
+
+from .plan import SeedPlan
+
+RENEWAL_NS = 3 * SECOND  # a node that is in touch with a majority for so long has been renewed in this time
+FEEDING_NS = SECOND  # the watchdog strikes up to one turn of the feeder early, and the feeder hears of a stop one turn late
+CALM_NS = 10 * SECOND  # by then a grant that is always held has followed the service
+RETRIES_NS = 2 * SECOND  # the serving node survives a new fence device that refuses for so long (docs/fencing.md)
+
+
+def _is_awake(node: SimulatedNode, now: int) -> bool:
+    return node.manager is not None and all(process.alive and process.stopped_until <= now for process in node.processes.values())
+
+
+def _is_same_view(node: SimulatedNode, other: SimulatedNode) -> bool:
+    mine, theirs = (each.manager.situation.view if each.manager is not None else None for each in (node, other))
+    return mine is not None and theirs is not None and mine.id == theirs.id
+
+
+class PromiseChecker(Observer):
+    """Checks that a node owes what it has stated, and starts nothing without the watchdog that it has promised."""
+
+    def __init__(self, cluster: SimulatedCluster) -> None:
+        self._cluster = cluster
+        self._tables: dict[str, PromiseTable] = {}  # what is on each node's disk
+
+    def stored_promises(self, node: str) -> None:
+        tables = self._tables
+        tables[node] = decode_table(self._cluster.nodes[node].machine.disk.promises)
+        for name, own in tables.items():
+            records = [table.records[name] for table in tables.values() if name in table.records]
+            latest = max(records, key=lambda record: record.version, default=None)
+            if latest is not None and not latest.is_assumed and own.owed.reason != "left-serving" and not own.owed.covers(latest.promise):
+                raise Violation("promise-not-owed", f"{name} has stated {latest.promise}, and its disk has {own.owed}")
+
+    def came_to_life(self, node: str, resource: str) -> None:
+        starter = self._cluster.nodes[node]
+        terms = starter.feeder.terms
+        if terms is not None and terms.owed.off_ms and terms.owed.has_watchdog and not starter.feeder.is_armed:
+            raise Violation("started-unarmed", f"{node} starts {resource} without the watchdog that it has promised")
+
+
+class ResetChecker(Observer):
+    """Checks that a node self-fences only if it may run a service and was not renewed in time.
+
+    It must self-fence if its services were failed over during a pause, and it meets the new owner. Call `poll` once a second."""
+
+    def __init__(self, cluster: SimulatedCluster, exclusive: frozenset[str]) -> None:
+        self._cluster, self._exclusive = cluster, exclusive
+        self._started: dict[str, set[str]] = {name: set() for name in cluster.nodes}  # not stopped since; membership only
+        self._busy_at = dict.fromkeys(cluster.nodes, 0)  # when a node last ran a service, or could not know that it ran none
+        self._in_touch_since: dict[str, int] = {}
+        self._renewed_after: dict[str, int] = {}  # each node's last renewal was not before this time
+        self._has_overslept: set[str] = set()  # paused in this boot while no watchdog ran; membership only
+        self._overtaken: dict[str, str] = {}  # such a node -> the node that has started one of its services meanwhile
+
+    def orders(self, node: str, effect: fx.RunAgent | fx.RunFenceAgent) -> None:
+        if isinstance(effect, fx.RunAgent) and effect.operation == "start":
+            self._busy_at[node] = self._cluster.world.now
+
+    def came_to_life(self, node: str, resource: str) -> None:
+        self._started[node].add(resource)
+        if resource in self._exclusive:
+            self._overtaken |= {owner: node for owner in self._cluster.owners(resource) if owner != node and owner in self._has_overslept}
+
+    def ended(self, node: str, effect: fx.RunAgent, rc: int) -> None:
+        if effect.operation == "stop" and rc == 0:
+            self._started[node].discard(effect.resource)
+            self._busy_at[node] = self._cluster.world.now
+        elif effect.operation != "monitor":
+            self._started[node].add(effect.resource)
+
+    def paused(self, node: str, *, with_watchdog: bool, with_clock: bool) -> None:
+        if with_watchdog or not self._cluster.nodes[node].feeder.is_armed:
+            self._has_overslept.add(node)
+
+    def troubled(self, nodes: Collection[str]) -> None:
+        self._in_touch_since.clear()
+        for name in nodes:
+            if not _is_awake(self._cluster.nodes[name], self._cluster.world.now):
+                self._busy_at[name] = max(self._cluster.world.now, self._cluster.nodes[name].manager_process.stopped_until)
+
+    def lost_power(self, node: str) -> None:
+        self._started[node].clear()
+        self._has_overslept.discard(node)
+        self._renewed_after.pop(node, None)
+        self._overtaken.pop(node, None)
+
+    def poll(self) -> None:
+        now = self._cluster.world.now
+        for name, node in self._cluster.nodes.items():
+            if node.machine.agents or not _is_awake(node, now):
+                self._busy_at[name] = max(self._busy_at[name], now + SECOND)
+            if not self._is_in_touch(node, now):
+                self._in_touch_since.pop(name, None)
+            elif now - self._in_touch_since.setdefault(name, now) >= RENEWAL_NS:
+                self._renewed_after[name] = now - RENEWAL_NS
+        for name, other in list(self._overtaken.items()):
+            self._check_overtaken(name, other)
+
+    def _check_overtaken(self, name: str, other: str) -> None:
+        node = self._cluster.nodes[name]
+        if not node.machine.services:
+            del self._overtaken[name]
+        elif node.manager is not None and node.manager.situation.synced and _is_same_view(node, self._cluster.nodes[other]):
+            raise Violation("not-self-fenced", f"{other} has started a service of {name}, which has joined it and still runs that service")
+
+    def _is_in_touch(self, node: SimulatedNode, now: int) -> bool:
+        """Return whether the members that answer this node, and the arbiters that grant to one of them, have a majority."""
+        cluster, manager = self._cluster, node.manager
+        if manager is None or not _is_awake(node, now) or now - cluster.network.last_fault_at < SECOND:
+            return False
+        view, electorate = manager.situation.view, manager.electorate
+        if view is None or electorate.former is not None or not manager.situation.rights.quorate:
+            return False
+        members = tuple(
+            name
+            for name, other in cluster.nodes.items()
+            if _is_same_view(node, other) and _is_awake(other, now) and not (cluster.network.has_cuts() and self._are_parted(node, other))
+        )
+        votes = electorate.count(members)
+        if votes < electorate.needed and len(members) == len(view.nodes):
+            for line in manager.arbitration_inputs.arbitration.lines:
+                model = cluster.arbiters.model_of(line.arbiter)
+                answers = not model.is_down and not model.slow_ns and model.holder not in model.cut
+                votes += line.arbiter.weight * (line.votes and answers and any(model.holds(name, now) for name in members))
+        return votes >= electorate.needed
+
+    def _are_parted(self, node: SimulatedNode, other: SimulatedNode) -> bool:
+        return any(self._cluster.network.unreachable_since(*way) is not None for way in ((node.id, other.id), (other.id, node.id)))
+
+    def self_fenced(self, node: str, cause: str) -> None:
+        reset, now = self._cluster.nodes[node], self._cluster.world.now
+        if reset.is_paused or reset.gave_up or reset.departed or reset.feeder.state is None:
+            return  # nobody feeds the watchdog
+        promise = reset.feeder.state.report.enforced
+        is_idle = not self._started[node] and not reset.machine.agents and now - self._busy_at[node] > FEEDING_NS
+        if is_idle and not promise.resets_when_idle:
+            raise Violation("idle-reset", f"{node} runs no service, and is reset: {cause}")
+        renewed_after = self._renewed_after.get(node)
+        if renewed_after is not None and now < renewed_after + promise.off_ms * MILLISECOND - FEEDING_NS:
+            raise Violation("early-reset", f"{node} was renewed within {(now - renewed_after) // SECOND} s, and is reset: {cause}")
+
+    def reported(self, node: str, report: fx.Report) -> None:
+        if report.code == "taken-for-off" and node not in self._has_overslept and self._started[node]:
+            raise Violation("taken-for-off", f"the others have taken {node} for off, and it runs {report.fields['resources']}")
+
+
+class _Survivor(msgspec.Struct, frozen=True):
+    node: str
+    services: frozenset[str]
+
+
+class ServingNodeChecker(Observer):
+    """Checks that the serving node of a pair survives a cut of the heartbeats, if nothing else is wrong. Call `poll` once a second."""
+
+    def __init__(self, cluster: SimulatedCluster, plan: SeedPlan, unsettled: Callable[[], str]) -> None:
+        self._cluster, self._unsettled = cluster, unsettled
+        self._is_promised = plan.size == 2 and not plan.defence.tie_breaker and plan.engine != "corosync"
+        self._survivor: _Survivor | None = None
+        self._disturbed_at = 0
+        self._first_attempt_at: int | None = None  # of a fencing since the cut
+        self._is_device_new = True
+
+    def came_to_life(self, node: str, resource: str) -> None:
+        self._disturbed_at = self._cluster.world.now
+
+    def troubled(self, nodes: Collection[str]) -> None:
+        now = self._cluster.world.now
+        if self._survivor is None and self._is_promised and now - self._disturbed_at >= CALM_NS:
+            self._survivor, self._first_attempt_at = self._serving_at_cut(now), None
+        elif self._survivor is not None and self._survivor.node in nodes:
+            self._survivor = None
+        self._disturbed_at = now
+
+    def _serving_at_cut(self, now: int) -> _Survivor | None:
+        """Return the one node that serves, if a healthy cluster at rest was cut in this instant."""
+        cluster = self._cluster
+        first, second = cluster.nodes.values()
+        ways = ((first.id, second.id), (second.id, first.id))
+        if any(cluster.network.unreachable_since(*way) != now for way in ways) or not self._is_healthy(first, second) or self._unsettled():
+            return None
+        for node, other in ((first, second), (second, first)):
+            if node.machine.services.keys() > other.machine.services.keys():
+                return _Survivor(node.name, frozenset(node.machine.services))
+        return None
+
+    def _is_healthy(self, *nodes: SimulatedNode) -> bool:
+        cluster, now = self._cluster, self._cluster.world.now
+        arbiters = cluster.arbiters.models.values()
+        if len(arbiters) > 1 or any(model.is_down or model.slow_ns or model.cut or model.says for model in arbiters):
+            return False
+        if any(model.clock(now) < model.closed_until for model in arbiters) or cluster.agent_faults.fail or cluster.agent_faults.slow:
+            return False
+        return all(_is_awake(node, now) and not node.machine.disk.is_full and node.machine.disk.delay_ns == DISK_DELAY_NS for node in nodes)
+
+    def poll(self) -> None:
+        if self._survivor is not None and not self._is_healthy(self._cluster.nodes[self._survivor.node]):
+            self._survivor = None
+
+    def fences(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
+        """Without an arbiter, the serving node wins the race only if the fence device works before its retries end."""
+        device, now = self._cluster.power_switch, self._cluster.world.now
+        if self._first_attempt_at is None:
+            self._first_attempt_at = now
+        may_refuse = self._is_device_new and now - self._first_attempt_at < RETRIES_NS
+        if device.lie or (not self._cluster.arbiters.voting and (device.hang or (device.fail and not may_refuse))):
+            self._survivor = None
+
+    def takes_power(self, by: str, target: str, ordered: int) -> None:
+        self._is_device_new = False
+        self._check(target, f"is fenced by {by}")
+
+    def self_fenced(self, node: str, cause: str) -> None:
+        self._check(node, f"is reset: {cause}")
+
+    def _check(self, node: str, what: str) -> None:
+        self.poll()
+        survivor = self._survivor
+        if survivor is not None and survivor.node == node and self._cluster.nodes[node].machine.services.keys() >= survivor.services:
+            raise Violation("serving-node-fenced", f"only the heartbeats are cut, and {node}, which serves, {what}")

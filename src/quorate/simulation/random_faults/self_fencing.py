@@ -1,0 +1,432 @@
+"""The runs of `quorate simulate --self-fencing`: failover by a lost node's promise, under faults that last longer than the waits.
+
+A run has one service and a few rounds. Each round begins a script or an ordinary fault, often while the one before still goes on. A script
+is a generator that yields how long it waits. The rules are in docs/decisions/0500-self-fencing-promises.md.
+"""
+
+from __future__ import annotations
+
+import functools
+import random
+from collections.abc import Callable, Iterator, Sequence
+
+import msgspec
+
+from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.promises import AUTO, CLEAN_STOP, COMPATIBLE
+from quorate.model.settings.agreed import agreed_in
+from quorate.simulation.faults import Fault
+from quorate.simulation.faults.nodes import (
+    KillManager,
+    Pause,
+    PowerCut,
+    SlowDisk,
+    SlowStops,
+    StopProcess,
+    WatchdogMissing,
+)
+from quorate.simulation.faults.surroundings import DeviceTrouble, OneWayCut, Partition
+
+from .cluster import PlannedCluster
+from .plan import SELF_FENCING_RECIPES, Recipe, SeedPlan, location
+from .scenarios import strike
+
+SERVICE = "service1"
+ENGINE_WEIGHTS = {"views": 95, "heartbeat": 3, "corosync": 2}  # a seed with packets costs about four times as much
+LEASE_NS = 9 * SECOND  # until an arbiter grants to another node
+Steps = Iterator[int]
+Script = Callable[[PlannedCluster, random.Random], Steps]
+
+
+# ---- what the scripts do ----------------------------------------------------------------------------------------------
+
+
+def _ms(rng: random.Random, low: int, high: int) -> int:
+    return rng.randint(low, high) * MILLISECOND
+
+
+def _failover_ns(cluster: PlannedCluster) -> int:
+    """Return how long a failover takes at most, by the promises that the nodes owe now."""
+    promised_ms = (node.manager.promises.owed.off_ms for node in cluster.nodes.values() if node.manager is not None)
+    lease_ns = LEASE_NS if cluster.arbiters.voting else 0
+    return max([7_000, *promised_ms]) * MILLISECOND + 2 * cluster.plan.token_ms * MILLISECOND + lease_ns + 3 * SECOND
+
+
+def _serving(cluster: PlannedCluster, rng: random.Random) -> str:
+    return rng.choice(cluster.owners(SERVICE) or sorted(cluster.nodes))
+
+
+def _other(cluster: PlannedCluster, rng: random.Random, node: str) -> str:
+    return rng.choice([name for name in sorted(cluster.nodes) if name != node])
+
+
+def _inject(cluster: PlannedCluster, fault: Fault) -> None:
+    cluster.world.note("fault", repr(fault))
+    fault.inject(cluster)
+
+
+def _cut_from_arbiters(cluster: PlannedCluster, *nodes: str) -> None:
+    """Let exactly these nodes not reach the arbiters."""
+    if cluster.arbiters.models:
+        cluster.world.note("fault", f"{' '.join(nodes) or 'no node'} is cut from the arbiters")
+        cluster.excuse()
+    for model in cluster.arbiters.models.values():
+        model.cut = set(nodes)
+
+
+def _isolate(cluster: PlannedCluster, *nodes: str) -> None:
+    _inject(cluster, Partition.around(cluster, nodes))
+    _cut_from_arbiters(cluster, *nodes)
+
+
+def _heal(cluster: PlannedCluster) -> None:
+    cluster.world.note("fault", "the network heals")
+    Partition.of_all(cluster).mend(cluster)
+    _cut_from_arbiters(cluster)
+
+
+def _half_with(cluster: PlannedCluster, rng: random.Random, node: str) -> list[str]:
+    return [node, *rng.sample([name for name in sorted(cluster.nodes) if name != node], len(cluster.nodes) // 2 - 1)]
+
+
+def _reboot(cluster: PlannedCluster, rng: random.Random, node: str) -> None:
+    _inject(cluster, PowerCut(node=node, ns=_ms(rng, 500, 3_000)))
+
+
+# name -> the value under which a node promises less, and the one under which it promises more
+_OPTIONS = {
+    "maintenance-mode": (("true",), ("false",)),
+    "maintenance": (("true",), ("false",)),
+    "no-quorum-policy": (("freeze", "demote"), ("stop",)),
+    "stop-timeout": (("45s",), ("5s", "20s")),
+    "failover-time": ((CLEAN_STOP, COMPATIBLE, "40s"), (AUTO, "13s")),
+    "stonith-enabled": (("true",), ("false",)),
+}
+
+
+def _set(cluster: PlannedCluster, by: str, name: str, value: str, target: str) -> None:
+    """Change an option through the node `by`. `target` is the node whose maintenance is meant."""
+    if not cluster.plan.changes_options and name in ("stonith-enabled", "no-quorum-policy"):
+        return  # only the fence device keeps these nodes apart
+    if name == "stonith-enabled" and cluster.plan.defence.watchdog_wait_s:
+        value = "false" if value == "true" else "true"
+    cluster.world.note("admin", f"{name}={value} through {by}{f', for {target}' if name == 'maintenance' else ''}")
+    if name == "maintenance":
+        cluster.set_maintenance(by, target, value)
+    elif name == "stop-timeout":
+        cluster.set_stop_timeout(by, SERVICE, value)
+    else:
+        cluster.set_option(by, name, value)
+
+
+def _draw_option(rng: random.Random) -> tuple[str, str, str]:
+    """Return an option, a value that weakens promises, and one that strengthens them."""
+    name = rng.choice(list(_OPTIONS))
+    weaker, stronger = _OPTIONS[name]
+    return name, rng.choice(weaker), rng.choice(stronger)
+
+
+def restore_options(cluster: PlannedCluster, by: str) -> None:
+    """End all maintenance, and take back the options under which the service may not be started."""
+    cluster.set_option(by, "maintenance-mode", "false")
+    cluster.set_option(by, "no-quorum-policy", cluster.plan.policy)
+    cluster.set_option(by, "stonith-enabled", str(cluster.plan.stonith).lower())
+    for name in sorted(cluster.nodes):
+        cluster.set_maintenance(by, name, "false")
+
+
+# ---- the scripts ------------------------------------------------------------------------------------------------------
+
+
+def long_cut(cluster: PlannedCluster, rng: random.Random) -> Steps:
+    """The serving node is cut off for up to several waits: alone, with half of the nodes, in one direction, or from one node only."""
+    node, shape = _serving(cluster, rng), rng.random()
+    others = [name for name in sorted(cluster.nodes) if name != node]
+    if shape < 0.4:
+        _isolate(cluster, node)
+    elif shape < 0.7:
+        _inject(cluster, Partition.around(cluster, _half_with(cluster, rng, node)))
+    else:
+        ways = [(node, other) for other in rng.sample(others, rng.randint(1, len(others)))]
+        _inject(cluster, OneWayCut(ways=tuple(ways if rng.random() < 0.5 else [(other, node) for node, other in ways])))
+    yield int(_failover_ns(cluster) * rng.choice((0.2, 0.5, 0.8, 1.2, 3)) * rng.uniform(0.8, 1.2))
+    _heal(cluster)
+
+
+def calm_cut(cluster: PlannedCluster, rng: random.Random) -> Steps:
+    """After a calm time only the heartbeats are cut, and the fence device may refuse for a moment."""
+    yield 11 * SECOND
+    if rng.random() < 0.5:
+        _inject(cluster, DeviceTrouble(fail=1.0, ns=cluster.plan.token_ms * MILLISECOND + _ms(rng, 300, 2_000)))
+    _inject(cluster, Partition.around(cluster, _half_with(cluster, rng, _serving(cluster, rng))))
+    yield _failover_ns(cluster)
+    _heal(cluster)
+
+
+def slow_stop(cluster: PlannedCluster, rng: random.Random) -> Steps:
+    """Stops take long, or time out, while the serving node is cut off."""
+    _inject(cluster, SlowStops(stop_ns=rng.choice((4, 12, 19, 19, 60)) * SECOND))
+    yield from long_cut(cluster, rng)
+    cluster.agent_faults.stop_ns = 0
+
+
+def option_while_lost(cluster: PlannedCluster, rng: random.Random) -> Steps:
+    """The serving node is lost with a weak promise. Then the others get options that ask for a stronger one, and may reboot."""
+    node, (name, weaker, stronger) = _serving(cluster, rng), _draw_option(rng)
+    _set(cluster, node, name, weaker, node)
+    yield _ms(rng, 1_000, 3_000)
+    _isolate(cluster, node)
+    yield _ms(rng, 0, 15_000)
+    _set(cluster, _other(cluster, rng, node), name, stronger, node)
+    for other in sorted(cluster.nodes.keys() - {node}) if rng.random() < 0.2 else ():
+        yield _ms(rng, 1_000, 8_000)
+        _reboot(cluster, rng, other)
+    yield _failover_ns(cluster) + _ms(rng, 0, 40_000)
+    _heal(cluster)
+
+
+def option_at_cut(cluster: PlannedCluster, rng: random.Random) -> Steps:
+    """An option changes back and forth, often on slow disks, and the serving node is cut off right before or after a change."""
+    node, (name, *values) = _serving(cluster, rng), _draw_option(rng)
+    longest_ms = rng.choice((10, 300, 2_500))
+    if longest_ms > 10:
+        _inject(cluster, SlowDisk(nodes=tuple(cluster.nodes), write_ns=(MILLISECOND, longest_ms * MILLISECOND // 4), ns=15 * SECOND))
+    changes = rng.randint(1, 4)
+    cut_before = rng.randint(changes - 1, changes)
+    for number in range(changes + 1):
+        if number == cut_before:
+            _isolate(cluster, node)
+        if number < changes:
+            _set(cluster, node if rng.random() < 0.7 else _other(cluster, rng, node), name, values[number % 2], node)
+            yield rng.randint(0, longest_ms * MILLISECOND)
+    yield _failover_ns(cluster) + _ms(rng, 0, 5_000)
+    _heal(cluster)
+
+
+def option_alone(cluster: PlannedCluster, rng: random.Random) -> Steps:
+    """A partition that has quorum by a grant changes an option at the moment at which it loses the arbiter."""
+    node, (name, weaker, _) = _serving(cluster, rng), _draw_option(rng)
+    half = _half_with(cluster, rng, node)
+    _inject(cluster, Partition.around(cluster, half))
+    yield _failover_ns(cluster)
+    is_cut_first = rng.random() < 0.6
+    if is_cut_first:
+        _cut_from_arbiters(cluster, *half)
+    _set(cluster, node, name, weaker, node)
+    yield _ms(rng, 0, 100)
+    _cut_from_arbiters(cluster, *half)
+    yield _failover_ns(cluster) + _ms(rng, 0, 5_000)
+    _heal(cluster)
+
+
+def grant_swings(cluster: PlannedCluster, rng: random.Random) -> Steps:
+    """The heartbeats stay cut, and the grant goes back and forth between two halves. Stops are slow."""
+    half = _half_with(cluster, rng, _serving(cluster, rng))
+    halves = (half, sorted(cluster.nodes.keys() - set(half)))
+    _inject(cluster, SlowStops(stop_ns=rng.choice((1, 12, 19)) * SECOND))
+    _inject(cluster, Partition.around(cluster, half))
+    for turn in range(rng.randint(2, 3)):
+        yield int(_failover_ns(cluster) * rng.choice((0.5, 1, 1, 1)))
+        _cut_from_arbiters(cluster, *halves[turn % 2])
+        if rng.random() < 0.2:
+            node = rng.choice(sorted(cluster.nodes))
+            _inject(cluster, KillManager(node=node) if rng.random() < 0.5 else PowerCut(node=node, ns=2 * SECOND))
+    yield _failover_ns(cluster)
+    cluster.agent_faults.stop_ns = 0
+    _heal(cluster)
+
+
+def rival_lineages(cluster: PlannedCluster, rng: random.Random) -> Steps:
+    """One half changes the configuration and the arbiter never hears of it. The other half fails over and enters maintenance.
+
+    Then the first half alone reaches the arbiter again."""
+    node = _serving(cluster, rng)
+    half = _half_with(cluster, rng, node)
+    others = sorted(cluster.nodes.keys() - set(half))
+    _inject(cluster, Partition.around(cluster, half))
+    for _ in range(rng.randint(0, 3)):  # each new view has a higher epoch
+        yield 3 * SECOND
+        _inject(cluster, KillManager(node=node))
+    yield _failover_ns(cluster)
+    _cut_from_arbiters(cluster, *half)
+    cluster.ask_change(node)
+    yield _failover_ns(cluster) + 2 * SECOND
+    _set(cluster, others[0], "maintenance-mode", "true", node)
+    yield 3 * SECOND
+    _cut_from_arbiters(cluster, *others)
+    yield LEASE_NS + _failover_ns(cluster)
+    _heal(cluster)
+
+
+def arbiter_moves(cluster: PlannedCluster, rng: random.Random) -> Steps:
+    """The arbiter gets another location, and the heartbeats are cut before, during or after that change."""
+    node = rng.choice(sorted(cluster.nodes))
+    half, is_cut_first = _half_with(cluster, rng, node), rng.random() < 0.3
+    if is_cut_first:
+        _inject(cluster, Partition.around(cluster, half))
+        yield rng.randint(0, _failover_ns(cluster))
+    manager = cluster.nodes[node].manager
+    agreed = agreed_in(manager.state.cib) if manager is not None else None
+    if agreed is not None and agreed.arbiters:
+        moved = tuple(msgspec.structs.replace(each, options=location(each.kind, rng.randint(2, 3))) for each in agreed.arbiters)
+        cluster.world.note("admin", f"the arbiter moves to {moved[0].options} through {node}")
+        cluster.excuse()
+        cluster.change_settings(node, msgspec.structs.replace(agreed, arbiters=moved))
+    yield rng.randint(0, rng.choice((1, 20, 200, 2_000)) * MILLISECOND)
+    _inject(cluster, Partition.around(cluster, half))
+    for _ in range(2):
+        for model in cluster.arbiters.models.values():
+            model.cut = set(rng.choice(([], [], half, sorted(cluster.nodes.keys() - set(half)))))
+            cluster.world.note("fault", f"{' '.join(sorted(model.cut)) or 'no node'} is cut from {model.arbiter.name}")
+        cluster.excuse()
+        yield _failover_ns(cluster)
+    _heal(cluster)
+
+
+def pause(cluster: PlannedCluster, rng: random.Random) -> Steps:
+    """A machine is paused, mostly the serving one. Its watchdog runs on or stands still, and so does its clock."""
+    node = _serving(cluster, rng) if rng.random() < 0.8 else rng.choice(sorted(cluster.nodes))
+    with_watchdog = rng.random() < 0.6
+    with_clock = with_watchdog and cluster.plan.engine != "corosync" and rng.random() < 0.5
+    duration = rng.choice((_ms(rng, 300, 4_000), _ms(rng, 4_000, 10_000), _failover_ns(cluster), 2 * _failover_ns(cluster)))
+    _inject(cluster, SlowStops(stop_ns=rng.choice((0, 19)) * SECOND, ns=duration + 20 * SECOND))
+    _inject(cluster, Pause(node=node, ns=duration, with_watchdog=with_watchdog, with_clock=with_clock))
+    yield duration + _ms(rng, 0, 20_000)
+
+
+def pause_and_reboots(cluster: PlannedCluster, rng: random.Random) -> Steps:
+    """The serving virtual machine is paused with its clock. The others fail over, and all of them reboot before it wakes."""
+    node, failover_ns = _serving(cluster, rng), _failover_ns(cluster)
+    duration = failover_ns + rng.choice((5 * SECOND, failover_ns + 10 * SECOND))
+    _inject(cluster, SlowStops(stop_ns=19 * SECOND, ns=duration + 20 * SECOND))
+    _inject(cluster, Pause(node=node, ns=duration, with_watchdog=True, with_clock=cluster.plan.engine != "corosync"))
+    yield failover_ns
+    for other in sorted(cluster.nodes.keys() - {node}):
+        _reboot(cluster, rng, other)
+    yield duration - failover_ns + 10 * SECOND
+
+
+def watchdog_missing(cluster: PlannedCluster, rng: random.Random) -> Steps:
+    """A node boots without its watchdog, and the service is moved to it. Then it is paused or cut off."""
+    node = _other(cluster, rng, _serving(cluster, rng))
+    others = sorted(cluster.nodes.keys() - {node})
+    _inject(cluster, WatchdogMissing(node=node, ns=20 * SECOND))
+    _reboot(cluster, rng, node)
+    for other in others:
+        cluster.set_standby(others[0], other, "on")
+    if rng.random() < 0.5:
+        _inject(cluster, SlowDisk(nodes=tuple(others), ns=15 * SECOND))
+    yield _ms(rng, 3_000, 15_000)
+    for other in others:
+        cluster.set_standby(others[0], other, "off")
+    yield _ms(rng, 0, 2_000)
+    if rng.random() < 0.5:
+        _inject(cluster, Pause(node=node, ns=_failover_ns(cluster)))
+    else:
+        _isolate(cluster, node)
+    yield _failover_ns(cluster)
+    _heal(cluster)
+
+
+def hung_manager(cluster: PlannedCluster, rng: random.Random) -> Steps:
+    """The manager of the serving node hangs for longer than its grace and its promise, and its engine goes on."""
+    duration = 25 * SECOND + int(_failover_ns(cluster) * rng.uniform(0.3, 1.5))
+    _inject(cluster, StopProcess(node=_serving(cluster, rng), which="manager", ns=duration, is_killable=False))
+    yield duration
+
+
+def late_start(cluster: PlannedCluster, rng: random.Random) -> Steps:
+    """A manager hangs between its decision to start the service and the start. It is cut off, and wakes after the failover."""
+    serving, duration = _serving(cluster, rng), int(_failover_ns(cluster) * rng.uniform(0.5, 2))
+
+    def hang(node: str) -> None:
+        for other in cluster.nodes.values():
+            other.before_start = None
+        _inject(cluster, StopProcess(node=node, which="manager", ns=duration, is_killable=False))
+        cluster.set_standby(serving, serving, "off")
+        cluster.world.after(100 * MILLISECOND, lambda: _isolate(cluster, node) if cluster.in_trouble else None)
+
+    for name, node in cluster.nodes.items():
+        node.before_start = functools.partial(hang, name)
+    cluster.set_standby(serving, serving, "on")
+    yield duration + 5 * SECOND
+    _heal(cluster)
+
+
+SCRIPTS: dict[str, Script] = {
+    script.__name__.replace("_", "-"): script
+    for script in (
+        long_cut, calm_cut, slow_stop, option_while_lost, option_at_cut, option_alone, grant_swings, rival_lineages, arbiter_moves, pause,
+        pause_and_reboots, watchdog_missing, hung_manager, late_start,
+    )
+}  # fmt: skip
+_NEED_ARBITER = ("option-alone", "grant-swings", "rival-lineages", "arbiter-moves")
+_ORDINARY = (
+    "power-cut", "blackout", "kill-manager", "kill-engine", "stop-process", "partition", "one-way-cut", "slow-disk", "disk-full",
+    "agent-trouble", "leave", "upgrade", "standby", "arbiter-down", "arbiter-restart", "arbiter-slow", "arbiter-cut",
+)  # fmt: skip
+KINDS = (*SCRIPTS, *_ORDINARY)  # what `--faults` takes
+
+
+# ---- plans and runs ---------------------------------------------------------------------------------------------------
+
+
+def fitting_recipes(sizes: Sequence[int], names: Sequence[str]) -> list[Recipe]:
+    """Return the named recipes, or all, that can have one of these sizes."""
+    return [recipe for name, recipe in SELF_FENCING_RECIPES.items() if (not names or name in names) and set(recipe.sizes) & set(sizes)]
+
+
+def plan_for(seed: int, sizes: Sequence[int], kinds: Sequence[str], engine: str = "both", recipes: Sequence[str] = ()) -> SeedPlan:
+    """Return the plan of a seed. Small and new clusters are drawn more often, because their runs are short."""
+    rng = random.Random(f"self-fencing/{seed}")
+    fitting = fitting_recipes(sizes, recipes)
+    (recipe,) = rng.choices(fitting, [4 if each.self_fences and each.sizes != (4,) else 1 for each in fitting])
+    possible_sizes = [size for size in recipe.sizes if size in sizes]
+    (size,) = rng.choices(possible_sizes, [10 if size == 3 else 1 for size in possible_sizes])
+    (drawn_engine,) = rng.choices(list(ENGINE_WEIGHTS), list(ENGINE_WEIGHTS.values()))
+    possible = [kind for kind in kinds if recipe.votes or not (kind in _NEED_ARBITER or kind.startswith("arbiter-"))] or list(kinds)
+    rounds = rng.choices(possible, [4 if kind in SCRIPTS else 1 for kind in possible], k=rng.choice((1, 1, 1, 2, 2, 3)))
+    return SeedPlan(
+        recipe=recipe.name,
+        size=size,
+        trouble_ns=0,
+        kinds=tuple(rounds),
+        rounds=len(rounds),
+        two_node=recipe.two_node,
+        policy="stop",
+        stonith=recipe.stonith,
+        token_ms=rng.choice((1_000, 1_000, 1_000, 3_000)),
+        engine=drawn_engine if engine == "both" else engine,
+        failover_time=rng.choice((AUTO, AUTO, AUTO, "15s", "")),
+    )
+
+
+def play_rounds(cluster: PlannedCluster) -> None:
+    """Play the plan's rounds, until the last script has ended."""
+    world, rng = cluster.world, cluster.luck
+    cluster.arbiters.shares_tokens = rng.random() < 0.3
+    cluster.in_trouble = True
+    for kind in cluster.plan.kinds:
+        world.run_until(world.now + _ms(rng, 0, 3_000))
+        if kind in SCRIPTS:
+            world.note("fault", kind)
+            cluster.outcome.faults[kind] += 1
+            cluster.scripts += 1
+            _continue(cluster, SCRIPTS[kind](cluster, rng))
+        else:
+            strike(cluster, kind)
+        end = world.now + rng.choice((0, _ms(rng, 0, 20_000), 1_000 * SECOND))
+        while cluster.scripts and world.now < end:
+            world.run_until(min(end, world.now + SECOND))
+    world.run_until(world.now + (0 if cluster.plan.kinds[-1] in SCRIPTS else _failover_ns(cluster)))
+    while cluster.scripts:
+        world.run_until(world.now + SECOND)
+    cluster.in_trouble = False
+
+
+def _continue(cluster: PlannedCluster, steps: Steps) -> None:
+    delay = next(steps, None)
+    if delay is None:
+        cluster.scripts -= 1
+    else:
+        cluster.world.after(delay, lambda: _continue(cluster, steps))

@@ -1,0 +1,79 @@
+"""A cluster in which n1 serves, for tests that play a fixed schedule of faults under all checkers of the random runs."""
+
+from __future__ import annotations
+
+from quorate.core import effects as fx
+from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.promises import AUTO
+from quorate.simulation.faults.surroundings import Partition
+from quorate.simulation.observers import Observer
+from quorate.simulation.random_faults.cluster import PlannedCluster
+from quorate.simulation.random_faults.plan import SELF_FENCING_RECIPES, SeedPlan
+from quorate.simulation.random_faults.self_fencing import SERVICE
+
+
+class Schedule(Observer):
+    """Plays faults and commands, and remembers which nodes were fenced or reset."""
+
+    def __init__(self, recipe: str, size: int, *, failover_time: str = AUTO, engine: str = "heartbeat", seed: int = 1) -> None:
+        defence = SELF_FENCING_RECIPES[recipe]
+        plan = SeedPlan(
+            size=size, trouble_ns=0, kinds=(), rounds=1, two_node=defence.two_node, policy="stop", stonith=defence.stonith, recipe=recipe,
+            engine=engine, failover_time=failover_time,
+        )  # fmt: skip
+        self.cluster = cluster = PlannedCluster(seed, plan)
+        self.fenced: list[str] = []
+        self.reset: list[str] = []
+        self.reports: set[tuple[str, str]] = set()
+        cluster.observers.append(self)
+        cluster.form()
+        for value in ("on", "off"):
+            for other in sorted(cluster.nodes)[1:]:
+                cluster.set_standby("n1", other, value)
+            self.wait(6)
+        assert self.owners == ["n1"]
+
+    def takes_power(self, by: str, target: str, ordered: int) -> None:
+        self.fenced.append(target)
+
+    def self_fenced(self, node: str, cause: str) -> None:
+        self.reset.append(node)
+
+    def reported(self, node: str, report: fx.Report) -> None:
+        self.reports.add((node, report.code))
+
+    @property
+    def owners(self) -> list[str]:
+        return self.cluster.owners(SERVICE)
+
+    def wait(self, seconds: float) -> None:
+        self.cluster.world.run_until(self.cluster.world.now + int(seconds * SECOND))
+
+    def wait_for_failover(self, away_from: str = "n1", longest_s: int = 120) -> float:
+        """Return after how many seconds another node runs the service."""
+        world, began = self.cluster.world, self.cluster.world.now
+        while not set(self.owners) - {away_from}:
+            assert world.now - began < longest_s * SECOND, f"no failover within {longest_s} s"
+            world.run_until(world.now + 100 * MILLISECOND)
+        return (world.now - began) / SECOND
+
+    def cut_heartbeats(self, *half: str) -> None:
+        Partition.around(self.cluster, half).inject(self.cluster)
+
+    def cut_from_arbiters(self, *nodes: str) -> None:
+        for model in self.cluster.arbiters.models.values():
+            model.cut = set(nodes)
+        self.cluster.excuse()
+
+    def isolate(self, node: str) -> None:
+        self.cut_heartbeats(node)
+        self.cut_from_arbiters(node)
+
+    def heal(self) -> None:
+        Partition.of_all(self.cluster).mend(self.cluster)
+        self.cut_from_arbiters()
+
+    def switch_off_and_confirm(self, node: str, through: str) -> None:
+        """Pull the node's plug and tell the cluster so, as an operator does."""
+        self.cluster.nodes[node].power_off()
+        self.cluster.confirm_off(through, node)

@@ -1,0 +1,87 @@
+"""The runs of `quorate simulate --self-fencing`, and the mutants of the self-fencing promises."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorate.simulation.mutants import MUTANTS
+from quorate.simulation.random_faults import self_fencing
+from quorate.simulation.random_faults.campaign import hunt, run_seed
+from quorate.simulation.random_faults.command import main
+from quorate.simulation.random_faults.plan import SELF_FENCING_RECIPES
+
+SIZES = (2, 3, 4, 5)
+CAUGHT_AS = {
+    "fed-without-renewal": "two-owners",
+    "renewals-ignored": "early-reset",
+    "grant-renews-nobody": "early-reset",
+    "start-unchecked": "two-owners",
+    "idle-node-starved": "idle-reset",
+    "lost-node-renewed": "two-owners",
+    "survivor-ignores-promise": "two-owners",
+    "no-promise-no-wait": "two-owners",
+    "wait-too-short": "two-owners",
+    "stated-before-armed": "promise-not-owed",
+    "not-armed-after-boot": "started-unarmed",
+    "weakened-unrecorded": "two-owners",
+    "weakened-by-older-entry": "promise-not-owed",
+    "grant-is-record": "two-owners",
+    "unconfirmed-lineage-wins": "two-owners",
+    "settled-across-grants": "two-owners",
+    "wakes-and-goes-on": "overlap-too-long",
+    "taken-for-off-and-stays": "not-self-fenced",
+    "expiry-not-on-disk": "not-self-fenced",
+    "fencing-not-retried": "serving-node-fenced",
+}
+
+
+@pytest.mark.parametrize("script", self_fencing.SCRIPTS)
+def test_no_violation(script: str) -> None:
+    for seed in (1, 2):
+        outcome = run_seed(seed, SIZES, (script,), recipes=("lock-lapse", "majority-dead-device"), is_self_fencing=True)
+        assert outcome.violation == "", "\n".join([*outcome.trace[-60:], outcome.violation])
+        assert outcome.faults[script] > 0
+
+
+@pytest.mark.parametrize("name", [name for name, mutant in MUTANTS.items() if mutant.is_of_promises])
+def test_a_mutant_is_caught_by_a_seed_that_passes_without_it(name: str) -> None:
+    mutant = MUTANTS[name]
+    outcome = hunt(name, range(1, 61), SIZES, 1)
+    assert outcome is not None, f"{name} escaped: {mutant.text}"
+    assert outcome.violation.partition(":")[0] == CAUGHT_AS[name]
+    unchanged = run_seed(outcome.seed, SIZES, mutant.kinds, engine="views", recipes=mutant.recipes, is_self_fencing=True)
+    assert (unchanged.plan, unchanged.violation) == (outcome.plan, "")
+
+
+def test_every_recipe_size_engine_and_fault_is_drawn() -> None:
+    plans = [self_fencing.plan_for(seed, SIZES, self_fencing.KINDS) for seed in range(1, 1_001)]
+    possible = {(name, size) for name, recipe in SELF_FENCING_RECIPES.items() for size in recipe.sizes}
+    assert {(plan.recipe, plan.size) for plan in plans} == possible
+    assert {plan.engine for plan in plans} == {"views", "heartbeat", "corosync"}
+    assert {kind for plan in plans for kind in plan.kinds} == set(self_fencing.KINDS)
+    assert all(plan.is_exclusive for plan in plans)
+
+
+def test_the_printed_command_repeats_a_violation(capsys: pytest.CaptureFixture[str]) -> None:
+    outcome = hunt("no-promise-no-wait", range(1, 61), SIZES, 1)
+    assert outcome is not None
+    assert main(["--mutant", "no-promise-no-wait", "--replay", str(outcome.seed)]) == 1
+    printed = capsys.readouterr().out
+    assert outcome.violation in printed
+    assert main(printed.splitlines()[-1].removeprefix("replay: quorate simulate ").split()) == 1
+    assert capsys.readouterr().out == printed
+
+
+@pytest.mark.parametrize(
+    ("arguments", "words"),
+    [
+        (["--engine", "views"], "needs --self-fencing"),
+        (["--self-fencing", "--pairs"], "cannot be combined"),
+        (["--self-fencing", "--recipes", "four-lock", "--nodes", "2"], "no chosen defence"),
+        (["--self-fencing", "--recipes", "manual"], "no defence manual"),
+    ],
+)
+def test_options_that_do_not_fit_are_refused(arguments: list[str], words: str, capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit):
+        main(arguments)
+    assert words in capsys.readouterr().err
