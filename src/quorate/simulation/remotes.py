@@ -19,6 +19,7 @@ from quorate.model.entries import Position
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol, remote
 
+from .feeder import SimulatedFeeder
 from .ground_truth import START_NS, SimulatedMachine, SimulatedProcess
 from .node import SimulatedNode, Surroundings
 
@@ -48,6 +49,7 @@ class SimulatedRemote(SimulatedNode):
         self.around = self.cluster = cluster
         self.runner = cluster.runner_for(self)
         self.manager = None
+        self.feeder = SimulatedFeeder(cluster.world, self, watchdog_ms=0)  # it is never given terms, so it refuses no start
         self.engine_process, self.manager_process = SimulatedProcess(), SimulatedProcess()
         self.departed = self.gave_up = False
         self.daemon: RemoteNode | None = None
