@@ -16,6 +16,7 @@ from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.ids import ViewId
 from quorate.model.sentences import Sentence, say
 
+FAILOVER_TIME = "failover-time"  # the cluster option
 AUTO, CLEAN_STOP, COMPATIBLE = "auto", "clean-stop", "compatible"  # the values of `failover-time` that are not times
 
 DRIFT_PPM = 10_000  # how much slower than ours the lost node's clock may run, unless an arbiter declares more
@@ -68,6 +69,8 @@ def describe(promise: Promise) -> Sentence:
     why = say(f"promise.why-{promise.reason or 'unknown'}")
     if not promise.off_ms:
         return say("promise.nothing", why=why)
+    if promise.has_watchdog and promise.resets_when_idle:
+        return say("promise.by-watchdog-always", off_ms=promise.off_ms, why=why)
     return say("promise.by-watchdog" if promise.has_watchdog else "promise.by-feeder", off_ms=promise.off_ms, why=why)
 
 

@@ -159,3 +159,11 @@ def test_what_is_exported_changes_nothing_and_has_no_state_of_the_moment(web: De
     text = web.run(None, "--export").stdout
     assert "rack=1" in text and not any(word in text for word in ("standby", "cli-", "is-managed", "dc-version"))
     web.unchanged(text.replace("[resources]\n", "[resources]\nprune = true\n"))
+
+
+def test_the_failover_time_of_a_new_cluster_is_neither_pruned_nor_exported(web: Desk) -> None:
+    web.crm("configure property failover-time=auto")
+    web.unchanged(document(more="prune = true"))
+    assert "failover-time" not in web.run(None, "--export").stdout
+    web.applied(document(WEB + "property failover-time=20s\n"))
+    assert "failover-time=20s" in web.run(None, "--export").stdout

@@ -232,3 +232,9 @@ def test_systemd_exchanges_the_units_and_a_failure_names_what_is_left(place: Pla
     failed = place.run("switch", "--undo")
     assert failed.return_value == 1
     assert "correct that, then: systemctl disable --now quorate; then: systemctl enable --now corosync pacemaker" in failed.output
+
+
+@pytest.mark.parametrize("former", [{}, {"failover_time": "auto"}])
+def test_an_imported_cluster_keeps_its_time_for_a_clean_stop(former: dict[str, str]) -> None:
+    first = first_cib(running(("web", "n1"), count=2, **former), MEMBERS, cluster="shop", version="1", engine="heartbeat")
+    assert options_at(first, 0).failover_time_ms == "clean-stop"

@@ -25,6 +25,7 @@ from quorate.model.node_names import ByNodeName
 from quorate.model.options import CLUSTER
 from quorate.model.options.cluster import SILENT, without_effect
 from quorate.model.patterns import lazy_pattern
+from quorate.model.promises import AUTO, FAILOVER_TIME
 from quorate.model.sentences import Sentence, say
 from quorate.model.time import other_day
 
@@ -56,6 +57,7 @@ def first_cib(former: Cib, members: Sequence[Member], *, cluster: str, version: 
             "cluster-name": cluster,
         },
     )
+    _drop_automatic_failover_time(cib)
     _fit_nodes(cib, members)
     _fit_status(cib, members)
     cib.touch()
@@ -72,6 +74,14 @@ def _set_options(cib: Cib, values: dict[str, str]) -> None:
     cib.touch()
     for name, value in values.items():
         apply(cib, set_pair(cib, cluster_options_place(), name, value))
+
+
+def _drop_automatic_failover_time(cib: Cib) -> None:
+    """Keep the time for a clean stop, even if the configuration began in a cluster of quorate: Pacemaker has ignored the option."""
+    for holder in cib.configuration.iterfind("crm_config/cluster_property_set"):
+        for pair in holder.findall(f"nvpair[@name='{FAILOVER_TIME}'][@value='{AUTO}']"):
+            holder.remove(pair)
+    cib.touch()
 
 
 def _fit_nodes(cib: Cib, members: Sequence[Member]) -> None:

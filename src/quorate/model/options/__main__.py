@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from .cluster import CLUSTER_OPTIONS, WITHOUT_EFFECT
-from .option import Option
+from .option import Option, ValueKind
 from .resource import FENCING_OPTIONS, OPERATION_OPTIONS, RESOURCE_OPTIONS
 
 _INTRODUCTION = """# Options
@@ -62,6 +62,8 @@ def reference_page() -> str:
 
 def _row(option: Option) -> str:
     kind = option.kind.value if not option.values else ", ".join(option.values)
+    if option.values and option.kind is ValueKind.TIME:
+        kind = f"time, {kind}"
     default = "" if option.default is None else f"`{option.default}`"
     text = option.short + "." + (f" {option.long}" if option.long else "")
     notes = []

@@ -16,6 +16,7 @@ from lxml import etree
 from quorate.core.scheduler import unpack
 from quorate.core.scheduler.constraints.defence import OPTION, REFUSED
 from quorate.model.cib import Cib
+from quorate.model.promises import AUTO, FAILOVER_TIME
 
 from ..commands import resources
 from ..failure import CommandFailed, Exit
@@ -35,6 +36,7 @@ from .document import Document, Resources
 from .operator_state import put_node, set_roles
 
 WRITTEN_BY_CLUSTER = ("dc-version", "cluster-name", "cluster-infrastructure", "have-watchdog", "last-lrm-refresh")
+BORN_WITH = ((OPTION, REFUSED), (FAILOVER_TIME, AUTO))  # any other value of these is the operator's
 _OPTIONS = ("property", "rsc_defaults", "op_defaults")
 _HOLDERS = ("group", "clone", "ms", "promotable", "bundle")
 _PEOPLE = ("user", "acl_target", "acl_group")
@@ -231,7 +233,7 @@ def _prune_options(staged: StagedCib, lines: list[LoadedLine]) -> None:
 
 def is_the_clusters(pair: Element) -> bool:
     """A property that the cluster writes itself."""
-    return pair.get("name") in WRITTEN_BY_CLUSTER or (pair.get("name"), pair.get("value")) == (OPTION, REFUSED)
+    return pair.get("name") in WRITTEN_BY_CLUSTER or (pair.get("name"), pair.get("value")) in BORN_WITH
 
 
 # ---- objects that say the same ---------------------------------------------------------------------------------------

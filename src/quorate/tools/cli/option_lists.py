@@ -71,7 +71,12 @@ def show(output: Output, kind: str, *, everything: bool) -> int:
 
 
 def _type(option: Option) -> str:
-    return _TYPES.get(option.kind, option.kind.value)
+    return "string" if takes_time_or_word(option) else _TYPES.get(option.kind, option.kind.value)
+
+
+def takes_time_or_word(option: Option) -> bool:
+    """Return whether the option has keywords beside times. Metadata calls it a string, or pcs would refuse the keywords."""
+    return option.kind is ValueKind.TIME and bool(option.values)
 
 
 def words(option: Option) -> list[str]:
@@ -83,6 +88,8 @@ def _text(option: Option, indent: str) -> str:
     default = "no default" if option.default is None else f'default: "{option.default}"'
     if option.kind is ValueKind.SELECT:
         values = ", ".join(f'"{word}"' + (" (default)" if word == option.default else "") for word in words(option))
+    elif takes_time_or_word(option):
+        values = "duration, " + ", ".join(f'"{word}"' for word in words(option)) + f" ({default})"
     else:
         values = f"{_type(option)} ({default})"
     whose = " (written by the cluster)" if option.generated else ""

@@ -19,7 +19,7 @@ from quorate.model.options.cluster import idle_options
 from ..failure import Exit
 from ..invocation import Invocation
 from ..options import VERSION
-from .option_lists import by_each_name, describe, words
+from .option_lists import by_each_name, describe, takes_time_or_word, words
 
 _ADVANCED = "*** Advanced Use Only *** "
 _BASED = frozenset({"enable-acl", "cluster-ipc-limit"})
@@ -88,7 +88,8 @@ def _metadata(name: str) -> str:
             etree.SubElement(element, "deprecated")
         mark = _ADVANCED if option.advanced else ""
         describe(element, mark + option.short, mark + (option.long or option.short))
-        content = etree.SubElement(element, "content", type=_TYPES.get(option.kind, option.kind.value))
+        kind = "string" if takes_time_or_word(option) else _TYPES.get(option.kind, option.kind.value)
+        content = etree.SubElement(element, "content", type=kind)
         if option.default is not None:
             content.set("default", option.default)
         for word in words(option) if option.kind is ValueKind.SELECT else ():

@@ -43,4 +43,10 @@ SENTENCES: Mapping[str, str] = {
     "refused-short": (
         "failover-time={value} 短于 {token_ms} ms 的令牌和看门狗所允许的时间。\n请设为 {least_ms:seconds} 或更长，或减小 token_ms"
     ),
+    "by-watchdog-always": "如果失联 {off_ms:seconds}，即使没有运行服务也会被看门狗重启（{why}）",
+    "of-all": "每个节点{promise}",
+    "of-nodes": "{nodes:listed} 各自{promise}",
+    "of-node": "{node} {promise}",
+    "with-pause": "{promises}；任何看门狗都保护不了被暂停的虚拟机",
+    "fencing-off": "隔离已关闭（stonith-enabled=false）：只有失联节点自我隔离的承诺到期后，才会进行故障转移",
 }

@@ -65,4 +65,11 @@ SENTENCES: Mapping[str, str] = {
         "failover-time={value} is shorter than a token of {token_ms} ms and a watchdog allow. "
         "\nSet it to {least_ms:seconds} or more, or lower token_ms"
     ),
+    # the promises of all nodes
+    "by-watchdog-always": "is reset by its watchdog if it is cut off for {off_ms:seconds}, even without a service ({why})",
+    "of-all": "each node {promise}",
+    "of-nodes": "each of {nodes:listed} {promise}",
+    "of-node": "{node} {promise}",
+    "with-pause": "{promises}; no watchdog protects a paused virtual machine",
+    "fencing-off": "Fencing is off (stonith-enabled=false): services fail over only when the lost node's promise to self-fence has expired",
 }

@@ -7,7 +7,7 @@ from lxml import etree
 from quorate.model.time import interval_text
 
 from ...failure import CommandFailed, Exit
-from .. import completions
+from .. import completions, failover_time
 from ..agents import spec_of
 from ..language.kinds import RESOURCE_TAGS, Element, Object, assign, taken_ids, unique
 from ..language.lexer import LanguageError
@@ -113,8 +113,11 @@ def _erase(session: Session, words: list[str]) -> int:
     what = "all nodes" if words else "the whole configuration but the nodes"
     if not session.confirm(f"this takes {what} out; go on", default=True):
         return 1
+    was_auto = failover_time.is_auto(session.staged.cib)
     with session.staged.step():
         (erase_nodes if words else erase)(session.staged.configuration)
+        if was_auto:
+            failover_time.keep_auto(session.staged.cib)
     return 0
 
 

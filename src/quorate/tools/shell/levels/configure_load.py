@@ -17,10 +17,10 @@ from quorate.model.cib import Cib, CibError, parse_fragment
 from quorate.model.patterns import lazy_pattern
 
 from ...failure import CommandFailed, Exit
-from .. import advice, completions
+from .. import advice, completions, failover_time
 from ..language.kinds import BY_KEYWORD, CONTAINERS, RESOURCE_TAGS, Element, ObjectKind, id_of, members, objects
 from ..language.lexer import LanguageError, check_length, lines_of, split, straighten
-from ..language.parse import keyword_of, kind_for, parse_xml
+from ..language.parse import keyword_of, kind_for, parse, parse_xml
 from ..language.resources import bare_id
 from ..putting import existing, insert, merge, named, replace
 from ..session import Session, text_from
@@ -161,8 +161,8 @@ def _check_resources(session: Session, keyword: str, element: Element) -> None:
 # ---- XML ------------------------------------------------------------------------------------------------------------
 
 
-def from_xml(session: Session, text: str, method: str) -> None:
-    """All objects of a <cib> or <configuration>; those inside containers come with them."""
+def from_xml(session: Session, text: str, method: str) -> set[str]:
+    """Stage all objects of a <cib> or <configuration>, and return the names of the cluster options that it sets."""
     try:
         root = parse_fragment(_WIDE.sub(r"\1", text).encode(errors="surrogateescape"))
     except CibError as error:
@@ -178,6 +178,7 @@ def from_xml(session: Session, text: str, method: str) -> None:
     cib.touch()
     for element, kind in _top_objects(given):
         _put_element(cib, element, kind.keyword)
+    return {pair.get("name", "") for pair in given.iterfind("crm_config/cluster_property_set/nvpair")}
 
 
 def _top_objects(configuration: Element) -> list[tuple[Element, ObjectKind]]:
@@ -231,21 +232,27 @@ def _drop_others(configuration: Element, named: set[tuple[str, str]]) -> None:
 
 def load(session: Session, method: str, text: str, *, xml: bool) -> None:
     """All or nothing, into the staged configuration."""
-    staged = session.staged
-    with staged.step():
-        if xml:
-            from_xml(session, text, method)
-            return
-        lines = ordered_lines(session, text)
-        if method == "replace":
-            erase(staged.configuration)
-            staged.cib.touch()
-        elif method == "push":
-            _drop_others(staged.configuration, named_objects(lines))
-            staged.cib.touch()
-        put_lines(session, lines, whole=False)
-        if method != "update":
-            _plain_nodes(session, lines)
+    was_auto = failover_time.is_auto(session.staged.cib)
+    with session.staged.step():
+        named_options = from_xml(session, text, method) if xml else _from_lines(session, text, method)
+        if was_auto:
+            failover_time.settle_after_load(session, named_options, is_update=method == "update")
+
+
+def _from_lines(session: Session, text: str, method: str) -> set[str]:
+    """Stage a file of the configuration language, and return the names of the cluster options that it sets."""
+    staged, lines = session.staged, ordered_lines(session, text)
+    if method == "replace":
+        erase(staged.configuration)
+        staged.cib.touch()
+    elif method == "push":
+        _drop_others(staged.configuration, named_objects(lines))
+        staged.cib.touch()
+    put_lines(session, lines, whole=False)
+    if method != "update":
+        _plain_nodes(session, lines)
+    sets = (parse(line.words, staged.context()) for line in lines if line.keyword == "property")
+    return {pair.get("name", "") for element in sets for pair in element.iter("nvpair")}
 
 
 def _plain_nodes(session: Session, lines: list[LoadedLine]) -> None:

@@ -1,0 +1,52 @@
+"""What `erase` and `load` do with `failover-time=auto`, which a new cluster has although nobody has set it.
+
+A file that a person wrote says nothing about the option, so it stays. A file that was saved from a cluster without the option is a backup
+of a cluster that gave its nodes the time for a clean stop. Restoring it must bring no new resets, so the option goes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from quorate.model.cib import Cib, apply
+from quorate.model.cib.nvpairs import cluster_options_place, set_pair
+from quorate.model.cib.options import option_texts
+from quorate.model.promises import AUTO, CLEAN_STOP, FAILOVER_TIME
+
+from .session import Session
+from .structure import detached
+
+_SAVED_MARKS = frozenset({"dc-version", "cluster-infrastructure"})  # only a cluster writes these
+
+
+def is_auto(cib: Cib) -> bool:
+    return option_texts(cib, FAILOVER_TIME) == [AUTO]
+
+
+def keep_auto(cib: Cib) -> None:
+    """Set the option again if it is gone."""
+    cib.touch()
+    if not option_texts(cib, FAILOVER_TIME):
+        apply(cib, set_pair(cib, cluster_options_place(), FAILOVER_TIME, AUTO))
+
+
+def settle_after_load(session: Session, named_options: Collection[str], *, is_update: bool) -> None:
+    """Keep or remove the option after a file was staged. `named_options` are the cluster options that the file sets."""
+    cib = session.staged.cib
+    if FAILOVER_TIME in named_options:
+        return
+    if _SAVED_MARKS.isdisjoint(named_options):
+        keep_auto(cib)
+    elif is_update:
+        session.note(
+            f"the file was saved from a cluster without {FAILOVER_TIME}, and this cluster keeps {AUTO}; "
+            f"to give services their former time to stop: property {FAILOVER_TIME}={CLEAN_STOP}"
+        )
+    else:
+        for pair in cib.configuration.findall(f"crm_config/cluster_property_set/nvpair[@name='{FAILOVER_TIME}']"):
+            detached(pair)
+        cib.touch()
+        session.note(
+            f"the file was saved from a cluster without {FAILOVER_TIME}, so services keep their time for a clean stop; "
+            f"for a quicker failover without a fence device: property {FAILOVER_TIME}={AUTO}"
+        )
