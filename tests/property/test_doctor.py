@@ -28,6 +28,7 @@ OPTIONS = {
     "no-quorum-policy": ("stop", "ignore", "freeze", "demote", "suicide", "fence", "?"),
     "have-watchdog": ("true", "false"),
     "stonith-watchdog-timeout": ("0", "10s", "-1", "PT1M", "soon"),
+    "failover-time": ("auto", "clean-stop", "compatible", "0", "1s", "10s", "PT1M", "soon"),
     "priority-fencing-delay": ("0", "15s", "x"),
     "stonith-timeout": ("1s", "0", "y"),
 }

@@ -50,6 +50,8 @@ class Node(msgspec.Struct, frozen=True, kw_only=True):
     services_memory_mib: dict[str, int] = {}  # of these, what each service needs
     store_keys: int = 0  # that its programs have won in the store of two nodes, as a primary does
     has_claims: bool = False  # by `quorate claim`
+    promise: Text | None = None  # its promise to self-fence; None in a cluster without watchdog and arbiter
+    self_fence_ms: int = 0  # it is reset if it is cut off for so long; 0: it promises nothing
 
 
 class Link(msgspec.Struct, frozen=True, kw_only=True):

@@ -74,6 +74,7 @@ class SimulatedNode(SimulatedSupervisor):
         self._incarnations = 0
         self._meeting = Meeting()
         self.feeder = SimulatedFeeder(around.world, self, manager.watchdog_ms)
+        self.reset_ns = REBOOT_NS  # from a reset by its feeder or watchdog until it runs again
 
     @property
     def wall(self) -> int:
@@ -99,7 +100,7 @@ class SimulatedNode(SimulatedSupervisor):
         self.around.world.note(self.name, f"is reset: {cause}")
         self.around.notify(lambda observer: observer.self_fenced(self.name, cause))
         self.power_off()
-        self.around.world.after(REBOOT_NS, self.boot)
+        self.around.world.after(self.reset_ns, self.boot)
 
     def pause(self, duration: int, *, with_watchdog: bool, with_clock: bool = False) -> None:
         """Let all of the cluster software stand still. In a paused virtual machine the watchdog stands still too, and often the clock."""

@@ -15,6 +15,7 @@ import click
 
 from quorate.model.harmless import one_line
 from quorate.model.messages import protocol
+from quorate.model.promise_summary import summarize_promises
 
 from .client import Connection, run_dir
 from .failure import CommandFailed
@@ -60,6 +61,13 @@ def first_lines_of(reply: protocol.StatusReply) -> tuple[str, ...]:
     return reply.banners if reply.cib is None else first_lines(etree.fromstring(reply.cib), int(time.time()), reply)
 
 
+def format_promises(reply: protocol.StatusReply) -> list[str]:
+    """Return the nodes' promises to self-fence, one line for each distinct promise."""
+    from quorate.model.words import in_words
+
+    return [in_words(sentence) for sentence in summarize_promises(reply.promises)]
+
+
 def describe(reply: protocol.StatusReply) -> str:
     lines = [f"!! {banner}" for banner in first_lines_of(reply)]
     if lines:
@@ -79,6 +87,8 @@ def describe(reply: protocol.StatusReply) -> str:
     width = max((len(node.name) for node in reply.nodes), default=0)
     for node in sorted(reply.nodes, key=lambda n: n.id):
         lines.append(f"  {node.id:>4}  {node.name:<{width}}  {node_state(node)}  votes {node.votes}")
+    if reply.promises:
+        lines += ["", *(f"Promise:  {text}" for text in format_promises(reply))]
     down = [link for link in reply.links if not link.up]
     if reply.links:
         lines += [
@@ -118,6 +128,7 @@ def as_json(reply: protocol.StatusReply) -> str:
     for key in ("type", "serial", "rc", "message", "cib", "fences"):
         value.pop(key, None)
     value["headlines"] = headlines_of(reply)
+    value["self_fencing"] = format_promises(reply)
     return json.dumps(value, indent=2) + "\n"
 
 

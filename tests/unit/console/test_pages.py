@@ -24,12 +24,14 @@ from quorate.console.web.elements import element
 from quorate.console.web.elements import html as written
 from quorate.console.web.page import language_of, refusal
 from quorate.model.messages import protocol
+from quorate.model.promises import Promise
 from quorate.model.sentences import say
 from quorate.model.words import in_words
 from tests.console import samples
 from tests.console.standin import TOKEN, Entrance, StandIn, application
 
 from .asking import ask
+from .test_readings import read, reply
 
 CHINESE = {"accept-language": "zh-CN,zh;q=0.9,en;q=0.8"}
 FORM = {"content-type": "application/x-www-form-urlencoded"}
@@ -497,3 +499,13 @@ def test_static_files_are_kept_by_the_browser() -> None:
         assert packed.headers["content-encoding"] == "gzip" and gzip.decompress(packed.body) == answer.body
     assert ask(app, "GET", "/static/page.css").headers["cache-control"] == "max-age=300"  # the next release has another one there
     assert ask(app, "GET", "/static/routes.py").status == 404
+
+
+def test_the_page_of_a_node_shows_its_promise() -> None:
+    promise = Promise(off_ms=7_000, has_watchdog=True, reason="auto")
+    entry = protocol.NodePromise(node="n1", promise=promise, failover_ms=9_570, is_assumed=False)
+    status = read(reply(promises=(entry,)))
+    assert [each.self_fence_ms for each in status.nodes] == [7_000, 0]
+    assert "n1 is reset by its watchdog if it is cut off for 7 s" in page(StandIn(status), "/nodes/n1").text_content()
+    assert "被暂停的虚拟机" in page(StandIn(status), "/nodes/n1", headers=CHINESE).text_content()
+    assert "watchdog" not in page(StandIn(status), "/nodes/n2").text_content()

@@ -19,6 +19,7 @@ from quorate.core.doctor import (
     live,
     outages,
     problem_of_room,
+    promises,
     storage,
     timing,
 )
@@ -178,10 +179,6 @@ BITES: list[tuple[str, Severity, Facts]] = [
     ("arbiter-is-node", W, facts(ARBITRATED.replace("192.0.2.9", "10.0.0.2"))),
     ("arbiter-is-node", U, facts(ARBITRATED.replace("192.0.2.9", "localhost"))),
     ("grace-short", W, facts(SETTINGS.replace('node = "n1"', 'node = "n1"\nmanager_grace_ms = 500', 1))),
-    ("watchdog-wait-short", U, facts(ARBITRATED, pair_cib(POWER, have_watchdog="true", stonith_watchdog_timeout="10s"))),
-    ("watchdog-wait-short", U, facts(ARBITRATED + WATCHDOG, pair_cib(POWER, have_watchdog="true", stonith_watchdog_timeout="10s"))),
-    ("watchdog-wait-short", W, facts(ARBITRATED + WATCHDOG, pair_cib(POWER, have_watchdog="true", stonith_watchdog_timeout="20s"))),
-    ("watchdog-wait-unused", W, facts(SETTINGS + WATCHDOG, pair_cib(POWER, have_watchdog="true", stonith_watchdog_timeout="40s"))),
     ("lease-long", A, facts(ARBITRATED.replace('kind = "lock"', 'kind = "lock"\nlease_ms = 60000'))),
     ("lease-long", A, facts(three(ARBITRATED).replace('node = "n1"', 'node = "n1"\ntoken_ms = 30000', 1), running=None)),
     ("lease-long", W, facts(ARBITRATED + DELAY)),
@@ -227,7 +224,7 @@ def test_each_defect_is_found_with_its_severity_and_a_remedy(code: str, severity
 
 def test_every_finding_has_a_case() -> None:
     elsewhere = {*storage.CODES, *outages.CODES, *bonds.CODES, *outages.DRILL_CODES, bonds.DATA_STAYS}  # they have own files
-    elsewhere |= {"port-closed", "unconfined", "denied"}
+    elsewhere |= {"port-closed", "unconfined", "denied", *promises.CODES}
     elsewhere |= {"no-service-groups", *timing.CODES, live.UNHEALTHY, storage.NFS_CLIENTS}
     assert {code for code, _, _ in BITES} == set(CODES) - elsewhere
 
@@ -283,7 +280,9 @@ SOUND = {
 
 @pytest.mark.parametrize("name", SOUND)
 def test_a_sound_cluster_has_no_findings(name: str) -> None:
-    assert codes(SOUND[name]) == []
+    """A cluster whose nodes self-fence is told so, which asks for nothing."""
+    found = diagnosed(SOUND[name]).findings
+    assert [each.code for each in found if not (each.is_meant and each.code in promises.CODES)] == []
 
 
 # ---- what is more than one rule -------------------------------------------------------------------------------------
@@ -384,11 +383,11 @@ def test_a_node_of_an_earlier_release_has_sent_a_text() -> None:
 def test_watchdogs_that_are_waited_for_must_be_said_to_be_there(watchdog: str) -> None:
     """Nobody but the operator knows whether every node has one."""
     configuration = pair_cib(WEB, have_watchdog="false", stonith_watchdog_timeout="40s")
-    (found,) = diagnosed(facts(three() + watchdog, configuration, running=None)).findings
+    (found,) = (each for each in diagnosed(facts(three() + watchdog, configuration, running=None)).findings if not each.is_meant)
     written = () if watchdog else tuple(WATCHDOG.splitlines())
     assert (found.code, found.lines) == ("no-fencing", (*written, "crm configure property have-watchdog=true"))
     mended = pair_cib(WEB, have_watchdog="true", stonith_watchdog_timeout="40s")
-    assert codes(facts(three() + WATCHDOG, mended, running=None)) == []
+    assert codes(facts(three() + WATCHDOG, mended, running=None)) == ["self-fencing"]
     (two,) = diagnosed(facts(configuration=configuration)).findings  # each may go on alone: no wait is long enough
     assert "primitive fence-n1" in two.lines[0]
 
@@ -472,7 +471,7 @@ def test_a_remedy_changes_the_option_under_the_name_that_counts() -> None:
     newer = facts(configuration=pair_cib(POWER, WEB, fencing_enabled="false", status=started("power")))
     assert remedies("fencing-disabled", older)[0][1] == ("crm configure property stonith-enabled=true",)
     assert remedies("fencing-disabled", newer)[0][1] == ("crm configure property fencing-enabled=true",)
-    wait = facts(ARBITRATED + WATCHDOG, pair_cib(POWER, have_watchdog="true", fencing_watchdog_timeout="10s"))
+    wait = facts(ARBITRATED + WATCHDOG, pair_cib(POWER, have_watchdog="true", fencing_watchdog_timeout="3s"))
     assert remedies("watchdog-wait-short", wait)[0][1][0].startswith("crm configure property fencing-watchdog-timeout=")
 
 

@@ -249,3 +249,14 @@ def test_a_wait_that_ended_early_is_not_told() -> None:
     loss = [fact(0.5, EntryKind.LOST, node="n2"), fencing, fact(2, EntryKind.FENCED, node="n2", key="f")]
     (one,) = incidents([runs(("web", "n2")), *loss, *done(3, "start", "n1")])
     assert "n2 is to be fenced" in told(one) and "waits" not in told(one)
+
+
+def test_an_expired_promise_and_a_self_fence_are_named() -> None:
+    def account(settled: Fact) -> str:
+        (one,) = incidents([runs(("web", "n2")), fact(0, EntryKind.LOST, node="n2"), settled, *done(9, "start", "n1")])
+        return told(one)
+
+    for settled in (fact(8, EntryKind.LAPSED, node="n2", why="lapse"), fact(8, EntryKind.FENCED, node="n2", by="(lapse)")):
+        assert "THE PROMISE OF n2 HAS EXPIRED" in account(settled) and "the promise of n2 to self-fence expired" in account(settled)
+    assert "n2 HAS SELF-FENCED" in account(fact(8, EntryKind.FENCED, node="n2", by="watchdog"))
+    assert "without proof" in account(fact(8, EntryKind.LAPSED, node="n2", why="stonith-disabled"))

@@ -106,9 +106,10 @@ def test_a_lock_makes_two_nodes_a_fine_cluster() -> None:
     assert not any("two nodes without two_node" in each for each in read(WHOLE + LOCK).warnings())
 
 
-def test_a_watchdog_shorter_than_the_grace_is_unwise() -> None:
+def test_a_watchdog_may_be_shorter_than_the_grace() -> None:
+    """The feeder does not depend on the manager, so a manager's restart does not starve the watchdog."""
     text = '[watchdog]\ndevice = "/dev/watchdog"\ntimeout_ms = 8000\n'
-    assert any("not longer than manager_grace_ms" in each for each in read(WHOLE + text).warnings())
+    assert list(read(WHOLE + text).warnings()) == list(read(WHOLE).warnings())
 
 
 def test_every_kind_says_what_its_options_are() -> None:

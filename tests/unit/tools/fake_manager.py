@@ -43,6 +43,7 @@ class FakeManager:
         self.refuse: dict[str, protocol.Reply] = {}  # request's tag -> answer
         self.fences: tuple[protocol.FenceRecord, ...] = ()
         self.banners: tuple[str, ...] = ()
+        self.promises: tuple[protocol.NodePromise, ...] = ()
         self.dc = "node1"
         self.is_joined = True
         self.links: tuple[protocol.LinkState, ...] = ()
@@ -139,6 +140,7 @@ class FakeManager:
             configuration_synced=self.is_joined,
             fences=self.fences,
             banners=self.banners,
+            promises=self.promises,
             links=self.links,
         )
 

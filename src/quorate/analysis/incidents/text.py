@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from quorate.analysis.replay.terminal import clock, day
+from quorate.core.fencing.watchdog_fencing import WATCHDOG
 from quorate.core.replication.refuted import RAN_ON
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.tools.history.incidents.account import Incident, IncidentCause
@@ -140,6 +141,10 @@ def _step(fact: Fact, *, is_aimed: bool, is_cause: bool) -> str:
             return f"{fact.node} is to be fenced ({fact.operation}) by {fact.by}, because {fact.why}{waits}"
         case EntryKind.FENCED if fact.why == RAN_ON:
             return f"the device {fact.by} SAID THAT {fact.node} IS OFF, AND {fact.node} RAN ON"
+        case EntryKind.FENCED if fact.by == WATCHDOG:
+            return f"{fact.node} HAS SELF-FENCED: the time in which its watchdog resets it is over"
+        case EntryKind.FENCED | EntryKind.LAPSED if fact.is_promise_expired:
+            return f"THE PROMISE OF {fact.node} HAS EXPIRED: it has stopped its services or self-fenced"
         case EntryKind.FENCED:
             return f"{fact.node} IS FENCED ({fact.operation}{f', by the device {fact.by}' if fact.by else ''})"
         case EntryKind.NOT_FENCED:
@@ -148,6 +153,8 @@ def _step(fact: Fact, *, is_aimed: bool, is_cause: bool) -> str:
             return f"a person has confirmed that {fact.node} is off"
         case EntryKind.WORD:
             return _word(fact)
+        case EntryKind.LAPSED if fact.why == "stonith-disabled":
+            return f"{fact.node} is taken for off without proof, because fencing is disabled"
         case EntryKind.LAPSED:
             return f"{fact.node} counts as lost: {fact.why}"
         case EntryKind.LEAVES:
@@ -247,6 +254,10 @@ def _link(fact: Fact, *, is_aimed: bool, is_cause: bool) -> str:
             return f"{fact.node} was lost"
         case EntryKind.FENCED if fact.why == RAN_ON:
             return f"the device {fact.by} said that {fact.node} was off, but it ran on"
+        case EntryKind.FENCED if fact.by == WATCHDOG:
+            return f"{fact.node} self-fenced"
+        case EntryKind.FENCED | EntryKind.LAPSED if fact.is_promise_expired:
+            return f"the promise of {fact.node} to self-fence expired"
         case EntryKind.FENCED:
             return f"{fact.node} was fenced"
         case EntryKind.NOT_FENCED:

@@ -11,7 +11,6 @@ from collections.abc import Iterator
 
 import msgspec
 
-from quorate.core.arbitration import disk_timing
 from quorate.core.doctor.bonds import bonds_to_devices
 from quorate.core.doctor.fencing import device_commands, switches_one
 from quorate.core.doctor.services import top_of
@@ -42,6 +41,7 @@ _MOVES = ("cli-prefer-", "cli-ban-")
 SHELL, OWN = "crm", "quorate"
 LETTERS = ("external/sbd", "fence_sbd")  # their letters need the daemon sbd, which does not run beside quorate
 DISKS, WATCHDOG = "/dev/disk/by-id/", "/dev/watchdog"
+WATCHDOG_LINE = f'in quorate.toml of each node: [watchdog] device = "{WATCHDOG}"'
 ANOTHER_NETWORK = "203.0.113"  # for documentation: no cluster is there
 
 
@@ -89,10 +89,8 @@ def against(each: Verdict, inputs: Inputs, proof: Proof) -> Iterator[Candidate]:
         yield from (Candidate(lines=(found.remedy,), mended=found.devices) for found in inputs.powerless)
     if each.word is Word.UNSAFE or is_owed or any(cause.kind in ("fencing", "undefended", "blocked") for cause in each.because):
         yield from _fencing(each, cib, settings)
-    own_ms = settings.watchdog.timeout_ms if settings.watchdog.device else 0
-    if each.word is Word.UNSAFE and own_ms and 0 < options_at(cib, 0).watchdog_wait_ms:
-        seconds = -(-disk_timing.node_end_ms(settings.manager_stall_ms, own_ms) // 1000)
-        yield crm(f"configure property {option_name(cib, 'stonith-watchdog-timeout')}={seconds}s")
+    if (each.word is Word.UNSAFE or is_owed) and (watchdog := watchdog_candidate(inputs)) is not None:
+        yield watchdog
     if each.word in (Word.UNSAFE, Word.ALL_DOWN, Word.AT_RISK):
         yield from _permissions(each, cib)
     bonds = [bond.by for bond in bonds_to_devices(cib) if (found := cib.find_id(bond.by)) is not None and found.tag != "group"]
@@ -147,6 +145,16 @@ def _fencing(each: Verdict, cib: Cib, settings: Settings) -> Iterator[Candidate]
         yield from _ways(lost, cib, devices, settings)
 
 
+def watchdog_candidate(inputs: Inputs) -> Candidate | None:
+    """Return the change that gives the nodes watchdogs, or None if they have them or would promise nothing with them."""
+    settings = inputs.settings
+    changed = msgspec.structs.replace(settings, watchdog=msgspec.structs.replace(settings.watchdog, device=WATCHDOG))
+    promises = msgspec.structs.replace(inputs, settings=changed).promises
+    if settings.watchdog.device or not any(entry.promise.off_ms for entry in promises):
+        return None
+    return Candidate(lines=(WATCHDOG_LINE,), settings=changed)
+
+
 def _own_machines(devices: tuple[Device, ...], names: tuple[str, ...]) -> Iterator[Candidate]:
     """Each device that belongs to one machine, for that machine only."""
     single = machines(devices, names)
@@ -177,7 +185,7 @@ def _over_disk(devices: tuple[Device, ...], settings: Settings, enable: tuple[st
     disk = Arbiter(name="disk", kind="disk", options={"device": f"{DISKS}DISK"})
     watchdog = settings.watchdog if settings.watchdog.device else msgspec.structs.replace(settings.watchdog, device=WATCHDOG)
     quorum = msgspec.structs.replace(settings.quorum, two_node=False)
-    lines = [] if settings.watchdog.device else [f'in quorate.toml of each node: [watchdog] device = "{WATCHDOG}"']
+    lines = [] if settings.watchdog.device else [WATCHDOG_LINE]
     lines += [f"quorate arbiter add disk disk device={DISKS}DISK  # a shared disk, as in docs/quorum-disk.md"]
     commands = ("configure primitive fence-disk stonith:fence_quorate_disk op monitor interval=60s", *enable)
     changed = msgspec.structs.replace(settings, arbiters=(*settings.arbiters, disk), watchdog=watchdog, quorum=quorum)

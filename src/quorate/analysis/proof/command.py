@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 import click
+import msgspec
 
 from quorate.model.cib.remotes import remote_nodes
 from quorate.model.harmless import one_line
@@ -160,6 +161,7 @@ def as_json(inputs: Inputs, proof: Proof, remedies: dict[str, Remedy], exit_code
                 {"fault": each.fault.id, "lost": each.lost, "seconds": None if each.ms is None else round(each.ms / 1000, 1)}
                 for each in store_effects(inputs.settings.store.nodes, proof.verdicts)
             ],
+            "promises": msgspec.to_builtins(inputs.promises),
             "not_simulated": list(inputs.not_simulated),
             "too_full": [each.plain() for each in inputs.crowded],
             "powerless_devices": [{"devices": list(each.devices), "why": each.text} for each in inputs.powerless],
@@ -179,6 +181,7 @@ def _fault(each: Verdict, proof: Proof, remedy: Remedy | None) -> dict[str, Any]
         "services": list(each.services),
         "outages": {name: round(ms / 1000, 1) for name, ms in each.worst.away_ms.items()},
         "fenced": sorted(each.worst.fenced),
+        "self_fenced": list(each.worst.struck),
         "runs": each.runs,
         "runs_so": each.times,
         "why": in_words(remark(each, proof)),

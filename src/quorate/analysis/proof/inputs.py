@@ -12,6 +12,7 @@ from pathlib import Path
 
 import msgspec
 
+from quorate.core.doctor.facts import planned_promises
 from quorate.core.doctor.next_loss import Crowded, crowded
 from quorate.locations import config_path
 from quorate.model.cib import Cib, CibError, options_at, status, validate
@@ -149,6 +150,11 @@ class Inputs(msgspec.Struct, frozen=True, kw_only=True):
     is_maintained: bool = False
     is_own: bool = False
     crowded: tuple[Crowded, ...] = ()
+
+    @property
+    def promises(self) -> tuple[protocol.NodePromise, ...]:
+        """The promises to self-fence that the nodes make with this configuration."""
+        return planned_promises(self.settings, self.cib, options_at(self.cib, 0))
 
 
 def read(config: str | None, file: str | None) -> Inputs:

@@ -6,7 +6,6 @@ switches, of which each knows its machines; watchdogs; and what the status secti
 
 from __future__ import annotations
 
-import functools
 from collections.abc import Callable, Collection, Iterable
 from functools import partial
 
@@ -16,9 +15,10 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration import disk_timing
 from quorate.core.doctor.bonds import bonds_to_devices
+from quorate.core.doctor.facts import planned_promises
 from quorate.core.quorum.conditions import longest_stop_ms
 from quorate.model.arbiters import Nature, Verdict
-from quorate.model.cib import Cib
+from quorate.model.cib import Cib, options_at
 from quorate.model.cib.remotes import remote_nodes
 from quorate.model.fencing.devices import Device, read_devices
 from quorate.model.ids import MILLISECOND, SECOND
@@ -28,7 +28,7 @@ from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.containers import add_containers
 from quorate.simulation.faults.nodes import ServiceDies, StopProcess
 from quorate.simulation.faults.surroundings import RemoteCut
-from quorate.simulation.node import REBOOT_NS, SimulatedNode
+from quorate.simulation.node import SimulatedNode
 from quorate.simulation.observers import Observer
 from quorate.simulation.remotes import SimulatedRemote
 from quorate.simulation.services import plain
@@ -58,6 +58,7 @@ BOOT_NS = 60 * SECOND  # until a machine that was switched on runs the cluster's
 SHOT_NS = (4 * SECOND, 5 * SECOND)  # what a power switch needs, as long as nobody has measured it
 ASKED_NS = (50 * MILLISECOND, 300 * MILLISECOND)
 SILENT_NS = 10 * SECOND  # after which an agent gives up a device that does not answer
+FOREVER_NS = 10**6 * SECOND
 FORGETS_NS_MAX = 900 * SECOND
 DISK_AGENT, WITNESS_AGENT = "fence_quorate_disk", "fence_quorate_witness"
 _KEPT = ("master-", "last-failure-", "#", "shutdown", "terminate", "probe_complete")
@@ -89,6 +90,8 @@ class ProvedCluster(SimulatedCluster):
         self.broken: set[str] = set()  # fence devices; membership only
         self.broken_arbiters: set[str] = set()  # membership only
         self.longest_stop_ms = longest_stop_ms(cib)
+        promises = planned_promises(settings, cib, options_at(cib, 0))
+        self.failover_ms = max((entry.failover_ms for entry in promises), default=0)  # without a fence device
         starts = [self.times.ns(each.id, operation, each.agent) for each in self.services.values() for operation in ("start", "promote")]
         self.starts_ns = sum(starts)  # all services, one after the other
         looking = (each.monitor_ms for each in self.services.values() if each.ping is not None)
@@ -109,7 +112,8 @@ class ProvedCluster(SimulatedCluster):
             if isinstance(link, SerialLink):
                 self._join_two(link)
         for node in self.nodes.values():
-            node.feeder.is_healthy = functools.partial(self._is_content, node)
+            node.feeder.is_healthy = partial(self._is_content, node)
+            node.reset_ns = BOOT_NS
 
     def _join_two(self, link: SerialLink) -> None:
         for a in self.nodes.values():
@@ -222,7 +226,8 @@ class ProvedCluster(SimulatedCluster):
             RemoteCut(node=name).inject(self)
             self.watch.freeze(name)
         elif self.nodes[name].machine.is_on:
-            StopProcess(node=name, ns=10**6 * SECOND, is_killable=False).inject(self)
+            StopProcess(node=name, ns=FOREVER_NS, is_killable=False).inject(self)
+            self.nodes[name].feeder.stop(FOREVER_NS, with_watchdog=False)
             self.watch.freeze(name)
 
     def darken(self, networks: Collection[str], nodes: Iterable[str] | None = None) -> None:
@@ -356,7 +361,7 @@ class _Resets(Observer):
     def self_fenced(self, node: str, cause: str) -> None:
         cluster = self._cluster
         cluster.watch.struck.add(node)
-        cluster.world.after(REBOOT_NS, lambda: cluster._boots(cluster.nodes[node]))
+        cluster.world.after(BOOT_NS, lambda: cluster._boots(cluster.nodes[node]))
 
 
 class _Pings(Observer):

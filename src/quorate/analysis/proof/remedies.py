@@ -22,7 +22,7 @@ from quorate.simulation.node import WALL_EPOCH
 from quorate.tools.cli import crm
 from quorate.tools.invocation import Invocation
 
-from .candidates import LONG_MONITOR_MS, Candidate, against, command_of, is_harmless
+from .candidates import LONG_MONITOR_MS, Candidate, against, command_of, is_harmless, watchdog_candidate
 from .cases import MANY
 from .children import carried_out
 from .inputs import Inputs, with_power
@@ -59,7 +59,7 @@ def remedies(inputs: Inputs, proof: Proof, jobs: int = 0) -> dict[str, Remedy]:
 
     Faults that end alike are tried together: one of them with each candidate, all with the one that helps.
     """
-    found: dict[str, Remedy] = {}
+    found = _by_watchdog(inputs, proof, jobs)
     helpful: dict[tuple[str, ...], Candidate] = {}
     left = TRIALS_MAX if len(proof.services) <= MANY else TRIALS_MAX // 2
     alike: dict[object, list[Verdict]] = {}
@@ -68,7 +68,7 @@ def remedies(inputs: Inputs, proof: Proof, jobs: int = 0) -> dict[str, Remedy]:
             alike.setdefault(_symptoms(each, proof), []).append(each)
     for group in sorted(alike.values(), key=lambda group: (group[0].count, -group[0].word)):
         tried: set[tuple[str, ...]] = set()
-        helped = dict.fromkeys(each.lines for each in found.values())
+        helped = dict.fromkeys(each.lines for each in found.values() if each.lines in helpful)
         for candidate in itertools.chain((helpful[lines] for lines in helped), against(group[0], inputs, proof)):
             if candidate.lines in tried or not is_harmless(candidate):
                 continue
@@ -92,6 +92,16 @@ def remedies(inputs: Inputs, proof: Proof, jobs: int = 0) -> dict[str, Remedy]:
     return found
 
 
+def _by_watchdog(inputs: Inputs, proof: Proof, jobs: int) -> dict[str, Remedy]:
+    """Return the remedy for nodes that are lost together with their fence device, if watchdogs would let their services fail over."""
+    stuck = [each for each in proof.verdicts if each.word is Word.STAYS_DOWN and each.worst.awaited and not is_avoidable(each, proof)]
+    candidate = watchdog_candidate(inputs)
+    if not stuck or candidate is None:
+        return {}
+    costs = _played(inputs, candidate, {each.key for each in stuck[:AT_ONCE_MAX]}, jobs)
+    return {each.id: Remedy(lines=candidate.lines) for each in stuck if _helps(each, costs, proof)}
+
+
 def _symptoms(each: Verdict, proof: Proof) -> object:
     run = each.worst
     if is_unseen(each, proof):
@@ -108,7 +118,7 @@ def is_unseen(each: Verdict, proof: Proof) -> bool:
 def is_avoidable(each: Verdict, proof: Proof) -> bool:
     """Whether another configuration could avoid a verdict.
 
-    None avoids an outage as such, or the loss of a node together with what should have fenced it.
+    None avoids an outage as such, or the loss of a node together with what should have fenced it. Only a watchdog helps there.
     """
     if each.word is Word.AT_RISK:
         return True

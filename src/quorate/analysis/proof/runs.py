@@ -104,7 +104,7 @@ class CaseRun(msgspec.Struct, kw_only=True):
     off: tuple[str, ...] = ()  # somebody has switched these services off
     owners: dict[str, tuple[str, ...]] = {}
     fenced: dict[str, str] = {}
-    struck: tuple[str, ...] = ()  # nodes that their watchdogs have ended
+    struck: tuple[str, ...] = ()  # nodes that have self-fenced
     astray: dict[str, str] = {}
     refused: dict[str, str] = {}
     unfenced: dict[str, str] = {}
@@ -169,7 +169,7 @@ def _pass(cluster: ProvedCluster, fault: Case, before: list[str], known: Known) 
         world.run_until(world.now + STEP_NS)
     began = watch.began
     patience_ns = QUIET_NS + interval_ns + _postponed_ns(cluster) + cluster.longest_stop_ms * MILLISECOND + cluster.forgets_ns
-    patience_ns += cluster.starts_ns
+    patience_ns += cluster.starts_ns + cluster.failover_ms * MILLISECOND
     end = began + WATCHED_NS + patience_ns
     while world.now < min(end, watch.changed_at + patience_ns):
         world.run_until(world.now + STEP_NS)

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from quorate.model.cib.remotes import remote_nodes
 from quorate.model.fencing.devices import read_devices
+from quorate.model.promise_summary import summarize_promises
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.words import in_words
 from quorate.tools.explain.causes import Because
@@ -38,6 +39,7 @@ def lines(inputs: Inputs, proof: Proof, remedies: dict[str, Remedy], *, verbose:
     faults = [each for each in proof.verdicts if each.text != NO_FAULT]
     found = [_first(inputs, proof, len(faults)), *(f"{'FENCING':<{HEAD}}{each.text}" for each in inputs.powerless)]
     found += [f"{'MEMORY':<{HEAD}}{in_words(each.said)}" for each in inputs.crowded]
+    found += [f"{'PROMISE':<{HEAD}}{in_words(sentence)}" for sentence in summarize_promises(inputs.promises)]
     if inputs.is_maintained:
         found.append(f"{'MAINTENANCE':<{HEAD}}nobody mends a fault until `crm maintenance off`; this is what happens afterwards")
     if not any(each.word is Word.UNSAFE for each in proof.verdicts):
@@ -142,6 +144,7 @@ def remark(each: Verdict, proof: Proof, alike: Sequence[Verdict] = ()) -> Said:
     whom = _names([name for name in proof.services if any(name in one.services for one in alike or (each,))])
     others = tuple(name for name in run.fenced if name not in run.awaited)
     fenced: Said = say("proving.fenced", nodes=others) if others else ""
+    reset: Said = say("proving.self-fenced", nodes=run.struck) if run.struck else ""
     match each.word:
         case Word.UNSAFE:
             return _joined(*(say("proving.twice", name=name, nodes=tuple(nodes)) for name, nodes in list(run.owners.items())[:2]))
@@ -151,7 +154,7 @@ def remark(each: Verdict, proof: Proof, alike: Sequence[Verdict] = ()) -> Said:
                 return _astray(each)
             return say("proving.shooters", nodes=shooters) if shooters else _joined(fenced, say("proving.nobody-left"))
         case Word.ALL_DOWN:
-            return say("proving.because", whom=whom, why=say("proving.no-quorum"))
+            return _joined(say("proving.because", whom=whom, why=say("proving.no-quorum")), reset)
         case Word.STAYS_DOWN if run.awaited:
             return say("proving.awaited", whom=whom, nodes=tuple(run.awaited))
         case Word.STAYS_DOWN:
@@ -164,7 +167,7 @@ def remark(each: Verdict, proof: Proof, alike: Sequence[Verdict] = ()) -> Said:
         case Word.AT_RISK:
             return say("proving.refused", whom=whom)
         case Word.OUTAGE:
-            return _joined(_names(each.services), fenced, _late(each, proof) if fenced else "", _unseen(each, proof), _again(each))
+            return _joined(_names(each.services), fenced, reset, _late(each, proof) if fenced else "", _unseen(each, proof), _again(each))
     return ""
 
 

@@ -42,7 +42,7 @@ class ServiceWatch(Observer):
         self.frozen: set[str] = set()  # nodes that stand still, until they lose their power
         self.unreachable: set[str] = set()  # nodes that no client reaches
         self.fenced: dict[str, str] = {}  # node -> by whom first
-        self.struck: set[str] = set()  # nodes that their watchdogs have ended
+        self.struck: set[str] = set()  # nodes that have self-fenced
         self.astray: dict[str, str] = {}  # node that lost its power when another one was meant -> device
         self.refused: dict[str, str] = {}  # service that was to start while a lost node might run it -> node that did not do it
         self.unfenced: dict[str, str] = {}  # lost node that could not be fenced -> why

@@ -344,7 +344,7 @@ def _of_fencing(setting: Setting, node: str, action: str) -> Effects:
     """The effects of fencing a node. Those who are left may have no quorum, and a node that boots again takes its services back. Without a
     device nothing is done."""
     cib = document(setting.whole)
-    has_watchdogs = options_at(cib, setting.now).watchdog_wait_ms > 0
+    has_watchdogs = any(entry.node == node and entry.promise.resets_when_idle for entry in setting.whole.promises)
     unfenceable = unfenceable_nodes(cib, setting.now, has_watchdogs=has_watchdogs)
     why = next((each.why for each in unfenceable if each.node == node), None)
     if why is None and not has_watchdogs and not read_devices(cib):

@@ -17,7 +17,7 @@ from ..web.page import ENGLISH, TAGS
 _DAY = 86_400
 _PARTS = (
     "pages", "cluster", "effects", "doctor", "manager", "reasons", "refusals", "settings", "why", "proving", "devices", "answers",
-    "configuration",
+    "configuration", "promise",
 )  # fmt: skip
 
 

@@ -73,6 +73,8 @@ def _notes(view: PageView, found: Node) -> Iterator[str]:
         largest = max(found.services_memory_mib, key=lambda name: found.services_memory_mib[name], default="")
         if largest and found.services_memory_mib[largest] >= MENTIONED_MIB:
             yield words("pages.memory-most", name=largest, needed=_gib(found.services_memory_mib[largest]))
+    if found.promise is not None:
+        yield words.plain(found.promise)
     if found.store_keys:
         yield words("pages.has-primary")
     if found.has_claims:

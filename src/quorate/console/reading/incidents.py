@@ -215,12 +215,16 @@ def _marks(fact: Fact) -> Iterator[Mark]:
         case EntryKind.NOT_FENCED:
             reason = quoted(fact.reason) or say("reasons.no-reason")
             yield _mark(fact, "fencing", told("error", "mark-fencing-failed", node=node, reason=reason))
+        case EntryKind.FENCED if fact.is_promise_expired:
+            yield _mark(fact, "fenced", told("notice", "mark-expired", node=node))
         case EntryKind.FENCED:
             yield _mark(fact, "fenced", told("notice", "mark-fenced", node=node, device=fact.by or say("reasons.other-node")))
         case EntryKind.CONFIRMED:
             yield _mark(fact, "decision", told("notice", "mark-confirmed", node=node))
         case EntryKind.WORD:
             yield _mark(fact, "decision", told("notice", f"mark-{fact.why}", node=node, by=fact.by))
+        case EntryKind.LAPSED if fact.is_promise_expired:
+            yield _mark(fact, "decision", told("notice", "mark-expired", node=node))
         case EntryKind.LAPSED:
             yield _mark(fact, "decision", told("warning", "mark-lapsed", node=node))
         case EntryKind.BACK:

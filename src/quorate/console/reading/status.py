@@ -16,6 +16,7 @@ from quorate.core.scheduler.working_set import WorkingSet
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol
 from quorate.model.messages.protocol import StatusReply
+from quorate.model.promise_summary import summarize_promises
 from quorate.model.sentences import Said, Sentence
 from quorate.model.state.usage import NodeUsage
 from quorate.model.store.won import Won
@@ -202,9 +203,11 @@ def nodes(look: ClusterSnapshot, consoles: Mapping[str, str]) -> Iterator[Node]:
     fencing = being_fenced(reply)
     usage = {each.node: each for each in reply.usage}
     won = dict(reply.won)
+    promises = {entry.node: entry for entry in reply.promises}
     for facts in sorted(reply.nodes, key=lambda node: node.id):
         state = state_of_node(facts, fencing)
         known = look.ws.node_by_name.get(facts.name)
+        entry = promises.get(facts.name)
         yield Node(
             name=facts.name,
             id=facts.id,
@@ -220,6 +223,8 @@ def nodes(look: ClusterSnapshot, consoles: Mapping[str, str]) -> Iterator[Node]:
             console=consoles.get(facts.name, ""),
             store_keys=won.get(facts.name, Won()).keys,
             has_claims=won.get(facts.name, Won()).claims > 0,
+            promise=_text(summarize_promises([entry])[0], "notice") if entry is not None else None,
+            self_fence_ms=entry.promise.off_ms if entry is not None else 0,
             **_memory(usage.get(facts.name)),
         )
     for each in sorted_nodes(look.ws):

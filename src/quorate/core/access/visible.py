@@ -36,6 +36,7 @@ def reduced(whole: protocol.StatusReply, seen: Cib, resources: frozenset[str], *
         questions=(),
         slow=tuple((name, said) for name, said in whole.slow if not names_any(in_words(said), hidden)),
         losses=tuple(loss for loss in whole.losses if loss.node in names),
+        promises=tuple(entry for entry in whole.promises if entry.node in names),
         polled=tuple(name for name in whole.polled if name not in hidden),
         usage=tuple(_without(told, hidden) for told in whole.usage if told.node in names),
     )

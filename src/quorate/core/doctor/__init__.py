@@ -10,7 +10,7 @@ import msgspec
 
 from quorate.model.sentences import Sentence, say
 
-from . import bonds, fencing, live, outages, quorum, services, storage, timing
+from . import bonds, fencing, live, outages, promises, quorum, services, storage, timing
 from .bonds import left_behind
 from .condition import UNDER_WAY, State, serves, state_of, with_failures
 from .departure import cost_of_leaving, objection_to_reload, services_lost_by_rest
@@ -101,8 +101,7 @@ CODES = (
     "arbiter-faulty",
     "arbiter-is-node",
     "grace-short",
-    "watchdog-wait-short",
-    "watchdog-wait-unused",
+    *promises.CODES,
     "lease-long",
     "disk-times",
     "odd-value",
@@ -173,6 +172,7 @@ def examine(facts: Facts) -> Diagnosis:
         *storage.nfs_exports(facts),
         *live.findings(facts),
         *live.time_zones(facts),
+        *promises.findings(facts, stance),
     ]
     reasons = facts.settings.accepted
     accepted = [finding for finding in found if finding.code in reasons and finding.severity < Severity.BROKEN]

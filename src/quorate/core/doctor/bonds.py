@@ -165,9 +165,16 @@ def _later(after: Mapping[str, set[str]], first: str) -> set[str]:
 
 DATA_STAYS = "data-stays"
 _AGENTS = frozenset({"pgsql", "mysql", "mariadb", "redis", "oracle", "db2", "sybaseASE"})
+_REPLICATING_AGENTS = frozenset({"galera", "pgsqlms", "SAPHana", "SAPHanaController", "SAPDatabase"})
 _UNITS = ("postgresql", "mysql", "mysqld", "mariadb", "redis", "redis-server", "valkey", "valkey-server", "mongod", "influxdb")
 # What brings the data along: a mount, or a disk below it
 _DISKS = frozenset({"Filesystem", "drbd", "LVM", "LVM-activate", "ZFS", "Raid1", "mdraid", "ManageRAID", "makeRAID", "iscsi"})
+
+
+def is_database(cib: Cib, primitive: Element) -> bool:
+    """Return whether the resource is a database, by the name of its agent or unit."""
+    agent = kind_of(cib, primitive)[2]
+    return agent in _AGENTS | _REPLICATING_AGENTS or agent.removesuffix(".service").partition("@")[0] in _UNITS
 
 
 def data_left_behind(facts: Facts) -> Iterator[Finding]:

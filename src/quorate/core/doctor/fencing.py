@@ -22,6 +22,7 @@ from quorate.model.values import is_true
 
 from .facts import Facts, Stance
 from .findings import CONFIGURATION, Finding, Severity, as_told, in_configuration
+from .quorum import LOCK_SERVICE_LINES, POLICY_STOP
 
 TEST_DAYS_MAX = 180
 _NO_DEVICES = (MANUAL, WATCHDOG, LAPSE)
@@ -40,6 +41,7 @@ CONTROLLERS = frozenset(
         "imm", "ipmilan", "ipmilanplus", "redfish", "rsa", "rsb",
     )
 )  # fmt: skip
+_BMCS = CONTROLLERS | {"fence_alom", "fence_drac", "fence_drac5", "fence_ilo_mp", "fence_irmc", "external/ipmi"}  # some take a plug
 
 
 def findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
@@ -53,14 +55,14 @@ def findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
         return
     assert facts.cib is not None
     unfenceable = unfenceable_nodes(facts.cib, facts.now, has_watchdogs=stance.watchdog_wait_ms > 0)
-    yield from _nodes_without_device(unfenceable)
+    yield from _nodes_without_device(unfenceable, stance)
     yield from _controllers(facts, stance)
     for text in option_findings(facts.cib, facts.now):
         yield Finding(
             code="fencing-options", severity=Severity.WARNING, what=as_told(text), where=CONFIGURATION, remedy=say("doctor.correct"),
             lines=("crm configure edit",),
         )  # fmt: skip
-    yield from _stopped_devices(facts, stance.devices)
+    yield from _stopped_devices(facts, stance)
     yield from _tried(facts, {each.node for each in unfenceable}, both=stance.both_may_go_on)
     yield from _head_start(facts, stance)
 
@@ -69,8 +71,8 @@ def findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
 
 
 def _no_device(facts: Facts, stance: Stance) -> Iterator[Finding]:
-    if stance.watchdog_wait_ms:
-        return  # the nodes' watchdogs are the device
+    if facts.options.watchdog_wait_ms and not stance.both_may_go_on:
+        return  # the nodes' watchdogs are the device; `promises` reports it if they have none
     instead: Said = say("doctor.or-without-device") if stance.lapses else ""
     remedy = say("doctor.configure-devices" if facts.running is not None else "doctor.configure-devices-later", instead=instead)
     lines = device_commands(facts.settings)
@@ -154,12 +156,12 @@ def device_commands(settings: Settings) -> tuple[str, ...]:
 # ---- devices --------------------------------------------------------------------------------------------------------
 
 
-def _nodes_without_device(unfenceable: Sequence[Unfenceable]) -> Iterator[Finding]:
+def _nodes_without_device(unfenceable: Sequence[Unfenceable], stance: Stance) -> Iterator[Finding]:
     for each in unfenceable:
         yield Finding(
             code="node-without-device",
-            severity=Severity.UNSAFE,
-            what=say("doctor.node-without-device", node=each.node, why=each.why),
+            severity=Severity.WARNING if stance.lapses else Severity.UNSAFE,
+            what=say("doctor.node-only-self-fences" if stance.lapses else "doctor.node-without-device", node=each.node, why=each.why),
             where=CONFIGURATION,
             remedy=as_told(each.remedy),
             lines=each.lines,
@@ -187,15 +189,25 @@ def _controllers(facts: Facts, stance: Stance) -> Iterator[Finding]:
             remedy=say(remedy),
             lines=(*mapped, f"{name} --set-parameter pcmk_host_list --parameter-value NODE"),
         )
-    alone = [node for node in names if _only_controllers(facts, node, stance.devices)]
-    if alone and not stance.lapses and not stance.watchdog_wait_ms:
+    if (alone := nodes_with_only_bmcs(facts, stance)) and not stance.lapses:
+        needs_arbiter = len(names) == 2 and not stance.votes
         yield Finding(
             code="shared-power",
             severity=Severity.ADVICE,
-            what=say("doctor.shared-power", nodes=tuple(alone)),
+            what=say("doctor.shared-power", nodes=alone),
             where=CONFIGURATION,
-            remedy=say("doctor.add-second-way"),
+            remedy=say("doctor.add-watchdog-and-arbiter" if needs_arbiter else "doctor.add-watchdog", other=say("doctor.add-second-way")),
+            lines=(
+                *(() if facts.settings.watchdog.device else WATCHDOG_LINES),
+                *(LOCK_SERVICE_LINES if needs_arbiter else ()),
+                *(() if stance.policy in ("stop", "suicide") else (POLICY_STOP,)),
+            ),
         )
+
+
+def nodes_with_only_bmcs(facts: Facts, stance: Stance) -> tuple[str, ...]:
+    """Return the nodes that cannot be fenced once they have lost their power."""
+    return tuple(node.name for node in facts.settings.nodes if _only_controllers(facts, node.name, stance.devices))
 
 
 def switches_one(device: Device) -> bool:
@@ -210,14 +222,14 @@ def switches_one(device: Device) -> bool:
 def _only_controllers(facts: Facts, node: str, devices: Sequence[Device]) -> bool:
     assert facts.cib is not None
     ways = ways_to_fence(facts.cib, node, devices)
-    return bool(ways) and all(any(device.agent in CONTROLLERS for device in way) for way in ways)
+    return bool(ways) and all(any(device.agent in _BMCS for device in way) for way in ways)
 
 
-def _stopped_devices(facts: Facts, devices: Sequence[Device]) -> Iterator[Finding]:
+def _stopped_devices(facts: Facts, stance: Stance) -> Iterator[Finding]:
     """The findings about fence devices that are started nowhere in a running cluster: such a device does not answer its monitor."""
     if facts.running is None or not facts.running.status.quorate or facts.cib is None or facts.is_planned:
         return
-    cib, waits = facts.cib, facts.options.watchdog_wait_ms > 0
+    cib, devices, waits = facts.cib, stance.devices, stance.watchdog_wait_ms > 0
     if all(is_true(node_attributes(cib, node.name).get("standby")) for node in facts.running.status.nodes if node.in_view):
         return  # so nothing is started anywhere, and that is told
     stopped = {device.id for device in devices if not running_on(cib, device.id) and not is_starting(cib, device.id)}
@@ -227,7 +239,7 @@ def _stopped_devices(facts: Facts, devices: Sequence[Device]) -> Iterator[Findin
         if device.id in stopped:
             yield Finding(
                 code="device-stopped",
-                severity=Severity.UNSAFE if device.id in last else Severity.WARNING,
+                severity=Severity.UNSAFE if device.id in last and not stance.lapses else Severity.WARNING,
                 what=say("doctor.device-stopped", device=device.id),
                 where=in_configuration(device.id),
                 remedy=say("doctor.see-why-stopped"),

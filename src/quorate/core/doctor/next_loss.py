@@ -183,12 +183,15 @@ def unfenceable(cib: Cib, ws: WorkingSet, reply: StatusReply) -> Iterator[Unfenc
     if not options.stonith_enabled or not devices:
         return
     works = {device.id for device in devices if running_on(cib, device.id) or is_starting(cib, device.id)}
+    self_fencing = {entry.node for entry in reply.promises if entry.promise.off_ms and entry.promise.has_watchdog}
     boots = {facts.name: facts.boot_id for facts in reply.nodes}
     last = {fence.target: fence for fence in sorted(reply.fences, key=lambda fence: fence.began_at) if fence.action != "on"}
     for node in ws.ordered_nodes:
         if not node.online or node.is_remote_or_guest or all(rsc.is_fencing_device for rsc in node.running):
             continue
-        ways = ways_to_fence(cib, node.name, devices, has_watchdogs=options.watchdog_wait_ms > 0)
+        if node.name in self_fencing:
+            continue  # its services fail over when its promise has expired
+        ways = ways_to_fence(cib, node.name, devices)
         if ways and not any(works.issuperset(device.id for device in way) for way in ways):
             stopped = dict.fromkeys(device.id for way in ways for device in way if device.id not in works)
             yield Unfenceable(node=node.name, devices=tuple(stopped))

@@ -18,6 +18,10 @@ from .findings import Finding, Severity, as_told
 
 _SEVERITIES = {"even-votes": Severity.ADVICE, "one-node": Severity.ADVICE}
 POLICY_STOP = "crm configure property no-quorum-policy=stop"
+LOCK_SERVICE_LINES = (
+    "[[arbiters]]", 'name = "office"', 'kind = "lock"', "[arbiters.options]", 'url = "https://HOST:5480"',
+    'server_ca = "/etc/quorate/arbiter.crt"', 'token_file = "/etc/quorate/lock-token"',
+)  # fmt: skip
 
 
 def findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
@@ -87,11 +91,8 @@ def _arbiters(facts: Facts, stance: Stance) -> Iterator[Finding]:
         what=say("doctor.arbiter-objects-only" if objects else "doctor.arbiter-delays-only", names=names),
         where="quorate.toml",
         remedy=say("doctor.add-defence"),
-        lines=(
-            "[[arbiters]]", 'name = "office"', 'kind = "lock"', "[arbiters.options]", 'url = "https://HOST:7410"',
-            'token_file = "/etc/quorate/lock-token"',
-        ),
-    )  # fmt: skip
+        lines=LOCK_SERVICE_LINES,
+    )
 
 
 # ---- the store -------------------------------------------------------------------------------------------------------

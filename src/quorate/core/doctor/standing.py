@@ -35,7 +35,9 @@ from .seen import (
 
 _IF_OVER = say("cluster.if-over")  # before a command that takes back what somebody has set
 _ONES_WORD = ("stonith_admin --confirm", "quorate takeover")  # commands that only help where they say what is true
-_OF_SETTINGS = ("manager.fencing-off", "manager.quorum-ignored", "manager.two-accepted", "manager.nodes-accepted")  # somebody chose it
+_OF_SETTINGS = (  # somebody chose it
+    "manager.fencing-off", "promise.fencing-off", "manager.quorum-ignored", "manager.two-accepted", "manager.nodes-accepted",
+)  # fmt: skip
 
 
 def verdict(cib: Cib, now: int, reply: StatusReply) -> tuple[Point, ...]:

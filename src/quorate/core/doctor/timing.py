@@ -12,7 +12,7 @@ from quorate.core.arbitration import disk_timing
 from quorate.core.fencing.watchdog_fencing import DISK_AGENT
 from quorate.core.quorum.conditions import STOP_MS_DEFAULT, operations_of
 from quorate.model.arbiters import Nature
-from quorate.model.cib import Cib, option_name
+from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
 from quorate.model.cib.nvpairs import ordered_sets, pair_value
 from quorate.model.fencing.devices import Device
@@ -33,55 +33,8 @@ LEASE_MS_MAX = 30_000  # what a takeover may wait for a lease without a word abo
 def findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
     if len(facts.settings.nodes) < 2:
         return
-    if facts.cib is not None and stance.fencing:
-        yield from _watchdog_wait(facts, stance)
     yield from _leases(facts.settings)
     yield from _disks(facts, stance)
-
-
-def _watchdog_wait(facts: Facts, stance: Stance) -> Iterator[Finding]:
-    """`stonith-watchdog-timeout`: after so long a lost node counts as off, whatever it does."""
-    settings, options = facts.settings, facts.options
-    wait_ms = options.watchdog_wait_ms
-    if not wait_ms:
-        return
-    own_ms = settings.watchdog.timeout_ms if settings.watchdog.device else 0
-    where = "configuration (CIB): stonith-watchdog-timeout"
-    if stance.both_may_go_on:
-        yield Finding(
-            code="watchdog-wait-unused",
-            severity=Severity.WARNING,
-            what=say("doctor.watchdog-wait-unused"),
-            where=where,
-            remedy=say("doctor.add-device-or-arbiter"),
-        )
-    elif not own_ms:
-        yield Finding(
-            code="watchdog-wait-short",
-            severity=Severity.UNSAFE,
-            what=say("doctor.watchdog-wait-unnamed", wait_ms=wait_ms),
-            where=where,
-            remedy=say("doctor.write-watchdog"),
-            lines=("[watchdog]", 'device = "/dev/watchdog"'),
-        )
-    else:
-        end_ms = disk_timing.node_end_ms(settings.manager_stall_ms, own_ms)
-        if wait_ms >= end_ms:
-            return
-        yield Finding(
-            code="watchdog-wait-short",
-            severity=Severity.UNSAFE if wait_ms <= own_ms else Severity.WARNING,
-            what=say(
-                "doctor.watchdog-wait-short",
-                wait_ms=wait_ms,
-                end_ms=end_ms,
-                stall_ms=settings.manager_stall_ms,
-                watchdog_ms=own_ms,
-            ),
-            where=where,
-            remedy=say("doctor.lengthen-wait"),
-            lines=(f"crm configure property {option_name(facts.cib, 'stonith-watchdog-timeout')}={-(-end_ms // 1000)}s",),
-        )
 
 
 def _leases(settings: Settings) -> Iterator[Finding]:

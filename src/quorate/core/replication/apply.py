@@ -32,6 +32,7 @@ from quorate.model.cib.remotes import mark_away, remote_names
 from quorate.model.entries import Position
 from quorate.model.sentences import Said, say
 from quorate.model.settings.agreed import has_place
+from quorate.model.state.fencings import LAPSE as LAPSE
 from quorate.model.values import expand_score
 from quorate.model.words import in_words
 
@@ -43,7 +44,6 @@ from .state import FenceState, ReplicatedState, coded_by, result_by
 
 OK, NO_SUCH, BAD_CONFIGURATION, QUORUM, UNSAFE, FAULT = 0, 105, 78, 106, 107, 70
 ORIGIN = "quorate"
-LAPSE = "(lapse)"  # the device of a fencing that is nothing but time: the node is known to have stopped, not to be off
 
 
 class Applied(msgspec.Struct, frozen=True, kw_only=True):

@@ -120,6 +120,9 @@ class Examined(msgspec.Struct, frozen=True, kw_only=True):
     zone: str = ""
     offsets: tuple[int, ...] = ()
     took: dict[str, Took] = {}
+    is_virtual: bool = False
+    watchdog_identity: str = ""  # as its driver reports it
+    renewal_gap_ms: int = 0  # as in its status
 
 
 class Fit(msgspec.Struct, frozen=True, kw_only=True, tag="fit"):

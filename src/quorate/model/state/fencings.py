@@ -15,6 +15,7 @@ from quorate.model.decoding import decoded
 NAME = "fencing-tried"
 NODES_MAX = 256
 MANUAL = "manual"  # the device of a fencing that a person has confirmed
+LAPSE = "(lapse)"  # the device of a fencing that is nothing but time: the node is known to have stopped, not to be off
 
 
 class Tried(msgspec.Struct, frozen=True, kw_only=True):

@@ -16,6 +16,7 @@ from quorate import __version__
 from quorate.core.doctor import Facts, MachineFacts, Peer, Running, problem_of_room
 from quorate.model.cib import Cib, CibError
 from quorate.model.messages import courier, protocol
+from quorate.model.promises import has_feeder
 from quorate.model.sentences import say
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.state import durations
@@ -67,7 +68,13 @@ def gather(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> Gathere
         settings=settings,
         cib=cib,
         now=int(time.time()),
-        machine=MachineFacts(problems=problems, cards=cards, **own_zone(None)),
+        machine=MachineFacts(
+            problems=problems,
+            cards=cards,
+            is_virtual=machine.is_virtual(),
+            watchdog_identity=machine.watchdog_identity(settings),
+            **own_zone(None),
+        ),
         tried=_own_record(settings, unseen),
         drills=_drills(settings),
         took=stored.read_durations(Path(settings.state_dir)),
@@ -205,6 +212,9 @@ def _peers(
             problems=told.problems,
             zone=told.zone,
             offsets=told.offsets,
+            is_virtual=told.is_virtual,
+            watchdog_identity=told.watchdog_identity,
+            renewal_gap_ms=told.renewal_gap_ms,
         )
         answers.append(told)
     return peers, answers
@@ -214,9 +224,11 @@ def examined(config: Path) -> courier.Examined:
     """What this node answers to the doctor on another one."""
     began = time.time()
     digest, tried, took = "", None, {}
+    identity, gap_ms = "", 0
     try:
         settings = read_settings(config)
         digest, tried, took = settings.digest(), _own_record(settings, []), stored.read_durations(Path(settings.state_dir))
+        identity, gap_ms = machine.watchdog_identity(settings), _renewal_gap_ms(settings)
         found = [*examine_machine(settings), *_room(settings), *machine.cgroup_problems(), *machine.store_problems(settings)]
         found += [*machine.patching_problems(), *firewall.problems(settings, own_cards()), *confinement.problems()]
         if storage_files.has_sets(Path(settings.state_dir)):
@@ -236,5 +248,20 @@ def examined(config: Path) -> courier.Examined:
         problems=tuple(each.for_any_release() for each in found),
         tried=dict(tried or {}),
         took=took,
+        is_virtual=machine.is_virtual(),
+        watchdog_identity=identity,
+        renewal_gap_ms=gap_ms,
         **own_zone(os.environ.get("TZ")),
     )
+
+
+def _renewal_gap_ms(settings: Settings) -> int:
+    """Return this node's longest gap between renewals. It is 0 if the manager does not answer, which the asking node sees for itself."""
+    if not has_feeder(settings.watchdog.timeout_ms if settings.watchdog.device else 0, settings.arbiters):
+        return 0
+    try:
+        with Connection(settings.run_dir, client="quorate doctor") as connection:
+            asked = protocol.StatusQuery(serial=connection.next_serial(), cib=False)
+            return connection.ask(asked, protocol.StatusReply, timeout=TROUBLES_SECONDS).renewal_gap_ms
+    except CommandFailed:
+        return 0

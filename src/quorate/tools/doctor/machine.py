@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any, TypedDict
 
 from quorate.core.doctor import Card
+from quorate.model import watchdog_driver
 from quorate.model.messages.courier import MachineProblem
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Said, say, with_remedy
@@ -99,6 +100,29 @@ def _read(path: str) -> bytes:
 def _offset_text(offset: int) -> str:
     minutes = abs(offset) // 60
     return f"UTC{'-' if offset < 0 else '+'}{minutes // 60:02}:{minutes % 60:02}"
+
+
+# ---- virtual machines and watchdogs ----------------------------------------------------------------------------------
+
+
+_HYPERVISOR_FLAG = lazy_pattern(r"(?m)^flags\s*:.*\bhypervisor\b")
+_VIRTUAL_PRODUCT = lazy_pattern(r"QEMU|KVM|VMware|VirtualBox|Virtual Machine|OpenStack|Google Compute Engine|Parallels")
+
+
+def is_virtual(root: Path = Path("/")) -> bool:
+    """Return whether this machine is known to be virtual: by the CPU's flag on x86, else by the firmware's names."""
+    names = " ".join(_text(root / "sys/class/dmi/id" / name) for name in ("sys_vendor", "product_name"))
+    return bool(_HYPERVISOR_FLAG.search(_text(root / "proc/cpuinfo")) or _VIRTUAL_PRODUCT.search(names))
+
+
+def watchdog_identity(settings: Settings) -> str:
+    """Return the name that the driver of the configured watchdog reports, or "". A missing device is reported by `quorate check`."""
+    device = Path(settings.watchdog.device)
+    try:
+        number = device.stat().st_rdev if device.is_char_device() else 0
+    except OSError:
+        return ""
+    return _text(Path(watchdog_driver.directory(os.major(number), os.minor(number))) / "identity").strip() if number else ""
 
 
 # ---- control groups --------------------------------------------------------------------------------------------------

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
+import msgspec
 from lxml import etree
 
 from .status import ClusterStatus
@@ -35,6 +36,7 @@ def render(status: ClusterStatus) -> str:
             {"peer": link.peer, "link": link.link, "kind": link.kind, "address": link.address, "up": link.up}
             for link in reply.links
         ]
+        value["promises"] = msgspec.to_builtins(reply.promises)
     value["banners"] = list(status.first_lines)
     return json.dumps(value, indent=2, ensure_ascii=False) + "\n"
 

@@ -6,6 +6,8 @@ from quorate.core.scheduler.working_set import Node, WorkingSet
 from quorate.model.cib.failures import failed_resource
 from quorate.model.harmless import one_line
 from quorate.model.messages import protocol
+from quorate.model.promise_summary import summarize_promises
+from quorate.model.words import in_words
 
 from . import resource_text
 from .resource_text import ResourceText
@@ -101,6 +103,9 @@ def _summary(status: ClusterStatus, lines: Lines) -> None:
         lines.item(
             f"{plural(about.instances, 'resource instance')} configured{_disabled(about.disabled, about.blocked)}"
         )
+    if shown.has("stack") and status.reply is not None:
+        for sentence in summarize_promises(status.reply.promises):
+            lines.item(f"Self-fencing: {in_words(sentence)}")
     if shown.has("options"):
         _options(status, lines)
     lines.end_section()

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from lxml import etree
 
+from quorate.core.scheduler.constraints.defence import ACCEPTED
 from quorate.model.cib import CibError, option_name, parse_fragment
 from quorate.model.entries import PROMISES
 from quorate.model.messages import protocol
@@ -14,6 +15,7 @@ from quorate.model.sentences import Said, Sentence, say
 from quorate.model.time import parse_interval_ms
 
 from ..cluster import KnownCluster
+from ..upkeep import rests_on_fencing
 
 OPTION = "failover-time"
 
@@ -32,6 +34,14 @@ def node_promises(cluster: KnownCluster) -> tuple[protocol.NodePromise, ...]:
         )
         for name, record in sorted(cluster.promises.records.items())
     )
+
+
+def fencing_off_banner(cluster: KnownCluster) -> Sentence:
+    """Return what `stonith-enabled=false` means in this cluster. The conditions are those of `WatchdogWaits.unproven`."""
+    configuration, options = cluster.configuration, cluster.options
+    is_accepted = options.two_nodes_without_defence == ACCEPTED and rests_on_fencing(configuration, options.policy)
+    waits_for_promises = configuration.self_fences and not cluster.electorate.shares_quorum and not is_accepted
+    return say("promise.fencing-off" if waits_for_promises else "manager.fencing-off")
 
 
 def promise_banners(cluster: KnownCluster) -> Iterator[Sentence]:

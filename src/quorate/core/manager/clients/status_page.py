@@ -39,7 +39,7 @@ from ..signs import Signs
 from ..updating import Updating
 from ..upkeep import Safety
 from ..waiting_for import Awaited, WaitingFor
-from .promise_status import node_promises, promise_banners
+from .promise_status import fencing_off_banner, node_promises, promise_banners
 from .questions import WallTimes, open_questions
 
 # ---- a thin quorum ---------------------------------------------------------------------------------------------------
@@ -265,7 +265,7 @@ class StatusPage:
         if (update := self._updating.banner()) is not None:
             yield update
         if not options.stonith_enabled:
-            yield say("manager.fencing-off")
+            yield fencing_off_banner(cluster)
         if options.policy == "ignore":
             yield say("manager.quorum-ignored")
         if cluster.state.forked:

@@ -154,6 +154,7 @@ SENTENCES: Mapping[str, str] = {
     "mark-fencing-failed": "隔离 {node} 失败：{reason}",
     "mark-now": "{by} 已允许接管 {node} 的服务",
     "mark-no": "{by} 已拒绝接管 {node} 的服务",
+    "mark-expired": "{node} 的承诺已到期：它已停止服务或已自我隔离",
     "mark-lapsed": "{node} 视为已关闭，但未经隔离",
     "mark-failure": "{resource} 的 {operation} 失败：{reason}",
     "mark-start": "{resource} 已启动",

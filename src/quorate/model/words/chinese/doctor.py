@@ -7,7 +7,6 @@ from collections.abc import Mapping
 _OFF = "隔离已关闭（stonith-enabled=false）：没有响应的节点会被当作已停止，而它可能仍在写入数据，"
 _KINDS = "为每个节点配置一个设备。`crm ra list stonith` 列出种类，`crm ra info stonith:KIND` 列出其参数{instead}"
 _IGNORED = "no-quorum-policy=ignore：集群分裂后，每一部分都像完整的集群一样继续运行"
-_WAIT = "失联的节点在 {wait_ms:seconds} 后被视为已关闭（stonith-watchdog-timeout）"
 _ONE_MACHINE = "{device}（{agent}）只能关闭一台机器，"
 _ANOTHER = "：它可能被用于另一个节点，而那个节点会被误认为已关闭"
 _UNTESTED = "从未有人见过 {nodes:listed} 被隔离：错误的密码或主机名要到为时已晚才会暴露"
@@ -49,8 +48,11 @@ SENTENCES: Mapping[str, str] = {
     "name-its-node-and-others": "写明它控制哪个节点的电源，并为其他每个节点各配一个设备",
     "shared-power": "{nodes:listed} 只能由自身的管理控制器隔离，而控制器使用同一电源：电源中断时隔离会失败，"
     "在有人确认之前不会接管任何服务",
-    "add-second-way": "增加一种不依赖该电源的方式（可控电源插座、仲裁磁盘），作为 fencing_topology 的下一级；或者准备好使用 "
-    "`stonith_admin --confirm NODE`",
+    "add-second-way": "也可以增加一个使用其他电源的隔离设备（例如 PDU），作为 fencing_topology 的下一级",
+    "add-watchdog": "为每个节点配备看门狗：这样失联节点自我隔离的承诺到期后就会进行故障转移。{other}",
+    "add-watchdog-and-arbiter": "为每个节点配备看门狗，并用参与投票的仲裁器代替 two_node，例如锁服务（在第三台机器上运行 "
+    "`quorate-arbiter init`）：这样失联节点自我隔离的承诺到期后就会进行故障转移。{other}",
+    "node-only-self-fences": "没有隔离设备能关闭 {node}：{why}。它失联时，只有它自我隔离的承诺到期后才会进行故障转移",
     "device-stopped": "隔离设备 {device} 没有在任何节点上启动：通常是因为它没有响应，那么它也无法执行隔离",
     "see-why-stopped": "查明原因。系统每 30 秒重试启动一次（如果设置了 failure-timeout，则在该时间之后重试），清除失败记录后会立即重试",
     "fencing-failed": "上一次隔离 {node} 失败",
@@ -95,12 +97,12 @@ SENTENCES: Mapping[str, str] = {
     "watchdog-wait-unused": "stonith-watchdog-timeout 不起作用：两个节点都可以单独继续运行（two_node 或 no-quorum-policy=ignore），"
     "因此谁也不能指望对方已停止",
     "add-device-or-arbiter": "配置隔离设备，或者配置参与投票的仲裁器来代替 two_node",
-    "watchdog-wait-unnamed": _WAIT
-    + "，但是 quorate.toml 没有写明看门狗：挂起的节点不会被终止，恢复时它的服务已在别处运行",
+    "watchdog-wait-unnamed": "have-watchdog 和 stonith-watchdog-timeout 不起作用，因为 quorate.toml 没有写明看门狗："
+    "无论等待多久，失联的节点都不会被视为已关闭",
     "write-watchdog": "在每个节点的 quorate.toml 中写明看门狗",
-    "watchdog-wait-short": _WAIT
-    + "。管理进程挂起的节点要到 {end_ms:seconds} 之后才会关闭（manager_stall_ms {stall_ms}，看门狗 {watchdog_ms} ms）",
-    "lengthen-wait": "延长等待时间，或者缩短 quorate.toml 中的时间",
+    "time-too-short": "{name}（{given_ms:seconds}）短于 {token_ms} ms 的令牌和看门狗所允许的时间。"
+    "各节点改为承诺在 {off_ms:seconds} 内自我隔离，其他节点按此等待",
+    "lengthen-wait": "设置一个能够做到的时间，或减小 token_ms",
     "lease-over-takeover": "仲裁器 {arbiter} 的租约为 {lease_ms:seconds}，长于接管时间（{takeover_ms:seconds}，仲裁器 {delay}）："
     "无法保证该接管时间",
     "lease-long": "仲裁器 {arbiter} 的租约为 {lease_ms:seconds}，持有者停止之后，接管要等到租约到期",
@@ -234,4 +236,26 @@ SENTENCES: Mapping[str, str] = {
     "more": "其他 {count} 个",
     "just-coming": "{nodes:row} 正在加入集群",
     "reload-costs-quorum": "没有 {node}，集群会暂时没有法定票数，服务可能停止；请启动离线的节点",
+    # ---- promises to self-fence
+    "self-fencing": "没有隔离设备响应时，故障转移大约需要 {seconds} 秒。代价是：{promises:clauses}",
+    "mind-resets": "如果可以接受，无需处理。如果数据库必须正常停止、宿主机负载很高，或者一台交换机重启就会中断所有心跳链路，"
+    "请设置更长的 failover-time",
+    "failover-slow": "没有隔离设备时故障转移大约需要 {seconds} 秒，因为失联的节点留有正常停止的时间",
+    "quicken-failover": "此命令可将它缩短到 {seconds} 秒。代价是：失联 {off_s} 秒后仍在运行服务的节点会被重启",
+    "failover-time-database": "失联的节点在 {off_ms:seconds} 后会被重启，即使 {names:several} 仍在停止中。之后数据库必须进行崩溃恢复",
+    "allow-clean-stop": "自行设置时间（例如用 failover-time=10s 表示接受），或者允许正常停止",
+    "failover-time-unused": "failover-time 不起作用，因为 {nodes:listed} 还没有以此版本加入集群。各节点沿用旧版本较长的时间",
+    "upgrade-nodes": "升级并启动 {nodes:listed}",
+    "renewal-late": "{node} 在运行服务期间曾有 {gap_ms:seconds} 没有得到多数票的应答。达到 {off_ms:seconds} 它就会被重启",
+    "find-gap": "查找原因：宿主机负载过高、网络问题或仲裁器太慢。如果可能再次发生，请留出更多时间",
+    "watchdog-slow": "{node} 的看门狗无法按选项要求的时间重启它，因此从它转移服务大约需要 {seconds} 秒",
+    "accept-slow-watchdog": "换用其他看门狗，或者接受这个时间",
+    "unarmed-software": "{node} 的看门狗无法启用。该节点只能靠软件自我隔离，内核挂起时这没有作用",
+    "unarmed-nothing": "{node} 的看门狗无法启用，因此它不作任何承诺。如果它失联且没有隔离设备响应，它的服务不会转移",
+    "see-why-unarmed": "原因见 {node} 的日志：设备可能不存在，或被 systemd 等其他程序占用",
+    "is-virtual": "{nodes:listed} 是虚拟机。暂停时看门狗也会停止，因此故障转移后恢复运行的节点会与新的所有者同时运行服务数秒",
+    "has-softdog": "{nodes:listed} 的看门狗是内核定时器 softdog。它无法重启挂起的内核或被暂停的虚拟机，"
+    "后者恢复时会与新的所有者同时运行服务",
+    "add-hypervisor-device": "虚拟机请通过虚拟化平台隔离（fence_virsh、fence_vmware_rest、fence_pve 或云平台的代理）。"
+    "物理机请配备硬件看门狗",
 }

@@ -46,6 +46,7 @@ SENTENCES: Mapping[str, str] = {
     "because": "{whom}：{why}",
     "twice": "{name} 同时在 {nodes:and} 上运行",
     "fenced": "{nodes:and} 被隔离",
+    "self-fenced": "{nodes:and} 自我隔离",
     "shooters": "{nodes:and} 互相关闭",
     "nobody-left": "没有剩余的节点",
     "no-quorum": "没有节点达到法定票数",

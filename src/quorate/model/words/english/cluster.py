@@ -165,6 +165,7 @@ SENTENCES: Mapping[str, str] = {
     "mark-fencing-failed": "The fencing of {node} failed: {reason}",
     "mark-now": "{by} allowed the takeover of the services of {node}",
     "mark-no": "{by} said no to the takeover of the services of {node}",
+    "mark-expired": "The promise of {node} has expired: it has stopped its services or self-fenced",
     "mark-lapsed": "{node} counts as off. It was not fenced",
     "mark-failure": "{operation} of {resource} failed: {reason}",
     "mark-start": "{resource} was started",

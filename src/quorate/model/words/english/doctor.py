@@ -7,7 +7,6 @@ from collections.abc import Mapping
 _OFF = "Fencing is switched off (stonith-enabled=false): a node that does not answer is taken for dead while it may still write, "
 _KINDS = " a device for each node. `crm ra list stonith` names the kinds, `crm ra info stonith:KIND` their parameters{instead}"
 _IGNORED = "no-quorum-policy=ignore: every part of a split cluster goes on as if it were the whole"
-_WAIT = "A lost node counts as off after {wait_ms:seconds} (stonith-watchdog-timeout)"
 _ONE_MACHINE = "{device} ({agent}) switches one machine and "
 _ANOTHER = ": it may be used against another node, and that one then counts as off"
 _UNTESTED = "Nobody has ever seen {nodes:listed} being fenced: a wrong password or host name shows when it is too late"
@@ -52,8 +51,14 @@ SENTENCES: Mapping[str, str] = {
     "name-its-node-and-others": "Name the node whose power it switches, and give each other node a device of its own",
     "shared-power": "{nodes:listed} can be fenced by {nodes:its|their} own management controller only, which lives on the same power "
     "supply: when that is gone, fencing fails, and nothing is taken over until a person confirms",
-    "add-second-way": "Add a second way that does not depend on it (a switched power strip, a quorum disk) as a further level of "
-    "fencing_topology; or keep `stonith_admin --confirm NODE` at hand",
+    "add-second-way": "Or add a fence device with another power supply, such as a PDU, as a further level of fencing_topology",
+    "add-watchdog": "Give every node a watchdog: the services then fail over when the lost node's promise to self-fence has expired. "
+    "{other}",
+    "add-watchdog-and-arbiter": "Give every node a watchdog, and add an arbiter that votes in place of two_node, such as a lock service "
+    "(`quorate-arbiter init` on a third machine): the services then fail over when the lost node's promise to self-fence has expired. "
+    "{other}",
+    "node-only-self-fences": "No fence device can switch {node} off: {why}. When it is lost, its services fail over only when its promise "
+    "to self-fence has expired",
     "device-stopped": "The fencing device {device} is started on no node: as a rule because it did not answer, and then it will not fence "
     "either",
     "see-why-stopped": "See why. Its start is tried again every 30 s, or after its failure-timeout if it has one, and at once after a "
@@ -104,12 +109,12 @@ SENTENCES: Mapping[str, str] = {
     "watchdog-wait-unused": "stonith-watchdog-timeout has no effect: each of the two nodes may go on alone (two_node or "
     "no-quorum-policy=ignore), so neither can count on the other's end",
     "add-device-or-arbiter": "Configure a fencing device, or an arbiter that votes in place of two_node",
-    "watchdog-wait-unnamed": _WAIT + ", but quorate.toml names no watchdog: a node that hangs is not ended by anything, and wakes up while "
-    "its services run elsewhere",
+    "watchdog-wait-unnamed": "have-watchdog and stonith-watchdog-timeout have no effect, because quorate.toml names no watchdog: a lost "
+    "node is not taken for off, however long the others wait",
     "write-watchdog": "Write the watchdog into quorate.toml on every node",
-    "watchdog-wait-short": _WAIT + ". A node whose manager hangs is off {end_ms:seconds} later only (manager_stall_ms {stall_ms}, watchdog "
-    "{watchdog_ms} ms)",
-    "lengthen-wait": "Make the wait longer, or the times in quorate.toml shorter",
+    "time-too-short": "{name} ({given_ms:seconds}) is shorter than a token of {token_ms} ms and a watchdog allow. The nodes promise to "
+    "self-fence within {off_ms:seconds} instead, and the others wait for that",
+    "lengthen-wait": "Set a time that can be kept, or lower token_ms",
     "lease-over-takeover": "The lease of arbiter {arbiter} is {lease_ms:seconds}, longer than the takeover time ({takeover_ms:seconds}, "
     "arbiter {delay}): it cannot be kept",
     "lease-long": "The lease of arbiter {arbiter} is {lease_ms:seconds}, and a takeover waits until it has run out when its holder has "
@@ -256,4 +261,33 @@ SENTENCES: Mapping[str, str] = {
     "more": "{count} more",
     "just-coming": "{nodes:spaced} is just coming into the cluster",
     "reload-costs-quorum": "without {node} the cluster has no quorum for a moment, and services may stop; start the nodes that are away",
+    # ---- promises to self-fence
+    "self-fencing": "Without a fence device that answers, a failover takes about {seconds} s. The price: {promises:clauses}",
+    "mind-resets": "Nothing, if that suits you. Set a longer failover-time for databases that must stop cleanly, for crowded hosts, and if "
+    "a switch that reboots can take all heartbeat links",
+    "failover-slow": "A failover without a fence device takes about {seconds} s, because a node that is cut off gets the time for a clean "
+    "stop",
+    "quicken-failover": "This command shortens it to {seconds} s. The price: a node that is cut off for {off_s} s and still runs a service "
+    "is reset",
+    "failover-time-database": "A node that is cut off is reset after {off_ms:seconds}, even if {names:several} {names:is|are} still "
+    "stopping. A database must then recover from a crash",
+    "allow-clean-stop": "Set a time of your own, such as failover-time=10s to accept this, or allow a clean stop",
+    "failover-time-unused": "failover-time has no effect, because {nodes:listed} {nodes:has|have} not joined with this release yet. The "
+    "nodes keep the longer time of earlier releases",
+    "upgrade-nodes": "Upgrade and start {nodes:listed}",
+    "renewal-late": "{node} has been without an answer from a majority of the votes for {gap_ms:seconds} while it ran services. It is "
+    "reset after {off_ms:seconds}",
+    "find-gap": "Look for the cause: a crowded host, the network or a slow arbiter. If it can happen again, allow more time",
+    "watchdog-slow": "The watchdog of {node} cannot reset it as soon as the options ask, so a failover from it takes about {seconds} s",
+    "accept-slow-watchdog": "Use another watchdog, or accept this time",
+    "unarmed-software": "The watchdog of {node} cannot be armed. The node self-fences by software only, which fails if its kernel hangs",
+    "unarmed-nothing": "The watchdog of {node} cannot be armed, so the node promises nothing. If it is lost and no fence device answers, "
+    "its services do not fail over",
+    "see-why-unarmed": "The log of {node} says why: the device may be missing, or in use by another program such as systemd",
+    "is-virtual": "{nodes:listed} {nodes:is a virtual machine|are virtual machines}. A pause also stops the watchdog, so a node that is "
+    "resumed after a failover runs its services for some seconds beside the new owner",
+    "has-softdog": "The watchdog of {nodes:listed} is softdog, a timer of the kernel. It resets neither a kernel that hangs nor a paused "
+    "virtual machine, whose services run beside the new owner when it resumes",
+    "add-hypervisor-device": "Fence a virtual machine through its hypervisor (fence_virsh, fence_vmware_rest, fence_pve or your cloud's "
+    "agent). Give a physical machine a hardware watchdog",
 }

@@ -46,6 +46,7 @@ SENTENCES: Mapping[str, str] = {
     "because": "{whom}: {why}",
     "twice": "{name} on {nodes:and} at once",
     "fenced": "{nodes:and} {nodes:is|are} fenced",
+    "self-fenced": "{nodes:and} {nodes:self-fences|self-fence}",
     "shooters": "{nodes:and} switch each other off",
     "nobody-left": "no node is left",
     "no-quorum": "no node has quorum",

@@ -20,6 +20,7 @@ from quorate.model.cib.status import COMPLETE, TIMEOUT, effective_rc, has_failed
 from quorate.model.ids import MILLISECOND
 from quorate.model.options import CLUSTER
 from quorate.model.sentences import Said, say
+from quorate.model.state.fencings import LAPSE
 from quorate.model.words import readable
 from quorate.tools.monitor.words import RC_TEXT, result
 
@@ -138,6 +139,11 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def reason(self) -> Said:
         return self.told or self.why
+
+    @property
+    def is_promise_expired(self) -> bool:
+        """Whether a lost node counts as stopped because its promise to self-fence has expired, with fencing enabled or without."""
+        return (self.kind is EntryKind.LAPSED and self.why == "lapse") or (self.kind is EntryKind.FENCED and self.by == LAPSE)
 
 
 def facts_of(at: int, message: entries.Message, names: Mapping[str, str] | None = None) -> Iterator[Fact]:

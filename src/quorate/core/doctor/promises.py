@@ -1,0 +1,240 @@
+"""Findings about failover without a fence device: what the nodes promise, what that costs, and what keeps them from promising it.
+
+The promises of a running cluster are those that its nodes have stated. Otherwise they follow from the options (`core/promises/choice`).
+
+Source: docs/decisions/0500-self-fencing-promises.md.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from quorate.core.promises.choice import WATCHDOG_AGENT
+from quorate.core.promises.feeding import WATCHDOG_MS
+from quorate.model.cib import Cib, option_name
+from quorate.model.cib.options import option_texts
+from quorate.model.messages.protocol import NodePromise
+from quorate.model.promise_summary import summarize_promises
+from quorate.model.promises import CLEAN_STOP, FAILOVER_TIME, GRANT_MS, failover_ms, off_ms_within, wait_ms
+from quorate.model.sentences import say
+from quorate.model.watchdog_driver import SOFTDOG, seconds
+
+from .bonds import is_database
+from .facts import Facts, Stance, planned_promises, timing_of
+from .fencing import WATCHDOG_LINES, nodes_with_only_bmcs
+from .findings import CONFIGURATION, Finding, Severity
+from .services import all_primitives
+
+CODES = (
+    "self-fencing",
+    "pause-not-covered",
+    "failover-slow",
+    "failover-time-short",
+    "failover-time-database",
+    "failover-time-unused",
+    "renewal-late",
+    "watchdog-slow",
+    "watchdog-unarmed",
+    "watchdog-wait-short",
+    "watchdog-wait-unused",
+)
+_EMULATED_WATCHDOG = "i6300ESB timer"  # the identity of QEMU's card
+_HYPERVISOR_AGENTS = (
+    "fence_aliyun", "fence_aws", "fence_azure_arm", "fence_gce", "fence_ibm_powervs", "fence_ibm_vpc", "fence_kubevirt", "fence_ldom",
+    "fence_lpar", "fence_nutanix_ahv", "fence_openstack", "fence_ovirt", "fence_pve", "fence_rhevm", "fence_vbox", "fence_virsh",
+    "fence_virt", "fence_vmware", "fence_xenapi", "fence_xvm", "fence_zvm", "external/libvirt", "external/vcenter", "external/ec2",
+)  # fmt: skip
+
+
+def findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
+    if len(facts.settings.nodes) < 2 or facts.cib is None:
+        return
+    stated = facts.running.status.promises if facts.running is not None and not facts.is_planned else ()
+    promises = stated or planned_promises(facts.settings, facts.cib, facts.options)
+    if stance.fencing:
+        yield from _unused_watchdog_wait(facts, stance)
+    yield from _too_short(facts, facts.cib, promises)
+    yield from _watchdogs(facts, promises)
+    if not any(entry.promise.off_ms for entry in promises):
+        return
+    yield from _earlier_releases(facts)
+    yield from _late_renewals(facts, promises)
+    yield from _databases(facts.cib, promises)
+    yield from _slow_failover(facts, facts.cib, stance, promises)
+    yield from _pauses(facts, stance)
+    yield Finding(
+        code="self-fencing",
+        severity=Severity.ADVICE,
+        is_meant=True,
+        what=say("doctor.self-fencing", promises=summarize_promises(promises), seconds=_failover_s(facts, _longest_ms(promises))),
+        where=CONFIGURATION,
+        remedy=say("doctor.mind-resets"),
+    )
+
+
+def _longest_ms(promises: Sequence[NodePromise]) -> int:
+    return max(entry.promise.off_ms for entry in promises)
+
+
+def _failover_s(facts: Facts, off_ms: int) -> int:
+    """Return the failover time for a promise in whole seconds, with the lease of a grant that the serving node holds at all times."""
+    settings, timing = facts.settings, timing_of(facts.settings)
+    leases = [arbiter.lease_among(len(settings.nodes), settings.token_ms) for arbiter in settings.arbiters if arbiter.hold]
+    return seconds(failover_ms(off_ms, timing.token_ms, timing.drift_ppm) + max(leases, default=0))
+
+
+# ---- options that cannot be obeyed -----------------------------------------------------------------------------------
+
+
+def _unused_watchdog_wait(facts: Facts, stance: Stance) -> Iterator[Finding]:
+    options, where = facts.options, "configuration (CIB): stonith-watchdog-timeout"
+    if options.watchdog_wait_ms and stance.both_may_go_on:
+        yield Finding(
+            code="watchdog-wait-unused",
+            severity=Severity.WARNING,
+            what=say("doctor.watchdog-wait-unused"),
+            where=where,
+            remedy=say("doctor.add-device-or-arbiter"),
+        )
+    elif options.have_watchdog and not facts.settings.watchdog.device:
+        yield Finding(
+            code="watchdog-wait-unused",
+            severity=Severity.WARNING if stance.devices else Severity.UNSAFE,
+            what=say("doctor.watchdog-wait-unnamed"),
+            where=where,
+            remedy=say("doctor.write-watchdog"),
+            lines=WATCHDOG_LINES,
+        )
+
+
+def _too_short(facts: Facts, cib: Cib, promises: Sequence[NodePromise]) -> Iterator[Finding]:
+    if all(entry.promise.reason != "too-short" for entry in promises):
+        return
+    timing = timing_of(facts.settings)
+    if isinstance(given_ms := facts.options.failover_time_ms, int):
+        code, name, least_ms = "failover-time-short", FAILOVER_TIME, timing.shortest_failover_ms
+    else:
+        code, name = "watchdog-wait-short", option_name(cib, "stonith-watchdog-timeout")
+        given_ms, least_ms = facts.options.watchdog_wait_ms, wait_ms(timing.shortest_off_ms, timing.drift_ppm)
+    yield Finding(
+        code=code,
+        severity=Severity.WARNING,
+        what=say("doctor.time-too-short", name=name, given_ms=given_ms, token_ms=timing.token_ms, off_ms=timing.shortest_off_ms),
+        where=CONFIGURATION,
+        remedy=say("doctor.lengthen-wait"),
+        lines=(f"crm configure property {name}={seconds(least_ms)}s",),
+    )
+
+
+def _watchdogs(facts: Facts, promises: Sequence[NodePromise]) -> Iterator[Finding]:
+    for entry in promises if facts.settings.watchdog.device else ():
+        promise = entry.promise
+        if promise.reason == "unarmed" or (promise.off_ms and not promise.has_watchdog):
+            yield Finding(
+                code="watchdog-unarmed",
+                severity=Severity.WARNING if promise.off_ms else Severity.UNSAFE,
+                what=say("doctor.unarmed-software" if promise.off_ms else "doctor.unarmed-nothing", node=entry.node),
+                where=entry.node,
+                remedy=say("doctor.see-why-unarmed", node=entry.node),
+            )
+        elif promise.reason == "slow-watchdog":
+            yield Finding(
+                code="watchdog-slow",
+                severity=Severity.ADVICE,
+                what=say("doctor.watchdog-slow", node=entry.node, seconds=_failover_s(facts, promise.off_ms)),
+                where=entry.node,
+                remedy=say("doctor.accept-slow-watchdog"),
+                lines=(f"crm configure property failover-time={seconds(entry.failover_ms)}s",),
+            )
+
+
+def _earlier_releases(facts: Facts) -> Iterator[Finding]:
+    for said in facts.running.status.sentences if facts.running is not None else ():
+        if said.code in ("promise.older-release", "promise.not-met"):
+            nodes = said.fields["nodes"]
+            yield Finding(
+                code="failover-time-unused",
+                severity=Severity.ADVICE,
+                what=say("doctor.failover-time-unused", nodes=nodes),
+                where=say("doctor.nodes", nodes=nodes),
+                remedy=say("doctor.upgrade-nodes", nodes=nodes),
+            )
+
+
+# ---- the price -------------------------------------------------------------------------------------------------------
+
+
+def _late_renewals(facts: Facts, promises: Sequence[NodePromise]) -> Iterator[Finding]:
+    if facts.running is None:
+        return
+    gaps_ms = {name: peer.renewal_gap_ms for name, peer in facts.running.peers.items()}
+    gaps_ms[facts.running.status.node] = facts.running.status.renewal_gap_ms
+    timing = timing_of(facts.settings)
+    for entry in promises:
+        gap_ms, off_ms = gaps_ms.get(entry.node, 0), entry.promise.off_ms
+        if off_ms and 2 * gap_ms >= off_ms:
+            yield Finding(
+                code="renewal-late",
+                severity=Severity.WARNING,
+                what=say("doctor.renewal-late", node=entry.node, gap_ms=gap_ms, off_ms=off_ms),
+                where=entry.node,
+                remedy=say("doctor.find-gap"),
+                lines=(f"crm configure property failover-time={seconds(failover_ms(3 * gap_ms, timing.token_ms, timing.drift_ppm))}s",),
+            )
+
+
+def _databases(cib: Cib, promises: Sequence[NodePromise]) -> Iterator[Finding]:
+    """Yield advice if a database gets the short time that nobody has chosen."""
+    automatic = [entry for entry in promises if entry.promise.reason == "auto"]
+    names = tuple(primitive.get("id", "") for primitive in all_primitives(cib) if is_database(cib, primitive)) if automatic else ()
+    if names:
+        yield Finding(
+            code="failover-time-database",
+            severity=Severity.ADVICE,
+            what=say("doctor.failover-time-database", names=names, off_ms=_longest_ms(automatic)),
+            where=CONFIGURATION,
+            remedy=say("doctor.allow-clean-stop"),
+            lines=(f"crm configure property failover-time={CLEAN_STOP}",),
+        )
+
+
+def _slow_failover(facts: Facts, cib: Cib, stance: Stance, promises: Sequence[NodePromise]) -> Iterator[Finding]:
+    """Yield the command for a quick failover, if the cluster depends on the wait and nobody has chosen its time."""
+    slow = [entry for entry in promises if entry.promise.reason == CLEAN_STOP]
+    has_device = stance.fencing and any(device.agent != WATCHDOG_AGENT for device in stance.devices)
+    is_chosen = any(text.lower() == CLEAN_STOP for text in option_texts(cib, FAILOVER_TIME))
+    if not slow or is_chosen or (has_device and not nodes_with_only_bmcs(facts, stance)):
+        return
+    timing = timing_of(facts.settings)
+    quick_s = seconds(failover_ms(timing.fresh_ms + WATCHDOG_MS, timing.token_ms, timing.drift_ppm))
+    off_ms = off_ms_within(quick_s * 1000 - timing.token_ms - GRANT_MS, timing.drift_ppm)
+    if off_ms < _longest_ms(slow):
+        yield Finding(
+            code="failover-slow",
+            severity=Severity.ADVICE,
+            is_meant=True,
+            what=say("doctor.failover-slow", seconds=_failover_s(facts, _longest_ms(slow))),
+            where=CONFIGURATION,
+            remedy=say("doctor.quicken-failover", seconds=_failover_s(facts, off_ms), off_s=off_ms // 1000),
+            lines=(f"crm configure property failover-time={quick_s}s",),
+        )
+
+
+def _pauses(facts: Facts, stance: Stance) -> Iterator[Finding]:
+    if stance.fencing and any(device.agent.startswith(_HYPERVISOR_AGENTS) for device in stance.devices):
+        return
+    machines = {facts.settings.node: (facts.machine.is_virtual, facts.machine.watchdog_identity)}
+    for name, peer in facts.running.peers.items() if facts.running is not None else ():
+        machines[name] = (peer.is_virtual, peer.watchdog_identity)
+    virtual = tuple(name for name, (is_virtual, identity) in sorted(machines.items()) if is_virtual or identity == _EMULATED_WATCHDOG)
+    with_softdog = tuple(name for name, (_, identity) in sorted(machines.items()) if identity == SOFTDOG and name not in virtual)
+    for nodes, what in ((virtual, say("doctor.is-virtual", nodes=virtual)), (with_softdog, say("doctor.has-softdog", nodes=with_softdog))):
+        if nodes:
+            yield Finding(
+                code="pause-not-covered",
+                severity=Severity.ADVICE,
+                is_meant=True,
+                what=what,
+                where=say("doctor.nodes", nodes=nodes),
+                remedy=say("doctor.add-hypervisor-device"),
+            )

@@ -1,0 +1,166 @@
+"""What the doctor says about promises to self-fence, and that its remedies work."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from quorate.core.doctor import Facts, Finding, MachineFacts, Peer, Running, Severity, promises
+from quorate.core.doctor.facts import planned_promises, timing_of
+from quorate.core.doctor.quorum import LOCK_SERVICE_LINES
+from quorate.core.manager.configuration import ManagerConfiguration
+from quorate.model.messages.protocol import NodePromise
+from quorate.model.promises import Promise, failover_ms
+from quorate.model.sentences import say
+from quorate.model.settings import Settings
+from quorate.model.words import LANGUAGES, in_words
+from quorate.third_party.lock_service.config import PORT_DEFAULT
+from quorate.tools.doctor import machine
+from tests.build import device, primitive
+
+from .clusters import ARBITRATED, POWER, SETTINGS, WATCHDOG, WEB, codes, diagnosed, facts, pair_cib, status, three
+
+GUARDED = ARBITRATED + WATCHDOG
+PAIR = SETTINGS.replace("two_node = true", "")
+BMCS = tuple(device(f"bmc{n}", "fence_redfish", pcmk_host_list=f"n{n}") for n in (1, 2))
+VIRTUAL = MachineFacts(is_virtual=True)
+AUTOMATIC = Promise(off_ms=7_000, has_watchdog=True, reason="auto")
+
+
+def unfenced(*resources: str, settings: str = GUARDED, **options: str) -> Facts:
+    return facts(settings, pair_cib(WEB, *resources, stonith_enabled="false", **options), running=None)
+
+
+def fenced(*resources: str, settings: str = GUARDED, machine: MachineFacts | None = None, **options: str) -> Facts:
+    return facts(settings, pair_cib(WEB, *resources, **options), running=None, machine=machine or MachineFacts())
+
+
+def stated(of_n2: Promise = AUTOMATIC, peer: Peer | None = None, **changes: object) -> Facts:
+    """Return the facts of a running cluster whose nodes have stated their promises."""
+    entries = tuple(
+        NodePromise(node=node, promise=promise, failover_ms=failover_ms(promise.off_ms, 1_000), is_assumed=False)
+        for node, promise in (("n1", AUTOMATIC), ("n2", of_n2))
+    )
+    running = Running(status=status(promises=entries, **changes), peers={"n2": peer} if peer else {})
+    return facts(GUARDED, pair_cib(WEB, stonith_enabled="false", failover_time="auto"), running=running)
+
+
+def finding(code: str, given: Facts) -> Finding:
+    (found,) = (each for each in diagnosed(given).findings if each.code == code)
+    return found
+
+
+U, W, A = Severity.UNSAFE, Severity.WARNING, Severity.ADVICE
+CASES = [
+    ("self-fencing", A, unfenced(failover_time="auto")),
+    ("pause-not-covered", A, fenced(POWER, machine=VIRTUAL)),
+    ("pause-not-covered", A, fenced(POWER, machine=MachineFacts(watchdog_identity="Software Watchdog"))),
+    ("pause-not-covered", A, stated(peer=Peer(version="1", watchdog_identity="i6300ESB timer"))),
+    ("failover-slow", A, unfenced()),
+    ("failover-slow", A, fenced(*BMCS, failover_time="auto")),
+    ("failover-time-short", W, unfenced(failover_time="3s")),
+    ("failover-time-database", A, unfenced(primitive("db", "", "ocf:heartbeat:pgsql"), failover_time="auto")),
+    ("failover-time-unused", A, stated(sentences=(say("promise.older-release", nodes=("n2",)),))),
+    ("renewal-late", W, stated(renewal_gap_ms=4_000)),
+    ("renewal-late", W, stated(peer=Peer(version="1", renewal_gap_ms=3_500))),
+    ("watchdog-slow", A, stated(Promise(off_ms=12_000, has_watchdog=True, reason="slow-watchdog"))),
+    ("watchdog-unarmed", W, stated(Promise(off_ms=7_000, reason="auto"))),
+    ("watchdog-unarmed", U, stated(Promise(reason="unarmed"))),
+    ("watchdog-wait-short", W, fenced(have_watchdog="true", stonith_watchdog_timeout="3s")),
+    ("watchdog-wait-unused", U, fenced(settings=ARBITRATED, have_watchdog="true", stonith_watchdog_timeout="30s")),
+    ("watchdog-wait-unused", W, fenced(POWER, settings=ARBITRATED, have_watchdog="true")),
+    ("watchdog-wait-unused", W, fenced(POWER, settings=SETTINGS + WATCHDOG, have_watchdog="true", stonith_watchdog_timeout="40s")),
+]
+
+
+@pytest.mark.parametrize(("code", "severity", "given"), CASES, ids=[f"{case[0]}-{n}" for n, case in enumerate(CASES)])
+def test_each_case_is_found_in_every_language(code: str, severity: Severity, given: Facts) -> None:
+    found = finding(code, given)
+    assert found.severity is severity
+    assert all(in_words(said, language) for said in (found.what, found.remedy, found.where) for language in LANGUAGES)
+
+
+def test_every_code_has_a_case() -> None:
+    assert {code for code, _, _ in CASES} == set(promises.CODES)
+
+
+@pytest.mark.parametrize(
+    "given",
+    [
+        unfenced(failover_time="auto"),
+        unfenced(failover_time="clean-stop"),
+        unfenced(failover_time="compatible"),
+        unfenced(primitive("db", '<operations><op id="m" name="monitor" interval="9s"/></operations>', "ocf:heartbeat:galera"),
+                 failover_time="10s"),
+        fenced(device("vm", "fence_vmware_rest", pcmk_host_list="n1 n2"), machine=VIRTUAL),
+        fenced(have_watchdog="true", stonith_watchdog_timeout="10s"),
+        stated(renewal_gap_ms=3_000),
+    ],
+)  # fmt: skip
+def test_a_sound_cluster_only_learns_its_promise(given: Facts) -> None:
+    assert codes(given) == ["self-fencing"]
+    assert finding("self-fencing", given).is_meant
+
+
+def test_the_promise_is_shown_with_its_time_and_price() -> None:
+    text = in_words(finding("self-fencing", unfenced(failover_time="auto")).what)
+    assert "about 10 s" in text and "each node is reset by its watchdog if it is cut off for 7 s" in text and "paused virtual" in text
+    held = GUARDED.replace('kind = "lock"', 'kind = "lock"\nhold = true')
+    assert "about 18 s" in in_words(finding("self-fencing", unfenced(settings=held, failover_time="auto")).what)
+
+
+def test_an_upgraded_cluster_gets_one_command_for_ten_seconds() -> None:
+    found = finding("failover-slow", unfenced())
+    assert found.lines == ("crm configure property failover-time=10s",) and found.is_meant
+    assert "about 40 s" in in_words(found.what) and "cut off for 7 s" in in_words(found.remedy)
+    assert "about 10 s" in in_words(finding("self-fencing", unfenced(failover_time="10s")).what)
+
+
+@pytest.mark.parametrize("name", ["failover_time", "stonith_watchdog_timeout"])
+def test_the_advised_time_is_the_shortest_that_can_be_kept(name: str) -> None:
+    def with_time(value: str) -> Facts:
+        return fenced(**({"have_watchdog": "true", "stonith_watchdog_timeout": "30s"} | {name: value}))
+
+    (line,) = diagnosed(with_time("2s")).findings[0].lines
+    seconds = int(line.rpartition("=")[2].removesuffix("s"))
+    assert codes(with_time(f"{seconds}s")) == ["self-fencing"] != codes(with_time(f"{seconds - 1}s"))
+
+
+def test_the_lines_against_shared_power_remove_the_finding() -> None:
+    lines = finding("shared-power", fenced(*BMCS, settings=SETTINGS)).lines
+    repaired = fenced(*BMCS, settings=PAIR + "\n".join(lines).replace("HOST", "192.0.2.9"))
+    assert "shared-power" not in codes(repaired)
+    assert all(entry.promise.has_watchdog for entry in planned_promises(repaired.settings, pair_cib(WEB), repaired.options))
+    assert any(f":{PORT_DEFAULT}" in line for line in LOCK_SERVICE_LINES)
+
+
+def test_three_nodes_need_no_arbiter_against_shared_power() -> None:
+    assert finding("shared-power", fenced(*BMCS, settings=three())).lines == tuple(WATCHDOG.splitlines())
+
+
+def test_a_node_without_a_device_is_not_unsafe_if_it_self_fences() -> None:
+    assert finding("node-without-device", fenced(BMCS[0])).severity is W
+    assert finding("node-without-device", fenced(BMCS[0], settings=ARBITRATED)).severity is U
+
+
+@pytest.mark.parametrize("text", [SETTINGS, GUARDED, three() + WATCHDOG])
+def test_the_doctor_computes_with_the_times_of_the_manager(text: str) -> None:
+    settings = Settings.parse(text, "quorate.toml")
+    configuration = ManagerConfiguration.of(settings, "1")
+    assert timing_of(settings) == configuration.timing(shares_quorum=configuration.electorate.shares_quorum)
+
+
+@pytest.mark.parametrize(
+    ("name", "content", "is_virtual"),
+    [
+        ("proc/cpuinfo", "flags\t\t: fpu hypervisor lm\n", True),
+        ("proc/cpuinfo", "flags\t\t: fpu vmx lm\n", False),
+        ("sys/class/dmi/id/sys_vendor", "QEMU\n", True),
+        ("sys/class/dmi/id/sys_vendor", "Supermicro\n", False),
+    ],
+)
+def test_a_virtual_machine_is_recognised(tmp_path: Path, name: str, content: str, is_virtual: bool) -> None:
+    (tmp_path / name).parent.mkdir(parents=True)
+    (tmp_path / name).write_text(content)
+    assert machine.is_virtual(tmp_path) is is_virtual
