@@ -52,7 +52,6 @@ class SimulatedRemote(SimulatedNode):
         self.feeder = SimulatedFeeder(cluster.world, self, watchdog_ms=0)  # it is never given terms, so it refuses no start
         self.engine_process, self.manager_process = SimulatedProcess(), SimulatedProcess()
         self.departed = self.gave_up = False
-        self.feeder = SimulatedFeeder(cluster.world, self, 0)  # it gets no terms, because a remote node makes no promise
         self.daemon: RemoteNode | None = None
         self.is_plugged = True
         self._off_ns: int | None = 0  # how long it will be off, once the cluster has let it go; None: only its daemon ends
