@@ -17,6 +17,8 @@ from quorate.model.settings import Settings
 from quorate.model.words import LANGUAGES, in_words
 from quorate.third_party.lock_service.config import PORT_DEFAULT
 from quorate.tools.doctor import machine
+from quorate.tools.doctor.gathering import Gathered
+from quorate.tools.doctor.text import text
 from tests.build import device, primitive
 
 from .clusters import ARBITRATED, POWER, SETTINGS, WATCHDOG, WEB, codes, diagnosed, facts, pair_cib, status, three
@@ -104,8 +106,8 @@ def test_a_sound_cluster_only_learns_its_promise(given: Facts) -> None:
 
 
 def test_the_promise_is_shown_with_its_time_and_price() -> None:
-    text = in_words(finding("self-fencing", unfenced(failover_time="auto")).what)
-    assert "about 10 s" in text and "each node is reset by its watchdog if it is cut off for 7 s" in text and "paused virtual" in text
+    what = in_words(finding("self-fencing", unfenced(failover_time="auto")).what)
+    assert "about 10 s" in what and "each node is reset by its watchdog if it is cut off for 7 s" in what and "paused virtual" in what
     held = GUARDED.replace('kind = "lock"', 'kind = "lock"\nhold = true')
     assert "about 18 s" in in_words(finding("self-fencing", unfenced(settings=held, failover_time="auto")).what)
 
@@ -144,9 +146,9 @@ def test_a_node_without_a_device_is_not_unsafe_if_it_self_fences() -> None:
     assert finding("node-without-device", fenced(BMCS[0], settings=ARBITRATED)).severity is U
 
 
-@pytest.mark.parametrize("text", [SETTINGS, GUARDED, three() + WATCHDOG])
-def test_the_doctor_computes_with_the_times_of_the_manager(text: str) -> None:
-    settings = Settings.parse(text, "quorate.toml")
+@pytest.mark.parametrize("toml", [SETTINGS, GUARDED, three() + WATCHDOG])
+def test_the_doctor_computes_with_the_times_of_the_manager(toml: str) -> None:
+    settings = Settings.parse(toml, "quorate.toml")
     configuration = ManagerConfiguration.of(settings, "1")
     assert timing_of(settings) == configuration.timing(shares_quorum=configuration.electorate.shares_quorum)
 
@@ -164,3 +166,9 @@ def test_a_virtual_machine_is_recognised(tmp_path: Path, name: str, content: str
     (tmp_path / name).parent.mkdir(parents=True)
     (tmp_path / name).write_text(content)
     assert machine.is_virtual(tmp_path) is is_virtual
+
+
+def test_what_is_only_worth_knowing_is_no_next_step() -> None:
+    given = unfenced()
+    shown = text(diagnosed(given), Gathered(facts=given, looked="it"))
+    assert "Next:" not in shown and shown.endswith("SOUND: nothing is missing, 2 things to know")

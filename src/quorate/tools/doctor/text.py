@@ -81,7 +81,7 @@ def text(diagnosis: Diagnosis, gathered: Gathered, width: int = WIDTH) -> str:
     lines += [f"not seen  {each}" for each in gathered.unseen]
     if diagnosis.accepted or gathered.unseen:
         lines.append("")
-    if diagnosis.findings:
+    if any(not finding.is_meant for finding in diagnosis.findings):
         lines.append(_next_step(diagnosis, gathered))
     return "\n".join([*lines, verdict(diagnosis, gathered)])
 

@@ -48,7 +48,7 @@ SENTENCES: Mapping[str, str] = {
     "name-its-node-and-others": "写明它控制哪个节点的电源，并为其他每个节点各配一个设备",
     "shared-power": "{nodes:listed} 只能由自身的管理控制器隔离，而控制器使用同一电源：电源中断时隔离会失败，"
     "在有人确认之前不会接管任何服务",
-    "add-second-way": "也可以增加一个使用其他电源的隔离设备（例如 PDU），作为 fencing_topology 的下一级",
+    "add-second-way": "也可以增加一个使用其他电源的隔离设备（例如 PDU），作为 fencing_topology 的下一级。第一种方式需要以下内容",
     "add-watchdog": "为每个节点配备看门狗：这样失联节点自我隔离的承诺到期后就会进行故障转移。{other}",
     "add-watchdog-and-arbiter": "为每个节点配备看门狗，并用参与投票的仲裁器代替 two_node，例如锁服务（在第三台机器上运行 "
     "`quorate-arbiter init`）：这样失联节点自我隔离的承诺到期后就会进行故障转移。{other}",

@@ -51,7 +51,8 @@ SENTENCES: Mapping[str, str] = {
     "name-its-node-and-others": "Name the node whose power it switches, and give each other node a device of its own",
     "shared-power": "{nodes:listed} can be fenced by {nodes:its|their} own management controller only, which lives on the same power "
     "supply: when that is gone, fencing fails, and nothing is taken over until a person confirms",
-    "add-second-way": "Or add a fence device with another power supply, such as a PDU, as a further level of fencing_topology",
+    "add-second-way": "Or add a fence device with another power supply, such as a PDU, as a further level of fencing_topology. "
+    "For the first way, you need these lines",
     "add-watchdog": "Give every node a watchdog: the services then fail over when the lost node's promise to self-fence has expired. "
     "{other}",
     "add-watchdog-and-arbiter": "Give every node a watchdog, and add an arbiter that votes in place of two_node, such as a lock service "
