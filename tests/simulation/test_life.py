@@ -72,8 +72,8 @@ def test_a_node_that_missed_the_removal_of_its_arbiter_gets_no_quorum() -> None:
     assert serving.machine.boot == boot and serving.manager.situation.rights.quorate
 
 
-def test_an_arbiter_that_has_just_died_is_removed_while_its_grant_still_counts() -> None:
-    """It cannot learn of the change. To wait for that would cost the quorum."""
+def test_a_lone_node_can_remove_a_dead_arbiter_only_when_that_has_recorded_it() -> None:
+    """Otherwise the arbiter could come back and grant to the absent node, which has the former settings."""
     world = World(1)
     cluster = AdministeredCluster(world, ["n1", "n2"], (LOCK,))
     world.run_until(80 * SECOND)
@@ -82,9 +82,29 @@ def test_an_arbiter_that_has_just_died_is_removed_while_its_grant_still_counts()
     cluster.arbiters.models[LOCK.name].is_down = True
     world.run_until(101 * SECOND)
     answer = cluster.ask_settings("n1", arbiter_removed(cluster.present("n1"), LOCK.name))
-    assert answer is not None and answer.rc == 0
+    assert answer is not None and answer.rc == 112
     world.run_until(160 * SECOND)
-    assert cluster.nodes["n1"].manager.situation.rights.quorate
+    assert cluster.agreed("n1").former is not None and not cluster.nodes["n1"].manager.situation.rights.quorate
+    cluster.arbiters.models[LOCK.name].restart(world.now)
+    world.run_until(220 * SECOND)
+    assert cluster.agreed("n1").former is None and cluster.nodes["n1"].manager.situation.rights.quorate
+
+
+def test_a_lone_node_is_not_reset_after_its_arbiter_was_removed() -> None:
+    world = World(1)
+    cluster = AdministeredCluster(world, ["n1", "n2"], (LOCK,))
+    world.run_until(20 * SECOND)
+    cluster.nodes["n2"].ask_to_stop()
+    world.run_until(30 * SECOND)
+    serving = cluster.nodes["n1"]
+    assert cluster.set_option("n1", "stonith-enabled", "false")
+    world.run_until(35 * SECOND)
+    assert serving.manager.promises.owed.off_ms > 0
+    answer = cluster.ask_settings("n1", arbiter_removed(cluster.present("n1"), LOCK.name))
+    assert answer is not None and answer.rc == 0
+    cluster.arbiters.models[LOCK.name].is_down = True
+    world.run_until(200 * SECOND)
+    assert (serving.machine.boot, cluster.owners("vip"), serving.manager.promises.owed.off_ms) == (1, ["n1"], 0)
 
 
 def test_a_renamed_machine_is_fenced_by_its_outlet() -> None:

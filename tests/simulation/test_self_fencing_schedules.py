@@ -8,7 +8,7 @@ import pytest
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.promises import CLEAN_STOP
 from quorate.model.settings.agreed import agreed_in
-from quorate.simulation.faults.nodes import Pause, PowerCut, SlowStops, StopProcess, WatchdogMissing
+from quorate.simulation.faults.nodes import KillManager, Pause, PowerCut, SlowStops, StopProcess, WatchdogMissing
 from quorate.simulation.faults.surroundings import DeviceTrouble
 from quorate.simulation.random_faults.plan import location
 
@@ -175,6 +175,16 @@ def test_a_watchdog_that_runs_on_resets_a_paused_node_before_the_failover() -> N
     Pause(node="n1", ns=40 * SECOND).inject(schedule.cluster)
     assert schedule.wait_for_failover() <= 11
     assert (schedule.owners, schedule.reset) == (["n2"], ["n1"])
+
+
+def test_a_restarted_manager_does_not_prolong_the_promised_time() -> None:
+    schedule = Schedule("lock-feeder", 2)
+    SlowStops(stop_ns=60 * SECOND).inject(schedule.cluster)
+    schedule.isolate("n1")
+    schedule.wait(5)
+    KillManager(node="n1").inject(schedule.cluster)
+    schedule.wait(2)
+    assert schedule.reset == ["n1"]
 
 
 def test_a_short_pause_costs_nothing() -> None:

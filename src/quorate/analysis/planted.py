@@ -349,7 +349,7 @@ def stops_before_fencing() -> list[Any]:
 
 @bug("of two nodes that lose each other neither gives the other a head start", "cut")
 def no_head_start() -> list[Any]:
-    return [mock.patch.object(race, "head_start_ms", lambda *facts: 0)]
+    return [mock.patch.object(race, "head_start_ms", lambda *facts, **named: 0)]
 
 
 @bug("the serving node waits for its next turn after one refused order", "refused-fencing", "plain")
