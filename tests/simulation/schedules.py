@@ -8,7 +8,7 @@ from quorate.model.promises import AUTO
 from quorate.simulation.faults.surroundings import Partition
 from quorate.simulation.observers import Observer
 from quorate.simulation.random_faults.cluster import PlannedCluster
-from quorate.simulation.random_faults.plan import SELF_FENCING_RECIPES, SeedPlan
+from quorate.simulation.random_faults.plan import RECIPES, SELF_FENCING_RECIPES, SeedPlan
 from quorate.simulation.random_faults.self_fencing import SERVICE
 
 
@@ -16,7 +16,7 @@ class Schedule(Observer):
     """Plays faults and commands, and remembers which nodes were fenced or reset."""
 
     def __init__(self, recipe: str, size: int, *, failover_time: str = AUTO, engine: str = "heartbeat", seed: int = 1) -> None:
-        defence = SELF_FENCING_RECIPES[recipe]
+        defence = (RECIPES | SELF_FENCING_RECIPES)[recipe]
         plan = SeedPlan(
             size=size, trouble_ns=0, kinds=(), rounds=1, two_node=defence.two_node, policy="stop", stonith=defence.stonith, recipe=recipe,
             engine=engine, failover_time=failover_time,

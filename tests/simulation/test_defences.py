@@ -8,6 +8,7 @@ import msgspec
 import pytest
 
 from quorate.core import effects as fx
+from quorate.core.arbitration.lines import ArbiterLine
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.quorum.last_man import text_in
 from quorate.model.ids import SECOND
@@ -18,6 +19,8 @@ from quorate.simulation.random_faults.pairs import Script, run_script, scripts
 from quorate.simulation.random_faults.plan import RECIPES, Recipe, SeedPlan, one_service
 from quorate.simulation.random_faults.scenarios import ARBITER_FAULTS
 from quorate.simulation.random_faults.who_serves import cell
+
+from .schedules import Schedule
 
 KINDS = (*ARBITER_FAULTS, "partition", "one-way-cut", "stop-process", "power-cut", "kill-manager")
 QUICK = (
@@ -132,12 +135,29 @@ def test_those_who_were_left_behind_have_no_quorum_though_they_are_most() -> Non
     assert quorate == ["n1", "n2"]
 
 
-def test_a_grant_is_given_away_only_when_nobody_counts_it_any_more(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("is_mutated", [False, True])
+def test_a_grant_is_given_away_only_when_nobody_counts_it_any_more(monkeypatch: pytest.MonkeyPatch, is_mutated: bool) -> None:
     """The service moves, and the heartbeats are cut before the other node has heard that the grant was taken back."""
-    script = ("lock-held", ("partition", "one-way-cut"))
-    assert run_script(script).violation == ""
-    monkeypatch.setattr(Arbitration, "_is_counted_elsewhere", lambda self, line, now: False)
-    assert "still counts it" in run_script(script).violation
+    schedule = Schedule("lock-held", 2)
+    cluster, withdraw = schedule.cluster, Arbitration._withdraw
+
+    def cut_and_withdraw(arbitration: Arbitration, line: ArbiterLine) -> None:
+        schedule.cut_heartbeats("n1")
+        withdraw(arbitration, line)
+
+    monkeypatch.setattr(Arbitration, "_withdraw", cut_and_withdraw)
+    if is_mutated:
+        monkeypatch.setattr(Arbitration, "_is_counted_elsewhere", lambda self, line, now: False)
+    cluster.set_standby("n1", "n1", "on")
+    (model,) = cluster.arbiters.voting
+    counted_though_free = False
+    for _ in range(100):
+        schedule.wait(0.05)
+        now, manager = cluster.world.now, cluster.nodes["n2"].manager
+        is_counted = manager is not None and manager.arbitration_inputs.standing(now).granted > 0
+        counted_though_free |= is_counted and not model.holds(model.holder, now)
+    assert cluster.network.has_cuts()
+    assert counted_though_free is is_mutated
 
 
 def test_a_node_that_was_isolated_starts_nothing_while_the_other_still_stops(monkeypatch: pytest.MonkeyPatch) -> None:

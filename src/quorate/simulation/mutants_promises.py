@@ -109,7 +109,7 @@ def not_armed_after_boot() -> list[Any]:
     return [mock.patch.object(Enforcer, "enforce", enforce)]
 
 
-@mutant("rule 6: a weaker promise is kept before anybody has recorded it", kinds="option-at-cut", recipes=_NO_DEVICE)
+@mutant("rule 6: a weaker promise is kept before anybody has recorded it", kinds="option-alone", recipes="lock-lapse")
 def weakened_unrecorded() -> list[Any]:
     return [mock.patch.object(PromiseRecords, "is_recorded", lambda self, node, now: True)]
 
@@ -157,7 +157,7 @@ def wakes_and_goes_on() -> list[Any]:
     return [mock.patch.object(Enforcer, "verdict", verdict)]
 
 
-@mutant("rule 9: a node that hears that it was taken for off goes on", kinds="pause", recipes=_NO_DEVICE)
+@mutant("rule 9: a node that hears that it was taken for off goes on", kinds="pause-and-reboots", recipes=_NO_DEVICE)
 def taken_for_off_and_stays() -> list[Any]:
     return [mock.patch.object(PromiseRecords, "_self_fence", lambda self: [])]
 
