@@ -26,6 +26,7 @@ CAUGHT_AS = {
     "weakened-unrecorded": "two-owners",
     "weakened-by-older-entry": "promise-not-owed",
     "grant-is-record": "two-owners",
+    "leaves-unreleased": "two-owners",
     "unconfirmed-lineage-wins": "two-owners",
     "settled-across-grants": "two-owners",
     "wakes-and-goes-on": "overlap-too-long",

@@ -131,6 +131,38 @@ def test_maintenance_that_the_arbiter_has_recorded_releases_a_lone_node_and_lock
     assert (schedule.owners, schedule.reset) == (["n1"], [])
 
 
+@pytest.mark.parametrize("alone_s", [0, 20], ids=["just cut off", "long alone"])
+@pytest.mark.parametrize("is_maintenance", [False, True], ids=["unmanaged", "maintenance"])
+def test_a_node_that_leaves_with_a_running_service_is_reset_unless_that_is_recorded(alone_s: int, is_maintenance: bool) -> None:
+    schedule = Schedule("lock-lapse", 2, engine="views")
+    schedule.cut_heartbeats("n1")
+    schedule.wait(alone_s)
+    schedule.cut_from_arbiters("n1")
+    if is_maintenance:
+        schedule.cluster.set_option("n1", "maintenance-mode", "true")
+    else:
+        schedule.cluster.set_managed("n1", SERVICE, "false")
+    schedule.wait(0.3)
+    schedule.cluster.nodes["n1"].ask_to_stop()
+    schedule.wait_for_failover()
+    assert (schedule.owners, schedule.reset) == (["n2"], ["n1"])
+
+
+@pytest.mark.parametrize(("recipe", "size"), WITHOUT_DEVICE[:2])
+@pytest.mark.parametrize("leaving", ["first", "with all", "last"])
+def test_a_node_leaves_with_its_unmanaged_service_and_is_not_reset(recipe: str, size: int, leaving: str) -> None:
+    schedule = Schedule(recipe, size, engine="views")
+    serving, *others = schedule.cluster.nodes.values()
+    schedule.cluster.set_managed("n1", SERVICE, "false")
+    schedule.wait(2)
+    for node in {"first": [], "with all": others, "last": others[:1]}[leaving]:
+        node.ask_to_stop()
+    schedule.wait(10 if leaving == "last" else 0)
+    serving.ask_to_stop()
+    schedule.wait(60)
+    assert (serving.departed, serving.machine.boot, schedule.owners) == (True, 1, ["n1"])
+
+
 @NEW_AND_UPGRADED
 @pytest.mark.parametrize("recipe", ["lock-lapse", "disk-lapse"])
 def test_a_node_that_gets_the_grant_back_waits_again(recipe: str, failover_time: str) -> None:

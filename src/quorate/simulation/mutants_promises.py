@@ -136,6 +136,11 @@ def grant_is_record() -> list[Any]:
     return [mock.patch.object(PromiseRecords, "is_known_to_majority", is_known_to_majority)]
 
 
+@mutant("rule 6: a node that leaves with running services drops its promise at once", kinds="leave-serving", recipes="lock-lapse")
+def leaves_unreleased() -> list[Any]:
+    return [mock.patch.object(OwnPromise, "is_bound", False)]
+
+
 @mutant("rule 7: a grant is acquired with a lineage that nobody has confirmed", kinds="rival-lineages", recipes="lock-lapse")
 def unconfirmed_lineage_wins() -> list[Any]:
     return [mock.patch.object(Arbitration, "_lineage_for", lambda self, line, operation, now: self._place()[1])]

@@ -1,6 +1,7 @@
 """This node's own end: how it leaves its cluster when it is asked to.
 
-Decided here: who lets it go (the DC, once it is empty; nobody, where there is none), what runs on, and how long it waits for that.
+Decided here: who lets it go (the DC, once it is empty; nobody, where there is none), what runs on, and how long it waits for that. A node
+whose services run on must first be released from its self-fencing promise (rule 6 of docs/decisions/0500-self-fencing-promises.md).
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ DEPARTURE_TIMER = "node-departure"
 class Departure(ManagerPart):
     """Takes this node out of its cluster when it is asked to stop. `is_wanted`: this node's manager was asked to stop."""
 
-    EVENTS = (ev.StopAsked, ev.Applied, ev.EntryLost, ev.LetGo)
+    EVENTS = (ev.StopAsked, ev.Applied, ev.EntryLost, ev.LetGo, ev.Drained)
     TIMERS = (DEPARTURE_TIMER,)
 
     def __init__(
@@ -45,6 +46,7 @@ class Departure(ManagerPart):
         self._restart_facts = restart_facts
         self._own_promise = own_promise
         self._is_awaited = False  # the cluster has been asked to let this node go
+        self._awaits_release = False  # it asks to be let go when it owes no promise any more
         self.is_wanted = False
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
@@ -55,6 +57,8 @@ class Departure(ManagerPart):
                 self._of_the_log(event, moment.now)
             case ev.LetGo():
                 self._go(moment.now)
+            case ev.Drained() if self._awaits_release:
+                self._ask_to_go()
             case ev.TimerFired():
                 self._give_up()
         return ()
@@ -71,7 +75,18 @@ class Departure(ManagerPart):
             self._leave_alone(now)
             return
         self._be_patient(now)
-        self._out.pass_on([fx.Log(entry=entries.ShutdownAsked(node=self._cluster.node, at=self._cluster.wall))])
+        self._ask_to_go()
+
+    def _ask_to_go(self) -> None:
+        self._awaits_release = self._request_release()
+        if not self._awaits_release:
+            self._out.pass_on([fx.Log(entry=entries.ShutdownAsked(node=self._cluster.node, at=self._cluster.wall))])
+
+    def _request_release(self) -> bool:
+        """Ask to promise nothing if services will run on. Return whether the node is still bound."""
+        is_needed = self._own_promise.is_bound and bool(self.spared())
+        self._own_promise.leaves_serving |= is_needed
+        return is_needed
 
     def spared(self) -> tuple[str, ...]:
         """What runs here and is in maintenance or unmanaged: nobody stops that."""
@@ -120,6 +135,7 @@ class Departure(ManagerPart):
             return
         if isinstance(event, ev.Applied):
             self._be_patient(now)
+            self._request_release()
             if self._is_without_a_dc():
                 self._leave_alone(now)
         elif self.is_wanted and event.cause != FULL:
@@ -129,6 +145,10 @@ class Departure(ManagerPart):
         self._out.do(*self._arbitration_inputs.leave(now, is_serving=bool(self._executor.services())))
         self._out.do(self._restart_facts.of_the_end(is_expected=True), fx.ToEngine(request=group.Leave()))
         running = " ".join(self._executor.services())  # left alone, and remembered by the others: no watchdog is to end it
+        is_known = self._cluster.electorate.has_majority(tuple(self._cluster.log.hellos))
+        if running and self._own_promise.is_bound and not is_known:
+            self._out.do(fx.StopNode(how="reboot", cause=f"this node leaves while {running} runs, and the others count on its promise"))
+            return
         if running:
             self._out.do(*self._own_promise.withdraw())
         cause = f"let go by the DC; {running} runs on" if running else "emptied and let go by the DC"

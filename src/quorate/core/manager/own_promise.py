@@ -49,6 +49,7 @@ class OwnPromise(ManagerPart):
         self._is_sent = self._is_applied = False
         self._serial = 0
         self._retry_at = 0
+        self.leaves_serving = False  # this node is about to leave with running services, so it asks to promise nothing
 
     @property
     def requested(self) -> Promise:
@@ -70,6 +71,12 @@ class OwnPromise(ManagerPart):
                 return self._advance(moment.now)
         return ()
 
+    @property
+    def is_bound(self) -> bool:
+        """Whether this node has stated a promise that only a recorded statement can release it from."""
+        table = self._cluster.promises
+        return table.is_stated and table.owed.off_ms > 0 and not self._cluster.log.older_than(PROMISES)
+
     def withdraw(self) -> list[fx.Effect]:
         """Owe nothing any more, because this node leaves with running services. The others know that from its departure."""
         if not self._records.is_in_use:
@@ -81,7 +88,7 @@ class OwnPromise(ManagerPart):
     def _advance(self, now: int) -> list[Output]:
         cluster, table = self._cluster, self._cluster.promises
         record = table.records.get(cluster.node)
-        if record is None or cluster.state.record(cluster.node).leaving:
+        if record is None or (cluster.state.record(cluster.node).leaving and not (self.leaves_serving and table.is_stated)):
             return []
         before = table.owed
         if not record.is_assumed and not (table.is_stated and table.owed.covers(record.promise)):  # this node has lost its disk
@@ -143,6 +150,8 @@ class OwnPromise(ManagerPart):
             desired = desired_promise(cluster.state.cib, cluster.options, cluster.timing, cluster.node)
             self._chosen = (key, desired, self._records.assumed(cluster.node))
         _, desired, assumed = self._chosen
+        if desired.off_ms and self.leaves_serving:
+            desired = Promise(reason="left-serving")
         if desired.off_ms and now < self._settings.away_until:
             desired = msgspec.structs.replace(desired, off_ms=desired.off_ms + CHANGE_AWAY_NS // MILLISECOND, reason="engine-change")
         return desired, assumed

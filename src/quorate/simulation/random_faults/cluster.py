@@ -196,6 +196,12 @@ class PlannedCluster(SimulatedCluster):
         """Set the timeout of a resource's stop through `node`."""
         self._modify(node, "timeout", "resources", f'<op id="{resource}-stop" timeout="{timeout}"/>')
 
+    def set_managed(self, node: str, resource: str, value: str) -> None:
+        """Set a resource's `is-managed` through `node`."""
+        pair = f'<nvpair id="{resource}-managed" name="is-managed" value="{value}"/>'
+        xml = f'<primitive id="{resource}"><meta_attributes id="{resource}-meta">{pair}</meta_attributes></primitive>'
+        self._modify(node, "managed", "resources", xml)
+
     def change_settings(self, node: str, following: Agreed) -> None:
         """Ask for other settings through `node`."""
         serial, request = self.new_request("settings")

@@ -129,6 +129,7 @@ def _draw_option(rng: random.Random) -> tuple[str, str, str]:
 def restore_options(cluster: PlannedCluster, by: str) -> None:
     """End all maintenance, and take back the options under which the service may not be started."""
     cluster.set_option(by, "maintenance-mode", "false")
+    cluster.set_managed(by, SERVICE, "true")
     cluster.set_option(by, "no-quorum-policy", cluster.plan.policy)
     cluster.set_option(by, "stonith-enabled", str(cluster.plan.stonith).lower())
     for name in sorted(cluster.nodes):
@@ -353,11 +354,32 @@ def late_start(cluster: PlannedCluster, rng: random.Random) -> Steps:
     _heal(cluster)
 
 
+def leave_serving(cluster: PlannedCluster, rng: random.Random) -> Steps:
+    """The cluster software of the serving node is stopped under its unmanaged service, around a cut from the nodes or the arbiter."""
+    node, when = _serving(cluster, rng), rng.choice(("before", "between", "after"))
+    if rng.random() < 0.5:
+        _inject(cluster, Partition.around(cluster, _half_with(cluster, rng, node)))
+        yield _failover_ns(cluster)
+    for step in ("before", "between", "after"):
+        if step == when:
+            _isolate(cluster, node)
+        yield rng.randint(0, rng.choice((5, 300)) * MILLISECOND)
+        if step == "before":
+            cluster.world.note("admin", f"{SERVICE} becomes unmanaged through {node}, which is then asked to stop")
+            cluster.set_managed(node, SERVICE, "false")
+        elif step == "between":
+            cluster.excuse(node)
+            cluster.nodes[node].ask_to_stop()
+    yield _failover_ns(cluster)
+    _heal(cluster)
+    cluster.nodes[node].start_software()
+
+
 SCRIPTS: dict[str, Script] = {
     script.__name__.replace("_", "-"): script
     for script in (
         long_cut, calm_cut, slow_stop, option_while_lost, option_at_cut, option_alone, grant_swings, rival_lineages, arbiter_moves, pause,
-        pause_and_reboots, watchdog_missing, hung_manager, late_start,
+        pause_and_reboots, watchdog_missing, hung_manager, late_start, leave_serving,
     )
 }  # fmt: skip
 _NEED_ARBITER = ("option-alone", "grant-swings", "rival-lineages", "arbiter-moves")
@@ -397,7 +419,7 @@ def plan_for(seed: int, sizes: Sequence[int], kinds: Sequence[str], engine: str 
         stonith=recipe.stonith,
         token_ms=rng.choice((1_000, 1_000, 1_000, 3_000)),
         engine=drawn_engine if engine == "both" else engine,
-        failover_time=rng.choice((AUTO, AUTO, AUTO, "15s", "")),
+        failover_time=rng.choice((AUTO, AUTO, AUTO, "20s", "")),
     )
 
 
