@@ -107,6 +107,21 @@ def test_a_lone_node_is_not_reset_after_its_arbiter_was_removed() -> None:
     assert (serving.machine.boot, cluster.owners("vip"), serving.manager.promises.owed.off_ms) == (1, ["n1"], 0)
 
 
+def test_a_restarted_node_that_acquires_the_grant_does_not_suspect_the_node_that_has_just_left() -> None:
+    """The third node had quorum until a moment ago, so no other partition can have had the grant."""
+    world = World(1)
+    cluster = AdministeredCluster(world, ["n1", "n2", "n3"], (LOCK,))
+    first, second, _ = cluster.nodes.values()
+    for node in (first, second):
+        world.run_until(world.now + 20 * SECOND)
+        node.ask_to_stop()
+        assert cluster.wait(lambda node=node: node.departed, 20 * SECOND)
+    first.start_software()
+    world.run_until(world.now + 30 * SECOND)
+    assert first.manager.situation.dc == "n1" and first.manager.situation.rights.take_over
+    assert (second.machine.is_on, second.machine.boot) == (True, 1)
+
+
 def test_a_renamed_machine_is_fenced_by_its_outlet() -> None:
     """The power switch has the former name. This life has a remote node, too."""
     outcome = run_seed(11, ("tie-breaker", "rename"))

@@ -85,7 +85,8 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     a member must know for the remote nodes of its configuration.
 
     `promises`: its table of self-fencing promises (`core/promises/table`), if it has one. `may_be_overtaken`: it has been without quorum
-    for so long that another partition may have had an arbiter's grant since.
+    for so long that another partition may have had an arbiter's grant since. `continuity_ms`: for so long from the beginning of this view
+    that is certainly not so.
     """
 
     view: ViewId
@@ -121,6 +122,7 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     least_rules: int = REMOTE_NODES
     promises: bytes = b""
     may_be_overtaken: bool = False
+    continuity_ms: int = 0
 
 
 class Snapshot(msgspec.Struct, frozen=True, kw_only=True, tag="snapshot"):

@@ -227,8 +227,19 @@ class Arbitration:
 
     def may_be_overtaken(self, now: int) -> bool:
         """Return whether another partition may have had quorum, by an arbiter's grant, since this one had it."""
-        leases = [self._counted_ns(line.arbiter) for line in self._lines.values() if line.votes]
-        return bool(leases) and not self.continuity.holds(min(leases), now)
+        return self._shortest_lease_ns > 0 and not self.continuity.holds(self._shortest_lease_ns, now)
+
+    def continuity_ms(self, now: int) -> int:
+        """Return for how long a grant to this node's partition would still follow its own quorum."""
+        return self.continuity.remaining_ns(self._shortest_lease_ns, now) // MILLISECOND
+
+    def adopt_continuity(self, continuity_ms: int) -> None:
+        """Take over the continuity of the member whose state this view has. It may have seen the view begin one token earlier."""
+        self.continuity.adopt(continuity_ms * MILLISECOND - self._token_ns, self._shortest_lease_ns)
+
+    @property
+    def _shortest_lease_ns(self) -> int:
+        return min((self._counted_ns(line.arbiter) for line in self._lines.values() if line.votes), default=0)
 
     def _counted_ns(self, arbiter: Arbiter) -> int:
         return msgspec.structs.replace(arbiter, lease_ms=self.lease_ms(arbiter)).counted_ms * MILLISECOND
@@ -264,7 +275,7 @@ class Arbitration:
             line.next_at = now
             line.until.clear()
             line.taken_back_at = 0
-        self.granted_at = 0
+        self.granted_at, self.continuity.view_began = 0, now
         self.facts = NO_FACTS
         self._is_new_view = True
         self._recount(now)

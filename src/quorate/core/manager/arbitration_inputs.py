@@ -174,6 +174,7 @@ class ArbitrationInputs(ManagerPart):
             self.ring = (view.id.counter, view.id.coordinator)
             self._count_anew(view)
         self._cluster.log.may_be_overtaken = self.arbitration.may_be_overtaken(now)
+        self._cluster.log.continuity_ms = self.arbitration.continuity_ms(now)
         return self.arbitration.view_changed(now)
 
     def _count_anew(self, view: group.View) -> None:
@@ -236,6 +237,8 @@ class ArbitrationInputs(ManagerPart):
         assert replica is not None
         presences = cluster.state.presences
         synced = replica.is_synced and replica.dc is not None and replica.view is not None
+        if synced and not self.arbitration.facts.synced and replica.plan is not None and replica.plan.source != cluster.node:
+            self.arbitration.adopt_continuity(replica.hellos[replica.plan.source].continuity_ms)
         counted = {name for name in electorate.names if presences.get(name) in _COUNTED}
         others = [name for name in electorate.names if name not in counted]
         parted = self._last_owners.parted

@@ -170,6 +170,7 @@ class Replication(EntryLog):
             active=() if self.has_state else self.active(),
             promises=self.promises,
             may_be_overtaken=self.may_be_overtaken,
+            continuity_ms=self.continuity_ms,
             **self._settings_told(),
         )
         self._send(hello)

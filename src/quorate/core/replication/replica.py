@@ -75,7 +75,8 @@ class Replica:
         self.serves: Callable[[], bool] = lambda: True
         self.active: Callable[[], tuple[str, ...]] = lambda: ()  # resources that may run on this node
         self.promises = b""  # this node's table of self-fencing promises, for its hello
-        self.may_be_overtaken = False  # as in its hello
+        self.may_be_overtaken = False  # these two as in its hello
+        self.continuity_ms = 0
         self._agreed: Agreed | None = None
         self.phase = Phase.NO_VIEW
         self.view: group.View | None = None
