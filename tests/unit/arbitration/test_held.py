@@ -202,7 +202,7 @@ def test_a_manager_that_was_restarted_takes_up_what_its_node_holds() -> None:
     token = cluster.model.token
     cluster.restart("n2")
     cluster.wait(SETTLED_MS)
-    assert (cluster.holder, cluster.model.token, cluster.counted("n1")) == ("n2", token, 1)
+    assert (cluster.holder, cluster.model.token, cluster.counted("n1")) == ("n2", token + 1, 1)  # each acquisition gives a new token
 
 
 def test_a_forgotten_holder_of_the_same_side_keeps_nobody_from_it_for_ever() -> None:
