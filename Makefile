@@ -11,7 +11,7 @@ ENGINE ?= heartbeat
 LOWEST = tests/contract/test_lock_interfaces.py tests/unit/agents/test_systemd.py $(patsubst %,tests/unit/%,cib console lock_service settings shell witness)
 CHANGED = $(wildcard $(shell git ls-files --modified --others --exclude-standard))
 
-.PHONY: help setup demo pictures deb rpm demo-rpm demo-machines demo-storage bundles-podman booth soak-storage soak-store soak-claims simulate-store simulate-self-fencing soak-update test test-all test-of unit test-again check lint bench bench-peer bench-commands bench-scheduler bench-locks bench-size bench-size-live bench-growth docs lowest soak soak-access soak-pair soak-reload truth simulate groups planted pairs fuzz matrix lock clean packages conformance
+.PHONY: help setup demo pictures deb rpm demo-rpm demo-machines demo-storage bundles-podman booth soak-storage soak-watchdog soak-store soak-claims simulate-store simulate-self-fencing soak-update test test-all test-of unit test-again check lint bench bench-peer bench-commands bench-scheduler bench-locks bench-size bench-size-live bench-growth docs lowest soak soak-access soak-pair soak-reload truth simulate groups planted pairs fuzz matrix lock clean packages conformance
 .DEFAULT_GOAL := help
 
 help:
@@ -51,6 +51,7 @@ help:
 	@echo "make soak-update  quorate update on three machines with systemd: a reboot, a broken package, power cuts in each step (ONLY=\"reboot broken\")"
 	@echo "make demo-storage  two storage controllers and a client as virtual machines: a port fails, then the power"
 	@echo "make soak-storage  the same ROUNDS=20 times, also with NFS and lost disks, and an hour of changes among faults (CASES=aged: one case)"
+	@echo "make soak-watchdog  no fence device, virtual machines with softdog: ROUNDS=20 power cuts and cable cuts, then MINUTES=60 of load (ONLY=\"three lock disk\")"
 	@echo "make bundles-podman  the tests of services inside bundles with podman itself, in an image that is made here"
 	@echo "make booth       booth between two clusters: a site is lost and comes back, with both loss policies"
 	@echo "make soak-store  PostgreSQL with Patroni on two nodes: ROUNDS=5 power cuts and as many cable cuts, with the store and with etcd (WITH=\"--modes sync\")"
@@ -91,8 +92,8 @@ demo: .venv/.ready packages
 	@$(BIN)/quorate demo --engine $(ENGINE) $(if $(KEEP),--keep) $(if $(CONSOLE),--console)
 
 # The machines are those of ../shared/storage-lab (SHARED=DIR, or QUORATE_STORAGE_LAB=DIR for its folder); KEEP=1 leaves them up.
-demo-machines soak-update demo-storage soak-storage: export QUORATE_SHARED := $(if $(SHARED),$(abspath $(SHARED)),$(QUORATE_SHARED))
-demo-storage soak-storage: export KEEP := $(KEEP)
+demo-machines soak-update demo-storage soak-storage soak-watchdog: export QUORATE_SHARED := $(if $(SHARED),$(abspath $(SHARED)),$(QUORATE_SHARED))
+demo-storage soak-storage soak-watchdog: export KEEP := $(KEEP)
 demo-storage soak-storage: export RATE := $(RATE)
 demo-machines: deb
 	@$(PYTHON) -m tests.machines.installation
@@ -109,6 +110,9 @@ demo-storage: .venv/.ready
 
 soak-storage: .venv/.ready
 	@$(PYTHON) -m tests.machines.storage soak $(or $(ROUNDS),20) $(CASES)
+
+soak-watchdog: .venv/.ready
+	@$(PYTHON) -m tests.machines.watchdog --rounds $(or $(ROUNDS),20) --busy-minutes $(or $(MINUTES),60) $(ONLY)
 
 bundles-podman: deb packages
 	@mkdir -p build && sh tests/machines/bundle_image.sh "$$(ls -t dist/quorate_*.deb | head -1)" build/bundle-image.tar

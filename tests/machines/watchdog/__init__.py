@@ -1,0 +1,1 @@
+"""Failover without a fence device on virtual machines with the kernel's softdog: `make soak-watchdog`."""
