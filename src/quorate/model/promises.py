@@ -115,6 +115,7 @@ class VoteRule(msgspec.Struct, frozen=True, kw_only=True):
     votes: tuple[tuple[int, int], ...]  # node id and votes
     needed: int
     tie_breaker: int = 0  # the id of the node with which half of the nodes' votes are enough
+    blocking: int = 0  # so many votes of nodes are enough too, because they leave the other nodes no quorum; 0: none are
     grants: tuple[tuple[int, int, int], ...] = ()  # when an arbiter was asked (BOOTTIME ns), its votes, and the id of the node that asked
 
 

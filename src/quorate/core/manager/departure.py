@@ -26,13 +26,15 @@ from .own_promise import OwnPromise
 from .restart_facts import RestartFacts
 
 DEPARTURE_TIMER = "node-departure"
+RECORDING_TIMER = "node-departure-recording"
+RECORDING_NS = 3_000 * MILLISECOND  # so long at most a node stays to record the longer promises of those that lose quorum by its departure
 
 
 class Departure(ManagerPart):
     """Takes this node out of its cluster when it is asked to stop. `is_wanted`: this node's manager was asked to stop."""
 
     EVENTS = (ev.StopAsked, ev.Applied, ev.EntryLost, ev.LetGo, ev.Drained)
-    TIMERS = (DEPARTURE_TIMER,)
+    TIMERS = (DEPARTURE_TIMER, RECORDING_TIMER)
 
     def __init__(
         self, cluster: KnownCluster, out: Outputs, *, attributes: Attributes, executor: Executor, arbitration_inputs: ArbitrationInputs,
@@ -47,7 +49,8 @@ class Departure(ManagerPart):
         self._own_promise = own_promise
         self._is_awaited = False  # the cluster has been asked to let this node go
         self._awaits_release = False  # it asks to be let go when it owes no promise any more
-        self.is_wanted = False
+        self._goes_by: int | None = None  # it has been let go
+        self.is_wanted = self.has_gone = False
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         match event:
@@ -56,10 +59,14 @@ class Departure(ManagerPart):
             case ev.Applied() | ev.EntryLost():
                 self._of_the_log(event, moment.now)
             case ev.LetGo():
-                self._go(moment.now)
+                self._goes_by = moment.now + RECORDING_NS
+                self._go_when_recorded(moment.now)
+                return () if self.has_gone else [fx.SetTimer(name=RECORDING_TIMER, at=self._goes_by)]
+            case ev.Drained() | ev.TimerFired() if self._goes_by is not None:
+                self._go_when_recorded(moment.now)
             case ev.Drained() if self._awaits_release:
                 self._ask_to_go()
-            case ev.TimerFired():
+            case ev.TimerFired() if event.name == DEPARTURE_TIMER:
                 self._give_up()
         return ()
 
@@ -140,6 +147,11 @@ class Departure(ManagerPart):
                 self._leave_alone(now)
         elif self.is_wanted and event.cause != FULL:
             self._out.pass_on([fx.Log(entry=entry)])
+
+    def _go_when_recorded(self, now: int) -> None:
+        if self._goes_by is not None and (now >= self._goes_by or not self._own_promise.awaits_others(now)):
+            self._goes_by, self.has_gone = None, True
+            self._go(now)
 
     def _go(self, now: int) -> None:
         self._out.do(*self._arbitration_inputs.leave(now, is_serving=bool(self._executor.services())))

@@ -66,7 +66,7 @@ class FeederLink(ManagerPart):
         self.had_quorum = False
         self._terms: FeederTerms | None = None
         self._has_services = False
-        self._activity_seen = -1
+        self._activity_seen: object = None
         self._ping: tuple[entries.Noted, int] | None = None  # the one under way, and when it was sent
         self._returned_ping_at = 0  # when the last ping was sent that came back in this view
         self._next_ping_at = 0
@@ -75,7 +75,7 @@ class FeederLink(ManagerPart):
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         match event:
             case ev.AgentExited():
-                self._activity_seen = -1
+                self._activity_seen = None
             case group.ViewChanged() | group.EngineGone():
                 self._ping, self._returned_ping_at, self._next_ping_at = None, 0, 0
             case ev.Applied(mine=True) if self._ping is not None and event.entry == self._ping[0]:
@@ -89,9 +89,8 @@ class FeederLink(ManagerPart):
     def terms(self, effects: Sequence[fx.Effect], now: int) -> list[fx.Effect]:
         """Return the effect that tells the feeder the terms, if they have changed. `effects` are the others of the same event."""
         cluster, former = self._cluster, self._terms
-        if self._activity_seen != self._executor.activity_changes:
-            self._activity_seen, requests = self._executor.activity_changes, self._executor.activities()
-            self._has_services = any(request.agent_class != "stonith" and _needs_quorum(request.meta) for request in requests)
+        if (seen := (self._executor.activity_changes, cluster.policy_key())) != self._activity_seen:
+            self._activity_seen, self._has_services = seen, any(map(self._is_covered, self._executor.activities()))
         self.had_quorum = self.had_quorum or cluster.situation.rights.quorate
         owed, requested = cluster.promises.owed, self._own_promise.requested
         is_serving = self._has_services or (requested.resets_when_idle and self.had_quorum)
@@ -107,7 +106,7 @@ class FeederLink(ManagerPart):
             owed=owed,
             requested=requested,
             needs_watchdog=cluster.options.stonith_enabled,
-            fresh_ms=cluster.timing.fresh_ms,
+            fresh_ms=cluster.timing.fresh_ms_under(owed),
             is_serving=is_serving,
             found_at=self.found_at,
             rules=tuple(rules),
@@ -116,6 +115,12 @@ class FeederLink(ManagerPart):
         )
         return [] if self._terms == former else [fx.TellFeeder(terms=self._terms)]
 
+    def _is_covered(self, request: entries.ActionRequest) -> bool:
+        """Return whether the promise covers what this request has started. `requires` may have been raised since."""
+        if request.agent_class == "stonith":
+            return False
+        return _needs_quorum(request.meta) or not start_rights.requires_nothing(self._cluster.state.cib, request.resource)
+
     def _rule(self, electorate: Electorate, grants: Sequence[tuple[int, int, str]]) -> VoteRule:
         ids = {name: record.id for name, record in self._cluster.state.nodes.items() if record.id}
         ids |= {name: node_id for name, node_id, _ in self._cluster.configuration.nodes}
@@ -123,6 +128,7 @@ class FeederLink(ManagerPart):
             votes=tuple((ids.get(name, -1), electorate.count((name,))) for name in electorate.votes),
             needed=electorate.needed,
             tie_breaker=ids.get(electorate.tie_breaker or "", 0),
+            blocking=electorate.blocking_votes if self._own_promise.requested.resets_when_idle else 0,
             grants=tuple((asked_at, votes, ids.get(holder, 0)) for asked_at, votes, holder in grants),
         )
 

@@ -331,8 +331,9 @@ class Manager:
                     out.pass_on(cluster.log.submit(entry))
                 case ev.Committed(entry=entries.ShutdownDone(node=cluster.node)):
                     self._route(ev.LetGo(), now)
-                    out.inner.clear()
-                    return
+                    if self.departure.has_gone:
+                        out.inner.clear()
+                        return
                 case ev.Applied() | ev.Committed() | ev.EntryLost() | ev.AgentExited():  # the last: of a connection
                     self._route(output, now)
                 case ev.Situation():

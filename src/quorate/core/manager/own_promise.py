@@ -16,7 +16,7 @@ from quorate.core.arbitration.lost_node_waits import CHANGE_AWAY_NS
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.effects import Output
 from quorate.core.parts import ClusterMoment, ManagerPart
-from quorate.core.promises.choice import desired_promise
+from quorate.core.promises.choice import desired_promise, promise_before_quorum_loss
 from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.entries import PROMISES
@@ -77,6 +77,29 @@ class OwnPromise(ManagerPart):
         table = self._cluster.promises
         return table.is_stated and table.owed.off_ms > 0 and not self._cluster.log.older_than(PROMISES)
 
+    def awaits_others(self, now: int) -> bool:
+        """Return whether a member still needs this node's vote for a longer promise, before the departures cost it its quorum."""
+        cluster = self._cluster
+        if not self._records.is_in_use or not cluster.situation.rights.quorate:
+            return False
+        for name in cluster.situation.online:
+            record = cluster.promises.records.get(name)
+            if record is None or record.is_assumed or cluster.state.record(name).leaving or not self._is_last_before_quorum_loss(name):
+                continue
+            wanted = promise_before_quorum_loss(cluster.state.cib, cluster.options, cluster.timing, name)
+            is_shorter = record.promise.off_ms > 0 and not 0 < wanted.off_ms <= record.promise.off_ms
+            if is_shorter or self._records.is_unrecorded(name, now):
+                return True
+        return False
+
+    def _is_last_before_quorum_loss(self, node: str) -> bool:
+        """Return whether so many nodes are shut down, or about to be, that the rest has no quorum without this one, nor it alone."""
+        electorate = self._cluster.electorate
+        if electorate.count((node,)) + electorate.arbiter_votes >= electorate.needed:
+            return False
+        gone = [name for name in electorate.votes if name != node and self._records.is_shut_down(name)]
+        return bool(gone) and electorate.shuts_out((node, *gone))
+
     def withdraw(self) -> list[fx.Effect]:
         """Owe nothing any more, because this node leaves with running services. The others know that from its departure."""
         if not self._records.is_in_use:
@@ -91,17 +114,26 @@ class OwnPromise(ManagerPart):
         if record is None or (cluster.state.record(cluster.node).leaving and not (self.leaves_serving and table.is_stated)):
             return []
         before = table.owed
+        outputs: list[Output] = []
         if not record.is_assumed and not (table.is_stated and table.owed.covers(record.promise)):  # this node has lost its disk
             table.owed, table.is_stated = strongest(table.owed, record.promise), True
         elif not table.is_stated:
-            table.owed, self._desired = record.promise, NOTHING
-        outputs = self._negotiate(now) if cluster.situation.rights.quorate else []
+            self._desired = NOTHING
+            if record.promise.covers(table.owed) or self._is_configuration_known(now):
+                table.owed = record.promise
+            elif cluster.situation.rights.quorate:
+                outputs += self._records.open_lineage(cluster.situation.online, now)
+        outputs += self._negotiate(now) if cluster.situation.rights.quorate else []
         is_bound = any(self._records.promise_of(name).off_ms for name in cluster.situation.online) or table.owed.off_ms > 0
         self._arbitration.renewal_interval_ns = (SECOND if len(cluster.situation.online) == 1 else SECOND // 2) if is_bound else 0
         if table.owed != before and (before.off_ms or table.owed.off_ms):
             fields = {"promise": in_words(describe(table.owed)), "off_ms": str(table.owed.off_ms), "reason": table.owed.reason}
             outputs.append(fx.Report(severity="notice", code="promise-changed", fields=fields))
         return [*self._records.save(), *outputs, *self._send(now)]
+
+    def _is_configuration_known(self, now: int) -> bool:
+        """Return whether every later partition with quorum will have the options from which this node's promise is assumed."""
+        return self._cluster.log.configuration_stands and self._records.is_known_to_majority(self._cluster.situation.online, now)
 
     def _negotiate(self, now: int) -> list[Output]:
         """Take the next step towards the promise that the options ask for."""
@@ -145,9 +177,10 @@ class OwnPromise(ManagerPart):
     def _choose(self, now: int) -> tuple[Promise, Promise]:
         """Return the promise that the options ask for, and the assumed one. No renewal comes while all nodes change their engine."""
         cluster = self._cluster
-        key = (cluster.policy_key(), self._records.version)
+        key = (cluster.policy_key(), self._records.version, self._is_last_before_quorum_loss(cluster.node))
         if key != self._chosen[0]:
-            desired = desired_promise(cluster.state.cib, cluster.options, cluster.timing, cluster.node)
+            choose = promise_before_quorum_loss if key[-1] else desired_promise
+            desired = choose(cluster.state.cib, cluster.options, cluster.timing, cluster.node)
             self._chosen = (key, desired, self._records.assumed(cluster.node))
         _, desired, assumed = self._chosen
         if desired.off_ms and self.leaves_serving:

@@ -25,6 +25,7 @@ from quorate.core.replication.apply import LAPSE
 from quorate.core.replication.establish import SyncPlan
 from quorate.model import entries
 from quorate.model.cib.holdings import held
+from quorate.model.cib.status import get_attribute
 from quorate.model.engine import group
 from quorate.model.entries import MAJORITY_STEP, PROMISES
 from quorate.model.promises import Promise, PromiseRecord
@@ -52,6 +53,7 @@ class PromiseRecords(ManagerPart):
         self._stored: dict[str, int] = {}  # up to which place each member has this view's promises on disk
         self._acknowledged = 0
         self._is_opening = False
+        self._leavers: set[str] = set()  # members that have asked to shut down
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         match event:
@@ -99,6 +101,14 @@ class PromiseRecords(ManagerPart):
         """Return whether the node has stated a promise in this view that every later partition with quorum will know."""
         index = self._stated_at.get(node)
         return index is not None and self.is_known_to_majority([name for name, stored in self._stored.items() if stored >= index], now)
+
+    def is_unrecorded(self, node: str, now: int) -> bool:
+        """Return whether the node has stated a promise in this view that is not recorded yet."""
+        return node in self._stated_at and not self.is_recorded(node, now)
+
+    def is_shut_down(self, node: str) -> bool:
+        """Return whether the node has left cleanly, or has asked to."""
+        return node in self._leavers or self._cluster.state.presence(node) in (Presence.LEFT, Presence.HOLDING)
 
     def is_known_to_majority(self, nodes: Collection[str], now: int) -> bool:
         """Return whether no later partition can have quorum without knowing what these members have on disk.
@@ -174,6 +184,8 @@ class PromiseRecords(ManagerPart):
                 self.version += 1
             case entries.AttributeUpdate() if entry.pattern or entry.name in (UNARMED, "maintenance"):
                 self.version += 1
+            case entries.ShutdownAsked():
+                self._leavers.add(entry.node)
             case entries.PromisesStored():
                 self._stored[entry.node] = entry.index
             case entries.PeerLapsed(cause="lapse"):
@@ -192,6 +204,7 @@ class PromiseRecords(ManagerPart):
         if not self._is_merged and (plan := cluster.log.plan) is not None:
             self._is_merged = True
             outputs += self._merge(plan)
+            self._leavers = {name for name in cluster.log.hellos if get_attribute(cluster.state.cib, name, "shutdown") not in (None, "0")}
         if cluster.situation.synced:
             self._assume_for_members()
             self._trust_lineage(now)
@@ -212,9 +225,7 @@ class PromiseRecords(ManagerPart):
     def _note_still_bound(self, now: int) -> None:
         cluster, records = self._cluster, self._cluster.promises.records
         stated = (name for name in self._to_release if name in records and not records[name].is_assumed)
-        bound = tuple(
-            name for name in stated if records[name].promise.off_ms or (name in self._stated_at and not self.is_recorded(name, now))
-        )
+        bound = tuple(name for name in stated if records[name].promise.off_ms or self.is_unrecorded(name, now))
         if not cluster.still_bound:
             cluster.still_bound_since = cluster.log.index
         cluster.still_bound = bound if cluster.situation.synced else ()

@@ -41,6 +41,10 @@ class Timing(msgspec.Struct, frozen=True, kw_only=True):
         """How long a renewal is fresh. With Corosync the managers renew, and they are less punctual than heartbeats."""
         return max(FRESH_MS_MIN, FRESH_TOKENS * self.token_ms) * (2 if self.engine == "corosync" else 1)
 
+    def fresh_ms_under(self, owed: Promise) -> int:
+        """Return how long a renewal is fresh while the node owes this promise, which may date from a shorter token."""
+        return max(FRESH_MS_MIN, owed.off_ms - WATCHDOG_MS) if 0 < owed.off_ms < self.shortest_off_ms else self.fresh_ms
+
     @property
     def drift_ppm(self) -> int:
         return max([DRIFT_PPM, *(arbiter.drift_ppm for arbiter in self.arbiters)])
@@ -76,7 +80,7 @@ def reason_for_nothing(cib: Cib, options: ClusterOptions, timing: Timing, node: 
         return ""
     if options.policy in ("freeze", "demote"):
         return options.policy
-    return "maintenance" if options.maintenance_mode or is_true(node_attributes(cib, node).get("maintenance")) else ""
+    return "maintenance" if _is_in_maintenance(cib, options, node) else ""
 
 
 def desired_promise(cib: Cib, options: ClusterOptions, timing: Timing, node: str) -> Promise:
@@ -95,6 +99,18 @@ def desired_promise(cib: Cib, options: ClusterOptions, timing: Timing, node: str
     if off_ms < timing.shortest_off_ms:
         off_ms, reason = timing.shortest_off_ms, "too-short"
     return _promise(off_ms, reason, options, timing)
+
+
+def promise_before_quorum_loss(cib: Cib, options: ClusterOptions, timing: Timing, node: str) -> Promise:
+    """Return the promise of a node without which the others have no quorum, because some of them were shut down.
+
+    Nothing can fail over from it anyway, and the next shutdown takes its quorum. It should then stop its services, and not be reset."""
+    usual = desired_promise(cib, options, timing, node)
+    if not usual.off_ms or (usual.resets_when_idle and not _is_in_maintenance(cib, options, node)):
+        return usual
+    if usual.resets_when_idle:
+        return Promise(reason="maintenance")
+    return msgspec.structs.replace(usual, off_ms=max(usual.off_ms, _clean_stop_off_ms(cib, timing)), reason="others-shut-down")
 
 
 def assumed_promise(cib: Cib, options: ClusterOptions, timing: Timing, node: str, *, is_unarmed: bool = False) -> Promise:
@@ -130,6 +146,10 @@ def _clean_stop_off_ms(cib: Cib, timing: Timing) -> int:
         timing.token_ms + timing.arbiter_wait_ms + stop_ms + MARGIN_MS,
         timing.stall_ms + max(timing.watchdog_ms, WATCHDOG_MS_MIN),
     )
+
+
+def _is_in_maintenance(cib: Cib, options: ClusterOptions, node: str) -> bool:
+    return options.maintenance_mode or is_true(node_attributes(cib, node).get("maintenance"))
 
 
 def _fences_by_watchdog(options: ClusterOptions, timing: Timing) -> bool:

@@ -49,7 +49,7 @@ def _majority_since(rule: VoteRule, answered: Mapping[int, int]) -> int:
         total += votes
         of_nodes += votes if node else 0
         has_tie_breaker = has_tie_breaker or 0 != node == rule.tie_breaker
-        if total >= rule.needed or (has_tie_breaker and 2 * of_nodes >= expected):
+        if total >= rule.needed or 0 < rule.blocking <= of_nodes or (has_tie_breaker and 2 * of_nodes >= expected):
             return at
     return 0
 
@@ -103,11 +103,13 @@ class Enforcer:
 
     @property
     def deadline(self) -> int | None:
-        """The time at which this node must be off, or None while it need not be."""
+        """The time at which this node must be off, or None while it need not be.
+
+        If the watchdog is too slow for what the node owes, the feeder itself still keeps that time."""
         terms, off_ms = self._terms, self.report.enforced.off_ms
         if terms is None or not terms.is_serving or not off_ms:
             return None
-        return self._counted_from(terms) + off_ms * MILLISECOND
+        return self._counted_from(terms) + min(off_ms, terms.owed.off_ms or off_ms) * MILLISECOND
 
     def _counted_from(self, terms: FeederTerms) -> int:
         """Return the last renewal. Services that were found long after it get the whole time to stop."""
@@ -119,7 +121,9 @@ class Enforcer:
             return Verdict.FEED
         if now >= deadline:
             return Verdict.SELF_FENCE
-        return Verdict.FEED if now + self.report.reset_ms * MILLISECOND <= deadline else Verdict.STARVE
+        assert self._terms is not None
+        strikes_by = self._counted_from(self._terms) + self.report.enforced.off_ms * MILLISECOND
+        return Verdict.FEED if now + self.report.reset_ms * MILLISECOND <= strikes_by else Verdict.STARVE
 
     def pause_ns(self, now: int) -> int:
         """Return the time until the next turn."""

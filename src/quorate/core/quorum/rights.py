@@ -137,6 +137,11 @@ class Electorate(msgspec.Struct, frozen=True, kw_only=True):
         alone = others + self.arbiter_votes < self.needed and not ties and not self.last_man_standing
         return alone and (self.former is None or self.former.shuts_out(names))
 
+    @property
+    def blocking_votes(self) -> int:
+        """The votes with which any nodes shut the others out, or 0 where that does not follow from their number."""
+        return 0 if self.last_man_standing or self.tie_breaker is not None else self.expected + self.arbiter_votes - self.needed + 1
+
     def has_majority(self, names: tuple[str, ...]) -> bool:
         """Whether these nodes are a majority of this electorate, and of the former one while a change is not over. The log counts disks by
         it."""

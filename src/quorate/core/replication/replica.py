@@ -173,6 +173,11 @@ class Replica:
         return self.is_synced and not self._commits.awaits(request)
 
     @property
+    def configuration_stands(self) -> bool:
+        """Whether every change of the configuration that this node has applied is committed."""
+        return self.writable and not self._commits.awaits_configuration
+
+    @property
     def settings_stand(self) -> bool:
         """The cluster's settings, as this node has applied them, cannot be undone any more."""
         return self.writable and self.committed >= self._settings_at

@@ -75,7 +75,7 @@ class Replacement:
             self.step = name
             if name == "engine":
                 yield from self._engine()
-            elif name in ("manager", "watchdog") and "watchdog" in self._former and "engine" in self._former and not self._is_new("engine"):
+            elif name in ("manager", "watchdog") and "watchdog" in self._children and "engine" in self._former and not self._is_new("engine"):
                 self.problems.append(f"the former {name} process goes on, because the new one needs the new engine's renewals")
             elif name == "manager":
                 yield from self._manager()

@@ -19,3 +19,14 @@ def has_lower_requirement(cib: Cib) -> bool:
     """Return whether the configuration lets any resource start before lost nodes are settled."""
     pairs = cib.configuration.iterfind(".//meta_attributes/nvpair[@name='requires']")
     return any(pair.get("value", "").lower() in (QUORUM, NOTHING) for pair in pairs)
+
+
+def requires_nothing(cib: Cib, resource: str) -> bool:
+    """Return whether the resource, what it is part of, or else the defaults say `requires=nothing`."""
+    element = cib.find_id(resource.partition(":")[0])
+    if element is None:
+        return False
+    for owner in (element, *element.iterancestors("group", "clone", "master", "bundle"), *cib.configuration.iterfind("rsc_defaults")):
+        if values := {pair.get("value", "").lower() for pair in owner.iterfind("meta_attributes/nvpair[@name='requires']")}:
+            return NOTHING in values
+    return False

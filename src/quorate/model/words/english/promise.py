@@ -16,6 +16,7 @@ SENTENCES: Mapping[str, str] = {
     "why-too-short": "the shortest time that the token and a watchdog allow",
     "why-slow-watchdog": "its watchdog cannot reset it sooner",
     "why-engine-change": "the engine is being changed",
+    "why-others-shut-down": "time for a clean stop, while too many nodes are shut down for a failover",
     "why-assumed": "the time of releases without failover-time",
     "why-no-feeder": "the cluster has no watchdog and no arbiter",
     "why-no-watchdog": "it has no watchdog",
