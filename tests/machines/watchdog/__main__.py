@@ -13,10 +13,10 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from tests.machines.storage.machines import Trouble, make_ready, other_than, say
+from tests.machines.storage.machines import CONTROLLERS, Trouble, make_ready, other_than, say
 from tests.machines.storage.stack import until
 
-from .cluster import CABLES, SETUPS, STUCK, WatchdogCluster
+from .cluster import SETUPS, STUCK, WatchdogCluster
 from .witness import Witness
 
 LIMITS_S = {"three": 12.0, "lock": 12.0, "disk": 20.0}
@@ -24,7 +24,7 @@ REST_S = {"three": 2.0, "lock": 10.0, "disk": 10.0}  # an arbiter's last lease e
 
 
 def cut(cluster: WatchdogCluster, witness: Witness, fault: str) -> tuple[float, float, str]:
-    """Inject one fault and repair it. Return the outage, how long before the new writer the old one ended, and what ended it."""
+    """Inject one fault. Return the outage, how long before the new writer the old one ended, and what ended it."""
     machines = cluster.machines
     until("one node serves", lambda: bool(witness.active_node()), 120)
     old = witness.active_node()
@@ -35,19 +35,21 @@ def cut(cluster: WatchdogCluster, witness: Witness, fault: str) -> tuple[float, 
         if fault == "power":
             machines.order("off", old)
         else:
-            commands = "".join(f"link set {old}-{cable} nomaster\n" for cable in CABLES)
-            subprocess.run(cluster.beside("ip", "-batch", "-"), input=commands, text=True, check=True)
+            cluster.set_cables(old, are_joined=False)
         began = witness.answers[-1]  # the client's outage begins with its last answer
         until(f"{new} serves", lambda: witness.writes[new][-1:] > [began] and witness.answers[-1:] > [began + 2], 120)
     started = next(at for at in witness.writes[new] if at > began)
     answered = next(at for at in witness.answers if at > began + 2)
     time.sleep(1)  # an old writer that still runs shows itself
     ended_by = next((cause for at, cause in witness.resets[old] if began < at < started), "power" if fault == "power" else "nothing")
-    result = max(started, answered) - began, started - witness.writes[old][-1], ended_by
-    machines.order("off", old)
-    machines.order("up", old)  # this also joins its cables
-    until("all nodes are online", lambda: cluster.is_whole(old), 300)
-    return result
+    return max(started, answered) - began, started - witness.writes[old][-1], ended_by
+
+
+def repair(cluster: WatchdogCluster, node: str) -> None:
+    cluster.machines.order("off", node)
+    cluster.set_cables(node, are_joined=True)  # a machine that the watchdog is just rebooting may outlive the order
+    cluster.machines.order("up", node)
+    until("all nodes are online", lambda: cluster.is_whole(node), 300)
 
 
 def run_cuts(cluster: WatchdogCluster, witness: Witness, rounds: int) -> list[str]:
@@ -62,6 +64,7 @@ def run_cuts(cluster: WatchdogCluster, witness: Witness, rounds: int) -> list[st
         say(line)
         if outage_s > LIMITS_S[cluster.setup] or lead_s <= 0 or ended_by == "nothing":
             problems.append(line)
+        repair(cluster, other_than(max(CONTROLLERS, key=lambda node: witness.writes[node][-1:])))
     for fault, times in outages.items():
         if times:
             spread = f"{min(times):.1f} to {max(times):.1f} s, median {statistics.median(times):.1f} s"

@@ -139,6 +139,11 @@ class WatchdogCluster:
                     for thread in (process / "task").iterdir():
                         os.sched_setscheduler(int(thread.name), policy, os.sched_param(priority))
 
+    def set_cables(self, node: str, *, are_joined: bool) -> None:
+        """Cut or join all cables of a controller at the same moment."""
+        commands = "".join(f"link set {node}-{cable} {f'master {cable}' if are_joined else 'nomaster'}\n" for cable in CABLES)
+        subprocess.run(self.beside("ip", "-batch", "-"), input=commands, text=True, check=True)
+
     def console(self, node: str) -> Path:
         return self._directory / f"{node}.console"
 
