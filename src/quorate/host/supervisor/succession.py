@@ -75,7 +75,7 @@ class Replacement:
             self.step = name
             if name == "engine":
                 yield from self._engine()
-            elif name in ("manager", "watchdog") and "watchdog" in self._children and "engine" in self._former and not self._is_new("engine"):
+            elif name in ("manager", "watchdog") and self._lacks_renewals():
                 self.problems.append(f"the former {name} process goes on, because the new one needs the new engine's renewals")
             elif name == "manager":
                 yield from self._manager()
@@ -86,6 +86,10 @@ class Replacement:
             elif name != "scheduler":  # that one goes with the manager
                 yield from self._fork(name)
         self.step = ""
+
+    def _lacks_renewals(self) -> bool:
+        """Return whether the node has a feeder, and still the former engine, which may tell it no renewals."""
+        return "watchdog" in self._children and "engine" in self._former and not self._is_new("engine")
 
     # ---- what the manager sees --------------------------------------------------------------------------------------
 
