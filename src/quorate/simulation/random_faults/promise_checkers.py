@@ -66,6 +66,7 @@ class ResetChecker(Observer):
         self._busy_at = dict.fromkeys(cluster.nodes, 0)  # when a node last ran a service, or could not know that it ran none
         self._in_touch_since: dict[str, int] = {}
         self._renewed_after: dict[str, int] = {}  # each node's last renewal was not before this time
+        self._paused_at: dict[str, int] = {}  # when a node's feeder last stopped while its watchdog ran on
         self._has_overslept: set[str] = set()  # paused in this boot while no watchdog ran; membership only
         self._overtaken: dict[str, str] = {}  # such a node -> the node that has started one of its services meanwhile
 
@@ -88,6 +89,8 @@ class ResetChecker(Observer):
     def paused(self, node: str, *, with_watchdog: bool, with_clock: bool) -> None:
         if with_watchdog or not self._cluster.nodes[node].feeder.is_armed:
             self._has_overslept.add(node)
+        else:
+            self._paused_at[node] = self._cluster.world.now
 
     def troubled(self, nodes: Collection[str]) -> None:
         self._in_touch_since.clear()
@@ -153,7 +156,12 @@ class ResetChecker(Observer):
         if is_idle and not promise.resets_when_idle:
             raise Violation("idle-reset", f"{node} runs no service, and is reset: {cause}")
         renewed_after = self._renewed_after.get(node)
-        if renewed_after is not None and now < renewed_after + promise.off_ms * MILLISECOND - FEEDING_NS:
+        if renewed_after is None:
+            return
+        earliest = renewed_after + promise.off_ms * MILLISECOND
+        if (paused_at := self._paused_at.get(node, 0)) > renewed_after:  # the feeder may have missed its last turns
+            earliest = min(earliest, paused_at + reset.feeder.state.report.reset_ms * MILLISECOND)
+        if now < earliest - FEEDING_NS:
             raise Violation("early-reset", f"{node} was renewed within {(now - renewed_after) // SECOND} s, and is reset: {cause}")
 
     def reported(self, node: str, report: fx.Report) -> None:
