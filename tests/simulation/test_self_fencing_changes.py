@@ -34,6 +34,18 @@ def test_a_longer_token_does_not_lengthen_a_promise_that_nobody_has_released():
     assert (schedule.owners, schedule.reset) == (["n2"], ["n1"])
 
 
+def test_a_service_that_requires_nothing_costs_no_reset_when_the_partition_heals():
+    schedule = Schedule("majority-lapse", 3)
+    schedule.cluster.one_owner.exclusive = frozenset()  # it may run twice
+    for name, value in (("requires", "nothing"), ("target-role", "Stopped"), ("target-role", "Started")):
+        set_meta(schedule, name, value)
+    schedule.isolate(schedule.owners[0])
+    schedule.wait(30)
+    schedule.heal()
+    schedule.wait(20)
+    assert (len(schedule.owners), schedule.reset) == (1, [])
+
+
 def test_a_service_is_covered_as_soon_as_it_requires_more_than_nothing():
     schedule = Schedule("majority-lapse", 3)
     for name, value in (("requires", "nothing"), ("target-role", "Stopped"), ("target-role", "Started"), ("requires", "fencing")):

@@ -242,6 +242,19 @@ def test_a_paused_virtual_machine_self_fences_soon_after_it_wakes(with_clock: bo
     assert (("n1", "taken-for-off") in schedule.reports) is (with_clock and not is_cut_off)
 
 
+def test_a_node_that_wakes_and_gets_the_grant_back_still_self_fences_when_it_meets_the_other() -> None:
+    schedule = Schedule("lock-lapse", 2)
+    SlowStops(stop_ns=19 * SECOND).inject(schedule.cluster)
+    Pause(node="n1", ns=50 * SECOND, with_watchdog=True, with_clock=True).inject(schedule.cluster)
+    schedule.wait_for_failover()
+    schedule.isolate("n2")
+    schedule.wait(70)
+    assert (schedule.owners, schedule.reset) == (["n1"], ["n2"])
+    schedule.heal()
+    schedule.wait(5)
+    assert ("n1", "taken-for-off") in schedule.reports and "n1" not in schedule.owners
+
+
 def test_a_node_that_boots_without_its_watchdog_is_not_waited_for() -> None:
     schedule = Schedule("majority-dead-device", 3, engine="views")
     WatchdogMissing(node="n1").inject(schedule.cluster)

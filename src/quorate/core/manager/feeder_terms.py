@@ -6,7 +6,7 @@ docs/decisions/0500-self-fencing-promises.md). With Corosync this part also gets
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
@@ -15,10 +15,10 @@ from quorate.core.effects import Output
 from quorate.core.executor import Executor
 from quorate.core.executor.activity import GRANTING
 from quorate.core.parts import ClusterMoment, ManagerPart
+from quorate.core.promises.coverage import covered_services, needs_quorum
 from quorate.core.promises.feeding import start_refusal
 from quorate.core.quorum.rights import Electorate
 from quorate.model import entries
-from quorate.model.cib import start_rights
 from quorate.model.cib.status import RC_REFUSED
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
@@ -34,12 +34,7 @@ PING_NS = 500 * MILLISECOND
 
 def is_start(effect: fx.Effect) -> bool:
     """Return whether the effect starts or promotes a service that is covered by the promise."""
-    return isinstance(effect, fx.RunAgent) and effect.operation in GRANTING and _needs_quorum(effect.meta)
-
-
-def _needs_quorum(meta: Mapping[str, str]) -> bool:
-    """Return False for the start of a resource with `requires=nothing`: it may run anywhere at any time, so no node is reset for it."""
-    return meta.get(start_rights.START_REQUIRES) != start_rights.NOTHING
+    return isinstance(effect, fx.RunAgent) and effect.operation in GRANTING and needs_quorum(effect.meta)
 
 
 def refusal_event(key: str, terms: FeederTerms, renewals: Renewals, feeder: FeederState | None, now: int) -> ev.AgentExited | None:
@@ -90,7 +85,7 @@ class FeederLink(ManagerPart):
         """Return the effect that tells the feeder the terms, if they have changed. `effects` are the others of the same event."""
         cluster, former = self._cluster, self._terms
         if (seen := (self._executor.activity_changes, cluster.policy_key())) != self._activity_seen:
-            self._activity_seen, self._has_services = seen, any(map(self._is_covered, self._executor.activities()))
+            self._activity_seen, self._has_services = seen, any(covered_services(cluster.state.cib, self._executor.activities()))
         self.had_quorum = self.had_quorum or cluster.situation.rights.quorate
         owed, requested = cluster.promises.owed, self._own_promise.requested
         is_serving = self._has_services or (requested.resets_when_idle and self.had_quorum)
@@ -114,12 +109,6 @@ class FeederLink(ManagerPart):
             peers=self._peers,
         )
         return [] if self._terms == former else [fx.TellFeeder(terms=self._terms)]
-
-    def _is_covered(self, request: entries.ActionRequest) -> bool:
-        """Return whether the promise covers what this request has started. `requires` may have been raised since."""
-        if request.agent_class == "stonith":
-            return False
-        return _needs_quorum(request.meta) or not start_rights.requires_nothing(self._cluster.state.cib, request.resource)
 
     def _rule(self, electorate: Electorate, grants: Sequence[tuple[int, int, str]]) -> VoteRule:
         ids = {name: record.id for name, record in self._cluster.state.nodes.items() if record.id}

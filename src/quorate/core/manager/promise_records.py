@@ -6,7 +6,7 @@ which was taken for off while it still serves must self-fence (rule 9). The rule
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 
 import msgspec
 
@@ -18,6 +18,7 @@ from quorate.core.executor import Executor
 from quorate.core.fencing.watchdog_fencing import UNARMED, WATCHDOG, may_be_armed
 from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.promises.choice import assumed_promise, reason_for_nothing
+from quorate.core.promises.coverage import covered_services
 from quorate.core.promises.table import PromiseTable, Term, decode_table
 from quorate.core.quorum.conditions import Presence
 from quorate.core.quorum.rights import QuorumFacts, is_quorate
@@ -43,7 +44,7 @@ class PromiseRecords(ManagerPart):
         self._arbitration = arbitration
         self._executor = executor
         self.version = 0  # grows with each change of the table, or of a node attribute from which a promise follows
-        self.served_in: Term | None = None  # this node's last term with quorum, while services may be left from it
+        self.served_in: Term | None = None  # since which term this node has run services without a break; the present one if it runs none
         self._written = b""
         self._write_key = self._durable_key = 0  # negative, unlike the keys of the log's writes
         self._assumed_for: tuple[object, ...] = ()
@@ -208,10 +209,9 @@ class PromiseRecords(ManagerPart):
         if cluster.situation.synced:
             self._assume_for_members()
             self._trust_lineage(now)
-        if cluster.situation.rights.quorate:
-            self.served_in = self._term()
-        elif self.served_in is not None and not self._executor.services():
-            self.served_in = None
+        term = self._term() if cluster.situation.rights.quorate else None
+        if self.served_in != term and (self.served_in is None or not any(self._services())):
+            self.served_in = term
         self._note_still_bound(now)
         outputs += self.save()
         lineage = cluster.state.position.lineage
@@ -250,8 +250,11 @@ class PromiseRecords(ManagerPart):
             outputs += self._self_fence()
         return outputs
 
+    def _services(self) -> Iterator[str]:
+        return covered_services(self._cluster.state.cib, self._executor.activities())
+
     def _self_fence(self) -> list[Output]:
-        services = " ".join(self._executor.services())
+        services = " ".join(self._services())
         if not services:
             return []
         return [
