@@ -44,6 +44,17 @@ def test_no_violation(script: str) -> None:
         assert outcome.faults[script] > 0
 
 
+@pytest.mark.parametrize(
+    "seed",
+    [
+        pytest.param(600016, id="a-frozen-feeder-misses-its-last-turns"),
+        pytest.param(700679, id="a-full-disk-misses-the-epoch-of-a-majority"),
+    ],
+)
+def test_a_rare_schedule(seed: int) -> None:
+    assert main(["--self-fencing", "--nodes", "2,3,4,5", "--engine", "both", "--replay", str(seed)]) == 0
+
+
 @pytest.mark.parametrize("name", [name for name, mutant in MUTANTS.items() if mutant.is_of_promises])
 def test_a_mutant_is_caught_by_a_seed_that_passes_without_it(name: str) -> None:
     mutant = MUTANTS[name]

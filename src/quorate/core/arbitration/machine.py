@@ -215,6 +215,11 @@ class Arbitration:
         tokens = (line.heard.token for line in self._lines.values() if line.votes and line.heard is not None)
         return max(tokens, default=0) if self.facts.votes < self.electorate.needed else 0
 
+    @property
+    def recorded_epoch(self) -> int:
+        """The highest epoch that an arbiter has made this node adopt, because another partition had asked with it."""
+        return max((line.floor for line in self._lines.values()), default=0)
+
     def grant_times(self) -> tuple[list[tuple[int, int, str]], list[tuple[int, int, str]]]:
         """Return when each grant of this view was asked for, its votes and who asked: by the former settings, and by the next ones."""
         before, after = [], []

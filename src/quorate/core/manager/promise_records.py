@@ -197,7 +197,8 @@ class PromiseRecords(ManagerPart):
                 self._assume(entry.node, Promise(reason="left-serving"))
 
     def _term(self) -> Term:
-        return self._cluster.log.epoch // MAJORITY_STEP, self._arbitration.needed_token
+        """Return the present term. A node whose disk has missed the last majority's epoch learns that epoch from the arbiter."""
+        return max(self._cluster.log.epoch, self._arbitration.recorded_epoch) // MAJORITY_STEP, self._arbitration.needed_token
 
     def _update(self, now: int) -> list[Output]:
         cluster = self._cluster
