@@ -258,6 +258,7 @@ class Situation(msgspec.Struct, frozen=True, kw_only=True):
     policy ignore). `postponed`: absent nodes against which nothing is done before time or a person says so. `lapses`:
     (lost node, milliseconds) that this partition waits by the node's promise; `lapsed_at`: (lost node, BOOTTIME ns) at which
     that wait is over. `unproven`: lost nodes that are not taken for off although fencing is disabled, because no wait proves it.
+    `presumed_off`: where nodes self-fence, the only lost ones that `stonith-enabled=false` alone settles; None elsewhere.
     `watchdogs`: nodes whose watchdog may count as a fence device."""
 
     view: group.View | None
@@ -275,6 +276,7 @@ class Situation(msgspec.Struct, frozen=True, kw_only=True):
     lapses: tuple[tuple[str, int], ...] = ()
     lapsed_at: tuple[tuple[str, int], ...] = ()
     unproven: tuple[str, ...] = ()
+    presumed_off: tuple[str, ...] | None = None
     watchdogs: tuple[str, ...] = ()
 
 

@@ -132,6 +132,9 @@ class Absence:
                 self.awaits_lapse = True
                 self._out.set_timer(LAPSE_TIMER, lapsed_at)
                 continue
+            if lapsed_at is None and situation.presumed_off is not None and name not in situation.presumed_off:
+                self.awaits_lapse = True  # the next situation says what this node has promised
+                continue
             self._lapsing.add(owed)
             if lapsed_at is not None:  # that node ends itself in time: time is proof enough, and no bare word
                 self._out.report("warning", "right-lapsed", node=name)

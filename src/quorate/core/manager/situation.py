@@ -55,6 +55,7 @@ def situation_now(
         ),
     )
     expiries = watchdog_waits.expiries(granted, now)
+    unproven = watchdog_waits.unproven(expiries)
     return ev.Situation(
         view=replica.view,
         synced=True,
@@ -72,7 +73,8 @@ def situation_now(
         postponed=arbitration_inputs.postponed(now),
         lapses=tuple((expiry.node, expiry.wait_ms) for expiry in expiries),
         lapsed_at=tuple((expiry.node, expiry.at) for expiry in expiries),
-        unproven=watchdog_waits.unproven(expiries),
+        unproven=unproven,
+        presumed_off=watchdog_waits.presumed_off(expiries, unproven),
         watchdogs=watchdog_waits.reset_by_watchdog(),
     )
 

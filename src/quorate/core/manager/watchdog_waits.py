@@ -87,6 +87,17 @@ class WatchdogWaits(ManagerPart):
         lost = (node.name for node in self._arbitration.facts.lost if node.name not in expiring)
         return tuple(name for name in lost if not is_accepted or (self._records.promise_of(name).off_ms and options.policy != "ignore"))
 
+    def presumed_off(self, expiries: Sequence[Expiry], unproven: Sequence[str]) -> tuple[str, ...] | None:
+        """Return the lost nodes that are taken for off without proof, or None if no node of this cluster self-fences.
+
+        The controller sees an entry before the situation that follows from it. So it needs a permission, and not the lack of a ban."""
+        cluster = self._cluster
+        if not cluster.configuration.self_fences:
+            return None
+        awaited = {*unproven, *(expiry.node for expiry in expiries)}
+        lost = (name for name, presence in cluster.state.presences.items() if blocks_takeover(presence))
+        return () if cluster.options.stonith_enabled else tuple(name for name in lost if name not in awaited)
+
     def reset_by_watchdog(self) -> tuple[str, ...]:
         """Return the nodes whose watchdog may count as a fence device, because it resets them whether or not they run services."""
         if not self._cluster.options.watchdog_wait_ms or not self._records.is_in_use:
