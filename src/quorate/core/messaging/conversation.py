@@ -80,6 +80,7 @@ class Conversation:
         self.manager = 0
         self._agreed: list[wire.ViewKey] = []  # rounds answered since the view began
         self.since = 0  # counter of the view with which this node's stay with its companions began
+        self.renewers: set[int] = set()  # peers that have been in every view with this node since it had a manager; membership only
         self.frozen = True
         self.is_narrow = False
         self.pending: wire.Install | None = None
@@ -276,6 +277,7 @@ class Conversation:
             transitional = section.transitional
         if not (self.since and came_with_most(install, [self.key, *self._agreed])):
             self.since = install.round[0]
+        self.renewers &= set(transitional)
         self._agreed.clear()
         self._previous, self.log = self.log, OrderLog(install.round, install.version)
         self._assembly.clear()

@@ -22,13 +22,18 @@ class HeartbeatRenewals:
         self._manager_at = 0
 
     def on_echo(self, peer: int, beat: wire.Beat, sent_at: int, now: int) -> None:
-        """Count an echo, unless the peer is in another view or has agreed to leave this one."""
+        """Count an echo, unless the peer is in another view or has agreed to leave this one.
+
+        Without a manager only those peers count that have been with this node since it had one. Another peer may have taken it for off,
+        and only a manager would learn that."""
         conversation = self._conversation
         if conversation.view is None or beat.view != conversation.key or beat.flags & wire.FLAG_FROZEN or sent_at > now:
             return
-        self._answered[peer] = max(sent_at, self._answered.get(peer, 0))
         if conversation.is_member:
             self._manager_at = now
+            conversation.renewers.add(peer)
+        if peer in conversation.renewers:
+            self._answered[peer] = max(sent_at, self._answered.get(peer, 0))
 
     @property
     def view(self) -> ViewId | None:

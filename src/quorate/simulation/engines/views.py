@@ -72,6 +72,7 @@ class _Seat:
         self.managers: dict[int, int] = {}  # as far as this node has read the order
         self.queue: deque[_Entry] = deque()
         self.manager = 0  # run of the manager that is to be a member; 0: none
+        self.renewers: set[int] = set()  # as in `Conversation`; membership only
         self.is_flowing = self.is_pumping = False
 
 
@@ -178,9 +179,11 @@ class Views:
         ring = seat.ring
         if ring is None or seat.away_since is not None:
             return None
-        answering = (peer for peer in ring.nodes if peer != node and self._seats[peer].ring is ring)
-        peers = tuple((peer, now) for peer in answering if self._hears(node, peer) and self._hears(peer, node))
         is_member = seat.manager != 0 and seat.managers.get(node) == seat.manager
+        if is_member:
+            seat.renewers = set(ring.nodes)
+        answering = (peer for peer in ring.nodes if peer != node and peer in seat.renewers and self._seats[peer].ring is ring)
+        peers = tuple((peer, now) for peer in answering if self._hears(node, peer) and self._hears(peer, node))
         return Renewals(view=ViewId(ring.id.counter, ring.id.coordinator, seat.minor), peers=peers, manager_at=now if is_member else 0)
 
     def heard(self, node: int) -> tuple[int, bool]:
@@ -406,6 +409,7 @@ class Views:
         counter = max(seat.counter for seat in seats) + 1
         new = _Ring(id=ViewId(counter, min(nodes)), nodes=nodes)
         for seat in seats:
+            seat.renewers &= together.get(id(seat.ring), set())
             seat.counter, seat.ring, seat.position, seat.minor = counter, new, 0, 0
             seat.managers = dict(managers)
         for seat in seats:
