@@ -65,7 +65,7 @@ class Departure(ManagerPart):
             case ev.Drained() | ev.TimerFired() if self._goes_by is not None:
                 self._go_when_recorded(moment.now)
             case ev.Drained() if self._awaits_release:
-                self._ask_to_go()
+                self._ask_to_go(moment.now)
             case ev.TimerFired() if event.name == DEPARTURE_TIMER:
                 self._give_up()
         return ()
@@ -82,16 +82,16 @@ class Departure(ManagerPart):
             self._leave_alone(now)
             return
         self._be_patient(now)
-        self._ask_to_go()
+        self._ask_to_go(now)
 
-    def _ask_to_go(self) -> None:
-        self._awaits_release = self._request_release()
+    def _ask_to_go(self, now: int) -> None:
+        self._awaits_release = self._request_release(now)
         if not self._awaits_release:
             self._out.pass_on([fx.Log(entry=entries.ShutdownAsked(node=self._cluster.node, at=self._cluster.wall))])
 
-    def _request_release(self) -> bool:
+    def _request_release(self, now: int) -> bool:
         """Ask to promise nothing if services will run on. Return whether the node is still bound."""
-        is_needed = self._own_promise.is_bound and bool(self.spared())
+        is_needed = self._own_promise.is_bound(now) and bool(self.spared())
         self._own_promise.leaves_serving |= is_needed
         return is_needed
 
@@ -142,7 +142,7 @@ class Departure(ManagerPart):
             return
         if isinstance(event, ev.Applied):
             self._be_patient(now)
-            self._request_release()
+            self._request_release(now)
             if self._is_without_a_dc():
                 self._leave_alone(now)
         elif self.is_wanted and event.cause != FULL:
@@ -154,11 +154,12 @@ class Departure(ManagerPart):
             self._go(now)
 
     def _go(self, now: int) -> None:
+        is_bound = self._own_promise.is_bound(now)
         self._out.do(*self._arbitration_inputs.leave(now, is_serving=bool(self._executor.services())))
         self._out.do(self._restart_facts.of_the_end(is_expected=True), fx.ToEngine(request=group.Leave()))
         running = " ".join(self._executor.services())  # left alone, and remembered by the others: no watchdog is to end it
         is_known = self._cluster.electorate.has_majority(tuple(self._cluster.log.hellos))
-        if running and self._own_promise.is_bound and not is_known:
+        if running and is_bound and not is_known:
             self._out.do(fx.StopNode(how="reboot", cause=f"this node leaves while {running} runs, and the others count on its promise"))
             return
         if running:

@@ -71,11 +71,16 @@ class OwnPromise(ManagerPart):
                 return self._advance(moment.now)
         return ()
 
-    @property
-    def is_bound(self) -> bool:
-        """Whether this node has stated a promise that only a recorded statement can release it from."""
-        table = self._cluster.promises
-        return table.is_stated and table.owed.off_ms > 0 and not self._cluster.log.older_than(PROMISES)
+    def is_bound(self, now: int) -> bool:
+        """Return whether a later partition could still wait by this node's promise if it left now with running services.
+
+        A stated promise ends by a recorded statement. An assumed one ends by the departure, if a majority of the votes will know of it."""
+        cluster, table = self._cluster, self._cluster.promises
+        if not table.owed.off_ms or cluster.log.older_than(PROMISES):
+            return False
+        if table.is_stated:
+            return True
+        return not self._records.is_known_to_majority(cluster.log.hellos, now) and not self._is_last_before_quorum_loss(cluster.node)
 
     def awaits_others(self, now: int) -> bool:
         """Return whether a member still needs this node's vote for a longer promise, before the departures cost it its quorum."""
@@ -122,6 +127,8 @@ class OwnPromise(ManagerPart):
             if record.promise.covers(table.owed) or self._is_configuration_known(now):
                 table.owed = record.promise
             elif cluster.situation.rights.quorate:
+                outputs += self._records.open_lineage(cluster.situation.online, now)
+            if self.leaves_serving and table.owed.off_ms and cluster.situation.rights.quorate:
                 outputs += self._records.open_lineage(cluster.situation.online, now)
         outputs += self._negotiate(now) if cluster.situation.rights.quorate else []
         is_bound = any(self._records.promise_of(name).off_ms for name in cluster.situation.online) or table.owed.off_ms > 0
