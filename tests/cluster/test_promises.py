@@ -42,9 +42,15 @@ class Pair:
     def set_option(self, node, name, value):
         self.until(f"{name}={value}", lambda: self.lab.run(node, ["crm_attribute", "--name", name, "--update", value]))
 
-    def change_release(self, node, start):
+    def stop(self, node):
         self.lab.run(node, ["quorate", "stop"], timeout=PATIENCE_S)
         self.until(f"quorate has ended on {node}", lambda: not self.lab.pids(node, "quorate", "run"))
+
+    def change_release(self, node, start):
+        self.stop(node)
+        self.start(node, start)
+
+    def start(self, node, start):
         self.lab.run(node, ["sh", "-c", f"cat > {START}; setsid sh {START} </dev/null >>/var/log/boot-0.log 2>&1 &"], input=start)
         self.settle()
 
@@ -132,6 +138,11 @@ def test_a_cluster_of_the_last_release_is_upgraded_node_by_node_and_goes_back(tm
         pair.change_release(second, NEW_START)
         pair.until("both nodes have stated a promise", lambda: pair.state_formats() == ["3", "3"])
         assert "failover-time" not in pair.lab.run("n1", ["cibadmin", "--query"]).stdout
+
+        pair.stop(second)
+        refusal = pair.lab.run(second, ["sh", "-c", old_start], check=False)
+        assert refusal.returncode and "format" in refusal.stderr  # it would not keep the promise
+        pair.start(second, NEW_START)
 
         pair.set_option("n1", "failover-time", "compatible")
         pair.until("the last release may run again", lambda: pair.state_formats() == ["2", "2"])

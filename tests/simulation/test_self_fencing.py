@@ -49,6 +49,7 @@ def test_no_violation(script: str) -> None:
     [
         pytest.param(600016, id="a-frozen-feeder-misses-its-last-turns"),
         pytest.param(700679, id="a-full-disk-misses-the-epoch-of-a-majority"),
+        pytest.param(704250, id="an-assumed-promise-without-its-watchdog"),
     ],
 )
 def test_a_rare_schedule(seed: int) -> None:

@@ -107,3 +107,17 @@ def test_an_even_split_resets_nobody_where_the_watchdog_is_the_fence_device():
     schedule.cut_heartbeats("n1", "n2")
     schedule.wait(60)
     assert (schedule.owners, schedule.reset) == ([], [])
+
+
+@pytest.mark.parametrize("is_cut_off", [False, True])
+def test_a_lone_node_leaves_serving_under_an_assumed_promise_only_if_the_arbiter_locks_the_other_out(is_cut_off):
+    schedule = Schedule("lock-lapse", 2, failover_time="compatible")
+    schedule.cut_heartbeats("n1")
+    schedule.wait(70)
+    if is_cut_off:
+        schedule.cut_from_arbiters("n1")
+    schedule.cluster.set_managed("n1", SERVICE, "false")
+    schedule.wait(0.2)
+    schedule.cluster.nodes["n1"].ask_to_stop()
+    schedule.wait(120)
+    assert (schedule.owners, schedule.reset) == ((["n2"], ["n1"]) if is_cut_off else (["n1"], []))

@@ -255,6 +255,26 @@ def test_a_node_that_wakes_and_gets_the_grant_back_still_self_fences_when_it_mee
     assert ("n1", "taken-for-off") in schedule.reports and "n1" not in schedule.owners
 
 
+def test_a_paused_virtual_machine_whose_manager_hangs_is_not_renewed_when_it_wakes() -> None:
+    schedule = Schedule("majority-lapse", 3)
+    Pause(node="n1", ns=20 * SECOND, with_watchdog=True, with_clock=True).inject(schedule.cluster)
+    StopProcess(node="n1", which="manager", ns=90 * SECOND, is_killable=False).inject(schedule.cluster)
+    schedule.wait(20 + 7)
+    assert schedule.reset == ["n1"]
+
+
+def test_disabling_fencing_does_not_settle_a_lost_node_that_has_promised_nothing() -> None:
+    schedule = Schedule("majority-dead-device", 3)
+    schedule.cluster.set_option("n1", "maintenance-mode", "true")
+    schedule.wait(3)
+    schedule.isolate("n1")
+    schedule.wait(5)
+    for name in ("maintenance-mode", "stonith-enabled"):
+        schedule.cluster.set_option("n2", name, "false")
+        schedule.wait(30)
+    assert schedule.owners == ["n1"]
+
+
 def test_a_node_that_boots_without_its_watchdog_is_not_waited_for() -> None:
     schedule = Schedule("majority-dead-device", 3, engine="views")
     WatchdogMissing(node="n1").inject(schedule.cluster)

@@ -9,12 +9,13 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import feeder_terms
 from quorate.core.promises.feeding import Enforcer, Verdict, watchdog_timeout_ms
-from quorate.model.ids import MILLISECOND
+from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.promises import FeederReport, FeederState, FeederTerms, Renewals
 
 from .world import World
 
 NOTICE_NS = 100 * MILLISECOND  # until the feeder has seen a request for another promise
+UNARMED_NS = 10 * SECOND  # until the manager's driver reports a watchdog that is not armed (`host/manager/own_attributes`)
 
 
 class FeederHost(Protocol):
@@ -25,6 +26,7 @@ class FeederHost(Protocol):
     def renewals(self) -> Renewals: ...
     def learns(self, event: ev.Outer) -> None: ...
     def self_fence(self, cause: str) -> None: ...
+    def report_unarmed(self) -> None: ...
 
 
 class SimulatedFeeder:
@@ -43,6 +45,7 @@ class SimulatedFeeder:
         self._is_running = self._has_watchdog = False
         self._turn = 0  # the number of the turn that is due next
         self._stopped_until = 0
+        self._unarmed_report_at = 0
         self._strikes_at: int | None = None  # None: not armed
 
     @property
@@ -55,6 +58,7 @@ class SimulatedFeeder:
         former, self.terms = self.terms, terms
         if not self._is_running:
             self._is_running, self._has_watchdog = True, self.watchdog_ms > 0 and not self.is_watchdog_missing
+            self._unarmed_report_at = self._world.now + UNARMED_NS
             self._plan_turn(NOTICE_NS)
         elif former is not None and (former.requested, former.owed) != (terms.requested, terms.owed):
             self._plan_turn(NOTICE_NS)
@@ -115,6 +119,9 @@ class SimulatedFeeder:
         if enforcer.report != self._reported:
             self._reported = enforcer.report
             self._host.learns(ev.FeederReported(report=enforcer.report))
+        if problem and self._world.now >= self._unarmed_report_at:
+            self._unarmed_report_at = self._world.now + UNARMED_NS
+            self._host.report_unarmed()
 
     def _feed(self, strikes_at: int) -> None:
         is_sooner = self._strikes_at is None or strikes_at < self._strikes_at

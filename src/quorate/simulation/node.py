@@ -15,6 +15,7 @@ from lxml import etree
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core import scheduler
+from quorate.core.fencing.watchdog_fencing import UNARMED, may_be_armed
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.manager.feeder_terms import is_start
 from quorate.core.manager.settings.meeting import Meeting
@@ -34,6 +35,7 @@ from .ground_truth import SimulatedDisk, SimulatedMachine
 from .network import Network
 from .supervisor import SimulatedSupervisor, SupervisorSurroundings
 
+NO_CLIENT = -1  # nobody waits for the answer
 WALL_EPOCH = 1_700_000_000
 REBOOT_NS = 8 * SECOND
 DiskWrite = fx.SaveState | fx.SavePromise | fx.SavePromiseTable | fx.AppendJournal
@@ -101,6 +103,12 @@ class SimulatedNode(SimulatedSupervisor):
         self.around.notify(lambda observer: observer.self_fenced(self.name, cause))
         self.power_off()
         self.around.world.after(self.reset_ns, self.boot)
+
+    def report_unarmed(self) -> None:
+        """Tell the cluster that the watchdog is not armed, as the manager's driver does."""
+        if self.manager is not None and self.manager.situation.synced and may_be_armed(self.manager.state.cib, self.name):
+            request = f"unarmed-{self.name}-{self.around.world.now}"
+            self.ask(NO_CLIENT, protocol.AttributeSet(serial=0, request=request, name=UNARMED, value="1", wait=False))
 
     def pause(self, duration: int, *, with_watchdog: bool, with_clock: bool = False) -> None:
         """Let all of the cluster software stand still. In a paused virtual machine the watchdog stands still too, and often the clock."""
