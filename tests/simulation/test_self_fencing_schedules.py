@@ -263,6 +263,15 @@ def test_a_paused_virtual_machine_whose_manager_hangs_is_not_renewed_when_it_wak
     assert schedule.reset == ["n1"]
 
 
+def test_a_node_whose_manager_hangs_stays_renewed_when_a_third_node_is_lost() -> None:
+    schedule = Schedule("majority-lapse", 3)
+    StopProcess(node="n1", which="manager", ns=20 * SECOND, is_killable=False).inject(schedule.cluster)
+    schedule.wait(10.5)
+    schedule.cluster.nodes["n3"].power_off()
+    schedule.wait(25)
+    assert (schedule.owners, schedule.reset) == (["n1"], [])
+
+
 def test_disabling_fencing_does_not_settle_a_lost_node_that_has_promised_nothing() -> None:
     schedule = Schedule("majority-dead-device", 3)
     schedule.cluster.set_option("n1", "maintenance-mode", "true")

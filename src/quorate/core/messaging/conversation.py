@@ -277,7 +277,7 @@ class Conversation:
             transitional = section.transitional
         if not (self.since and came_with_most(install, [self.key, *self._agreed])):
             self.since = install.round[0]
-        self.renewers &= set(transitional)
+        self.renewers &= {node for node, _, _ in section.sources} if section is not None else set()
         self._agreed.clear()
         self._previous, self.log = self.log, OrderLog(install.round, install.version)
         self._assembly.clear()
