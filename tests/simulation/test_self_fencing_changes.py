@@ -121,3 +121,15 @@ def test_a_lone_node_leaves_serving_under_an_assumed_promise_only_if_the_arbiter
     schedule.cluster.nodes["n1"].ask_to_stop()
     schedule.wait(120)
     assert (schedule.owners, schedule.reset) == ((["n2"], ["n1"]) if is_cut_off else (["n1"], []))
+
+
+@pytest.mark.parametrize("gap_s", [0.03, 0.05, 0.1, 0.2])
+def test_a_pair_with_assumed_promises_is_stopped_under_an_unmanaged_service(gap_s):
+    schedule = Schedule("lock-lapse", 2, failover_time="compatible", engine="views")
+    schedule.cluster.set_managed("n1", SERVICE, "false")
+    schedule.wait(3)
+    schedule.cluster.nodes["n2"].ask_to_stop()
+    schedule.wait(gap_s)
+    schedule.cluster.nodes["n1"].ask_to_stop()
+    schedule.wait(60)
+    assert schedule.owners == ["n1"] and schedule.cluster.nodes["n1"].manager is None

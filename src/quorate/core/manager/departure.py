@@ -149,12 +149,19 @@ class Departure(ManagerPart):
             self._out.pass_on([fx.Log(entry=entry)])
 
     def _go_when_recorded(self, now: int) -> None:
-        if self._goes_by is not None and (now >= self._goes_by or not self._own_promise.awaits_others(now)):
+        if self._goes_by is not None and (now >= self._goes_by or not (self._own_promise.awaits_others(now) or self._awaits_lineage(now))):
             self._goes_by, self.has_gone = None, True
             self._go(now)
 
+    def _awaits_lineage(self, now: int) -> bool:
+        return not self._cluster.promises.is_stated and self._is_still_bound(now)
+
+    def _is_still_bound(self, now: int) -> bool:
+        """Return whether the promise binds a node that is let go. An assumed one does not if a majority knew of the request to leave."""
+        return (self._cluster.promises.is_stated or self._own_promise.leaves_serving) and self._own_promise.is_bound(now)
+
     def _go(self, now: int) -> None:
-        is_bound = self._own_promise.is_bound(now)
+        is_bound = self._is_still_bound(now)
         self._out.do(*self._arbitration_inputs.leave(now, is_serving=bool(self._executor.services())))
         self._out.do(self._restart_facts.of_the_end(is_expected=True), fx.ToEngine(request=group.Leave()))
         running = " ".join(self._executor.services())  # left alone, and remembered by the others: no watchdog is to end it

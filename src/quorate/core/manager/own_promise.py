@@ -116,10 +116,12 @@ class OwnPromise(ManagerPart):
     def _advance(self, now: int) -> list[Output]:
         cluster, table = self._cluster, self._cluster.promises
         record = table.records.get(cluster.node)
-        if record is None or (cluster.state.record(cluster.node).leaving and not (self.leaves_serving and table.is_stated)):
-            return []
-        before = table.owed
         outputs: list[Output] = []
+        if self.leaves_serving and table.owed.off_ms and not table.is_stated and cluster.situation.rights.quorate:
+            outputs += self._records.open_lineage(cluster.log.hellos, now)
+        if record is None or (cluster.state.record(cluster.node).leaving and not (self.leaves_serving and table.is_stated)):
+            return outputs
+        before = table.owed
         if not record.is_assumed and not (table.is_stated and table.owed.covers(record.promise)):  # this node has lost its disk
             table.owed, table.is_stated = strongest(table.owed, record.promise), True
         elif not table.is_stated:
@@ -127,8 +129,6 @@ class OwnPromise(ManagerPart):
             if record.promise.covers(table.owed) or self._is_configuration_known(now):
                 table.owed = record.promise
             elif cluster.situation.rights.quorate:
-                outputs += self._records.open_lineage(cluster.situation.online, now)
-            if self.leaves_serving and table.owed.off_ms and cluster.situation.rights.quorate:
                 outputs += self._records.open_lineage(cluster.situation.online, now)
         outputs += self._negotiate(now) if cluster.situation.rights.quorate else []
         is_bound = any(self._records.promise_of(name).off_ms for name in cluster.situation.online) or table.owed.off_ms > 0
