@@ -138,7 +138,7 @@ def grant_is_record() -> list[Any]:
 
 @mutant("rule 6: a node that leaves with running services drops its promise at once", kinds="leave-serving", recipes="lock-lapse")
 def leaves_unreleased() -> list[Any]:
-    return [mock.patch.object(OwnPromise, "is_bound", False)]
+    return [mock.patch.object(OwnPromise, "is_bound", lambda self, now: False)]
 
 
 @mutant("rule 7: a grant is acquired with a lineage that nobody has confirmed", kinds="rival-lineages", recipes="lock-lapse")
