@@ -141,7 +141,7 @@ def test_a_cluster_of_the_last_release_is_upgraded_node_by_node_and_goes_back(tm
 
         pair.stop(second)
         refusal = pair.lab.run(second, ["sh", "-c", old_start], check=False)
-        assert refusal.returncode and "format" in refusal.stderr  # it would not keep the promise
+        assert refusal.returncode == 78 and "newer release" in refusal.stderr  # it would not keep the promise
         pair.start(second, NEW_START)
 
         pair.set_option("n1", "failover-time", "compatible")
