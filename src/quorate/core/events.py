@@ -87,7 +87,7 @@ class AgentExited(msgspec.Struct, frozen=True, kw_only=True):
     that live on.
     `system_stops`: the machine is being shut down, which may have ended the service. `is_polled`: it runs, and this node would learn of its
     end by a monitor only. `said`: the reason with its code, where it is this program's and not the agent's. `is_refused`: the
-    driver did not run the agent, for the reason in `said`."""
+    driver did not run the agent, for the reason in `said`. `is_recovering`: the service's own supervisor is bringing it back."""
 
     key: str
     rc: int
@@ -107,6 +107,7 @@ class AgentExited(msgspec.Struct, frozen=True, kw_only=True):
     is_polled: bool = False
     said: Sentence | None = None
     is_refused: bool = False
+    is_recovering: bool = False
 
 
 class ServiceNews(msgspec.Struct, frozen=True, kw_only=True):
@@ -114,11 +115,12 @@ class ServiceNews(msgspec.Struct, frozen=True, kw_only=True):
     address or a mount is gone. Reason enough to ask its agent, and for nothing else. Events may be lost, doubled, late and false.
 
     `name`: the resource, the address or the place. `is_supervised`: a process above the one that has ended lives, and may start it
-    again."""
+    again. `has_crashed`: it is known that nobody meant the service to end."""
 
     about: Literal["service", "address", "mount"]
     name: str
     is_supervised: bool = False
+    has_crashed: bool = False
 
 
 class AgentSlow(msgspec.Struct, frozen=True, kw_only=True):
