@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import os
+import re
 import signal
 import socket
 import struct
+import subprocess
 from collections.abc import Callable
 from pathlib import Path
 
@@ -16,6 +18,7 @@ from quorate.core import events as ev
 from quorate.core.effects import RunAgent
 from quorate.host.agents import AgentRunner
 from quorate.host.services import known
+from quorate.host.services.exit_status import is_crash, wait_status
 from quorate.host.services.processes import look
 from quorate.host.services.watching import KernelWatch, removed_addresses
 from tests.waiting import come
@@ -78,7 +81,8 @@ def test_the_end_of_a_first_process_is_told(rig: AgentRig) -> None:
     async def act(node: Node) -> None:
         await node.starts()
         node.kill("above")
-        assert (await come(lambda: node.news))[0] == ev.ServiceNews(about="service", name="r")
+        news = (await come(lambda: node.news))[0]
+        assert (news.about, news.name, news.is_supervised) == ("service", "r", False)
 
     on_node(rig, act)
 
@@ -96,6 +100,57 @@ def test_the_end_of_what_somebody_starts_again_is_told_as_such(rig: AgentRig) ->
         assert (await node.does(agent("monitor", interval_ms=1000))).rc == 0  # after it the new one is watched
         node.kill("below")
         assert (await come(lambda: node.news))[0].is_supervised
+
+    on_node(rig, act)
+
+
+@pytest.mark.parametrize(("number", "has_crashed"), [(signal.SIGKILL, True), (signal.SIGTERM, False)])
+def test_the_news_says_whether_the_process_has_crashed(rig: AgentRig, number: int, has_crashed: bool) -> None:
+    """The parent never reaps its child, so that every kernel reveals the exit status."""
+    rig.ocf("case $1 in start) setsid sh -c 'sleep 600 & echo $! >below; exec sleep 600' & until test -s below; do :; done;; esac")
+
+    async def act(node: Node) -> None:
+        await node.starts()
+        os.kill(int((rig.root / "below").read_text()), number)
+        assert (await come(lambda: node.news))[0].has_crashed == has_crashed
+
+    on_node(rig, act)
+
+
+@pytest.mark.parametrize(("script", "has_crashed"), [
+    ("exit 0", False), ("exit 1", True), ("exit 143", False), ("exit 137", True), ("kill -HUP $$", False), ("kill -KILL $$", True),
+])  # fmt: skip
+def test_the_exit_status_is_read_before_and_after_the_process_is_reaped(script: str, has_crashed: bool) -> None:
+    with subprocess.Popen(["env", "--default-signal", "sh", "-c", f"read line; {script}"], stdin=subprocess.PIPE) as child:
+        found, pidfd = look(child.pid), os.pidfd_open(child.pid)
+        assert found is not None and child.stdin is not None
+        child.stdin.close()
+        os.waitid(os.P_PID, child.pid, os.WEXITED | os.WNOWAIT)
+        status = wait_status(found[0], pidfd)
+    reaped = wait_status(found[0], pidfd)
+    os.close(pidfd)
+    assert is_crash(status) == has_crashed and not is_crash(None)
+    kernel = tuple(map(int, re.findall(r"\d+", os.uname().release)[:2]))
+    assert reaped == status or (reaped is None and kernel < (6, 15))
+
+
+@pytest.mark.parametrize("restarts", [True, False])
+def test_a_failed_monitor_says_whether_a_supervisor_has_a_new_child(rig: AgentRig, restarts: bool) -> None:
+    script = SUPERVISED if restarts else SUPERVISED.replace("wait; done", "wait; kill -STOP $$; done")
+    rig.ocf(script.replace("esac", "monitor) exit $OCF_RESKEY_rc;; esac"))
+
+    async def act(node: Node) -> None:
+        async def is_recovering(rc: int) -> bool:
+            return (await node.does(agent("monitor", interval_ms=1000, parameters={"rc": str(rc)}))).is_recovering
+
+        await node.starts()
+        assert not await is_recovering(7)
+        former = (rig.root / "below").read_text()
+        node.kill("below")
+        await come(lambda: node.news and (not restarts or (rig.root / "below").read_text() not in ("", former)))
+        assert await is_recovering(7) == restarts
+        assert not await is_recovering(0)
+        assert not await is_recovering(7)  # the recovery is over, so this is another failure
 
     on_node(rig, act)
 

@@ -225,8 +225,7 @@ class AgentRunner:
             except SystemdError as error:
                 return ev.AgentExited(key=effect.key, rc=OCF_ERROR, reason=str(error))
             if effect.operation in ("start", "monitor") and rc == OCF_OK:
-                news = ev.ServiceNews(about="service", name=effect.resource)
-                self._systemd.bus.watch(operation.path, partial(self._hear, news))
+                self._systemd.bus.watch(operation.path, partial(self._on_unit_stopping, effect.resource))
                 if effect.operation == "start" or not self.services.has_unit(effect.resource):
                     self.services.runs_in(effect.resource, await operation.group())
             elif effect.operation == "stop" and rc == OCF_OK:
@@ -341,14 +340,18 @@ class AgentRunner:
         self._shutdown.ask()
         self._deliver(news)
 
+    def _on_unit_stopping(self, service: str, has_failed: bool) -> None:
+        self._hear(ev.ServiceNews(about="service", name=service, has_crashed=has_failed))
+
     def _judged(self, service: str, exited: ev.AgentExited, values: Sequence[str] | None) -> None:
         """Deliver the result of a service's monitor. Of a bad answer soon after an event the core must know whether the whole machine
         stops. `values`: of its parameters; None: systemd tells of its end."""
         if exited.rc in _EXPECTED:
-            self.services.answered(service)
+            self.services.answered(service, exited.execution_ms / 1000)
             is_polled = values is not None and not self.services.hears(service, values)
             self._deliver(msgspec.structs.replace(exited, is_polled=is_polled) if is_polled else exited)
         else:
+            exited = msgspec.structs.replace(exited, is_recovering=self.services.is_recovering(service))
             self._shutdown.told(lambda stops: self._deliver(msgspec.structs.replace(exited, system_stops=stops) if stops else exited))
 
     def _kill(self, key: str) -> None:

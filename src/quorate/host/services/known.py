@@ -21,7 +21,7 @@ from quorate.model import python
 
 from . import keeper_program
 from .groups import Groups, NoGroups, place_of
-from .processes import Clearing, Process, Remains, line_below, topmost
+from .processes import Clearing, Process, Remains, children, line_below, look, ticks_ago, topmost
 from .usage import ServicePlace
 from .watching import KernelWatch
 
@@ -29,6 +29,7 @@ BRINGING = frozenset({"start", "promote", "demote", "reload", "reload-agent", "m
 RESTLESS = 3
 WATCHED_MAX = 16  # first processes of a service, the oldest: each costs descriptors, of which the manager has 1024
 SETTLED_S = 3.0  # after a start: some agents end before their daemon has forked
+HEARD_WITHIN_S = 1.0  # a supervisor may fork again before this manager hears of its child's exit
 _KEEPER = Path(keeper_program.__file__).read_bytes()  # early: an upgrade may replace or remove the file before the next manager begins
 
 
@@ -37,6 +38,14 @@ class KeeperRecord(msgspec.Struct, frozen=True):
 
     first: tuple[Process, ...] = ()
     error: int = 0
+
+
+class ProcessExit(msgspec.Struct, frozen=True, kw_only=True):
+    """The exit of a watched process, after which no monitor has found the service running yet."""
+
+    heard: int  # clock ticks after boot
+    supervisors: tuple[Process, ...]  # the processes above it
+    has_crashed: bool
 
 
 _RECORD = msgspec.json.Decoder(KeeperRecord)
@@ -61,6 +70,7 @@ class Services:
         self._settling: set[str] = set()  # started a moment ago
         self._changed: set[str] = set()  # services of which an event told since they were looked at
         self._restless: Counter[str] = Counter()  # how often the end of a process below another one meant nothing
+        self._exits: dict[str, dict[Process, ProcessExit]] = {}
         self.mounts: dict[str, tuple[str, ...]] = {}  # of services that run here
         self._units: dict[str, str] = {}  # control groups of services that systemd runs
 
@@ -104,6 +114,7 @@ class Services:
         agent could not be executed, or 0."""
         record = self._taken(service)
         if operation == "start":
+            self._exits.pop(service, None)
             self._know(service, record.first or topmost(self.groups.processes(service), killed))
         else:
             former = self._first.get(service, ())
@@ -133,8 +144,23 @@ class Services:
         """Stop watching a service whose agent is told to end it: what ends now is no news."""
         self._watch.forget(service)
 
-    def answered(self, service: str) -> None:
-        """A monitor says that it runs, maybe by another process than before."""
+    def is_recovering(self, service: str) -> bool:
+        """Return whether a supervisor of the service has forked a new child since a watched process below it exited."""
+        watched = {each.pid for line in self._lines.get(service, ()) for each in line}
+        slack = ticks_ago(0) - ticks_ago(HEARD_WITHIN_S)
+        return any(
+            child not in watched and (found := look(child)) is not None and found[0].began >= exit.heard - slack
+            for exit in self._exits.get(service, {}).values()
+            for supervisor in exit.supervisors
+            if supervisor.lives()
+            for child in children(supervisor.pid)
+        )
+
+    def answered(self, service: str, took_s: float = 0.0) -> None:
+        """A monitor that took `took_s` says that the service runs, maybe by another process than before."""
+        if any(exit.heard > ticks_ago(took_s) + 1 for exit in self._exits.get(service, {}).values()):
+            return  # the monitor may have checked before that exit
+        self._exits.pop(service, None)
         if service in self._settling or service not in self._changed and self._watch.watches(service):
             return
         if service in self._changed and any(line[0].lives() for line in self._lines.get(service, ())):
@@ -197,7 +223,7 @@ class Services:
                 atomic_file.write(file, msgspec.json.encode(KeeperRecord(first)), 0o600, durable=False)
 
     def _forget(self, service: str) -> None:
-        for kept in (self._first, self._lines, self._restless, self.mounts):
+        for kept in (self._first, self._lines, self._restless, self._exits, self.mounts):
             kept.pop(service, None)
         self._changed.discard(service)
         self._watch.forget(service)
@@ -225,7 +251,11 @@ class Services:
         self._lines[service] = tuple((each,) if is_restless else line_below(each) for each in first)
         self._watch.watch(service, dict.fromkeys(each for line in self._lines[service] for each in line), self.groups.of(service))
 
-    def _ended(self, service: str, process: Process | None) -> None:
+    def _ended(self, service: str, process: Process | None, has_crashed: bool) -> None:
         above = [line[: line.index(process)] for line in self._lines.get(service, ()) if process in line] if process else []
         self._changed.add(service)
-        self._tell(ServiceNews(about="service", name=service, is_supervised=any(each.lives() for line in above for each in line)))
+        supervisors = tuple(each for line in above for each in line if each.lives())
+        if process is not None:
+            exit = ProcessExit(heard=ticks_ago(0), supervisors=supervisors, has_crashed=has_crashed)
+            self._exits.setdefault(service, {})[process] = exit
+        self._tell(ServiceNews(about="service", name=service, is_supervised=bool(supervisors), has_crashed=has_crashed))

@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import os
 import signal
+import time
 from collections.abc import Callable, Collection, Iterable
 from pathlib import Path, PurePath
 
@@ -33,8 +34,8 @@ class Process(msgspec.Struct, frozen=True, array_like=True):
 
     def lives(self) -> bool:
         """A zombie does not."""
-        found = _stat(self.pid)
-        return found is not None and found[2] == self.began and found[0] not in _ENDED
+        stat = read_stat(self.pid)
+        return stat is not None and stat.began == self.began and not stat.has_exited
 
     def send(self, number: signal.Signals) -> None:
         """Send a signal, but never to a stranger who has got the same number."""
@@ -49,10 +50,10 @@ class Process(msgspec.Struct, frozen=True, array_like=True):
 
 def look(pid: int) -> tuple[Process, int] | None:
     """The process and its parent; None when it has ended."""
-    found = _stat(pid)
-    if found is None or found[0] in _ENDED:
+    stat = read_stat(pid)
+    if stat is None or stat.has_exited:
         return None
-    return Process(pid, found[2], program_of(pid)), found[1]
+    return Process(pid, stat.began, program_of(pid)), stat.parent
 
 
 def program_of(pid: int) -> str:
@@ -96,13 +97,40 @@ def children(pid: int) -> list[int]:
     return found[:_CHILDREN_MAX]
 
 
-def _stat(pid: int) -> tuple[bytes, int, int] | None:
-    """The state of a process, its parent, and when it began."""
+class ProcessStat(msgspec.Struct, frozen=True, kw_only=True):
+    """The fields of /proc/PID/stat that matter here."""
+
+    name: str  # at most 15 bytes; for a script, the name of its file
+    parent: int
+    session: int
+    began: int
+    has_exited: bool  # with all its threads
+    wait_status: int
+    ignores_sigterm: bool
+
+
+def read_stat(pid: int) -> ProcessStat | None:
+    """Return the state of a process or a zombie, or None if there is none with this PID."""
     try:
-        fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
+        head, _, tail = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")
     except OSError:
         return None
-    return fields[0], int(fields[1]), int(fields[19])
+    fields = tail.split()
+    ignored = int(fields[30]) & ~int(fields[29])  # a blocked signal is queued for sigwait(3) even if it is ignored
+    return ProcessStat(
+        name=head.partition(b"(")[2].decode(errors="backslashreplace"),
+        parent=int(fields[1]),
+        session=int(fields[3]),
+        began=int(fields[19]),
+        has_exited=fields[0] in _ENDED and int(fields[17]) <= 1,
+        wait_status=int(fields[49]),
+        ignores_sigterm=bool(ignored >> (signal.SIGTERM - 1) & 1),
+    )
+
+
+def ticks_ago(seconds: float) -> int:
+    """Return the time so many seconds ago in the unit of `Process.began`."""
+    return int((time.clock_gettime(time.CLOCK_BOOTTIME) - seconds) * os.sysconf("SC_CLK_TCK"))
 
 
 # ---- what a stop leaves behind ---------------------------------------------------------------------------------------
