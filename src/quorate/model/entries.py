@@ -274,6 +274,15 @@ class ActionCancel(msgspec.Struct, frozen=True, kw_only=True, tag="cancel"):
     interval_ms: int
 
 
+class ServiceEvent(msgspec.Struct, frozen=True, kw_only=True):
+    """What the kernel or systemd reported before a monitor failed."""
+
+    kind: str  # process, unit, service (one of these two), address or mount
+    name: str  # the address, the mount point, or the agent or unit
+    age_ms: int  # when the result was made; the nodes' clocks may differ
+    is_confirmed: bool  # A monitor ran at once and failed. Otherwise the service may have failed later.
+
+
 class ActionResult(msgspec.Struct, frozen=True, kw_only=True, tag="result"):
     """What came of an action, by its executor. Written to the status section by every replica.
 
@@ -308,6 +317,7 @@ class ActionResult(msgspec.Struct, frozen=True, kw_only=True, tag="result"):
     migrate_source: str | None = None
     migrate_target: str | None = None
     said: Sentence | msgspec.UnsetType = msgspec.UNSET
+    event: ServiceEvent | msgspec.UnsetType = msgspec.UNSET  # Earlier releases ignore it, and it changes no replicated state.
 
 
 def is_of(resource: str | None, id: str) -> bool:

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from quorate.analysis.replay.terminal import clock, day
 from quorate.core.fencing.watchdog_fencing import WATCHDOG
 from quorate.core.replication.refuted import RAN_ON
+from quorate.model.entries import ServiceEvent
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.tools.history.incidents.account import Incident, IncidentCause
 from quorate.tools.history.incidents.entries import EntryKind, Fact, is_order, plain
@@ -23,6 +24,13 @@ _ENDED = {
     "start": "started", "stop": "stopped", "promote": "promoted", "demote": "demoted", "migrate_to": "left by migration",
     "migrate_from": "came by migration",
 }  # fmt: skip
+_EVENTS = {
+    "process": "a process of {resource} ended on {node}",
+    "unit": "the systemd unit {name} of {resource} ended on {node}",
+    "service": "{resource} ended on {node}",
+    "address": "the address {name} was removed on {node}",
+    "mount": "{name} was unmounted on {node}",
+}
 _COMES = frozenset({"start", "promote", "migrate_from"})
 
 
@@ -31,11 +39,12 @@ def lines(incident: Incident, teller: str) -> Iterator[str]:
     begins = incident.begins
     yield f"Incident of {day(begins)}, {_state(incident)}, as {teller} has recorded it"
     yield ""
-    if begins < incident.facts[0].at and incident.cause is IncidentCause.NODE:
+    timeline = incident.timeline
+    if begins < timeline[0].at and incident.cause is IncidentCause.NODE:
         yield _line(begins, begins, f"{incident.first.node} was heard for the last time")
     aimed: set[str] = set()  # nodes that are to be fenced; membership only
     last = ""
-    for fact, count in _without_repeats(incident.facts):
+    for fact, count in _without_repeats(timeline):
         if fact.kind is EntryKind.FENCING:
             aimed.add(fact.node)
         step = _step(_as_waited(fact, incident), is_aimed=fact.node in aimed, is_cause=fact is incident.first)
@@ -46,7 +55,11 @@ def lines(incident: Incident, teller: str) -> Iterator[str]:
     if incident.interruptions:
         yield ""
         yield "Not served: " + "; ".join(_away(incident.interruptions))
-        if any(_is_vague(each) for each in incident.interruptions):
+        reported = {(plain(fact.resource), fact.at) for fact in timeline if fact.kind is EntryKind.REPORTED}
+        vague = [(each.resource, each.since) in reported for each in incident.interruptions if _is_vague(each)]
+        if any(vague):
+            yield "Two times: the longer one counts from the event, the shorter one from the monitor that failed."
+        if not all(vague):
             yield "Two times: the service ended between two runs of its monitor, and nobody knows when."
     yield ""
     yield "In short: " + ", then ".join(_short(incident))
@@ -131,6 +144,8 @@ def _step(fact: Fact, *, is_aimed: bool, is_cause: bool) -> str:
             return f"{fact.node} is a member again" + (", after a boot" if fact.is_booted else "")
         case EntryKind.FAILED:
             return f"{fact.operation} of {fact.resource} on {fact.node} FAILED after {_seconds(fact.took)}: {fact.why}"
+        case EntryKind.REPORTED if fact.event is not None:
+            return _format_event(fact, fact.event) + ("" if fact.event.is_confirmed else "; no monitor ran at once to confirm a failure")
         case EntryKind.DONE:
             return "" if fact.is_device else f"{fact.resource} {_ENDED[fact.operation]} on {fact.node} (it took {_seconds(fact.took)})"
         case EntryKind.TWICE:
@@ -168,6 +183,11 @@ def _step(fact: Fact, *, is_aimed: bool, is_cause: bool) -> str:
             return f"{fact.node} has booted. It has no record of the last {_seconds(fact.took)}{more}"
         case _:
             return ""
+
+
+def _format_event(fact: Fact, event: ServiceEvent) -> str:
+    template = _EVENTS.get(event.kind, _EVENTS["service"])  # A later release may know more kinds.
+    return template.format(name=event.name, resource=fact.resource, node=fact.node)
 
 
 def _word(fact: Fact) -> str:
@@ -220,7 +240,7 @@ def _short(incident: Incident) -> Iterator[str]:
     """The chain of causes in short, each link of the chain once."""
     told: dict[str, None] = {}
     aimed: set[str] = set()  # whose loss follows from this
-    for fact in incident.facts:
+    for fact in incident.timeline:
         if fact.kind is EntryKind.FENCING:
             aimed.add(fact.node)
         if link := _link(fact, is_aimed=fact.node in aimed, is_cause=fact is incident.first):
@@ -246,6 +266,8 @@ def _link(fact: Fact, *, is_aimed: bool, is_cause: bool) -> str:
             return _attribute(fact)
         case EntryKind.BACK if not is_aimed:
             return f"{fact.node} came back"
+        case EntryKind.REPORTED if fact.event is not None and fact.event.is_confirmed:
+            return _format_event(fact, fact.event)
         case EntryKind.FAILED:
             return f"{fact.operation} of {fact.resource} failed on {fact.node}"
         case EntryKind.TWICE:

@@ -34,6 +34,7 @@ from quorate.model.words import in_words
 
 from . import devices, news, queue, results
 from .activity import ENDING, GRANTING, STARTING, Activity, stop_request
+from .onset import Onsets
 from .queue import AgentJob, Name, Recurring, ResourceQueue
 from .results import METADATA_TIMER, AwaitingMetadata
 
@@ -79,6 +80,7 @@ class Executor(ManagerPart):
         self._timers: dict[str, tuple[Name, Recurring | None]] = {}  # None: the first in the queue was to begin later
         self._devices = devices.RegisteredDevices()
         self._news = news.News()
+        self._onsets = Onsets()
         self._seen: OrderedDict[str, None] = OrderedDict()
         self._unapplied: dict[ActionResult, None] = {}
         self._refused: list[ActionResult] = []  # of these, what the log had no room for
@@ -338,6 +340,7 @@ class Executor(ManagerPart):
     def _heard(self, event: ev.ServiceNews, now: int) -> None:
         """A service may have ended: its agent is asked at once."""
         for instance in [] if self.is_stopping else list(news.concerned(event, self._instances.values())):
+            self._onsets.on_event(instance.name, event, now)
             monitor = self._news.heard(event, instance, now)
             if monitor is not None:
                 self._rearm(instance, monitor, news.next_at(monitor, now))
@@ -518,6 +521,7 @@ class Executor(ManagerPart):
         if monitor is not None and event is not None:
             ended = self._only_slow(instance, job, monitor, event, now) or ended
         has_answered_badly = has_failed(effective_rc(ended[0]), ended[1], job.request.key)
+        self._onsets.on_action_ended(instance.name, job, has_failed=has_answered_badly, timed_out=ended[1] == TIMEOUT)
         if monitor is not None and event is not None and not news.counts(monitor, has_answered_badly, event.system_stops):
             monitor.waiting = False
             self._await_next(instance, monitor, now)
@@ -588,6 +592,7 @@ class Executor(ManagerPart):
             changed_at=changed_at or started_at,
             execution_ms=event.execution_ms if event else 0,
             output=event.output if event else "",
+            event=self._onsets.take(job.request, now),
         )
         self._awaiting_metadata.add(ended, now)
 

@@ -25,7 +25,7 @@ from quorate.model.cib.status import (
     has_failed,
     request_digest,
 )
-from quorate.model.entries import ActionRequest, ActionResult, coded
+from quorate.model.entries import ActionRequest, ActionResult, ServiceEvent, coded
 from quorate.model.fencing.devices import last_words
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import Said, say
@@ -178,6 +178,7 @@ class EndedAction(msgspec.Struct, frozen=True, kw_only=True):
     changed_at: int
     execution_ms: int
     output: str = ""
+    event: ServiceEvent | None = None
 
 
 def queue_ms(job: AgentJob) -> int:
@@ -218,6 +219,7 @@ def action_result(ended: EndedAction, facts: ParameterFacts | None) -> ActionRes
         migrate_source=request.meta.get("migrate_source"),
         migrate_target=request.meta.get("migrate_target"),
         said=coded(reason if len(text) <= REASON_CHARACTERS_MAX else text),  # an agent may write a whole file into it
+        event=ended.event or msgspec.UNSET,
     )
 
 

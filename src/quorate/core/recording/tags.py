@@ -27,6 +27,7 @@ from quorate.core.executor import activity, results
 from quorate.core.executor import devices as executor_devices
 from quorate.core.executor import machine as executor_machine
 from quorate.core.executor import news as executor_news
+from quorate.core.executor import onset as executor_onset
 from quorate.core.executor import queue as executor_queue
 from quorate.core.fencing import (
     due_requests,
@@ -318,6 +319,8 @@ CLASSES: dict[str, type] = {
     "node-usage": usage.NodeUsage,
     "noted": entries.Noted,
     "notice": notices.Notice,
+    "onset": executor_onset.Onset,
+    "onsets": executor_onset.Onsets,
     "open-question": protocol.OpenQuestion,
     "open-request": open_requests.OpenRequest,
     "open-requests": open_requests.OpenRequests,
@@ -333,6 +336,7 @@ CLASSES: dict[str, type] = {
     "parameter-facts": results.ParameterFacts,
     "part": entries.Part,
     "peer-lapsed": entries.PeerLapsed,
+    "pending-event": executor_onset.PendingEvent,
     "pending-question": lines.PendingQuestion,
     "planned": alerts_news.Planned,
     "poke": remote.Poke,
@@ -400,6 +404,7 @@ CLASSES: dict[str, type] = {
     "secrets": remote.Secrets,
     "sentence": sentences.Sentence,
     "serial-link": settings_parts.SerialLink,
+    "service-event": entries.ServiceEvent,
     "service-news": ev.ServiceNews,
     "service-usage": usage.ServiceUsage,
     "set-timer": fx.SetTimer,

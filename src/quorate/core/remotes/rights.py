@@ -208,7 +208,8 @@ def _has_history(cib: Cib, node: str, resource: str) -> bool:
 
 def _is_sound(result: entries.ActionResult) -> bool:
     """Whether the texts and numbers of a result are within bounds. It is stored on all members, which also calculate with it."""
-    values = [getattr(result, name) for name in result.__struct_fields__]
+    parts = (result, result.event) if result.event else (result,)
+    values = [getattr(part, name) for part in parts for name in part.__struct_fields__]
     numbers = (value for value in values if isinstance(value, int))
     return sum(len(value) for value in values if isinstance(value, str)) <= BYTES_MAX and all(-1 <= each < NUMBER_MAX for each in numbers)
 

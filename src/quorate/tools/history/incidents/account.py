@@ -149,9 +149,9 @@ _FENCING = "fencing"
 
 
 class Incident(msgspec.Struct, frozen=True, kw_only=True):
-    """`facts` in order, the first cause first. `begins`: when it was noticed, or when a lost node was heard for the last time. `ends`:
-    None while it is not over; then `down`, `owed` and `works` say why: services, lost nodes, and whether something is under way. `is_cut`:
-    the node that tells of it was off before it was over."""
+    """`facts` in order, the first cause first. `begins`: when it was noticed, when the kernel or systemd reported a service's end, or
+    when a lost node was heard for the last time. `ends`: None while it is not over; then `down`, `owed` and `works` say why: services, lost
+    nodes, and whether something is under way. `is_cut`: the node that tells of it was off before it was over."""
 
     cause: IncidentCause
     facts: tuple[Fact, ...]
@@ -170,6 +170,15 @@ class Incident(msgspec.Struct, frozen=True, kw_only=True):
     def first(self) -> Fact:
         """What tells of the cause."""
         return next((fact for fact in self.facts if fact.kind is not EntryKind.UNHEARD), self.facts[0])
+
+    @property
+    def timeline(self) -> list[Fact]:
+        """The facts, and among them the events with which the failures began."""
+        timeline = list(self.facts)
+        for onset in (fact.onset for fact in self.facts if fact.onset is not None):
+            is_later = (fact.at > onset.at or fact.onset is onset for fact in timeline)
+            timeline.insert(list(is_later).index(True), onset)
+        return timeline
 
     @property
     def last_at(self) -> int:
@@ -346,7 +355,7 @@ def _told(story: _Story, now: int) -> Incident | None:
     place, cause = _first_cause(facts)
     facts = facts[place:]
     begins = min((fact.well_at for fact in facts if fact.kind in _SILENCE and fact.well_at), default=facts[0].at)
-    begins = min(begins, facts[0].at)
+    begins = min(begins, facts[0].at, *(fact.onset.at for fact in facts if fact.onset is not None))
     interruptions = tuple(in_order(gap for gap in gaps if gap.noticed >= begins))
     works = story.is_at_work(now)
     is_over = not (works or story.lost or story.broken or any(gap.until is None for gap in interruptions))

@@ -88,6 +88,7 @@ _ATTRIBUTES = frozenset({
 
 class EntryKind(enum.Enum):
     FAILED = "failed"  # an action of an agent
+    REPORTED = "reported"  # by the kernel or systemd; it is known only as the `onset` of a failure
     DONE = "done"
     BEGUN = "begun"
     SEEN = "seen"  # a monitor has found that a resource runs, or that it does not
@@ -135,10 +136,18 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True):
     is_booted: bool = False  # a node that is back has started anew: nothing runs there
     nodes: tuple[str, ...] = ()  # where a service was found that may run once only
     configured: Configured | None = None
+    onset: Fact | None = None  # the event with which the failure of a monitor began
+    event: entries.ServiceEvent | None = None  # of a REPORTED fact
 
     @property
     def reason(self) -> Said:
         return self.told or self.why
+
+    @property
+    def failed_at(self) -> int:
+        """The time from which the service of a failed monitor is known to have been down."""
+        onset = self.onset
+        return onset.at if onset is not None and onset.event is not None and onset.event.is_confirmed else self.at
 
     @property
     def is_promise_expired(self) -> bool:
@@ -205,14 +214,22 @@ def _of_result(at: int, message: entries.ActionResult) -> Iterator[Fact]:
         yield msgspec.structs.replace(_of_action(at, message, EntryKind.SEEN), rc=rc, took=took)
     elif is_failure:
         began = at - took - message.queue_ms * MILLISECOND
+        onset = _of_event(at, message)
+        last_run = began - message.interval_ms * MILLISECOND if message.interval_ms else 0
         yield msgspec.structs.replace(
             _of_action(at, message, EntryKind.FAILED), took=took, rc=rc, is_cut_off=message.status == TIMEOUT, said=message.output,
             why=message.reason or f"{RC_TEXT.get(message.rc, 'an unknown code')} (exit code {message.rc})",
-            told=_why(message),
-            well_at=began - message.interval_ms * MILLISECOND if message.interval_ms else 0,
+            told=_why(message), onset=onset, well_at=last_run if onset is None else onset.at,
         )  # fmt: skip
     elif message.operation in CHANGES:
         yield msgspec.structs.replace(_of_action(at, message, EntryKind.DONE), took=took)
+
+
+def _of_event(at: int, message: entries.ActionResult) -> Fact | None:
+    event = message.event
+    if event is msgspec.UNSET:
+        return None
+    return Fact(at=at - event.age_ms * MILLISECOND, kind=EntryKind.REPORTED, node=message.node, resource=message.resource, event=event)
 
 
 def _why(message: entries.ActionResult) -> Said:

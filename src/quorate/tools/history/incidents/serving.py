@@ -1,7 +1,7 @@
 """Where services run, followed from fact to fact, and each time in which no instance of one did: from its last answer to the next one.
 
-When a service ended by itself is not known to the moment: its monitor answers now and then. So an interruption has two beginnings,
-the last answer and the first sign that there is none.
+Unless the kernel or systemd has reported it, the moment at which a service failed is not known: its monitor answers now and then. So an
+interruption has two beginnings, the last answer and the first sign that there is none.
 
 A node that falls silent serves nobody any more, for all that the others can know. If it comes back as it was, its services had run on.
 """
@@ -199,10 +199,10 @@ class Serving:
             case EntryKind.FAILED, "start" if not self._runs.get((name, False)):
                 self._opens((name, False), fact.at - fact.took, fact.at)
             case EntryKind.FAILED, "monitor" if fact.interval and not self.is_ignored(fact):
-                if fact.rc == RUNS:  # it was to be promoted
-                    self._ends((name, True), place, fact.well_at, fact.at)
-                else:
-                    self._gone(fact, last=fact.well_at)
+                # With RUNS it was to be promoted. Another instance may have served after this one's event.
+                for service in ((name, True),) if fact.rc == RUNS else _services(name, is_promoted=True):
+                    noticed = min(fact.at, max(fact.failed_at, self._last.get(service, 0)))
+                    self._ends(service, place, fact.well_at, noticed, fact.key)
             case _:
                 return
 

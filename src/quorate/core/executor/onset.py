@@ -1,0 +1,86 @@
+"""Which event of the kernel or of systemd was the beginning of a service's failure. The failed monitor's result carries it to all nodes.
+
+Events may be false, so one counts only if no monitor that began after it has found the service well. This module only observes: when a
+monitor runs, and which of its answers are logged, is decided in `news`.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from quorate.core import events as ev
+from quorate.model.cib import status
+from quorate.model.entries import ActionRequest, ServiceEvent
+from quorate.model.ids import MILLISECOND
+
+from .queue import AgentJob, Name
+
+PROMPT_NS = 1_500 * MILLISECOND  # Events bring a monitor forward once a second at most. A later one was not caused by the event.
+PENDING_MAX = 16  # for each service; beyond that, a new event replaces the newest one
+_KINDS = {"systemd": "unit", "service": "service"}  # The class `service` stands for a unit or for an init script.
+
+
+class PendingEvent(msgspec.Struct, frozen=True):
+    """An event that no good answer has refuted. `at` is in ns."""
+
+    at: int
+    news: ev.ServiceNews
+
+
+class Onset(msgspec.Struct, frozen=True):
+    """The event before the first bad answer. `is_confirmed`: that monitor followed it at once."""
+
+    event: PendingEvent
+    is_confirmed: bool
+
+
+class Onsets:
+    """Follows the events and the monitors' answers of each service, until its failure is logged or it is started or stopped."""
+
+    def __init__(self) -> None:
+        self._pending: dict[Name, list[PendingEvent]] = {}
+        self._onsets: dict[Name, Onset] = {}
+
+    def on_event(self, name: Name, news: ev.ServiceNews, now: int) -> None:
+        pending = self._pending.setdefault(name, [])
+        pending[PENDING_MAX - 1 :] = [PendingEvent(now, news)]
+
+    def on_action_ended(self, name: Name, job: AgentJob, *, has_failed: bool, timed_out: bool) -> None:
+        """Take note of an action's end, also of an answer that is held back."""
+        operation = job.request.operation
+        if operation == "notify" or (operation == "monitor" and not job.begun_at):
+            return
+        if operation != "monitor" or (has_failed and _has_failed_before(job)):  # The events did not begin a failure.
+            self._pending.pop(name, None)
+            self._onsets.pop(name, None)
+        elif not has_failed:
+            self._onsets.pop(name, None)
+            if later := [event for event in self._pending.pop(name, ()) if event.at > job.begun_at]:
+                self._pending[name] = later
+        elif (onset := _choose(self._pending.pop(name, []), job, timed_out=timed_out)) is not None:
+            self._onsets.setdefault(name, onset)
+
+    def take(self, request: ActionRequest, now: int) -> ServiceEvent | None:
+        """Return the event for the result of this request, and forget it."""
+        onset = self._onsets.pop((request.node, request.resource), None) if request.interval_ms else None
+        if onset is None:
+            return None
+        news = onset.event.news
+        kind, name = (_KINDS.get(request.agent_class, "process"), request.agent) if news.about == "service" else (news.about, news.name)
+        return ServiceEvent(kind=kind, name=name, age_ms=(now - onset.event.at) // MILLISECOND, is_confirmed=onset.is_confirmed)
+
+
+def _has_failed_before(job: AgentJob) -> bool:
+    """Return whether the last answer of this monitor that counted was a failure, too."""
+    last = job.recurring.last if job.recurring is not None else None
+    return last is not None and status.has_failed(status.effective_rc(last[0]), last[1], job.request.key)
+
+
+def _choose(pending: list[PendingEvent], job: AgentJob, *, timed_out: bool) -> Onset | None:
+    """Choose among the events before a bad answer. A monitor that hangs confirms only an event that brought it forward."""
+    if timed_out:
+        pending = [event for event in pending if job.queued_at - PROMPT_NS <= event.at <= job.begun_at]
+    prompt = next((event for event in pending if event.at >= job.queued_at - PROMPT_NS), None)
+    if prompt is not None:
+        return Onset(prompt, is_confirmed=True)
+    return Onset(pending[-1], is_confirmed=False) if pending else None
