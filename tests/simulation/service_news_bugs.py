@@ -22,8 +22,8 @@ def _event_is_the_judge(self: Executor, event: ev.ServiceNews, now: int) -> None
                 self._finish(AgentJob(request=monitor.request, call_id=self._calls, queued_at=now), (7, 0, ""), now)
 
 
-def _counts_at_shutdown(monitor: Recurring, has_failed: bool, system_stops: bool) -> bool:
-    return _counts(monitor, has_failed, False)
+def _counts_at_shutdown(monitor: Recurring, has_failed: bool, system_stops: bool, is_held: bool) -> bool:
+    return _counts(monitor, has_failed, False, is_held)
 
 
 def _puts_off_the_next(monitor: Recurring, now: int) -> int:

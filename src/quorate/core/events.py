@@ -115,12 +115,13 @@ class ServiceNews(msgspec.Struct, frozen=True, kw_only=True):
     address or a mount is gone. Reason enough to ask its agent, and for nothing else. Events may be lost, doubled, late and false.
 
     `name`: the resource, the address or the place. `is_supervised`: a process above the one that has ended lives, and may start it
-    again. `has_crashed`: it is known that nobody meant the service to end."""
+    again. `has_crashed`: it is known that nobody meant the service to end. `was_stopped`: it is known that somebody did."""
 
     about: Literal["service", "address", "mount"]
     name: str
     is_supervised: bool = False
     has_crashed: bool = False
+    was_stopped: bool = False
 
 
 class AgentSlow(msgspec.Struct, frozen=True, kw_only=True):

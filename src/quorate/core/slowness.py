@@ -8,7 +8,7 @@ import msgspec
 
 from quorate.model.agents.waits import Named, ProcessSample, Socket, WaitSample
 from quorate.model.cib import Cib
-from quorate.model.cib.nvpairs import ordered_sets, pair_value
+from quorate.model.cib.meta import find_meta
 from quorate.model.sentences import Field, Said, Sentence, say
 
 
@@ -347,12 +347,4 @@ def is_alive(look: WaitSample, found: WaitCause) -> bool:
 
 def only_tells(cib: Cib, resource: str) -> bool:
     """Whether a resource has `on-slow=tell`: by its own configuration, its template, what it is in, or the defaults of all."""
-    primitive = found if (found := cib.configured(resource)) is not None else cib.configured(resource.rpartition(":")[0])
-    if primitive is None:
-        return False
-    around = [each for each in primitive.iterancestors() if each.tag in ("group", "clone", "master", "bundle")]
-    for holder in (primitive, cib.find_id(primitive.get("template", "")), *around, cib.section("rsc_defaults")):
-        value = pair_value(ordered_sets(holder, "meta_attributes"), OPTION) if holder is not None else None
-        if value is not None:
-            return value == TELL
-    return False
+    return find_meta(cib, resource, OPTION) == TELL

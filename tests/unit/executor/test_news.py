@@ -112,13 +112,16 @@ def test_an_event_while_the_monitor_runs_lets_it_run_again() -> None:
     assert result(rig.exit(rig.next_run(effects), 7)).rc == 7
 
 
-def test_during_an_action_and_just_after_a_start_events_are_passed_over() -> None:
+def test_an_event_just_after_a_start_waits_until_the_service_has_settled() -> None:
     rig = ExecutorRig()
     rig.done(request())
     rig.done(request("monitor", 60_000))
     rig.now += 2 * SECOND
-    assert rig.give(ENDED) == []
-    rig.now += 10 * SECOND
+    assert only(rig.give(ENDED), fx.SetTimer).at == rig.now + SECOND
+
+
+def test_during_an_action_events_are_passed_over() -> None:
+    rig = Served()
     notify = only(rig.commit(request("notify")), fx.RunAgent)
     assert rig.give(ENDED) == []
     rig.exit(notify)

@@ -13,6 +13,7 @@ from quorate.core.quorum.conditions import operations_of
 from quorate.model.cib import Cib, bundles
 from quorate.model.cib.document import Element
 from quorate.model.cib.nvpairs import ordered_sets, pair_value
+from quorate.model.cib.recovery import hears_events
 from quorate.model.cib.remotes import CONNECTION, GUEST
 from quorate.model.fencing.devices import Device
 from quorate.model.patterns import lazy_pattern
@@ -56,11 +57,12 @@ class ProvedService(msgspec.Struct, frozen=True, kw_only=True):
     promoted_max: int = 1
     needs: tuple[str, ...] = ()
     ping: Ping | None = None
+    hears_events: bool = True
 
     @property
     def is_heard(self) -> bool:
         """Whether its node is told at once when it ends, and need not wait for the next monitor."""
-        return self.agent not in UNHEARD
+        return self.hears_events and self.agent not in UNHEARD
 
 
 def services(cib: Cib) -> tuple[ProvedService, ...]:
@@ -96,6 +98,7 @@ def _services(cib: Cib, resources: Element) -> Iterator[ProvedService]:
             needs=_needs(cib, primitive, agent),
             promoted_max=promoted_max,
             ping=_ping(cib, primitive, agent),
+            hears_events=hears_events(cib, primitive.get("id", "")),
         )
 
 

@@ -272,7 +272,8 @@ class ProvedCluster(SimulatedCluster):
             self.doings.dead.add((node, service))
             ServiceDies(node=node, resource=resource).inject(self)
             if self.services[service].is_heard and node in self.nodes:
-                self.world.after(NEWS_NS, partial(self.nodes[node].learns, ev.ServiceNews(about="service", name=resource)))
+                news = ev.ServiceNews(about="service", name=resource, has_crashed=True)
+                self.world.after(NEWS_NS, partial(self.nodes[node].learns, news))
 
     # ---- power ------------------------------------------------------------------------------------------------------
 

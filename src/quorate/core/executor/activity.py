@@ -149,6 +149,13 @@ def stop_request(last: ActionRequest, number: int, timeout_ms: int) -> ActionReq
     )
 
 
+def probe_request(monitor: ActionRequest, number: int) -> ActionRequest:
+    """Return a probe, asked for by no transition, of the service that `monitor` has watched."""
+    request = stop_request(monitor, number, monitor.timeout_ms)
+    key = f"{number}:-1:{results.OCF_NOT_RUNNING}:{monitor.executor}"
+    return msgspec.structs.replace(request, key=key, operation="monitor", target_rc=results.OCF_NOT_RUNNING)
+
+
 def _of_resource(meta: Mapping[str, str]) -> dict[str, str]:
     return {name: value for name, value in meta.items() if name in _OF_RESOURCE}
 

@@ -18,8 +18,9 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.parts import ManagerPart, Moment
 from quorate.core.replication.outbox import NO_ROOM
+from quorate.model.cib.recovery import Recovery
 from quorate.model.cib.remotes import is_connection
-from quorate.model.cib.status import CANCELLED, TIMEOUT, effective_rc, has_failed
+from quorate.model.cib.status import CANCELLED, COMPLETE, TIMEOUT, effective_rc, has_failed
 from quorate.model.entries import (
     LEAVES_MONITORS,
     ActionCancel,
@@ -32,8 +33,8 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
 
-from . import devices, news, queue, results
-from .activity import ENDING, GRANTING, STARTING, Activity, stop_request
+from . import devices, gaps, news, queue, results
+from .activity import ENDING, GRANTING, STARTING, Activity, probe_request, stop_request
 from .onset import Onsets
 from .queue import AgentJob, Name, Recurring, ResourceQueue
 from .results import METADATA_TIMER, AwaitingMetadata
@@ -51,7 +52,8 @@ class Executor(ManagerPart):
 
     `stop_ms`: how long a resource's stop may take by the configuration, for the stops that no graph asks for. `outdated`: members that
     take what runs on a remote node for stopped: as long as there are any, no remote node is connected. `only_tells`:
-    whether a monitor of this resource that ran out of time is no failure as long as the service answers its clients."""
+    whether a monitor of this resource that ran out of time is no failure as long as the service answers its clients. `predict_recovery`:
+    what would follow from a failure of this monitor. `is_remote`: this is a remote node, which writes only results into the log."""
 
     EVENTS = (
         ev.Started, ev.WallClock, ev.Situation, ev.Applied, ev.Committed, ev.EntryLost, ev.AgentExited, ev.AgentSlow, ev.ServiceNews,
@@ -65,9 +67,13 @@ class Executor(ManagerPart):
         stop_ms: Callable[[str], int],
         outdated: Callable[[], Sequence[str]] = tuple,
         only_tells: Callable[[str], bool] = lambda resource: False,
+        predict_recovery: Callable[[ActionRequest], Recovery] = lambda monitor: "restart",
+        *,
+        is_remote: bool = False,
     ) -> None:
         self.node = node
         self._only_tells = only_tells
+        self._predict_recovery = predict_recovery
         self._stop_ms = stop_ms
         self._outdated = outdated
         self._effects = fx.Effects()
@@ -81,6 +87,7 @@ class Executor(ManagerPart):
         self._devices = devices.RegisteredDevices()
         self._news = news.News()
         self._onsets = Onsets()
+        self._gaps = gaps.Gaps(node, self._effects, can_clear=not is_remote)
         self._seen: OrderedDict[str, None] = OrderedDict()
         self._unapplied: dict[ActionResult, None] = {}
         self._refused: list[ActionResult] = []  # of these, what the log had no room for
@@ -143,9 +150,11 @@ class Executor(ManagerPart):
         return tuple(name[1] for name in self._news.polled if name in self._activity.active)
 
     def slow(self) -> tuple[tuple[str, Sentence], ...]:
-        """Operations under way of which somebody has seen what they wait for: the resource, and a sentence."""
+        """Operations under way of which somebody has seen what they wait for, and services that are given time to come back: the
+        resource, and a sentence."""
         jobs = [(each.current.request, each.current.slow) for each in self._instances.values() if each.current is not None]
-        return tuple((request.resource, queue.takes_long(request, seen)) for request, seen in jobs if seen is not None and seen.cause)
+        slow = [(request.resource, queue.takes_long(request, seen)) for request, seen in jobs if seen is not None and seen.cause]
+        return (*self._gaps.describe_held(), *slow)
 
     @property
     def activity_changes(self) -> int:
@@ -205,6 +214,7 @@ class Executor(ManagerPart):
             self._activity.active = self._possible()  # the stop of what is being started waits for the end of that
             for instance in [each for name, each in self._instances.items() if name[1] not in self._spared]:
                 self._cancel_all_recurring(instance)
+                self._drop_own_probe(instance, now)
                 dropped = [job for job in instance.jobs if job.request.operation not in ENDING]
                 instance.jobs = deque(job for job in instance.jobs if job.request.operation in ENDING)
                 for job in dropped:
@@ -252,6 +262,7 @@ class Executor(ManagerPart):
         self._calls += 1
         self._awaiting_metadata.want(request, now)
         instance = self._instance((request.node, request.resource))
+        self._drop_own_probe(instance, now)
         if self._stopping is not None and request.operation not in ENDING:
             job = AgentJob(request=request, call_id=self._calls, queued_at=now)
             self._finish(job, results.refused(STOPS_ALL), now)
@@ -260,7 +271,8 @@ class Executor(ManagerPart):
         else:
             if request.operation not in LEAVES_MONITORS:
                 self._cancel_all_recurring(instance)
-            for job in [job for job in instance.jobs if request.operation == "stop" and job.not_before > now]:
+            self._gaps.note_request(request, now)
+            for job in [job for job in instance.jobs if request.operation == "stop" and job.not_before > now and not job.tries]:
                 instance.jobs.remove(job)
                 self._ended(instance, job, results.refused(say("reasons.delayed-stop")), now)
             not_before = now + request.start_delay_ms * MILLISECOND
@@ -272,6 +284,7 @@ class Executor(ManagerPart):
         nothing to do with it."""
         if cleared.fences or not cleared.history:
             return
+        self._gaps.note_cleared(cleared)
         if not cleared.failures_only and cleared.operation is None:
             self._activity.history_cleared(cleared)
         for name, instance in list(self._instances.items()):
@@ -314,6 +327,7 @@ class Executor(ManagerPart):
 
     def _drop_recurring(self, instance: ResourceQueue, monitor: Recurring) -> None:
         instance.recurring.pop(monitor.slot, None)
+        self._gaps.end_hold(instance.name[1])
         self._drop_timer(_monitor_timer(instance.name, monitor))
         instance.jobs = deque(job for job in instance.jobs if job.recurring is not monitor)
         current = instance.current
@@ -341,8 +355,11 @@ class Executor(ManagerPart):
         """A service may have ended: its agent is asked at once."""
         for instance in [] if self.is_stopping else list(news.concerned(event, self._instances.values())):
             self._onsets.on_event(instance.name, event, now)
-            monitor = self._news.heard(event, instance, now)
-            if monitor is not None:
+            monitor = news.find_monitor(instance)
+            if monitor is None or (recovery := self._predict_recovery(monitor.request)) == "polled":
+                continue
+            self._gaps.open(event, monitor, now)
+            if self._gaps.may_ask(monitor.request, recovery) and self._news.heard(event, instance, monitor, now):
                 self._rearm(instance, monitor, news.next_at(monitor, now))
 
     def _looked_at(self, event: ev.AgentSlow, now: int) -> None:
@@ -400,7 +417,7 @@ class Executor(ManagerPart):
         for job in [job for job in instance.jobs if job.request.operation == "notify"]:
             instance.jobs.remove(job)
             self._ended(instance, job, (results.OCF_OK, 0, ""), now)
-        for job in [job for job in instance.jobs if job.local]:
+        for job in [job for job in instance.jobs if job.local and not job.is_own_probe]:
             job.local = False
             self._stopped_locally(instance.name, (results.OCF_ERROR, TIMEOUT, "what ran before could not be ended"), now)
 
@@ -495,6 +512,8 @@ class Executor(ManagerPart):
             if monitor.said == said:
                 return
             monitor.said = said
+        if job.is_own_probe or job.tries:
+            return  # the same again and again; the last failure takes its words into the history
         failed = has_failed(ended[0], ended[1], job.request.key)
         about = {"resource": job.request.resource, "operation": job.request.operation}
         self._effects += fx.agent_reports(event.errors, failed=failed, **about)
@@ -517,17 +536,26 @@ class Executor(ManagerPart):
     def _ended(
         self, instance: ResourceQueue, job: AgentJob, ended: results.Outcome, now: int, event: ev.AgentExited | None = None
     ) -> None:
+        if job.is_own_probe:
+            self._probed(instance, job, ended, now)
+            return
         monitor = job.recurring
         if monitor is not None and event is not None:
             ended = self._only_slow(instance, job, monitor, event, now) or ended
         has_answered_badly = has_failed(effective_rc(ended[0]), ended[1], job.request.key)
         self._onsets.on_action_ended(instance.name, job, has_failed=has_answered_badly, timed_out=ended[1] == TIMEOUT)
-        if monitor is not None and event is not None and not news.counts(monitor, has_answered_badly, event.system_stops):
+        if monitor is not None and event is not None and not self._counts(job, monitor, ended, event, now):
             monitor.waiting = False
             self._await_next(instance, monitor, now)
             return
         if monitor is not None and event is not None:
             self._news.monitored(instance.name, event)
+        if monitor is None and event is not None and not job.local and not event.is_refused:
+            may_retry = has_answered_badly and not (self.is_stopping or instance.jobs or event.alive or event.system_stops)
+            if may_retry and self._gaps.retries(job.request, ended, now):
+                self._retry(instance, job, ended, now)
+                return
+            ended = self._gaps.note_result(job.request, ended, has_answered_badly, now)
         if job.request.operation == "start":
             self._news.started(instance.name, now)
         self._activity.note(instance.name, job.request, ended)
@@ -604,11 +632,69 @@ class Executor(ManagerPart):
         wall, at = self._wall
         return wall + (now - at) // SECOND if wall else 0
 
+    # ---- gaps ------------------------------------------------------------------------------------------------------
+
+    def _counts(self, job: AgentJob, monitor: Recurring, ended: results.Outcome, event: ev.AgentExited, now: int) -> bool:
+        """Return whether the answer of a recurring monitor goes into the log."""
+        request = monitor.request
+        is_bad = has_failed(effective_rc(ended[0]), ended[1], request.key)
+        is_early = is_bad and monitor.heard is not None and not event.alive and not event.system_stops
+        is_held = is_early and self._gaps.holds(request, ended, self._predict_recovery(request), event.is_recovering, now)
+        if not news.counts(monitor, is_bad, event.system_stops, is_held):
+            return False
+        self._gaps.note_answer(request, is_bad, job.begun_at, now)
+        return True
+
+    def _retry(self, instance: ResourceQueue, job: AgentJob, ended: results.Outcome, now: int) -> None:
+        request = job.request
+        if not job.tries:
+            self._effects.report("notice", "action-retried", resource=request.resource, operation=request.operation, rc=str(ended[0]))
+        self._activity.note(instance.name, request, ended)
+        job.tries, job.not_before, job.slow = job.tries + 1, now + gaps.RETRY_NS, None
+        instance.jobs.appendleft(job)
+
+    def _probe(self, resource: str, now: int) -> None:
+        """Look whether somebody has started a service here after the cluster stopped it."""
+        monitor = self._gaps.find_probed(resource)
+        if monitor is None:
+            return
+        instance = self._instance((monitor.node, resource))
+        if instance.current is not None or instance.jobs or self.is_stopping:
+            self._gaps.note_probe(resource, False, now)
+            self._forget_if_idle(instance)
+            return
+        self._calls += 1
+        instance.jobs.append(AgentJob(request=probe_request(monitor, self._calls), call_id=self._calls, queued_at=now, local=True))
+        self._advance(instance, now)
+
+    def _probed(self, instance: ResourceQueue, job: AgentJob, ended: results.Outcome, now: int) -> None:
+        is_active = ended[1] == COMPLETE and ended[0] in results.ACTIVE_CODES
+        if is_active:
+            self._activity.note(instance.name, job.request, ended)
+        self._gaps.note_probe(instance.name[1], is_active, now)
+
+    def _drop_own_probe(self, instance: ResourceQueue, now: int) -> None:
+        """Nothing waits for a probe that the cluster has not asked for."""
+        jobs = [job for job in (*instance.jobs, instance.current) if job is not None and job.is_own_probe and not job.given_up]
+        for job in jobs:
+            job.given_up = True
+            if job is instance.current:
+                self._effects.append(fx.KillAgent(key=job.run))
+            else:
+                instance.jobs.remove(job)
+            self._gaps.note_probe(instance.name[1], False, now)
+
     # ---- timers ----------------------------------------------------------------------------------------------------
 
     def _timer(self, name: str, now: int) -> None:
         if name.startswith(METADATA_TIMER):
             self._awaiting_metadata.release(name.removeprefix(METADATA_TIMER))
+            return
+        if name.startswith(gaps.PROBE_TIMER):
+            self._probe(name.removeprefix(gaps.PROBE_TIMER), now)
+            return
+        if name.startswith(gaps.BAN_TIMER):
+            self._gaps.lift_ban(name.removeprefix(gaps.BAN_TIMER), now)
             return
         if name == AGAIN_TIMER:
             self._effects += [fx.Log(entry=result) for result in self._refused]

@@ -3,7 +3,7 @@
 An event only brings the service's own recurring monitor forward: the agent stays the judge. Who has configured no such monitor gets none.
 Decided here: which services an event concerns, when it is passed over, and when the first bad answer does not count yet. That is so while
 a process above the dead one lives, such as `mysqld_safe`: it may be starting the service again, and a poll every ten seconds would rarely
-have met the gap.
+have met the gap. The rules for gaps that somebody intends are in `gaps`.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ SETTLES_NS = 3 * SECOND  # after a start: addresses are still being announced, d
 EVERY_NS = SECOND  # between two monitors of a service that events begin
 MINUTE_NS, MINUTE_MAX = 60 * SECOND, 10
 AGAIN_NS = (SECOND, 2 * SECOND)  # after a bad answer, while a supervisor may start the service again
+HELD_NS = (SECOND, *(2 * SECOND,) * 10, 10 * SECOND)  # after answers that are held back; the last pause is repeated
 FORGOTTEN_MAX = 4096
 
 
@@ -41,28 +42,22 @@ class News:
         if event.is_polled:
             self.polled[name] = None
 
-    def heard(self, event: ev.ServiceNews, instance: ResourceQueue, now: int) -> Recurring | None:
-        """The monitor that is to begin at `heard.at`. None: the event is passed over, and the next monitor finds what there is to find; or
-        the monitor is on its way already."""
-        monitors = [each for each in instance.recurring.values() if each.request.operation == "monitor"]
-        if not monitors or now - self._started.get(instance.name, now - SETTLES_NS) < SETTLES_NS:
-            return None
+    def heard(self, event: ev.ServiceNews, instance: ResourceQueue, monitor: Recurring, now: int) -> bool:
+        """Return whether the monitor is to begin at `heard.at`. If not, it is on its way already, or the event is passed over and the next
+        monitor finds what there is to find."""
         current = instance.current
-        if any(job.recurring is None for job in (*instance.jobs, *([current] if current else []))):
-            return None  # an action is under way: it may be what ended the service
-        monitor = min(monitors, key=lambda each: each.request.interval_ms)
         if event.about == "service" and not event.is_supervised:  # the supervisor has ended, too: nobody starts it again
             for earlier in filter(None, (monitor.heard, monitor.late)):
                 earlier.is_supervised = False
         is_running = current is not None and current.recurring is monitor
         if (monitor.late if is_running else monitor.heard) is not None or (at := self._next_turn(instance.name, now)) is None:
-            return None
+            return False
         heard = EarlyCheck(at=at, is_supervised=event.is_supervised)
         if is_running:
             monitor.late = heard  # it may have looked before
-            return None
+            return False
         monitor.heard = heard
-        return None if monitor.waiting else monitor
+        return not monitor.waiting
 
     def _next_turn(self, name: Name, now: int) -> int | None:
         begun = self._begun.setdefault(name, deque(maxlen=MINUTE_MAX))
@@ -70,18 +65,29 @@ class News:
             self._begun.pop(next(iter(self._begun)))
         if len(begun) == MINUTE_MAX and now - begun[0] < MINUTE_NS:
             return None
-        begun.append(max(now, begun[-1] + EVERY_NS) if begun else now)
+        at = max(now, self._started.get(name, now - SETTLES_NS) + SETTLES_NS)
+        begun.append(max(at, begun[-1] + EVERY_NS) if begun else at)
         return begun[-1]
 
 
-def counts(monitor: Recurring, has_failed: bool, system_stops: bool) -> bool:
+def find_monitor(instance: ResourceQueue) -> Recurring | None:
+    """Return the monitor that an event brings forward. There is none while an action is under way, which may be what ended the service."""
+    jobs = (*instance.jobs, *([instance.current] if instance.current else []))
+    if any(job.recurring is None for job in jobs):
+        return None
+    monitors = [each for each in instance.recurring.values() if each.request.operation == "monitor"]
+    monitors = [each for each in monitors if each.last is not None or not each.request.start_delay_ms]  # the service may need that time
+    return min(monitors, key=lambda each: each.request.interval_ms, default=None)
+
+
+def counts(monitor: Recurring, has_failed: bool, system_stops: bool, is_held: bool) -> bool:
     """Whether an answer is one for the log. Afterwards `next_at` says when the monitor comes again."""
     heard = monitor.heard
     if heard is not None and has_failed:
         if system_stops:  # it ends services in its own order: no reason to start one again
             monitor.heard = None
             return False
-        if heard.is_supervised and heard.answers < len(AGAIN_NS):
+        if is_held or (heard.is_supervised and heard.answers < len(AGAIN_NS)):
             heard.answers += 1
             return False
     monitor.heard, monitor.late = None if has_failed else monitor.late, None
@@ -95,8 +101,11 @@ def next_at(monitor: Recurring, now: int) -> int:
         monitor.due = now + monitor.request.interval_ms * MILLISECOND
     if monitor.heard is None:
         return monitor.due
-    if monitor.heard.answers:
-        return now + AGAIN_NS[monitor.heard.answers - 1]
+    answers = monitor.heard.answers
+    if monitor.heard.is_supervised and 0 < answers <= len(AGAIN_NS):
+        return now + AGAIN_NS[answers - 1]
+    if answers:
+        return min(now + HELD_NS[min(answers, len(HELD_NS)) - 1], monitor.due)
     return min(max(now, monitor.heard.at), monitor.due)
 
 

@@ -52,7 +52,7 @@ class Recurring(msgspec.Struct, kw_only=True):
 
 
 class AgentJob(msgspec.Struct, kw_only=True):
-    """One run. `local`: asked for by this executor itself, not by the log."""
+    """One run. `local`: asked for by this executor itself, not by the log. `tries`: how often it has failed before (`gaps`)."""
 
     request: ActionRequest
     call_id: int
@@ -64,7 +64,12 @@ class AgentJob(msgspec.Struct, kw_only=True):
     local: bool = False
     given_up: bool = False  # cancelled while it ran, or told already: its result is of no interest
     survives: bool = False  # it could not be ended: it may do its work yet
+    tries: int = 0
     slow: Slow | None = None  # since somebody has looked why it takes so long
+
+    @property
+    def is_own_probe(self) -> bool:
+        return self.local and self.request.operation == "monitor"
 
 
 class ResourceQueue(msgspec.Struct, kw_only=True):

@@ -31,6 +31,7 @@ from quorate.core.replication.state import ReplicatedState
 from quorate.core.slowness import only_tells
 from quorate.model import entries
 from quorate.model.cib import Cib, bundles
+from quorate.model.cib.recovery import Recovery, predict_recovery
 from quorate.model.cib.remotes import is_connection
 from quorate.model.engine import group
 from quorate.model.messages import remote
@@ -114,8 +115,8 @@ class Manager:
         self.link_facts = LinkFacts(cluster, out)
         self.effective_token = EffectiveToken(token_ms)
         self.attributes = Attributes()
-        self.executor = Executor(node, self._stop_ms, self._outdated, self._only_tells)
-        self.hosts = Hosts(node, self._epoch, self.executor.new_call, self.executor.activities)
+        self.executor = Executor(node, self._stop_ms, self._outdated, self._only_tells, self._predict_recovery)
+        self.hosts = Hosts(node, self._epoch, self.executor.new_call, self.executor.activities, self._predict_recovery)
         self.absent = Absent(node, self.hosts)
         self.fencer = Fencer(node, token_ms=token_ms)
         self.controller = Controller(node, grace_ms=configuration.grace_ms, token_ms=token_ms, fencer=self.fencer)
@@ -292,6 +293,9 @@ class Manager:
 
     def _only_tells(self, resource: str) -> bool:
         return only_tells(self._cluster.state.cib, resource)
+
+    def _predict_recovery(self, monitor: entries.ActionRequest) -> Recovery:
+        return predict_recovery(self._cluster.state.cib, monitor)
 
     def _outdated(self) -> tuple[str, ...]:
         return self._cluster.log.older_than(entries.REMOTE_NODES)

@@ -25,6 +25,7 @@ from quorate.core.controller import machine as controller_machine
 from quorate.core.controller import requests as controller_requests
 from quorate.core.executor import activity, results
 from quorate.core.executor import devices as executor_devices
+from quorate.core.executor import gaps as executor_gaps
 from quorate.core.executor import machine as executor_machine
 from quorate.core.executor import news as executor_news
 from quorate.core.executor import onset as executor_onset
@@ -405,6 +406,8 @@ CLASSES: dict[str, type] = {
     "sentence": sentences.Sentence,
     "serial-link": settings_parts.SerialLink,
     "service-event": entries.ServiceEvent,
+    "service-gap": executor_gaps.Gap,
+    "service-gaps": executor_gaps.Gaps,
     "service-news": ev.ServiceNews,
     "service-usage": usage.ServiceUsage,
     "set-timer": fx.SetTimer,
@@ -512,6 +515,7 @@ METHODS: dict[str, Callable[..., object]] = {
     "manager.active": manager_machine.Manager._active,
     "manager.epoch": manager_machine.Manager._epoch,
     "manager.only-tells": manager_machine.Manager._only_tells,
+    "manager.predict-recovery": manager_machine.Manager._predict_recovery,
     "manager.outdated": manager_machine.Manager._outdated,
     "manager.proposal": manager_machine.Manager._proposal,
     "manager.running": manager_machine.Manager._running,

@@ -23,6 +23,7 @@ from quorate.core.parts import ManagerPart, Moment
 from quorate.core.replication.outbox import NO_ROOM
 from quorate.model import entries
 from quorate.model.cib import bundles
+from quorate.model.cib.recovery import RECOVERY_META, Recovery
 from quorate.model.cib.remotes import is_connection
 from quorate.model.cib.status import COMPLETE, ERROR, NOT_CONNECTED, RC_REFUSED, request_digest
 from quorate.model.ids import MILLISECOND, SECOND
@@ -85,11 +86,13 @@ class Hosts(ManagerPart):
         epoch: Callable[[], int],
         new_call: Callable[[], int],
         activities: Callable[[], Sequence[entries.ActionRequest]] = tuple,
+        predict_recovery: Callable[[entries.ActionRequest], Recovery] = lambda monitor: "restart",
     ) -> None:
         self.node = node
         self._epoch = epoch
         self._new_call = new_call
         self._activities = activities
+        self._predict_recovery = predict_recovery
         self._remotes: dict[str, Remote] = {}
         self._out: list[Out] = []
         self._allowed = remote.Allowed(token=0, keep=False, take_over=False)
@@ -371,8 +374,8 @@ class Hosts(ManagerPart):
                 found = self._remotes.get(entry.node)
                 if found is not None and found.phase is not Phase.GONE:
                     if entry.key not in found.open:
-                        found.open[entry.key] = entry
-                        self._say(found, remote.Committed(entry=entry))
+                        found.open[entry.key] = self._add_recovery(entry)
+                        self._say(found, remote.Committed(entry=found.open[entry.key]))
                 elif isinstance(entry, entries.ActionRequest) and entry.operation == "notify":
                     self._log(self._result(entry, now, rc=0, status=COMPLETE, reason=""))  # it never fails
                 elif isinstance(entry, entries.ActionRequest) and found is not None:
@@ -389,6 +392,12 @@ class Hosts(ManagerPart):
                             found.unsent.append(entry)
             case _:
                 pass
+
+    def _add_recovery(self, entry: entries.ActionRequest | entries.ActionCancel) -> entries.ActionRequest | entries.ActionCancel:
+        """A remote node has no configuration, so each recurring monitor brings along what would follow from its failure."""
+        if isinstance(entry, entries.ActionCancel) or not entry.interval_ms:
+            return entry
+        return msgspec.structs.replace(entry, meta=entry.meta | {RECOVERY_META: self._predict_recovery(entry)})
 
     def _applied(self, result: entries.ActionResult, *, mine: bool) -> None:
         said_by = self._logged.pop(result, "") if mine else ""

@@ -18,6 +18,7 @@ from quorate.core import events as ev
 from quorate.core.executor import Executor
 from quorate.core.parts import Moment
 from quorate.model import entries
+from quorate.model.cib.recovery import read_recovery
 from quorate.model.messages import remote
 
 STOP_MS = 60_000  # for stops that no graph asks for; there are none here
@@ -53,7 +54,7 @@ class RemoteNode:
         self._here = remote.Here(version=remote.VERSION, node=name, boot_id=boot_id, run=run, release=release)
         self.host = ""  # of the session; "": there is none
         self.is_leaving = False
-        self._executor = Executor(name, lambda resource: STOP_MS)
+        self._executor = Executor(name, lambda resource: STOP_MS, predict_recovery=read_recovery, is_remote=True)
         self._token = 0  # the highest of any session
         self._owed: dict[str, entries.ActionResult] = {}  # by transition key: what no log is known to have
         self._activity_seen = 0

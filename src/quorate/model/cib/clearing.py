@@ -42,6 +42,11 @@ def concerned(cib: Cib, cleared: HistoryCleared) -> list[Element]:
     return found
 
 
+def find_failcounts(cib: Cib, cleared: HistoryCleared) -> list[Element]:
+    """Return the fail counts, and the times of the last failures, that it is about."""
+    return [pair for state in _states(cib, cleared) for pair in _failcounts(state, cleared)]
+
+
 def _states(cib: Cib, cleared: HistoryCleared) -> list[Element]:
     return [state for state in cib.status.findall("node_state") if cleared.node in (None, state.get("uname"))]
 

@@ -71,6 +71,14 @@ PRIMITIVE_OPTIONS: tuple[Option, ...] = (
         long="0 means that failures never forbid it.",
     ),
     Option(
+        name="monitor-on-event",
+        kind=_B,
+        default="true",
+        short="Whether the monitor runs at once when a process, an address or a mount of the resource is gone",
+        long="If false, only the monitor's interval decides when a failure is noticed. On a remote node, a change takes effect at the next "
+        "start of the resource.",
+    ),
+    Option(
         name="on-slow",
         kind=_L,
         default="fail",

@@ -18,6 +18,7 @@ from quorate.core.replication.state import ReplicatedState
 from quorate.model.arbiters import Verdict
 from quorate.model.cib import Cib, status
 from quorate.model.cib.private import known_attribute
+from quorate.model.cib.recovery import hears_events, mentions_events
 from quorate.model.cib.remotes import least_rules
 from quorate.model.entries import DRILLS, HANDOVERS
 from quorate.model.fencing.advice import ending_nobody
@@ -182,7 +183,7 @@ class StatusPage:
             questions=tuple(open_questions(cluster, self._arbitration, self._waiting_for, self._signs, self._wall_times, now)),
             sentences=banners,
             losses=self._losses.known,
-            polled=self._executor.polled(),
+            polled=self._list_polled(),
             slow=self._executor.slow(),
             usage=tuple(self._usage()),
             updates=self._updating.updates,
@@ -227,6 +228,12 @@ class StatusPage:
                 )
             )
         return tuple(nodes)
+
+    def _list_polled(self) -> tuple[str, ...]:
+        unheard, cib = self._executor.polled(), self._cluster.state.cib
+        if not mentions_events(cib):
+            return unheard
+        return tuple(name for name in self._executor.services() if name in unheard or not hears_events(cib, name))
 
     def _usage(self) -> Iterator[usage.NodeUsage]:
         for name in self._cluster.situation.online:

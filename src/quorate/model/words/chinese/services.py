@@ -5,5 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
+    "held": "{resource} 在 {node} 上已停止。它可能正在重启，因此集群会稍作等待，最迟到下一次常规监控",
     "polled": "{resource} 终止时，{node} 不会立即得到通知：要到下一次监控才会发现，因此请保持较短的监控间隔",
 }

@@ -5,5 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
+    "held": "{resource} is down on {node}. It may be restarting, so the cluster waits a moment, at most until the next regular monitor",
     "polled": "Nothing tells {node} at once when {resource} ends: it is noticed by the next monitor, so keep the interval short",
 }

@@ -1,0 +1,244 @@
+"""Keeps an event from ending worse than polling would have.
+
+An event meets every gap in a service, also one that an administrator or a package intends, where a poll seldom does. So from an event
+until the next regular monitor, the node
+
+- holds a bad answer back, unless the service has crashed or would only be restarted in place,
+- tries a stop or a start of the recovery again if it fails,
+- lets a start that still fails ban this node only, and has that ban cleared later,
+- probes the service for a while after it was stopped here, because whoever began the gap may end it yet.
+
+The reasons are in docs/decisions/0301.
+"""
+
+from __future__ import annotations
+
+from typing import Literal
+
+import msgspec
+
+from quorate.core import effects as fx
+from quorate.core import events as ev
+from quorate.model.cib.recovery import Recovery, restarts_on_failure
+from quorate.model.cib.status import COMPLETE, TIMEOUT
+from quorate.model.entries import ActionRequest, HistoryCleared
+from quorate.model.ids import SECOND
+from quorate.model.sentences import Sentence, say
+
+from . import results
+from .activity import STARTING
+from .queue import Recurring
+
+GAP_NS = 20 * SECOND  # the longest gap that is taken for intended
+RETRY_NS = SECOND  # between two tries of a stop or a start
+RECOVERY_NS = 3 * SECOND  # what the recovery after a regular monitor may take to get to its start
+BAN_NS = 60 * SECOND  # until a failed start is forgotten
+PROBE_PAUSES_NS = (2 * SECOND,) * 15 + (10 * SECOND,) * 9 + (30 * SECOND,) * 16  # ten minutes
+GAPS_MAX = 4096
+PROBE_TIMER = "executor-probe:"
+BAN_TIMER = "executor-ban:"
+
+_OCF_NOT_CONFIGURED = 6
+_SOFT_CODES = frozenset({results.OCF_ERROR, results.OCF_NOT_RUNNING})  # any other code may ban a node, or all
+
+
+class Gap(msgspec.Struct, kw_only=True):
+    """The time from an event until the service is seen to run again. Times are in ns.
+
+    `monitor` is None for a service that had no event itself, and is only stopped and started with one that had. `due` is the time of the
+    regular monitor, from which on polling would have done the same. `probes` counts those since the last stop."""
+
+    monitor: ActionRequest | None
+    began: int
+    due: int
+    last_event: int = 0
+    cause: Literal["unknown", "crash", "stop"] = "unknown"
+    is_held: bool = False
+    has_failed_start: bool = False
+    probes: int | None = None
+
+    def allows_retry(self, now: int) -> bool:
+        return now < min(self.began + GAP_NS, self.due + RECOVERY_NS)
+
+
+class Gaps:
+    """The gaps of one node's services, by resource. `can_clear`: the node may write into the log itself, which a remote node may not."""
+
+    def __init__(self, node: str, effects: fx.Effects, *, can_clear: bool) -> None:
+        self._node = node
+        self._effects = effects
+        self._can_clear = can_clear
+        self._gaps: dict[str, Gap] = {}
+        self._bans: dict[str, None] = {}  # the resources whose failed start is still to be forgotten
+        self._last_failure: Gap | None = None
+        self._recovery_until = 0
+
+    def describe_held(self) -> list[tuple[str, Sentence]]:
+        """Return the services that are known to be down while the cluster has not been told."""
+        held = [resource for resource, gap in self._gaps.items() if gap.is_held]
+        return [(resource, say("services.held", resource=resource, node=self._node)) for resource in held]
+
+    # ---- the event and the monitor's answers ------------------------------------------------------------------------
+
+    def open(self, event: ev.ServiceNews, monitor: Recurring, now: int) -> None:
+        """Note an event. Further events do not prolong a gap, and the first known cause stays."""
+        resource = monitor.request.resource
+        gap = self._gaps.get(resource)
+        if gap is None or gap.monitor is None or (now >= gap.due and not gap.is_held):
+            gap = self._add(resource, Gap(monitor=monitor.request, began=now, due=max(now, monitor.due)))
+        gap.last_event = now
+        if gap.cause == "unknown":
+            gap.cause = "crash" if event.has_crashed else "stop" if event.was_stopped else "unknown"
+
+    def may_ask(self, monitor: ActionRequest, recovery: Recovery) -> bool:
+        """Return whether the agent may be asked early. Agents of promoted services drop their promotion score when they find the service
+        down, so there the question alone begins a failover."""
+        return recovery != "lasting" or self._gaps[monitor.resource].cause == "crash"
+
+    def holds(self, monitor: ActionRequest, outcome: results.Outcome, recovery: Recovery, is_recovering: bool, now: int) -> bool:
+        """Return whether the bad answer of an early monitor is kept out of the log for now."""
+        gap = self._gaps.get(monitor.resource)
+        if gap is None:
+            return False
+        is_held = now < self._find_end_of_hold(gap, outcome, recovery, is_recovering)
+        if is_held and not gap.is_held:
+            self._effects.report("notice", "failure-held", resource=monitor.resource)
+        gap.is_held = is_held
+        return is_held
+
+    def _find_end_of_hold(self, gap: Gap, outcome: results.Outcome, recovery: Recovery, is_recovering: bool) -> int:
+        rc, status, _ = outcome
+        is_soft = status == TIMEOUT or (status == COMPLETE and rc in _SOFT_CODES)
+        if is_recovering or recovery == "polled":
+            return gap.due
+        if gap.cause == "crash":
+            return gap.began
+        if not is_soft or recovery == "lasting" or (recovery == "move" and not self._can_clear):
+            return gap.due
+        if recovery == "move" or gap.cause == "stop":
+            return min(gap.began + GAP_NS, gap.due)
+        return gap.began
+
+    def end_hold(self, resource: str) -> None:
+        """Note that the monitor was cancelled, so that no answer is awaited."""
+        if (gap := self._gaps.get(resource)) is not None:
+            gap.is_held = False
+
+    def note_answer(self, monitor: ActionRequest, has_failed: bool, begun_at: int, now: int) -> None:
+        """Note an answer of a recurring monitor that counts. A good one ends the gap, unless the agent may have looked before the event."""
+        gap = self._gaps.get(monitor.resource)
+        if gap is None:
+            return
+        if has_failed:
+            gap.is_held = False
+            self._last_failure, self._recovery_until = gap, now + GAP_NS
+        elif begun_at >= gap.last_event and (gap.monitor is None or gap.monitor.key == monitor.key or now >= gap.due):
+            self._close(monitor.resource)
+
+    # ---- the recovery -----------------------------------------------------------------------------------------------
+
+    def note_request(self, request: ActionRequest, now: int) -> None:
+        """Note that the cluster asks for a single action. A service that is stopped right after an event of another one may depend on
+        it, and then meets the same gap."""
+        resource, failure = request.resource, self._last_failure
+        if request.operation == "stop" and resource not in self._gaps and failure is not None and now < self._recovery_until:
+            self._add(resource, Gap(monitor=None, began=failure.began, due=failure.due, cause=failure.cause))
+        if (gap := self._gaps.get(resource)) is not None and request.operation in ("stop", *STARTING):
+            self._end_probes(resource, gap)
+
+    def retries(self, request: ActionRequest, outcome: results.Outcome, now: int) -> bool:
+        """Return whether a failed action is run again before the cluster hears of it. After a crash, a failed start is a reason to fail
+        over at once. A failed stop costs the node, and is always worth the wait."""
+        gap = self._gaps.get(request.resource)
+        if gap is None or outcome[1] == TIMEOUT or not gap.allows_retry(now):
+            return False
+        return request.operation == "stop" or (request.operation == "start" and gap.cause != "crash")
+
+    def note_result(self, request: ActionRequest, outcome: results.Outcome, has_failed: bool, now: int) -> results.Outcome:
+        """Note the final result of a single action, and return what the log is to have of it."""
+        resource = request.resource
+        gap = self._gaps.get(resource)
+        if gap is None:
+            return outcome
+        if request.operation == "stop" and not has_failed:
+            self._begin_probes(resource, gap, now)
+        elif request.operation in STARTING and not has_failed:
+            self._close(resource)
+        elif request.operation == "start" and (gap.has_failed_start or now < gap.began + 2 * GAP_NS):
+            return self._limit_ban(request, gap, outcome, now)
+        return outcome
+
+    def _limit_ban(self, start: ActionRequest, gap: Gap, outcome: results.Outcome, now: int) -> results.Outcome:
+        """Until the service has started here again, "not configured" is taken to be about this node. The ban is lifted only once, or a
+        service would try a broken node for ever."""
+        resource = start.resource
+        if not gap.has_failed_start and self._can_clear and restarts_on_failure(start):
+            self._bans[resource] = None
+            self._effects.set_timer(BAN_TIMER + resource, now + BAN_NS)
+        gap.has_failed_start = True
+        rc, status, reason = outcome
+        return results.OCF_ERROR if rc == _OCF_NOT_CONFIGURED else rc, status, reason
+
+    # ---- afterwards -------------------------------------------------------------------------------------------------
+
+    def lift_ban(self, resource: str, now: int) -> None:
+        """Have the failed start forgotten. This is repeated until the log has it."""
+        self._effects.report("notice", "failed-start-forgotten", resource=resource)
+        self._effects.log(HistoryCleared(request="", node=self._node, resource=resource, operation="start", failures_only=True, exact=True))
+        self._effects.set_timer(BAN_TIMER + resource, now + BAN_NS)
+
+    def find_probed(self, resource: str) -> ActionRequest | None:
+        """Return the monitor of a service that is still to be probed."""
+        gap = self._gaps.get(resource)
+        return gap.monitor if gap is not None and gap.probes is not None else None
+
+    def note_probe(self, resource: str, is_active: bool, now: int) -> None:
+        """Note what a probe of this node's own has found. If the service is back, the failure was a gap: it is forgotten with the rest
+        of the history, so the cluster probes the service itself and recovers it as one that runs twice."""
+        gap = self._gaps.get(resource)
+        if gap is None or gap.probes is None:
+            return
+        if is_active:
+            self._effects.report("warning", "service-came-back", resource=resource)
+            self._effects.log(self._build_refresh(resource))
+        gap.probes += 1
+        if gap.probes < len(PROBE_PAUSES_NS):
+            self._effects.set_timer(PROBE_TIMER + resource, now + PROBE_PAUSES_NS[gap.probes])
+        else:
+            gap.probes = None
+
+    def note_cleared(self, cleared: HistoryCleared) -> None:
+        """Note that the log has forgotten failures or histories, at this node's request or another's."""
+        if cleared.node not in (None, self._node):
+            return
+        if cleared.failcounts and cleared.operation in (None, "start"):
+            for resource in [each for each in self._bans if cleared.concerns(each)]:
+                del self._bans[resource]
+                self._effects.cancel_timer(BAN_TIMER + resource)
+        if cleared.resource in self._gaps and cleared == self._build_refresh(cleared.resource):
+            self._end_probes(cleared.resource, self._gaps[cleared.resource])
+
+    def _build_refresh(self, resource: str) -> HistoryCleared:
+        return HistoryCleared(request="", node=self._node, resource=resource, exact=True)
+
+    def _begin_probes(self, resource: str, gap: Gap, now: int) -> None:
+        if gap.monitor is not None and self._can_clear and now < max(gap.due, gap.began + GAP_NS) + BAN_NS:
+            gap.probes = 0
+            self._effects.set_timer(PROBE_TIMER + resource, now + PROBE_PAUSES_NS[0])
+
+    def _end_probes(self, resource: str, gap: Gap) -> None:
+        if gap.probes is not None:
+            gap.probes = None
+            self._effects.cancel_timer(PROBE_TIMER + resource)
+
+    def _add(self, resource: str, gap: Gap) -> Gap:
+        self._close(resource)
+        self._gaps[resource] = gap
+        if len(self._gaps) > GAPS_MAX:
+            self._close(next(iter(self._gaps)))
+        return gap
+
+    def _close(self, resource: str) -> None:
+        gap = self._gaps.pop(resource, None)
+        if gap is not None:
+            self._end_probes(resource, gap)

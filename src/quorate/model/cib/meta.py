@@ -1,0 +1,31 @@
+"""Looks up the meta attributes of a primitive, for those parts that do not run the scheduler."""
+
+from __future__ import annotations
+
+from .document import Cib, Element
+from .nvpairs import ordered_sets, pair_value
+
+_PARENTS = ("group", "clone", "master", "bundle")
+
+
+def find_meta(cib: Cib, resource: str, name: str) -> str | None:
+    """Return the value from the primitive, its template, its parents or the defaults, in this order. Sets with a rule are left out."""
+    values = (pair_value(ordered_sets(holder, "meta_attributes"), name) for holder in _find_holders(cib, resource))
+    return next((value for value in values if value is not None), None)
+
+
+def find_possible_meta(cib: Cib, resource: str, name: str) -> list[str]:
+    """Return every value that may be in effect: that of `find_meta`, and those of sets with a rule."""
+    value = find_meta(cib, resource, name)
+    ruled = [pair for holder in _find_holders(cib, resource) for pair in holder.iterfind("meta_attributes[rule]/nvpair")]
+    return [*([] if value is None else [value]), *(pair.get("value", "") for pair in ruled if pair.get("name") == name)]
+
+
+def _find_holders(cib: Cib, resource: str) -> list[Element]:
+    primitive = cib.configured(resource)
+    if primitive is None:
+        primitive = cib.configured(resource.rpartition(":")[0])  # an instance of a clone
+    if primitive is None:
+        return []
+    holders = (primitive, cib.find_id(primitive.get("template", "")), *primitive.iterancestors(*_PARENTS), cib.section("rsc_defaults"))
+    return [holder for holder in holders if holder is not None]

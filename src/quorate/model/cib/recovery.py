@@ -1,0 +1,68 @@
+"""Says what the cluster would do about a failed monitor, so that a node knows how much is at stake before it acts on an event."""
+
+from __future__ import annotations
+
+from typing import Literal, cast, get_args
+
+from quorate.model.entries import ActionRequest, HistoryCleared
+from quorate.model.values import is_true, parse_score
+
+from .clearing import find_failcounts
+from .document import Cib
+from .meta import find_meta, find_possible_meta
+from .status import INFINITY
+
+EVENT_OPTION = "monitor-on-event"
+RECOVERY_META = "recovery"  # in the requests that a remote node gets
+
+# polled: events are turned off. restart: the service is restarted on its node. move: it has to leave its node. lasting: the cluster
+# cannot take the recovery back, as with a promotion elsewhere, a fenced node or a blocked service.
+Recovery = Literal["polled", "restart", "move", "lasting"]
+
+_PROMOTED_RC = 8
+_RESTARTING = ("restart", "ignore", "nothing")  # values of on-fail
+_STAYS_DOWN = ("block", "stop_only")  # values of multiple-active
+
+
+def mentions_events(cib: Cib) -> bool:
+    """Return whether any resource may have events turned off. This is much cheaper than asking for each."""
+    return bool(cib.root.xpath("boolean(configuration//meta_attributes/nvpair[@name=$name])", name=EVENT_OPTION))
+
+
+def hears_events(cib: Cib, resource: str) -> bool:
+    """Return whether events may bring the resource's monitor forward."""
+    return is_true(find_meta(cib, resource, EVENT_OPTION), True)
+
+
+def restarts_on_failure(request: ActionRequest) -> bool:
+    """Return whether the operation's `on-fail` asks for nothing more than a restart."""
+    return request.meta.get("on_fail", "restart").lower() in _RESTARTING
+
+
+def predict_recovery(cib: Cib, monitor: ActionRequest) -> Recovery:
+    """Return what follows if this recurring monitor fails once more."""
+    resource = monitor.resource
+    if not hears_events(cib, resource):
+        return "polled"
+    if monitor.target_rc == _PROMOTED_RC or not restarts_on_failure(monitor):
+        return "lasting"
+    if _count_failures(cib, monitor) + 1 < _find_threshold(cib, resource):
+        return "restart"
+    stays_down = any(value.lower() in _STAYS_DOWN for value in find_possible_meta(cib, resource, "multiple-active"))
+    return "lasting" if stays_down else "move"
+
+
+def read_recovery(monitor: ActionRequest) -> Recovery:
+    """Return the prediction that a request brings along. An older cluster node sends none, and then the worst is assumed."""
+    value = monitor.meta.get(RECOVERY_META)
+    return cast("Recovery", value) if value in get_args(Recovery) else "lasting"
+
+
+def _count_failures(cib: Cib, monitor: ActionRequest) -> int:
+    pairs = find_failcounts(cib, HistoryCleared(request="", node=monitor.node, resource=monitor.resource))
+    return sum(parse_score(pair.get("value")) or 0 for pair in pairs if pair.get("name", "").startswith("fail-count-"))
+
+
+def _find_threshold(cib: Cib, resource: str) -> int:
+    thresholds = [parse_score(value) or 0 for value in find_possible_meta(cib, resource, "migration-threshold")]
+    return min((threshold for threshold in thresholds if threshold > 0), default=INFINITY)
