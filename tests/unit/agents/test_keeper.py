@@ -15,9 +15,10 @@ import pytest
 from quorate import atomic_file
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.host.services import known
+from quorate.host.services import known, survey
+from quorate.host.services.clearing import Clearing
 from quorate.host.services.groups import Groups, NoGroups, own_group
-from quorate.host.services.processes import Clearing, Process, look, program_of
+from quorate.host.services.processes import Process, look, program_of
 from tests.waiting import until
 
 from .conftest import AgentRig, agent
@@ -93,13 +94,14 @@ def test_what_cannot_be_ended_in_time_has_not_been_stopped(daemon: AgentRig, mon
     until(lambda: is_gone(first))
     if not can_end:  # it hangs in the kernel
         monkeypatch.setattr(Process, "send", lambda process, number: None)
-    monkeypatch.setattr(known, "Clearing", lambda later, found, programs, _, then: Clearing(later, found, programs, 0.0, then))
+    monkeypatch.setattr(known, "Clearing", lambda *arguments, **more: Clearing(*arguments, **more | {"limit_s": 0.0}))
     stopped = daemon.exited(agent("stop"))
     assert (stopped.rc, stopped.ended != ()) == ((0, True) if can_end else (1, False))
 
 
 @needs_groups
-def test_another_program_of_the_service_is_left_alone_and_named(rig: AgentRig) -> None:
+def test_a_process_whose_pid_file_the_agent_keeps_is_left_alone_and_named(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(survey, "PID_DIRECTORY", str(rig.root))
     rig.ocf('case $1 in start) setsid sleep 600 & echo $! >pids; exit 0;; esac')
     (left,) = started(rig)
     try:
@@ -171,20 +173,16 @@ def test_a_machine_without_control_groups(daemon: AgentRig, monkeypatch: pytest.
     monkeypatch.setattr("quorate.host.services.groups.own_group", none)
     first, *workers = started(daemon)
     stopped = daemon.exited(agent("stop"))
-    assert (stopped.rc, stopped.ended, stopped.left) == (0, (), ())
-    assert is_gone(first) or until(lambda: is_gone(first))
-    assert not any(is_gone(pid) for pid in workers)
+    assert (stopped.rc, len(stopped.ended), stopped.left) == (0, len(workers), ())  # they were seen below the first process
+    assert all(map(is_gone, (first, *workers)))
 
 
 def test_a_program_whose_name_is_in_no_encoding_can_be_told_to_all_nodes(rig: AgentRig) -> None:
     shutil.copy(shutil.which("sleep") or "", bytes(rig.root) + b"/d\xe9mon")
     rig.ocf("case $1 in start) ./d?mon 600 & echo $! >pids; until readlink /proc/$!/exe | grep -q mon; do :; done;; esac")
     (left,) = started(rig)
-    try:
-        stopped = rig.exited(agent("stop"))
-        assert msgspec.msgpack.encode(stopped) and (stopped.rc, stopped.left) == (0, (f"{left} (d\\xe9mon)",) if has_groups() else ())
-    finally:
-        os.kill(left, signal.SIGKILL)
+    stopped = rig.exited(agent("stop"))
+    assert msgspec.msgpack.encode(stopped) and (stopped.rc, stopped.ended) == (0, (f"{left} (d\\xe9mon)",))
 
 
 def test_agents_run_without_a_keeper_when_there_is_no_room_for_it(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:

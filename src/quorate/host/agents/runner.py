@@ -20,8 +20,8 @@ from quorate import directories
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.secrets import SecretError, SecretStore, with_secrets
-from quorate.host.services.known import BRINGING, Services
-from quorate.host.services.processes import Remains
+from quorate.host.services.clearing import Remains, format_processes
+from quorate.host.services.known import BRINGING, ServiceDefinition, Services
 from quorate.host.timers import Loop
 from quorate.model.agents import AgentError, parse_metadata
 from quorate.model.agents.programs import NoSuchAgent, is_name
@@ -154,7 +154,7 @@ class AgentRunner:
             return
         logged = partial(self._logged, effect, self._log.end())
         hidden = revealed(shown, effect.parameters)
-        self._start(effect.key, plan, effect.operation, effect.timeout_ms, hidden, logged, effect.resource)
+        self._start(effect.key, plan, effect.operation, effect.timeout_ms, hidden, logged, effect)
 
     def _logged(self, effect: fx.RunAgent, begun: int, exit: Exit) -> str:
         """What an agent that failed has written to its log, and often nowhere else."""
@@ -274,11 +274,12 @@ class AgentRunner:
         timeout_ms: int,
         hidden: Sequence[str],
         logged: Callable[[Exit], str] | None = None,
-        service: str = "",
+        action: fx.RunAgent | None = None,
     ) -> None:
         """Start an agent's process. `hidden`: secrets that the agent is given. What it says is for logs, the status and alerts, so they are
-        taken out of that. `logged`: finds what it has said elsewhere than on standard error. `service`: the resource; "" for fence
-        agents."""
+        taken out of that. `logged`: finds what it has said elsewhere than on standard error. `action`: None for fence agents."""
+        service = action.resource if action is not None else ""
+        definition = ServiceDefinition.of(action.agent, action.parameters) if action is not None else ServiceDefinition.of("", {})
         wall = int(time.time())
         try:
             entry, mark = self.ledger.begin(key, f"{plan.argv[0]} {operation}")
@@ -299,9 +300,11 @@ class AgentRunner:
             exited = _exited(key, plan, exit, wall, hidden, logged(exit) if logged is not None else "")
             if service and operation == "stop" and exited.rc == OCF_OK and not (exit.timed_out or exit.killed):
                 left_s = max(0.0, (timeout_ms - exit.execution_ms) / 1000)
-                self.services.stopped(service, left_s, lambda remains: self._deliver(_with_remains(exited, remains)))
+                self.services.stopped(service, definition, left_s, lambda remains: self._deliver(_with_remains(exited, remains)))
                 return
-            if service and operation == "monitor":
+            if action is not None and operation == "monitor":
+                if exited.rc == OCF_NOT_RUNNING and not (action.interval_ms or exit.timed_out or exit.killed):
+                    exited = _contradicted(exited, format_processes(self.services.probed_as_stopped(service, definition)))
                 values = [value for name, value in plan.environment.items() if name.startswith("OCF_RESKEY_")]
                 self._judged(service, exited, values)
                 return
@@ -318,7 +321,7 @@ class AgentRunner:
         watch["on_spawned"] = lambda pid: self.ledger.spawned(entry, pid)
         try:
             brings = bool(service) and operation in BRINGING
-            group = self.services.begun(service) if brings else ""
+            group = self.services.begun(service, definition) if brings else ""
             resident = self._residents.run(Path(plan.argv[0]), operation, environment, group, **watch) if plan.may_stay else None
             argv = self.services.kept(service, group, plan.argv) if brings and resident is None else list(plan.argv)
             self._running[key] = resident or RunningProcess(
@@ -485,11 +488,20 @@ def _not_executed(key: str, error: SpawnError, wall: int) -> ev.AgentExited:
 
 
 def _with_remains(exited: ev.AgentExited, remains: Remains) -> ev.AgentExited:
-    """What still runs the service's program has not been stopped, whatever the agent says."""
-    if not remains.stay:
-        return msgspec.structs.replace(exited, ended=remains.ended, left=remains.others)
-    own = _own(SaidError(say("reasons.not-stopped", processes=tuple(remains.stay))))
-    return msgspec.structs.replace(exited, rc=OCF_ERROR, exit_code=None, ended=remains.ended, left=remains.others, **own)
+    """Add what a stop has left behind to its result. The stop has failed if a process of the service survives, whatever the agent says."""
+    exited = msgspec.structs.replace(exited, ended=format_processes(remains.killed), left=format_processes(remains.left))
+    if not remains.surviving:
+        return exited
+    own = _own(SaidError(say("reasons.not-stopped", processes=format_processes(remains.surviving))))
+    return msgspec.structs.replace(exited, rc=OCF_ERROR, exit_code=None, **own)
+
+
+def _contradicted(exited: ev.AgentExited, processes: tuple[str, ...]) -> ev.AgentExited:
+    """Turn a probe's "not running" into a failure if processes of the service live. The cluster then stops it before any start."""
+    if not processes:
+        return exited
+    own = _own(SaidError(say("reasons.still-running", processes=processes)))
+    return msgspec.structs.replace(exited, rc=OCF_ERROR, exit_code=None, **own)
 
 
 def _metadata_error(exit: Exit) -> str:

@@ -8,20 +8,26 @@ from __future__ import annotations
 
 import contextlib
 import os
+import zlib
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
-from pathlib import Path
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from functools import partial
+from pathlib import Path, PurePath
 
 import msgspec
 
 from quorate import atomic_file, directories
 from quorate.core.events import ServiceNews
+from quorate.core.leftovers import ServiceProcess, service_pids
 from quorate.host.timers import Loop
 from quorate.model import python
 
 from . import keeper_program
+from .clearing import Clearing, Remains
 from .groups import Groups, NoGroups, place_of
-from .processes import Clearing, Process, Remains, children, line_below, look, ticks_ago, topmost
+from .left_running import LeftRunning
+from .processes import Process, children, line_below, look, read_stat, ticks_ago, topmost
+from .survey import Survey, pids_in_pid_files, root_of, serves_fuse, survey
 from .usage import ServicePlace
 from .watching import KernelWatch
 
@@ -38,6 +44,20 @@ class KeeperRecord(msgspec.Struct, frozen=True):
 
     first: tuple[Process, ...] = ()
     error: int = 0
+    sessions: dict[int, int] = {}  # of the first processes, by PID; the manager adds this field and the next
+    definition: int = 0  # `ServiceDefinition.checksum`
+
+
+class ServiceDefinition(msgspec.Struct, frozen=True, kw_only=True):
+    """What the configuration of a resource reveals about its processes."""
+
+    programs: frozenset[str]  # the names of the agent and of the files in its parameters
+    checksum: int  # of the agent and the parameters
+
+    @classmethod
+    def of(cls, agent: str, parameters: Mapping[str, str]) -> ServiceDefinition:
+        programs = frozenset(PurePath(value).name for value in parameters.values() if value.startswith("/")) | {agent}
+        return cls(programs=programs, checksum=zlib.crc32(repr((agent, sorted(parameters.items()))).encode()))
 
 
 class ProcessExit(msgspec.Struct, frozen=True, kw_only=True):
@@ -71,6 +91,12 @@ class Services:
         self._changed: set[str] = set()  # services of which an event told since they were looked at
         self._restless: Counter[str] = Counter()  # how often the end of a process below another one meant nothing
         self._exits: dict[str, dict[Process, ProcessExit]] = {}
+        self._sessions: dict[str, dict[int, int]] = {}
+        self._definitions: dict[str, int] = {}
+        self._roots: dict[str, dict[Process, Process]] = {}  # for each process at the last survey, its highest ancestor
+        self._died_before_stop: dict[str, set[str]] = {}  # the programs of first processes
+        self._unconfirmed: set[str] = set()  # services of which a first process exited while they settled
+        self.left = LeftRunning(loop, run_directory / "left-running.json", self.groups, self._first.__contains__)
         self.mounts: dict[str, tuple[str, ...]] = {}  # of services that run here
         self._units: dict[str, str] = {}  # control groups of services that systemd runs
 
@@ -90,13 +116,18 @@ class Services:
                 file.unlink(missing_ok=True)
                 continue
             with contextlib.suppress(OSError, msgspec.MsgspecError):
-                self._first[file.name] = _RECORD.decode(file.read_bytes()).first
+                record = _RECORD.decode(file.read_bytes())
+                self._first[file.name], self._sessions[file.name] = record.first, record.sessions
+                self._definitions[file.name] = record.definition
                 self._look_at(file.name)
+        self.left.load()
 
     # ---- before and after an action --------------------------------------------------------------------------------------
 
-    def begun(self, service: str) -> str:
+    def begun(self, service: str, definition: ServiceDefinition) -> str:
         """Prepare for an action of BRINGING. Return the control group that its agent enters, "" where there can be none."""
+        self._first.setdefault(service, ())
+        self._definitions[service] = definition.checksum
         file = self._file(service)
         if file is not None:
             file.unlink(missing_ok=True)
@@ -115,7 +146,8 @@ class Services:
         record = self._taken(service)
         if operation == "start":
             self._exits.pop(service, None)
-            self._know(service, record.first or topmost(self.groups.processes(service), killed))
+            alive = [each for each in self._first.get(service, ()) if each.lives()]  # of a start that no stop has followed
+            self._know(service, tuple(dict.fromkeys((*alive, *(record.first or topmost(self.groups.processes(service), killed))))))
         else:
             former = self._first.get(service, ())
             alive = [each for each in former if each.lives()]
@@ -141,8 +173,15 @@ class Services:
         return bool(mounts) or service in self._settling or self._watch.watches(service) or any(map(self._watch.has, given))
 
     def stops(self, service: str) -> None:
-        """Stop watching a service whose agent is told to end it: what ends now is no news."""
+        """Stop watching a service whose agent is told to end it: what ends now is no news. Note which process is below which, because
+        that is lost when the agent kills a parent."""
         self._watch.forget(service)
+        living = self._survey(service)
+        if not self._first.get(service):  # the manager was restarted during the start, or the record could not be written
+            self._first[service] = tuple(dict.fromkeys(root_of(pid, living) for pid in living))
+        self._know(service, self._first[service])
+        self._roots[service] = {entry.process: root_of(pid, living) for pid, entry in living.items()} | self._orphans(service)
+        self._died_before_stop[service] = {each.program for each in self._first[service] if each.program and not each.lives()}
 
     def is_recovering(self, service: str) -> bool:
         """Return whether a supervisor of the service has forked a new child since a watched process below it exited."""
@@ -161,27 +200,48 @@ class Services:
         if any(exit.heard > ticks_ago(took_s) + 1 for exit in self._exits.get(service, {}).values()):
             return  # the monitor may have checked before that exit
         self._exits.pop(service, None)
-        if service in self._settling or service not in self._changed and self._watch.watches(service):
+        is_current = service not in self._changed and service not in self._unconfirmed and self._watch.watches(service)
+        if service in self._settling or is_current:
             return
         if service in self._changed and any(line[0].lives() for line in self._lines.get(service, ())):
             self._restless[service] += 1
         self._changed.discard(service)
-        alive = tuple(each for each in self._first.get(service, ()) if each.lives())
+        former = self._first.get(service, ())
+        alive = tuple(each for each in former if each.lives())
         if found := tuple(dict.fromkeys((*alive, *topmost(self.groups.processes(service))))):
-            if found != self._first.get(service):
+            if service not in self._unconfirmed and {each.key for each in found} == {each.key for each in alive}:
+                found = former  # a first process may have been replaced from outside, so the others may be only helpers
+            self._unconfirmed.discard(service)
+            if found != former:
                 self._know(service, found)
             self._look_at(service)
 
-    def stopped(self, service: str, limit_s: float, then: Callable[[Remains], None]) -> None:
-        """The agent says that the service is stopped: `then` is called when nothing of its own program is left, or `limit_s` is over."""
-        programs = {each.program for each in self._first.get(service, ()) if each.program and not each.lives()}
+    def stopped(self, service: str, definition: ServiceDefinition, limit_s: float, then: Callable[[Remains], None]) -> None:
+        """Kill what is left of a service whose agent says that it is stopped. Call `then` when that is gone, or after `limit_s`."""
 
-        def cleared(remains: Remains) -> None:
-            if not remains.stay:
+        def on_cleared(remains: Remains) -> None:
+            if not remains.surviving:
                 self._forget(service)
+            self.left.record(service, remains.left)
             then(remains)
 
-        Clearing(self._loop.call_later, lambda: self.groups.processes(service), programs, limit_s, cleared)
+        Clearing(
+            self._loop.call_later, partial(self._survey, service), partial(self._describe, service),
+            own_programs=definition.programs, worker_programs=self._died_before_stop.get(service, ()), limit_s=limit_s, then=on_cleared,
+        ).poll()  # fmt: skip
+
+    def probed_as_stopped(self, service: str, definition: ServiceDefinition) -> tuple[Process, ...]:
+        """Return the processes that contradict a probe which found the service stopped. Nothing is killed: it may be unmanaged.
+
+        If there are none, no stop will follow, so all that lives counts as left running. So does what was started by another definition."""
+        living = self._survey(service)
+        if living and self._definitions.get(service) in (0, definition.checksum):
+            if own := service_pids(self._describe(service, living), definition.programs):
+                return tuple(living[pid].process for pid in sorted(own))
+        if living or service in self._first:
+            self._forget(service)
+            self.left.record(service, (entry.process for entry in living.values()))
+        return ()
 
     def places(self) -> dict[str, ServicePlace]:
         """Where the services run of which this node knows processes or a group."""
@@ -200,6 +260,7 @@ class Services:
         return service in self._units
 
     def close(self) -> None:
+        self.left.close()
         self._watch.close()
         self.groups.close()
 
@@ -217,15 +278,24 @@ class Services:
 
     def _know(self, service: str, first: tuple[Process, ...]) -> None:
         self._first[service] = first
+        former = self._sessions.get(service, {})
+        self._sessions[service] = sessions = {
+            each.pid: stat.session if (stat := read_stat(each.pid)) is not None and stat.began == each.began else former.get(each.pid, 0)
+            for each in first
+        }
+        record = KeeperRecord(first, sessions=sessions, definition=self._definitions.get(service, 0))
         file = self._file(service)
         if file is not None:
             with contextlib.suppress(OSError):
-                atomic_file.write(file, msgspec.json.encode(KeeperRecord(first)), 0o600, durable=False)
+                atomic_file.write(file, msgspec.json.encode(record), 0o600, durable=False)
 
     def _forget(self, service: str) -> None:
         for kept in (self._first, self._lines, self._restless, self._exits, self.mounts):
             kept.pop(service, None)
+        for table in (self._sessions, self._definitions, self._roots, self._died_before_stop):
+            table.pop(service, None)
         self._changed.discard(service)
+        self._unconfirmed.discard(service)
         self._watch.forget(service)
         self.groups.remove(service)
         file = self._file(service)
@@ -240,7 +310,38 @@ class Services:
             return
         if all(each.lives() for each in known):
             self._know(service, tuple(dict.fromkeys((*known, *topmost(self.groups.processes(service))))))
+        else:
+            self._unconfirmed.add(service)
         self._look_at(service)
+
+    def _survey(self, service: str, more: Collection[Process] = ()) -> Survey:
+        return survey(self.groups, service, (*self._first.get(service, ()), *self._roots.get(service, ()), *self.left.of(service), *more))
+
+    def _orphans(self, service: str) -> dict[Process, Process]:
+        """Return the processes that were seen below a first process that has exited since, each with that first process."""
+        exited = {each.key for each in self._first.get(service, ()) if not each.lives()}
+        return {process: root for process, root in self._roots.get(service, {}).items() if root.key in exited}
+
+    def _describe(self, service: str, living: Survey) -> list[ServiceProcess]:
+        """Return the facts about a service's living processes, and about its first processes that have exited."""
+        first, sessions = self._first.get(service, ()), self._sessions.get(service, {})
+        mains, orphans, left = ({each.key for each in group} for group in (first, self._orphans(service), self.left.of(service)))
+        supervisors = {each.key for exit in self._exits.get(service, {}).values() if exit.has_crashed for each in exit.supervisors}
+        named = pids_in_pid_files(self._watch.has) if any(entry.process.key in mains for entry in living.values()) else frozenset()
+        exited = [
+            ServiceProcess(pid=each.pid, session=sessions.get(each.pid, 0), program=each.name, is_main=True, has_exited=True)
+            for each in first
+            if not each.lives() and each.key not in left
+        ]
+        return exited + [
+            ServiceProcess(
+                pid=pid, parent=entry.stat.parent, session=entry.stat.session, program=entry.process.name,
+                is_main=entry.process.key in mains, is_member=entry.process.key in orphans, was_left=entry.process.key in left,
+                has_pid_file=pid in named, has_crashed_child=entry.process.key in supervisors,
+                serves_fuse=entry.stat.parent not in living and serves_fuse(pid),
+            )
+            for pid, entry in living.items()
+        ]  # fmt: skip
 
     # ---- events ----------------------------------------------------------------------------------------------------------
 
@@ -250,6 +351,8 @@ class Services:
         is_restless = self._restless[service] >= RESTLESS  # a script that starts one program after the other
         self._lines[service] = tuple((each,) if is_restless else line_below(each) for each in first)
         self._watch.watch(service, dict.fromkeys(each for line in self._lines[service] for each in line), self.groups.of(service))
+        living = self._survey(service)
+        self._roots[service] = {entry.process: root_of(pid, living) for pid, entry in living.items()}
 
     def _ended(self, service: str, process: Process | None, has_crashed: bool) -> None:
         above = [line[: line.index(process)] for line in self._lines.get(service, ()) if process in line] if process else []

@@ -8,6 +8,7 @@ Bounds: 64 agents at a time, 256 KiB for a request, 15 s for it to arrive.
 
 from __future__ import annotations
 
+import contextlib
 import fcntl
 import os
 import queue
@@ -27,6 +28,7 @@ from quorate.core.volume_export.interface import notice_in, owner_in, successor_
 from quorate.host import clock, places
 from quorate.host.realtime import set_oom_score
 from quorate.host.services.groups import leave
+from quorate.host.services.survey import MACHINE_WIDE
 from quorate.host.sockets import listen
 from quorate.model.files import is_name
 from quorate.model.ids import SECOND
@@ -286,6 +288,8 @@ def _guard(directory: Path, writer: int) -> None:
     try:
         os.setsid()
         leave()  # it keeps the fronts of all volumes, and was started for the first
+        with contextlib.suppress(OSError):  # where there are no control groups, a stop spares it by this name
+            Path("/proc/self/comm").write_text(MACHINE_WIDE)
         null = os.open(os.devnull, os.O_RDWR)
         for descriptor in (0, 1, 2):
             os.dup2(null, descriptor)

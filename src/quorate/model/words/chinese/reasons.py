@@ -85,6 +85,7 @@ SENTENCES: Mapping[str, str] = {
     "not-executable": "它不可执行（chmod +x）",
     "no-bundle-key": "无法把密钥 {file} 交给容器：{why}",
     "no-ledger": "无法写入 {place}：{error}；没有该记录就不会开始任何操作",
+    "still-running": "代理报告未在运行，但它的以下进程仍在运行：{processes:row}",
     "not-stopped": "代理报告已停止，但以下进程无法结束：{processes:row}",
     "agent-late": "资源代理没有在 {time} 内完成",
     "agent-stays": "资源代理没有在 {time} 内完成，也无法终止：不知道它在做什么",

@@ -86,6 +86,7 @@ SENTENCES: Mapping[str, str] = {
     "not-executable": "it is not executable (chmod +x)",
     "no-bundle-key": "the container cannot be given its key {file}: {why}",
     "no-ledger": "cannot write {place}: {error}; without the ledger no action is begun",
+    "still-running": "the agent says that it is not running, but its processes are: {processes:row}",
     "not-stopped": "the agent says that it is stopped, but these could not be ended: {processes:row}",
     "agent-late": "Resource agent did not complete within {time}",
     "agent-stays": "Resource agent did not complete within {time}, and could not be ended: what it does is unknown",

@@ -1,0 +1,85 @@
+"""Decides which of the processes that survive an agent's stop belong to the service, and which were left running on purpose.
+
+The host kills the former and reports the latter. It collects the facts (`host/services/survey.py`); nothing here does I/O.
+docs/decisions/0304-what-a-stop-kills.md gives the reasons for each rule.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Mapping, Sequence
+
+import msgspec
+
+# Daemons that stock agents, or the commands that they call, start on demand for the whole machine.
+SHARED_DAEMONS = frozenset({
+    "rpcbind", "rpc.statd", "rpc.idmapd", "rpc.mountd", "rpc.gssd", "rpc.svcgssd", "sm-notify", "nfsdcld", "gssproxy", "blkmapd",
+    "iscsid", "iscsiuio", "tgtd", "multipathd", "mdmon", "dmeventd", "lvmetad", "lvmpolld", "zed",
+    "ssh", "ssh-agent", "gpg-agent", "dirmngr", "keyboxd", "scdaemon", "dbus-daemon", "dbus-launch", "epmd",
+    "conmon", "containerd-shim", "containerd-shim-runc-v2", "aardvark-dns", "slirp4netns", "pasta", "catatonit", "virtlogd", "virtlockd",
+    "sendmail", "postdrop", "exim4", "exim",
+})  # fmt: skip
+_INTERPRETER = re.compile(r"(python|pypy|perl|ruby|php|lua|tclsh|java|node|nodejs|dotnet|mono|beam\.smp|busybox|(ba|da|k|z|a)?sh)[\d.]*")
+
+
+class ServiceProcess(msgspec.Struct, frozen=True, kw_only=True):
+    """A process that a service has started, or one of its main processes that has exited."""
+
+    pid: int
+    parent: int = 1
+    session: int = 0  # 0 if it is not known
+    program: str = ""  # the name of its executable, without the directory
+    is_main: bool = False  # an action of the agent has left it running, and its parent is not part of the service
+    has_exited: bool = False  # only for a main process
+    is_member: bool = False  # it was seen below a main process that has exited, or this stop has begun to kill it
+    was_left: bool = False  # it has already been left running on purpose
+    has_pid_file: bool = False  # a pid file still names it
+    has_crashed_child: bool = False  # a process below it has crashed, and no monitor has succeeded since
+    serves_fuse: bool = False
+
+
+def service_pids(processes: Sequence[ServiceProcess], own_programs: Collection[str] = ()) -> frozenset[int]:
+    """Return the PIDs of the living processes that belong to the service. All other living processes were left on purpose.
+
+    `own_programs` are the names of the agent and of the files in the resource's parameters. A process shares the fate of its parent."""
+    living = {process.pid: process for process in processes if not process.has_exited}
+    exited = [process for process in processes if process.has_exited]
+    roots = [process for process in living.values() if process.parent not in living and not process.was_left]
+    mains = _own_mains([root for root in roots if root.is_main], own_programs, has_main_exited=bool(exited))
+    orphans = [root for root in roots if not root.is_main and _is_orphan_of(root, (*exited, *mains))]
+    own = {root.pid for root in (*mains, *orphans, *(root for root in roots if root.is_member))}
+    return frozenset(pid for pid in living if _root_pid(pid, living) in own)
+
+
+def _own_mains(mains: Sequence[ServiceProcess], own_programs: Collection[str], *, has_main_exited: bool) -> list[ServiceProcess]:
+    """Return the living main processes that are the service itself, and no helpers."""
+    named = [main for main in mains if main.program in own_programs and not _is_interpreter(main)]
+    evident = [main for main in mains if not main.has_pid_file and (main in named or (main.has_crashed_child and not _is_shared(main)))]
+    if evident or has_main_exited:
+        return evident
+    # The agent has stopped nothing, so it has lost track of the service.
+    return [main for main in named if not _is_shared(main)] or [main for main in mains if not (main.has_pid_file or _is_shared(main))]
+
+
+def _is_orphan_of(orphan: ServiceProcess, mains: Sequence[ServiceProcess]) -> bool:
+    """Return whether a process whose parent is gone descends from one of these main processes."""
+    if orphan.program and not _is_interpreter(orphan) and any(orphan.program == main.program for main in mains):
+        return True
+    is_attached = bool(orphan.session) and any(orphan.session == main.session for main in mains)
+    return is_attached and not _is_shared(orphan)
+
+
+def _is_shared(process: ServiceProcess) -> bool:
+    return process.program in SHARED_DAEMONS or process.serves_fuse
+
+
+def _is_interpreter(process: ServiceProcess) -> bool:
+    return _INTERPRETER.fullmatch(process.program) is not None
+
+
+def _root_pid(pid: int, living: Mapping[int, ServiceProcess]) -> int:
+    for _ in living:  # bounded, because a reused PID can make the parents a cycle
+        if living[pid].parent not in living:
+            break
+        pid = living[pid].parent
+    return pid

@@ -1,0 +1,128 @@
+"""Kills what is left of a service after its agent has reported a successful stop.
+
+`core/leftovers.py` decides which processes that is. This module decides when they get which signal.
+"""
+
+from __future__ import annotations
+
+import signal
+from collections.abc import Callable, Collection
+
+import msgspec
+
+from quorate.core.leftovers import ServiceProcess, service_pids
+from quorate.host import clock
+from quorate.model.ids import SECOND
+
+from .processes import Process, ProcessKey
+from .survey import USER_SWITCHES, LivingProcess, Survey
+
+GRACE_S = 0.2  # for what is just exiting by itself
+PATIENCE_S = 2.0  # between SIGTERM and SIGKILL for a process that has nothing to save
+TERM_SHARE = 2 / 3  # of the stop's remaining time, between SIGTERM and SIGKILL for all others
+POLL_S = 0.05
+POLL_S_MAX = 0.5
+LEAST_S = 1.0  # also after an agent that needed all its time, because a failed stop gets the node fenced
+NAMED_MAX = 10
+
+
+class Remains(msgspec.Struct, frozen=True, kw_only=True):
+    """The processes that were still running after an agent's stop."""
+
+    killed: tuple[Process, ...] = ()
+    surviving: tuple[Process, ...] = ()  # they belong to the service, and SIGKILL has not ended them
+    left: tuple[Process, ...] = ()  # on purpose
+
+
+class Clearing:
+    """Kills the remaining processes of one service, and calls `then` once.
+
+    `find` returns the service's processes, given those that were seen earlier. `describe` returns the facts about them.
+    `worker_programs` are those of main processes that had died before the stop."""
+
+    def __init__(
+        self,
+        later: Callable[[float, Callable[[], None]], object],
+        find: Callable[[Collection[Process]], Survey],
+        describe: Callable[[Survey], list[ServiceProcess]],
+        *,
+        own_programs: Collection[str],
+        worker_programs: Collection[str],
+        limit_s: float,
+        then: Callable[[Remains], None],
+    ) -> None:
+        self._later, self._find, self._describe, self._then = later, find, describe, then
+        self._own_programs, self._worker_programs = own_programs, worker_programs
+        self._began = clock.now()
+        self._limit = max(limit_s, LEAST_S)
+        self._own: dict[ProcessKey, Process] = {}
+        self._left: dict[ProcessKey, Process] = {}
+        self._found_at: dict[ProcessKey, float] = {}
+        self._terminated: set[Process] = set()
+        self._decided_at: float | None = None
+
+    def poll(self) -> None:
+        """Signal what is left of the service, and poll again until it is gone. Each round also finds what was forked meanwhile."""
+        living = self._find((*self._own.values(), *self._left.values()))
+        elapsed = (clock.now() - self._began) / SECOND
+        if living and self._decided_at is None:
+            if elapsed < GRACE_S or (elapsed < min(PATIENCE_S, self._limit / 4) and self._is_ambiguous(living)):
+                self._later(POLL_S, self.poll)
+                return
+            self._decided_at = elapsed
+        self._classify(living, elapsed)
+        own = [entry for entry in living.values() if entry.process.key in self._own]
+        if own and elapsed < max(self._limit, (self._decided_at or 0.0) + LEAST_S - GRACE_S):
+            parents = {entry.stat.parent for entry in own}
+            for entry in own:
+                self._signal(entry, elapsed, has_children=entry.process.pid in parents)
+            self._later(min(max(POLL_S, elapsed / 50), POLL_S_MAX, self._limit / 20), self.poll)
+            return
+        alive = {entry.process.key for entry in own}
+        self._then(Remains(
+            killed=tuple(process for key, process in self._own.items() if key not in alive),
+            surviving=tuple(entry.process for entry in own),
+            left=tuple(entry.process for entry in living.values() if entry.process.key in self._left),
+        ))  # fmt: skip
+
+    def _is_ambiguous(self, living: Survey) -> bool:
+        """Return whether several main processes live and none has exited. The agent may have signalled one without waiting for it."""
+        mains = [process for process in self._describe(living) if process.is_main]
+        return len(mains) > 1 and not any(main.has_exited for main in mains)
+
+    def _classify(self, living: Survey, elapsed: float) -> None:
+        """Judge the processes that are new. An earlier verdict stands, because killing one process changes the facts about the others."""
+        keys = {pid: entry.process.key for pid, entry in living.items()}
+        new = [pid for pid, key in keys.items() if key not in self._own and key not in self._left]
+        if not new:
+            return
+        processes = [
+            process if process.has_exited else msgspec.structs.replace(
+                process,
+                is_member=process.is_member or keys[process.pid] in self._own,
+                was_left=process.was_left or keys[process.pid] in self._left,
+            )
+            for process in self._describe(living)
+        ]  # fmt: skip
+        own = service_pids(processes, self._own_programs)
+        for pid in new:
+            (self._own if pid in own else self._left)[keys[pid]] = living[pid].process
+            self._found_at[keys[pid]] = elapsed
+
+    def _signal(self, entry: LivingProcess, elapsed: float, *, has_children: bool) -> None:
+        process, found_at = entry.process, self._found_at[entry.process.key]
+        is_newcomer = found_at != self._decided_at  # perhaps a step of the shutdown, such as a script that saves data
+        has_nothing_to_save = entry.stat.ignores_sigterm or process.program in self._worker_programs
+        if elapsed >= self._limit * TERM_SHARE or (has_nothing_to_save and elapsed >= found_at + PATIENCE_S):
+            process.send(signal.SIGKILL)
+        elif process.name in USER_SWITCHES and has_children:
+            return  # it exits with its child, and would answer SIGTERM by killing that child after two seconds
+        elif not (process in self._terminated or entry.stat.ignores_sigterm or (is_newcomer and elapsed < found_at + PATIENCE_S)):
+            self._terminated.add(process)
+            process.send(signal.SIGTERM)
+            process.send(signal.SIGCONT)
+
+
+def format_processes(processes: Collection[Process]) -> tuple[str, ...]:
+    """Name processes for people, as in "12 (nginx)". Of very many, only the first are named."""
+    return tuple(f"{process.pid} ({process.name or '?'})" for process in list(processes)[:NAMED_MAX])

@@ -1,0 +1,80 @@
+"""Keeps track of the processes that stops have left running on purpose, until they exit.
+
+They are stored in the run directory for the next manager of this boot. If that fails, it is tried again at each poll.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Iterable
+from pathlib import Path
+
+import msgspec
+
+from quorate import atomic_file
+from quorate.host.timers import Loop
+
+from .groups import Groups
+from .processes import Process
+from .survey import survey
+
+POLL_S = 2.0
+_STORED = msgspec.json.Decoder(dict[str, tuple[Process, ...]])
+
+
+class LeftRunning:
+    """The processes that were left running on this node, by service. `is_started` says whether a service has been started here again."""
+
+    def __init__(self, loop: Loop, file: Path, groups: Groups, is_started: Callable[[str], bool]) -> None:
+        self.roots: dict[str, tuple[Process, ...]] = {}  # those whose parent is not among them
+        self.on_change: Callable[[], None] = lambda: None
+        self._loop, self._file, self._groups, self._is_started = loop, file, groups, is_started
+        self._processes: dict[str, tuple[Process, ...]] = {}
+        self._stored: dict[str, tuple[Process, ...]] = {}
+        self._is_polling = False
+        self._is_closed = False
+
+    def load(self) -> None:
+        with contextlib.suppress(OSError, msgspec.MsgspecError):
+            self._stored = _STORED.decode(self._file.read_bytes())
+        self._processes = dict(self._stored)
+        self._refresh()
+
+    def of(self, service: str) -> tuple[Process, ...]:
+        return self._processes.get(service, ())
+
+    def record(self, service: str, processes: Iterable[Process]) -> None:
+        """Replace what is left running of a service."""
+        if (left := tuple(processes)) or service in self._processes:
+            self._processes[service] = left
+            self._refresh()
+
+    def close(self) -> None:
+        self._is_closed = True
+
+    def _poll(self) -> None:
+        self._is_polling = False
+        if not self._is_closed:
+            self._refresh()
+
+    def _refresh(self) -> None:
+        """Forget the processes that have exited, and add those that they have forked."""
+        roots = {}
+        for service, known in list(self._processes.items()):
+            if living := survey(self._groups, service, known, with_group=False):
+                self._processes[service] = tuple(entry.process for entry in living.values())
+                roots[service] = tuple(entry.process for _, entry in sorted(living.items()) if entry.stat.parent not in living)
+            else:
+                del self._processes[service]
+                if not self._is_started(service):
+                    self._groups.remove(service)
+        if roots != self._stored:
+            with contextlib.suppress(OSError):
+                atomic_file.write(self._file, msgspec.json.encode(roots), 0o600, durable=False)
+                self._stored = roots
+        if self._processes and not self._is_polling:
+            self._is_polling = True
+            self._loop.call_later(POLL_S, self._poll)
+        if roots != self.roots:
+            self.roots = roots
+            self.on_change()

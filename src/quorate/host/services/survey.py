@@ -1,0 +1,128 @@
+"""Finds the living processes of a service, and the facts about them by which `core/leftovers.py` judges them.
+
+Nothing here waits for a disk: it reads /proc and the pid files in /run, and enters no file system that is mounted below /run.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections import deque
+from collections.abc import Callable, Iterable, Mapping
+from pathlib import Path, PurePath
+
+import msgspec
+
+from .groups import PROCESSES_MAX, Groups
+from .processes import Process, ProcessStat, children, program_of, read_stat
+
+PID_DIRECTORY = "/run"
+MACHINE_WIDE = "quorate-fronts"  # the process name of the keeper of all volumes, which the first volume's agent starts
+USER_SWITCHES = frozenset({"su", "runuser"})
+_SKIPPED = frozenset({"udev", "systemd", "log", "containerd", "user"})  # large directories of /run without pid files of services
+_DEPTH_MAX = 3
+_ENTRIES_MAX = 5000
+_DESCRIPTORS_MAX = 64  # a FUSE daemon opens the device early
+
+
+class LivingProcess(msgspec.Struct, frozen=True):
+    """A process with its state at the time of a survey."""
+
+    process: Process
+    stat: ProcessStat
+
+
+Survey = Mapping[int, LivingProcess]  # by PID
+
+
+def survey(groups: Groups, service: str, known: Iterable[Process], *, with_group: bool = True) -> Survey:
+    """Return the processes in the service's control group, the known ones that live, and the descendants of both.
+
+    A process that has moved to another unit, container or login is managed by somebody else, and is not included."""
+    group = groups.of(service)
+    inside = f"/{group.parent.name}/{group.name}/" if group is not None else None
+    members = set(groups.processes(service))
+    managers = _control_group("self")
+
+    def is_at_home(pid: int) -> bool:
+        place = _control_group(pid)
+        if inside is None:
+            return place == managers or _is_login(place)
+        return inside in f"{place}/" or (_is_login(place) and place != managers)
+
+    waiting = deque(sorted(members) if with_group else ())
+    waiting += (process.pid for process in known if process.lives() and (process.pid in members or is_at_home(process.pid)))
+    living: dict[int, LivingProcess] = {}
+    while waiting and len(living) < PROCESSES_MAX:
+        pid = waiting.popleft()
+        if pid in living or (stat := read_stat(pid)) is None or stat.has_exited or stat.name == MACHINE_WIDE:
+            continue
+        living[pid] = LivingProcess(Process(pid, stat.began, program_of(pid)), stat)
+        waiting += (child for child in children(pid) if child in members or _follows_parent(child, pid))
+    return living
+
+
+def root_of(pid: int, living: Survey) -> Process:
+    """Return the highest ancestor of a process within a survey."""
+    for _ in living:
+        if living[pid].stat.parent not in living:
+            break
+        pid = living[pid].stat.parent
+    return living[pid].process
+
+
+def pids_in_pid_files(is_mount: Callable[[str], bool]) -> frozenset[int]:
+    """Return the PIDs that the pid files in /run contain."""
+    pids: set[int] = set()
+    directories, count = deque([(PID_DIRECTORY, 1)]), 0
+    while directories and count < _ENTRIES_MAX:
+        directory, depth = directories.popleft()
+        with contextlib.suppress(OSError), os.scandir(directory) as entries:
+            for entry in entries:
+                if (count := count + 1) > _ENTRIES_MAX:
+                    break
+                if entry.name in _SKIPPED or is_mount(entry.path):
+                    continue
+                if entry.is_dir(follow_symlinks=False) and depth < _DEPTH_MAX:
+                    directories.append((entry.path, depth + 1))
+                elif "pid" in entry.name.lower() and entry.is_file(follow_symlinks=False):
+                    pids.add(_read_pid(entry.path))
+    return frozenset(pids)
+
+
+def serves_fuse(pid: int) -> bool:
+    """Return whether a process has the FUSE device open."""
+    for descriptor in range(_DESCRIPTORS_MAX):
+        with contextlib.suppress(OSError):
+            if os.readlink(f"/proc/{pid}/fd/{descriptor}") == "/dev/fuse":
+                return True
+    return False
+
+
+def _read_pid(path: str) -> int:
+    """Return the number at the beginning of a file, or 0."""
+    try:
+        with open(os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW | os.O_CLOEXEC), "rb", buffering=0) as file:
+            return int((file.read(32) or b"").split()[0])
+    except (OSError, ValueError, IndexError):
+        return 0
+
+
+def _follows_parent(child: int, parent: int) -> bool:
+    """Return whether a child is part of its parent's service. `su` opens a login session for the service; `sshd` opens one for a user."""
+    place = _control_group(child)
+    if f"{place}/".startswith(f"{_control_group(parent)}/"):
+        return True
+    return _is_login(place) and PurePath(program_of(child)).name in (*USER_SWITCHES, "sudo")
+
+
+def _is_login(control_group: str) -> bool:
+    return PurePath(control_group).match("session-*.scope")
+
+
+def _control_group(process: int | str) -> str:
+    try:
+        lines = Path(f"/proc/{process}/cgroup").read_text(errors="replace").splitlines()
+    except OSError:
+        return ""
+    return next((line[3:] for line in lines if line.startswith("0::")), "")

@@ -1,0 +1,166 @@
+"""What a stop kills and what it leaves running, with real processes."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import signal
+import sys
+from pathlib import Path
+
+import pytest
+
+from quorate.host.services import clearing, known, left_running, survey
+from tests.waiting import come, until
+
+from .conftest import AgentRig, agent
+from .test_keeper import is_gone, needs_groups
+from .test_watching import Node, on_node
+
+pytestmark = needs_groups
+
+FUNCTIONS = """\
+run() { name=$1; shift; setsid "$@" </dev/null >/dev/null 2>&1 & echo $! >$name.pid; echo $! >$name
+        while grep -qz -e ^setsid$ -e "$0" /proc/$!/cmdline; do sleep 0.01; done; }
+has() { until test -s $1; do sleep 0.01; done; }
+end() { test -s $1.pid && kill $(cat $1.pid); rm -f $1.pid; }
+"""
+SHARED = "start) test -s helper || run helper sleep 600; run main sleep 600;; stop) end main;; monitor) test -s main.pid || exit 7;;"
+
+
+@pytest.fixture(autouse=True)
+def quickly(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(survey, "PID_DIRECTORY", str(rig.root))
+    for module, name in ((clearing, "GRACE_S"), (clearing, "PATIENCE_S"), (known, "SETTLED_S"), (left_running, "POLL_S")):
+        monkeypatch.setattr(module, name, 0.1)
+
+
+def start(rig: AgentRig, cases: str) -> None:
+    rig.ocf(f"{FUNCTIONS}case $1 in {cases} esac; exit 0")
+    assert rig.exited(agent("start")).rc == 0
+
+
+def pid(rig: AgentRig, name: str) -> int:
+    return int((rig.root / name).read_text())
+
+
+def crash(rig: AgentRig, name: str) -> None:
+    os.kill(pid(rig, name), signal.SIGKILL)
+    until(lambda: is_gone(pid(rig, name)))
+
+
+@pytest.mark.parametrize(("child", "has_crashed"), [("sleep 600", False), ("setsid sleep 600", False), ("sleep 600", True)])
+def test_the_child_of_a_wrapper_is_killed(rig: AgentRig, child: str, has_crashed: bool) -> None:
+    start(rig, f"start) run main sh -c '{child} & echo $! >child; wait'; has child;; stop) end main;;")
+    if has_crashed:
+        crash(rig, "main")
+    stopped = rig.exited(agent("stop"))
+    assert (stopped.rc, stopped.ended, stopped.left) == (0, (f"{pid(rig, 'child')} (sleep)",), ())
+    assert is_gone(pid(rig, "child"))
+
+
+def test_a_supervisor_that_ignores_sigterm_is_killed_with_its_new_child(rig: AgentRig) -> None:
+    loop = 'trap "" TERM; while :; do sleep 600 & echo $! >child; wait; done'
+    start(rig, f"start) run main sh -c '{loop}'; rm main.pid; has child;; stop) kill -9 $(cat child);;")
+    assert rig.exited(agent("stop")).rc == 0
+    assert is_gone(pid(rig, "main")) and is_gone(pid(rig, "child"))
+
+
+@pytest.mark.parametrize("trouble", ["none", "crash", "lost pid file", "lost record"])
+def test_the_service_is_stopped_and_its_shared_helper_is_not(rig: AgentRig, trouble: str) -> None:
+    start(rig, SHARED)
+    if trouble == "crash":
+        crash(rig, "main")
+    if trouble.startswith("lost"):
+        (rig.root / "main.pid").unlink()
+    else:
+        (rig.root / "helper.pid").unlink()  # the exit of the main process is evidence enough
+    if trouble == "lost record":
+        (rig.settings.run_directory / "services" / "r").unlink()
+    for _ in range(2):
+        stopped = rig.exited(agent("stop"))
+        assert (stopped.rc, stopped.left) == (0, (f"{pid(rig, 'helper')} (sleep)",))
+        assert is_gone(pid(rig, "main")) and not is_gone(pid(rig, "helper"))
+
+
+def test_a_daemon_for_the_whole_machine_is_left_running(rig: AgentRig) -> None:
+    shutil.copy(shutil.which("sleep") or "", rig.root / "rpcbind")
+    start(rig, "start) run helper ./rpcbind 600; rm helper.pid;;")
+    assert rig.exited(agent("stop")).left == (f"{pid(rig, 'helper')} (rpcbind)",)
+
+
+def test_a_database_gets_time_to_save_its_data(rig: AgentRig) -> None:
+    rig.program("database.py", (
+        "import signal, sys, time\n"
+        "signal.signal(signal.SIGTERM, lambda *_: (time.sleep(0.5), open('saved', 'w'), sys.exit()))\n"
+        "print(1, file=open('ready', 'w'), flush=True)\n"
+        "time.sleep(600)\n"
+    ))  # fmt: skip
+    start(rig, f"start) run main {sys.executable} database.py; rm main.pid; has ready;;")
+    assert rig.exited(agent("stop")).rc == 0
+    assert (rig.root / "saved").exists()
+
+
+def test_what_a_failed_start_has_left_is_killed(rig: AgentRig) -> None:
+    rig.ocf(f"{FUNCTIONS}case $1 in start) run main sleep 600; rm main.pid; exit 1;; esac")
+    assert rig.exited(agent("start")).rc == 1
+    assert rig.exited(agent("stop")).rc == 0 and is_gone(pid(rig, "main"))
+
+
+def test_what_a_demote_has_started_is_killed(rig: AgentRig) -> None:
+    start(rig, "start) run main sleep 600;; demote) end main; sleep 0.1; run main sleep 600; rm main.pid;;")
+    assert rig.exited(agent("demote")).rc == 0
+    assert rig.exited(agent("stop")).rc == 0 and is_gone(pid(rig, "main"))
+
+
+def test_a_probe_fails_while_the_service_lives_and_kills_nothing(rig: AgentRig) -> None:
+    start(rig, SHARED)
+    (rig.root / "main.pid").unlink()
+    probed = rig.exited(agent("monitor"))
+    assert (probed.rc, probed.reason.rpartition(": ")[2]) == (1, f"{pid(rig, 'main')} (sleep)")
+    assert not is_gone(pid(rig, "main"))
+    assert rig.exited(agent("stop")).rc == 0
+    assert rig.exited(agent("monitor")).rc == 7  # the helper contradicts nothing
+
+
+def test_a_new_resource_of_the_same_name_does_not_inherit_processes(rig: AgentRig) -> None:
+    start(rig, SHARED)
+    (rig.root / "main.pid").unlink()
+    assert rig.exited(agent("monitor", parameters={"other": "1"})).rc == 7
+    assert len(rig.exited(agent("stop")).left) == 2
+
+
+def test_a_helper_is_spared_after_the_service_was_restarted_by_hand(rig: AgentRig) -> None:
+    rig.ocf(f"{FUNCTIONS}case $1 in start) run helper sleep 600; rm helper.pid; run main sleep 600;; esac")
+
+    async def act(node: Node) -> None:
+        await node.starts()
+        node.kill("main")
+        await come(lambda: node.news)
+        assert (await node.does(agent("monitor", interval_ms=1000))).rc == 0  # the new process is in the administrator's session
+        assert (await node.does(agent("stop"))).left == (f"{pid(rig, 'helper')} (sleep)",)
+
+    on_node(rig, act)
+
+
+def test_what_is_left_running_is_known_to_the_next_manager_until_it_exits(rig: AgentRig) -> None:
+    start(rig, SHARED)
+    for operation in ("stop", "start", "stop"):
+        assert rig.exited(agent(operation)).rc == 0
+
+    async def act(node: Node) -> None:
+        left, changes = node.runner.services.left, []
+        left.on_change = lambda: changes.append(left.roots)
+        assert [process.pid for process in left.roots["r"]] == [pid(rig, "helper")]
+        node.kill("helper")
+        assert await come(lambda: changes) == [{}]
+
+    on_node(rig, act)
+
+
+def test_pid_files_are_not_read_from_other_file_systems_or_pipes(tmp_path: Path) -> None:
+    (tmp_path / "mounted").mkdir()
+    for name, text in (("a.pid", "11\n"), ("mounted/b.pid", "12\n"), ("c.pid", "\xff"), ("d.pid", ""), ("other", "13")):
+        (tmp_path / name).write_text(text)
+    os.mkfifo(tmp_path / "e.pid")
+    assert survey.pids_in_pid_files(lambda path: path.endswith("/mounted")) - {0} == {11}
