@@ -25,6 +25,7 @@ LONG = {
     "cluster/test_files_differ.py": "before_anything_was_agreed",
     "cluster/test_four_nodes.py": "years_behind",
     "cluster/test_full_disk.py": "full_disks",
+    "cluster/test_full_run_directory.py": "full_run",
     "cluster/test_history.py": "lost_change",
     "cluster/test_lab_command.py": "have_names",
     "cluster/test_lock_documented.py": "typed_before|power_cut|come_later",

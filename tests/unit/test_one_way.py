@@ -34,6 +34,7 @@ JOBS = {
             "atomic_file.py": "the way",
             "console/actions/changes.py": "keeps the new file open, to append to it without root's rights",
             "host/services/keeper_program.py": "runs apart, with the standard library alone",
+            "host/run_reserve.py": "renames a spare file when there is no room for a new one",
             "tools/server.py": "a socket",
             **dict.fromkeys(
                 (

@@ -10,7 +10,8 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import atomic_file, directories
+from quorate import directories
+from quorate.host import run_reserve
 from quorate.locations import config_path as config_path
 from quorate.model.settings import FILE_BYTES_MAX, Settings
 
@@ -136,7 +137,7 @@ def _is_ours(state: Path) -> bool:
 
 def save_facts(path: Path, data: bytes) -> None:
     """Write the file of facts, whole or not at all. Raises OSError."""
-    atomic_file.write(path, data, 0o600, durable=False)  # agents' parameters are in it
+    run_reserve.write(path, data, 0o600, recycles=True)  # agents' parameters are in it
 
 
 def load_facts(path: Path) -> bytes:

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 from quorate import atomic_file, directories
+from quorate.host import run_reserve
 from quorate.model.secrets import ALTERED, MARK, SECRETS_MAX, VALUE_BYTES_MAX, Secret, digest, problem_of
 from quorate.model.sentences import say, with_remedy
 from quorate.model.words import SaidError
@@ -86,8 +87,8 @@ class SecretStore:
         try:
             if max(_time(path), _time(gone)) >= secret.changed_at:
                 return False
-            directories.own(self.directory, 0o700)
-            directories.own(path.parent, 0o700)
+            run_reserve.with_room(path, lambda: directories.own(self.directory, 0o700))  # a remote node has them in its run directory
+            run_reserve.with_room(path, lambda: directories.own(path.parent, 0o700))
             if _time(path) < 0 and _time(gone) < 0 and sum(1 for _ in self.directory.glob("*/*")) > 2 * SECRETS_MAX:
                 full = say("secrets.too-many", most=SECRETS_MAX)
                 raise SecretError(with_remedy(full, say("secrets.delete-some", directory=str(self.directory))))
@@ -125,4 +126,4 @@ def _time(path: Path) -> int:
 
 
 def _write(path: Path, data: bytes, at: int) -> None:
-    atomic_file.write(path, data, 0o600, prepare=lambda descriptor: os.utime(descriptor, ns=(at, at)))
+    run_reserve.with_room(path, lambda: atomic_file.write(path, data, 0o600, prepare=lambda descriptor: os.utime(descriptor, ns=(at, at))))

@@ -16,6 +16,8 @@ from typing import Generic, TypeVar
 
 import msgspec
 
+from quorate.host import run_reserve
+
 SLOT_BYTES = 8192  # the terms of 32 nodes and 8 arbiters need less than 3,000
 _HEADER = struct.Struct("=IQI")  # checksum of all that follows, sequence number, length
 _CHECKSUM_BYTES = 4
@@ -40,9 +42,10 @@ class RecordWriter:
     """The writer's end. The constructor raises OSError."""
 
     def __init__(self, path: Path) -> None:
-        descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
+        descriptor = run_reserve.with_room(path, lambda: os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600))
         try:
-            os.posix_fallocate(descriptor, 0, 2 * SLOT_BYTES)  # a full file system must not end the writer later, by SIGBUS
+            # A full file system must not end the writer later, by SIGBUS.
+            run_reserve.with_room(path, lambda: os.posix_fallocate(descriptor, 0, 2 * SLOT_BYTES))
             self._memory = mmap.mmap(descriptor, 2 * SLOT_BYTES)
         finally:
             os.close(descriptor)

@@ -17,7 +17,7 @@ from collections.abc import Callable
 from pathlib import Path
 from types import FrameType
 
-from quorate import atomic_file
+from quorate.host import run_reserve
 from quorate.model.ids import MILLISECOND
 
 STAMP_EVERY_NS = 250 * MILLISECOND
@@ -35,7 +35,7 @@ class StampWriter:
 
     def __init__(self, path: Path, now: int) -> None:
         stamp = _LAYOUT.pack(_MAGIC, now, os.getpid(), 0).ljust(_BYTES, b"\0")
-        atomic_file.write(path, stamp, 0o600, durable=False)  # it says who is in the cluster
+        run_reserve.write(path, stamp, 0o600)  # it says who is in the cluster
         with open(path, "r+b") as file:
             self._memory = mmap.mmap(file.fileno(), _BYTES)
 

@@ -26,7 +26,7 @@ from quorate.core.store import claims
 from quorate.core.store import effects as fx
 from quorate.core.store import events as ev
 from quorate.core.store.machine import TICK_NS, Store
-from quorate.host import clock, places, unprivileged
+from quorate.host import clock, places, run_reserve, unprivileged
 from quorate.host.log import Log
 from quorate.host.sockets import listen, listen_for_group
 from quorate.host.sockets.credentials import peer_of
@@ -234,7 +234,7 @@ class StoreService:
         if mark is None:
             self._mark.unlink(missing_ok=True)
         else:
-            atomic_file.write(self._mark, msgspec.msgpack.encode(mark), 0o600, durable=False)
+            run_reserve.write(self._mark, msgspec.msgpack.encode(mark), 0o600, recycles=True)
 
     # ---- programs of this node ---------------------------------------------------------------------------------------
 

@@ -72,6 +72,27 @@ def test_a_killed_managers_actions_are_ended_and_services_are_not(tmp_path: Path
         os.kill(service, signal.SIGKILL)
 
 
+def test_an_action_without_an_entry_is_killed_too_and_its_services_are_not(tmp_path: Path) -> None:
+    program = tmp_path / "ocf/resource.d/t/x"
+    program.parent.mkdir(parents=True)
+    subshell = "set -m; (while :; do sleep 1; done) >/dev/null 2>&1 & echo $! >subshell; set +m\nsetsid"
+    program.write_text(AGENT.replace("/bin/sh", "/bin/bash").replace("setsid", subshell))
+    program.chmod(0o755)
+    (tmp_path / "run").mkdir()
+    (tmp_path / "run/ledger").write_text("")  # no entry can be made below a file
+    assert subprocess.run([sys.executable, "-c", MANAGER, str(tmp_path)], timeout=PATIENCE_SECONDS).returncode == -signal.SIGKILL
+    agent, child, *services = (pid_in(tmp_path / name) for name in ("agent", "child", "service", "subshell"))
+    try:
+        assert Ledger(tmp_path / "other-node/ledger").end_orphans() == [] and is_alive(agent)
+        outcomes = {orphan.key: (orphan.outcome, orphan.what) for orphan in Ledger(tmp_path / "run/ledger").end_orphans()}
+        assert outcomes["start"] == ("ended", f"{program} start")
+        until(lambda: not is_alive(agent) and not is_alive(child))
+        assert all(map(is_alive, services))
+    finally:
+        for pid in filter(is_alive, (agent, child, *services)):
+            os.kill(pid, signal.SIGKILL)
+
+
 def entry(ledger: Ledger, text: str) -> None:
     ledger.directory.mkdir(parents=True, exist_ok=True)
     (ledger.directory / "1-1-1").write_text(text)
@@ -137,6 +158,7 @@ def test_a_mount_that_hangs_survives_the_first_process_of_its_action(tmp_path: P
 def test_keys_with_tabs_and_lines_stay_one_entry(tmp_path: Path) -> None:
     ledger = Ledger(tmp_path)
     path, mark = ledger.begin("a\tb\nc", "x start")
+    assert path is not None
     fields = path.read_text().splitlines()[0].split("\t")
     assert fields == ["a b c", boot_id(), mark, "x start"]
     ledger.end(path)

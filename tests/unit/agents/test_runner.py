@@ -170,7 +170,7 @@ def test_many_at_once_each_answered_once(rig: AgentRig) -> None:
     assert all(isinstance(answer, ev.AgentExited) and answer.rc == int(answer.key) for answer in answers)
 
 
-def test_no_ledger_no_action(rig: AgentRig) -> None:
+def test_an_action_runs_although_the_ledger_cannot_be_written(rig: AgentRig) -> None:
     rig.ocf("touch ran")
 
     def ruin(runner: AgentRunner) -> None:
@@ -183,8 +183,8 @@ def test_no_ledger_no_action(rig: AgentRig) -> None:
         exited = rig.run(after=ruin, answers=1)[0]
     finally:
         (rig.root / "run/ledger").unlink()
-    assert isinstance(exited, ev.AgentExited) and exited.rc == 1 and "without the ledger" in exited.reason
-    assert not (rig.root / "ran").exists()
+    assert isinstance(exited, ev.AgentExited) and exited.rc == 0
+    assert (rig.root / "ran").exists()
 
 
 # ---- fence agents -----------------------------------------------------------------------------------------------

@@ -15,6 +15,7 @@ from quorate.model.cib.status import get_attribute
 from quorate.model.messages import protocol
 from quorate.model.sentences import Said, halves, say, with_remedy
 from quorate.model.state.history import LOST
+from quorate.model.state.run_directory import is_nearly_full
 from quorate.model.words import LANGUAGES, has_words, in_words, problem_and_remedy
 
 from .facts import Facts, MachineProblem, Running
@@ -341,6 +342,14 @@ def time_zones(facts: Facts) -> Iterator[Finding]:
 LOW_BYTES = 200_000_000
 FULL_PERCENT = 95
 DISK_FULL = "disk-full"
+
+
+def problem_of_run_directory(directory: str, free: int, total: int, free_inodes: int, total_inodes: int) -> MachineProblem | None:
+    """Return the problem that the run directory is nearly out of bytes or inodes, or None if it has enough of both."""
+    if not is_nearly_full(free, total, free_inodes, total_inodes):
+        return None
+    what = say("doctor.run-directory-full", directory=directory, kilobytes=free // 1024, inodes=free_inodes)
+    return MachineProblem(fatal=False, place=directory, said=with_remedy(what, say("doctor.free-room")), code=DISK_FULL)
 
 
 def problem_of_room(directory: str, free: int, total: int) -> MachineProblem | None:

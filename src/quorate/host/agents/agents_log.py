@@ -11,6 +11,8 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import ctypes
+import errno
 import os
 import re
 import shutil
@@ -23,6 +25,10 @@ from .process import Exit, RunningProcess, SpawnError
 
 VARIABLE = "HA_DEBUGLOG"
 BYTES_MAX = 1024 * 1024  # of the file; looked at before each action
+AHEAD_BYTES = 256 * 1024  # allocated behind the end of the file before each action
+_KEEP_SIZE = 1  # FALLOC_FL_KEEP_SIZE
+_LIBC = ctypes.CDLL(None, use_errno=True)
+_fallocate = getattr(_LIBC, "fallocate64", None) or _LIBC.fallocate
 READ_BYTES_MAX = 16 * 1024  # of what was written during an action, the last
 # "nginx(web)[12]:", a tab, "Dec 23 00:00:00 ERROR: text". Neither a program nor a resource has a bracket in its name: with any text there,
 # a long line of brackets would hold up the manager for minutes.
@@ -53,6 +59,27 @@ class AgentsLog:
         except OSError:
             pass  # nothing can be read there later, either
         return 0
+
+    def without_if_full(self, environment: Mapping[str, str]) -> Mapping[str, str]:
+        """Return an agent's environment, without this log if it has no room. `ocf_log` fails when it cannot append, and so does an agent
+        whose action ends with it."""
+        if VARIABLE not in environment or self._allocate_ahead():
+            return environment
+        return {name: value for name, value in environment.items() if name != VARIABLE}
+
+    def _allocate_ahead(self) -> bool:
+        """Allocate room for the next lines, so that a file system that fills up during an action cannot refuse them."""
+        try:
+            with open(os.open(self.path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o600), "wb") as file:
+                size = os.fstat(file.fileno()).st_size
+                if _fallocate(file.fileno(), _KEEP_SIZE, ctypes.c_int64(size), ctypes.c_int64(AHEAD_BYTES)) == 0:
+                    return True
+                if ctypes.get_errno() != errno.EOPNOTSUPP:
+                    return False
+                room = os.fstatvfs(file.fileno())
+                return not room.f_blocks or room.f_bavail * room.f_frsize >= AHEAD_BYTES
+        except OSError:
+            return False
 
     def complaints(self, begun: int, resource: str, *, late: bool) -> str:
         """What agents of the resource have logged as errors and warnings since `begun`, a line for each: "ERROR: text". `late`: if there is

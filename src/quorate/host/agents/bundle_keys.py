@@ -10,8 +10,9 @@ import contextlib
 from collections.abc import Callable
 from pathlib import Path
 
-from quorate import atomic_file, directories
+from quorate import directories
 from quorate.core.effects import RunAgent
+from quorate.host import run_reserve
 from quorate.model.cib import bundles
 from quorate.model.sentences import say
 from quorate.model.words import SaidError
@@ -25,8 +26,9 @@ class NoBundleKey(SaidError):
     """The container must not start: nobody could connect to it."""
 
 
-def prepare(effect: RunAgent, key_of: KeyOf | None, directory: Path = Path(bundles.KEYS)) -> None:
-    """Write the key of a bundle's node at a start, and remove it at a stop. Called before any action of an agent. Raises NoBundleKey."""
+def prepare(effect: RunAgent, key_of: KeyOf | None, directory: Path = Path(bundles.KEYS), run: Path | None = None) -> None:
+    """Write the key of a bundle's node at a start, and remove it at a stop. Called before any action of an agent. Raises NoBundleKey.
+    `run` is the run directory, whose reserve is used if there is no room."""
     node = effect.meta.get(bundles.NODE, "")
     if not node or "/" in node or key_of is None:
         return
@@ -36,8 +38,8 @@ def prepare(effect: RunAgent, key_of: KeyOf | None, directory: Path = Path(bundl
             file.unlink()
     elif effect.operation == "start":
         try:
-            directories.own(directory, 0o700)
-            atomic_file.write(file, key_of(effect.resource, node).encode(), 0o600, durable=False)
+            run_reserve.with_room((run or directory) / file.name, lambda: directories.own(directory, 0o700))
+            run_reserve.write(file, key_of(effect.resource, node).encode(), 0o600, run=run)
         except OSError as error:
             raise NoBundleKey(say("reasons.no-bundle-key", file=str(file), why=error.strerror or "")) from None
         except SaidError as error:

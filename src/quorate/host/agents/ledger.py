@@ -4,12 +4,17 @@ A manager that comes back ends what its predecessor left in the middle of an act
 that an agent started and left running, and never a stranger who got the same number (the start time tells).
 Files: RUN_DIR/ledger/NUMBER, fields separated by tabs; a second line is added once the process exists. They need no
 fsync: they are about processes, which no more outlive the machine than files in /run do.
+
+An action whose entry cannot be written runs all the same. Its mark then holds what the entry would, and the next manager finds the agent
+by that mark in /proc.
 """
 
 from __future__ import annotations
 
+import contextlib
 import os
 import time
+from collections.abc import Iterator
 from pathlib import Path
 
 import msgspec
@@ -20,6 +25,7 @@ from .process import acts, kill_group
 
 MARK = "QUORATE_ACTION"  # environment variable by which a process is found whose number is not in the ledger yet
 END_GRACE_S = 5.0
+_FORKED_WITHOUT_EXEC = 0x40  # PF_FORKNOEXEC, in the flags of /proc/PID/stat
 
 
 class Orphan(msgspec.Struct, frozen=True, kw_only=True):
@@ -38,33 +44,40 @@ class Ledger:
         self._number = 0
         self._prefix = f"{os.getpid()}-{time.clock_gettime_ns(time.CLOCK_BOOTTIME)}"
 
-    def begin(self, key: str, what: str) -> tuple[Path, str]:
-        """Enter an action before its agent is executed. Return the entry's path, and the mark for its environment. May raise OSError."""
+    def begin(self, key: str, what: str) -> tuple[Path | None, str]:
+        """Enter an action before its agent is executed. Return the entry's path, and the mark for its environment.
+
+        The path is None if the entry cannot be written. The agent must then be a new process, so that /proc shows its mark."""
         self._number += 1
         name = f"{self._prefix}-{self._number}"
         path = self.directory / name
         text = "\t".join((_plain(key), self._boot_id, name, _plain(what))) + "\n"
         try:
+            directories.make(self.directory, 0o700)
             _write(path, text)
-        except FileNotFoundError:
-            directories.own(self.directory, 0o700)
-            _write(path, text)
+        except OSError:
+            self.end(path)
+            return None, "\t".join((_plain(str(self.directory)), name, _plain(key), _plain(what)))
         return path, name
 
-    def spawned(self, path: Path, pid: int) -> None:
-        with open(path, "a", encoding="utf-8") as file:
-            file.write(f"{pid}\t{start_time(pid) or 0}\n")
+    def spawned(self, path: Path | None, pid: int) -> None:
+        """Add the agent's process to its entry. If that fails, the next manager finds the process by its mark."""
+        if path is not None:
+            with contextlib.suppress(OSError), open(path, "a", encoding="utf-8") as file:
+                file.write(f"{pid}\t{start_time(pid) or 0}\n")
 
-    def end(self, path: Path) -> None:
-        path.unlink(missing_ok=True)
+    def end(self, path: Path | None) -> None:
+        """Remove an entry. One that cannot be removed does no harm: the next manager finds that its process is gone."""
+        if path is not None:
+            with contextlib.suppress(OSError):
+                path.unlink()
 
     def end_orphans(self) -> list[Orphan]:
         """End every action of a previous manager that is still under way. Waits for their end, END_GRACE_S at most."""
         orphans: list[Orphan] = []
         waiting: list[tuple[str, str, int, int]] = []
         entries = [path for path in sorted(self.directory.glob("*")) if not path.name.startswith(self._prefix)]
-        for path in entries:
-            found = self._running(path)
+        for found in (*map(self._running, entries), *self._unrecorded()):
             if found is not None:
                 key, what, pid, started = found
                 if pid and is_same_process(pid, started):
@@ -83,6 +96,21 @@ class Ledger:
         for path in entries:
             self.end(path)
         return orphans
+
+    def _unrecorded(self) -> Iterator[tuple[str, str, int, int]]:
+        """Yield (key, what, pid, start time) of the agents that a previous manager has run without an entry."""
+        wanted = os.fsencode(f"{MARK}={_plain(str(self.directory))}\t")
+        for pid in (int(name) for name in os.listdir("/proc") if name.isdigit()):
+            try:
+                if not _may_be_agent(pid):
+                    continue
+                environment = Path(f"/proc/{pid}/environ").read_bytes().split(b"\0")
+                command = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
+            except OSError:
+                continue  # it has exited, or belongs to another user
+            fields = next((os.fsdecode(variable).split("\t")[1:] for variable in environment if variable.startswith(wanted)), [])
+            if len(fields) == 3 and not fields[0].startswith(self._prefix) and os.fsencode(fields[2].rpartition(" ")[0]) in command:
+                yield fields[1], fields[2], pid, start_time(pid) or 0
 
     def _running(self, path: Path) -> tuple[str, str, int, int] | None:
         """Read an entry as (key, what, pid, start time); None for one of an earlier boot or without meaning."""
@@ -116,12 +144,18 @@ def find_marked(mark: str, what: str) -> int:
     return 0
 
 
+def _may_be_agent(pid: int) -> bool:
+    """Return whether a process looks as a manager spawns it. Services inherit the mark, but a daemon leads a session or no group at all,
+    and a subshell of the agent has executed no program. Raises OSError."""
+    fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
+    group, session, flags = int(fields[2]), int(fields[3]), int(fields[6])
+    return group == pid and session != pid and not flags & _FORKED_WITHOUT_EXEC
+
+
 def _write(path: Path, text: str) -> None:
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
-    try:
-        os.write(descriptor, text.encode())
-    finally:
-        os.close(descriptor)
+    with open(descriptor, "wb") as file:
+        file.write(text.encode())
 
 
 def _plain(text: str) -> str:

@@ -7,6 +7,7 @@ after all), every LoadMetadata by one MetadataLoaded, and never from inside the 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import os
 import time
 from collections.abc import Callable, Mapping, Sequence
@@ -97,11 +98,13 @@ class AgentRunner:
     def prepare(self) -> list[Orphan]:
         """Prepare for the first action: make the directories that agents expect, and end what a previous manager left."""
         keep_descriptors_private()
-        directories.own(self.ledger.directory, 0o700)
+        with contextlib.suppress(OSError):  # actions then run without entries
+            directories.own(self.ledger.directory, 0o700)
         self.services.prepare()
         self._log.prepare()
         if os.geteuid() == 0 and not AGENT_RESOURCES.exists():
-            directories.own(AGENT_RESOURCES, 0o1755)
+            with contextlib.suppress(OSError):  # an agent that needs it says so
+                directories.own(AGENT_RESOURCES, 0o1755)
         return self.ledger.end_orphans()
 
     def perform(self, effect: fx.RunAgent | fx.RunFenceAgent | fx.KillAgent | fx.LoadMetadata) -> None:
@@ -130,7 +133,7 @@ class AgentRunner:
                 return
             shown = effect.parameters
             effect = self._revealed(effect)
-            bundle_keys.prepare(effect, self.settings.bundle_key)
+            bundle_keys.prepare(effect, self.settings.bundle_key, run=self.settings.run_directory)
             if agent_class == "systemd":
                 self._run_unit(effect)
                 return
@@ -281,13 +284,7 @@ class AgentRunner:
         service = action.resource if action is not None else ""
         definition = ServiceDefinition.of(action.agent, action.parameters) if action is not None else ServiceDefinition.of("", {})
         wall = int(time.time())
-        try:
-            entry, mark = self.ledger.begin(key, f"{plan.argv[0]} {operation}")
-        except OSError as error:
-            place = self.ledger.directory
-            said = say("reasons.no-ledger", place=str(place), error=error.strerror or "")
-            self._answer(ev.AgentExited(key=key, rc=OCF_ERROR, started_at=wall, **_own(SaidError(said))))
-            return
+        entry, mark = self.ledger.begin(key, f"{plan.argv[0]} {operation}")
 
         if service and operation == "stop":
             self.services.stops(service)
@@ -316,13 +313,14 @@ class AgentRunner:
             self.ledger.end(entry)
             self._deliver(ev.AgentExited(key=key, rc=OCF_ERROR, killed=True))
 
-        environment = {**plan.environment, MARK: mark}
+        environment = {**self._log.without_if_full(plan.environment), MARK: mark}
         watch: dict[str, Any] = {"timeout_s": timeout_ms / 1000, "on_exit": ended, "on_gone": gone}
         watch["on_spawned"] = lambda pid: self.ledger.spawned(entry, pid)
         try:
             brings = bool(service) and operation in BRINGING
             group = self.services.begun(service, definition) if brings else ""
-            resident = self._residents.run(Path(plan.argv[0]), operation, environment, group, **watch) if plan.may_stay else None
+            may_stay = plan.may_stay and entry is not None  # without an entry, only a new process can be found again
+            resident = self._residents.run(Path(plan.argv[0]), operation, environment, group, **watch) if may_stay else None
             argv = self.services.kept(service, group, plan.argv) if brings and resident is None else list(plan.argv)
             self._running[key] = resident or RunningProcess(
                 self._loop, argv, environment,

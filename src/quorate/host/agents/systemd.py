@@ -92,6 +92,7 @@ class Systemd:
         self._written, self._read = 0, 0  # changes of unit files, and those that systemd has read
         self._reading = asyncio.Lock()
         self._later: set[asyncio.Task[None]] = set()
+        self.unwritten: set[Path] = set()  # overrides of started units for which there was no room
         self._lingering: dict[Path, asyncio.TimerHandle] = {}  # overrides that are to be removed
 
     def operation(self, agent: str, operation: str) -> UnitOperation:
@@ -210,6 +211,8 @@ class UnitOperation:
             state = await self._next(state)
         if state.is_absent:
             return self._missing()
+        if self._override in self._systemd.unwritten and not state.is_stopped and self._write_override():
+            self._systemd.read_units_later(self)
         return (OCF_NOT_RUNNING, self._why_stopped(state), False) if state.is_stopped else (OCF_OK, "", False)
 
     async def _start(self) -> Done:
@@ -233,7 +236,7 @@ class UnitOperation:
         return OCF_ERROR, self._why_not_started(state, self._systemd.bus.job_result(job)), False
 
     def _write_override(self) -> bool:
-        """Write the unit's override file. False: it is there already."""
+        """Write the unit's override file. False: it is there already, or cannot be written."""
         text = OVERRIDE + (OVERRIDE_OF_SERVICE if self.unit.endswith(SERVICE) else "")  # of a timer systemd would complain
         data = text.format(agent=self.agent).encode()
         with contextlib.suppress(OSError):
@@ -242,11 +245,14 @@ class UnitOperation:
         try:
             self._override.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
             self._override.write_bytes(data)
-        except OSError as error:
-            raise SystemdError(f"cannot write {self._override}: {error.strerror}") from error
+        except OSError:  # the unit runs without it, and each monitor tries again
+            self._systemd.unwritten.add(self._override)
+            return False
+        self._systemd.unwritten.discard(self._override)
         return True
 
     async def _stop(self) -> Done:
+        self._systemd.unwritten.discard(self._override)
         remove = self._systemd.remove_override if await self._until_stopped() else self._systemd.remove_override_later
         remove(self, self._override)
         return OCF_OK, "", False

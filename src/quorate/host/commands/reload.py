@@ -91,7 +91,8 @@ def _carry_out(run: Path, process: int) -> tuple[str, ...]:
     try:
         reloading.ask(run, reloading.ReloadRequest(request, sys.executable, takes_sockets=True))
     except OSError as error:
-        raise ReloadFailed(f"{run}: cannot be written: {error.strerror}; run as root") from None
+        remedy = "run as root" if isinstance(error, PermissionError) else "nothing has changed; free some space there"
+        raise ReloadFailed(f"{run}: cannot be written: {error.strerror}; {remedy}") from None
     step, since, has_begun = "", clock.now(), False
     while clock.now() < since + _STEP_NS:
         told = reloading.told(run)

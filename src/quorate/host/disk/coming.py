@@ -12,7 +12,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import atomic_file
+from quorate.host import run_reserve
 from quorate.model.arbiters import Arbiter
 
 _DECODER = msgspec.msgpack.Decoder(tuple[Arbiter, ...])
@@ -35,7 +35,7 @@ def note(run_dir: Path, arbiter: Arbiter) -> None:
     known = noted(run_dir)
     if arbiter not in known:
         others = tuple(each for each in known if each.name != arbiter.name)
-        atomic_file.write(place_of(run_dir), msgspec.msgpack.encode((*others, arbiter)), 0o600, durable=False)
+        run_reserve.write(place_of(run_dir), msgspec.msgpack.encode((*others, arbiter)), 0o600)
 
 
 def forget(run_dir: Path) -> None:

@@ -31,7 +31,7 @@ import msgspec
 
 from quorate import frames
 from quorate.core.arbitration import disk, disk_format, disk_timing
-from quorate.host import clock, keys, places, realtime, sockets
+from quorate.host import clock, keys, places, realtime, run_reserve, sockets
 from quorate.host.ending import COMMAND_MS, at_once, end_node
 from quorate.host.kept_settings import node_settings
 from quorate.host.log import Log
@@ -161,7 +161,8 @@ class DiskService:
         self._thread.put(_OPENED, lambda: open_disk(self._device, self._settings.cluster, self._keys))
 
     def _take_turn(self, header: disk_format.Header) -> bool:
-        lock = os.open(lock_of(self._run_dir, header), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        path = lock_of(self._run_dir, header)
+        lock = run_reserve.with_room(path, lambda: os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600))
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:

@@ -59,6 +59,7 @@ from .inbox import Inbox, of_remote
 from .link_watch import LinkWatch, Troubles
 from .own_attributes import DiskGuardLook, LocalCheck, LossLook, UsageLook, WatchdogLook
 from .recorder import Recorder
+from .run_directory import RunDirectoryCheck
 from .scheduler_client import KilledInputs, SchedulerClient
 from .storage import Storage, StorageError
 from .writer import History, StateStore, Writer
@@ -124,6 +125,7 @@ class Daemon:
         self._alarm_at = 0
         self._view = 0  # the members of the view, a bit for each node in the order of the settings
         self._facts_file = where.run / "manager.facts"
+        self._unsaved_facts: bytes | None = None
         self._troubles = Troubles()
         self._tried = FencingRecord(where.state)
         self._stamp = StampWriter(where.stamp, clock.now())
@@ -147,8 +149,10 @@ class Daemon:
         self._disk_guard = DiskGuardLook(self.post)
         self._feeder = FeederClient(where, self.post)
         self._watchdog = WatchdogLook(where.run, self.post) if chosen.watchdog.device else None
+        self._run_directory = RunDirectoryCheck(where.run, self.post, log.write)
         self._looks: tuple[LocalCheck, ...] = (
             *looks,
+            self._run_directory,
             self._losses,
             self._disk_guard,
             *((self._watchdog,) if self._watchdog is not None else ()),
@@ -447,10 +451,15 @@ class Daemon:
             self._log.write("warning", "storage-failed", text)
 
     def _save_facts(self, data: bytes) -> None:
+        """Write the restart facts. If that fails, each beat tries again, because the core sends them only when they change."""
         try:
             places.save_facts(self._facts_file, data)
         except OSError as error:
-            self._tell("error", "storage-failed", {"what": "What a restart must know", "error": str(error.strerror)})
+            if self._unsaved_facts is None:
+                self._tell("error", "storage-failed", {"what": "What a restart must know", "error": str(error.strerror)})
+            self._unsaved_facts = data
+        else:
+            self._unsaved_facts = None
 
     # ---- time ---------------------------------------------------------------------------------------------------
 
@@ -490,6 +499,9 @@ class Daemon:
         self._feeder.poll()
         self._disk_guard.look(now)
         self._losses.look(now)
+        self._run_directory.check(now)
+        if self._unsaved_facts is not None:
+            self._save_facts(self._unsaved_facts)
         if self._meeting.until and now >= self._meeting.until:
             for event in self._meeting.over():
                 self._hear(event)

@@ -1,4 +1,5 @@
-"""Room that is kept back for the day on which the disk is full: a file that holds blocks and gives them up bit by bit.
+"""Room that is kept back for the day on which the disk is full: a file that holds blocks and gives them up bit by bit. Empty files beside
+it hold inodes.
 
 What fills a disk (logs, dumps) fills it on all nodes at about the same time, and a node that cannot store a change or a
 promise must leave. The little that a cluster has to store to serve on, and to take over, fits here.
@@ -8,10 +9,12 @@ Not decided here: what is written with the room (`storage`), and whom to tell.
 
 from __future__ import annotations
 
+import contextlib
 import os
 from pathlib import Path
 
 SIZE = 8 * 1024 * 1024  # some thousand changes, or a few whole configurations of a large cluster
+_INODES = 16  # a file that is replaced gives its own back
 _STEP = 128 * 1024  # given up at a time: whoever fills the disk takes what is free, too
 
 
@@ -23,6 +26,8 @@ class Reserve:
         self._path = directory / "reserve"
         self._size = size
         self._held = 0
+        self._inodes = [directory / f".reserve-{number}" for number in range(_INODES if size else 0)]
+        self._has_all_inodes = False
 
     @property
     def is_whole(self) -> bool:
@@ -30,6 +35,7 @@ class Reserve:
 
     def fill(self) -> None:
         """Make it whole if as much again would still be free."""
+        self._fill_inodes()
         if self.is_whole:
             return
         try:
@@ -51,8 +57,31 @@ class Reserve:
         finally:
             os.close(descriptor)
 
+    def _fill_inodes(self) -> None:
+        if self._has_all_inodes:
+            return
+        with contextlib.suppress(OSError):
+            room = os.statvfs(self._path.parent)
+            if not room.f_files or room.f_ffree >= 2 * _INODES:
+                for path in self._inodes:
+                    path.touch(0o600)
+                self._has_all_inodes = True
+
+    def _give_inode(self) -> bool:
+        """Free an inode if that is what the file system lacks. Return whether one was freed."""
+        with contextlib.suppress(OSError):
+            room = os.statvfs(self._path.parent)
+            if (room.f_files and not room.f_ffree) or not self._held:  # an exhausted quota does not show in these figures
+                for path in filter(Path.exists, self._inodes):
+                    path.unlink()
+                    self._has_all_inodes = False
+                    return True
+        return False
+
     def give(self) -> bool:
         """Free a part of it. False: there is nothing left."""
+        if self._give_inode():
+            return True
         if not self._held:
             return False
         less = max(0, self._held - _STEP)

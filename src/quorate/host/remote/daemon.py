@@ -23,7 +23,7 @@ from quorate.core import effects, events
 from quorate.core.remotes import RemoteNode
 from quorate.core.remotes.hosts import port_of
 from quorate.core.remotes.node import LetRemoteStop, Out, Say
-from quorate.host import clock, places
+from quorate.host import clock, places, run_reserve
 from quorate.host.agents import AgentRunner, AgentSettings, bundle_keys
 from quorate.host.ipc import IpcServer
 from quorate.host.keys import read_private
@@ -198,6 +198,7 @@ class Daemon:
     def _save_facts(self, data: bytes) -> None:
         try:
             places.save_facts(self._facts_file, data)
+            run_reserve.fill(self._facts_file.parent)
         except OSError as error:
             self._log.write("error", "storage-failed", {"what": "What a restart must know", "error": str(error.strerror)})
 
@@ -350,6 +351,7 @@ def run(key_file: str, address: str | None, port: int, run_dir: str, log_file: s
     try:
         key = load_key(Path(key_file))
         directories.own(run, 0o755)
+        run_reserve.fill(run)
         if given:
             key_file = str(container.own_key(remote_key.render(key), run))
         if is_in_use(run / SOCKET):

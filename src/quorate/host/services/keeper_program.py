@@ -124,8 +124,11 @@ def record(path: str, text: dict[str, object]) -> None:
         with open(os.open(beside, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600), "w") as file:
             json.dump(text, file)
         os.replace(beside, path)
-    except OSError as error:
-        print(f"{path}: cannot be written: {error.strerror}; the processes of the service are not known", file=sys.stderr)
+    except OSError:  # the manager then looks into the group; a message here would pass for the agent's
+        try:
+            os.unlink(beside)
+        except OSError:
+            pass
 
 
 def end_as(code: int) -> None:

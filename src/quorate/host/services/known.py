@@ -19,6 +19,7 @@ import msgspec
 from quorate import atomic_file, directories
 from quorate.core.events import ServiceNews
 from quorate.core.leftovers import ServiceProcess, service_pids
+from quorate.host import run_reserve
 from quorate.host.timers import Loop
 from quorate.model import python
 
@@ -102,18 +103,20 @@ class Services:
 
     def prepare(self) -> None:
         """The keeper is run from a copy, which an upgrade of the package does not replace under this manager. Without room for it, agents
-        run without a keeper. May raise OSError."""
-        directories.own(self._directory, 0o700)
+        run without a keeper."""
         self.groups.prepare()
         try:
-            atomic_file.write(self._program, _KEEPER, 0o600, durable=False)
+            directories.own(self._directory, 0o700)
+            run_reserve.write(self._program, _KEEPER, 0o600)
         except OSError as error:
-            self._program.unlink(missing_ok=True)  # a former one may be of another release
+            with contextlib.suppress(OSError):
+                self._program.unlink()  # a former one may be of another release
             self.groups.why_not = f"{self._program} cannot be written: {error.strerror}"
         self._watch.begin()
-        for file in self._directory.iterdir():
+        for file in self._directory.glob("*"):
             if atomic_file.is_unfinished(file.name):
-                file.unlink(missing_ok=True)
+                with contextlib.suppress(OSError):
+                    file.unlink()
                 continue
             with contextlib.suppress(OSError, msgspec.MsgspecError):
                 record = _RECORD.decode(file.read_bytes())
@@ -130,7 +133,8 @@ class Services:
         self._definitions[service] = definition.checksum
         file = self._file(service)
         if file is not None:
-            file.unlink(missing_ok=True)
+            with contextlib.suppress(OSError):
+                file.unlink()
         return str(self.groups.make(service) or "")
 
     def kept(self, service: str, group: str, argv: Sequence[str]) -> list[str]:
@@ -287,7 +291,7 @@ class Services:
         file = self._file(service)
         if file is not None:
             with contextlib.suppress(OSError):
-                atomic_file.write(file, msgspec.json.encode(record), 0o600, durable=False)
+                run_reserve.write(file, msgspec.json.encode(record), 0o600, recycles=True)
 
     def _forget(self, service: str) -> None:
         for kept in (self._first, self._lines, self._restless, self._exits, self.mounts):

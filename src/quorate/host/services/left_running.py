@@ -11,7 +11,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import atomic_file
+from quorate.host import run_reserve
 from quorate.host.timers import Loop
 
 from .groups import Groups
@@ -70,7 +70,7 @@ class LeftRunning:
                     self._groups.remove(service)
         if roots != self._stored:
             with contextlib.suppress(OSError):
-                atomic_file.write(self._file, msgspec.json.encode(roots), 0o600, durable=False)
+                run_reserve.write(self._file, msgspec.json.encode(roots), 0o600, recycles=True)
                 self._stored = roots
         if self._processes and not self._is_polling:
             self._is_polling = True

@@ -6,6 +6,8 @@ import os
 import socket
 from pathlib import Path
 
+from quorate.host import run_reserve
+
 from . import credentials
 
 
@@ -15,7 +17,7 @@ def listen(path: Path, mode: int = 0o600, backlog: int = 4) -> socket.socket:
     listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
     former = os.umask(0o777 & ~mode)
     try:
-        listener.bind(str(path))
+        run_reserve.with_room(path, lambda: listener.bind(str(path)))
     finally:
         os.umask(former)
     listener.listen(backlog)

@@ -11,8 +11,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import atomic_file
-from quorate.host import kept_settings, places
+from quorate.host import kept_settings, places, run_reserve
 from quorate.host.engine import corosync_process
 from quorate.host.log import Log
 from quorate.model import python, settings
@@ -34,7 +33,7 @@ class Wanted(msgspec.Struct, frozen=True):
 
 def want(run: Path, wanted: Wanted) -> None:
     """Tell the supervisor which engine is wanted. Raises OSError."""
-    atomic_file.write(run / NAME, msgspec.json.encode(wanted), 0o644, durable=False)
+    run_reserve.write(run / NAME, msgspec.json.encode(wanted), 0o644)
 
 
 def programs(engine: str, config: Path) -> Programs:

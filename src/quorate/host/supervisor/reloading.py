@@ -12,6 +12,7 @@ from typing import TypeVar
 import msgspec
 
 from quorate import __version__, atomic_file
+from quorate.host import run_reserve
 from quorate.host.places import change_mark
 
 FORMAT = 1  # of what one supervisor hands to the next (`handover`); one that does not know it cannot take over
@@ -54,7 +55,7 @@ class Reloads:
 
     def begin(self) -> None:
         """Write the supervisor's first report. Raises OSError."""
-        atomic_file.write(self._run / _TOLD, msgspec.json.encode(self.told), 0o600, durable=False)
+        run_reserve.write(self._run / _TOLD, msgspec.json.encode(self.told), 0o600)
 
     def asked(self) -> ReloadRequest | None:
         """What was not asked before."""
@@ -69,7 +70,7 @@ class Reloads:
             return
         self.told = told
         try:
-            atomic_file.write(self._run / _TOLD, msgspec.json.encode(told), 0o600, durable=False)
+            run_reserve.write(self._run / _TOLD, msgspec.json.encode(told), 0o600)
         except OSError:
             return  # the command gives up waiting; the log has the same
 

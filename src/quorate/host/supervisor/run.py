@@ -13,7 +13,7 @@ from pathlib import Path
 
 import click
 
-from quorate.host import clock, kept_settings, keys, places, realtime, state_format
+from quorate.host import clock, kept_settings, keys, places, realtime, run_reserve, state_format
 from quorate.host.console import config_option
 from quorate.host.engine import corosync_process
 from quorate.host.log import Log
@@ -61,7 +61,7 @@ def _hold(where: places.Places) -> int:
             f"{where.run}: quorate runs here already (process {holder}); stop it first, or choose another run_dir"
         ) from None
     os.ftruncate(descriptor, 0)
-    os.pwrite(descriptor, f"{os.getpid()}\n".encode(), 0)
+    run_reserve.with_room(where.run / "supervisor.lock", lambda: os.pwrite(descriptor, f"{os.getpid()}\n".encode(), 0))
     return descriptor
 
 

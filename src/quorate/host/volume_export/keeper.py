@@ -22,10 +22,10 @@ from pathlib import Path
 import click
 import msgspec
 
-from quorate import atomic_file, directories
+from quorate import directories
 from quorate.core.volume_export import interface
 from quorate.core.volume_export.interface import notice_in, owner_in, successor_in
-from quorate.host import clock, places
+from quorate.host import clock, places, run_reserve
 from quorate.host.realtime import set_oom_score
 from quorate.host.services.groups import leave
 from quorate.host.services.survey import MACHINE_WIDE
@@ -190,7 +190,7 @@ class Keeper:
     def _keep(self, request: Request) -> None:
         """Write a front's file, for a keeper that comes after this one."""
         kept = msgspec.structs.replace(request, action="monitor", environment={})
-        atomic_file.write(self._directory / f"{request.volume.name}.front", encode(kept), 0o600, durable=False)
+        run_reserve.write(self._directory / f"{request.volume.name}.front", encode(kept), 0o600, recycles=True)
 
     def _forget_gone(self) -> None:
         for name in [name for name, front in self._fronts.items() if front.is_gone]:

@@ -14,6 +14,7 @@ import msgspec
 
 from quorate import __version__
 from quorate.core.doctor import Facts, MachineFacts, Peer, Running, problem_of_room
+from quorate.core.doctor.live import problem_of_run_directory
 from quorate.model.cib import Cib, CibError
 from quorate.model.messages import courier, protocol
 from quorate.model.promises import has_feeder
@@ -103,12 +104,17 @@ def _of_disk(facts: Facts, unseen: list[str]) -> tuple[Facts, str]:
 
 
 def _room(settings: Settings) -> Iterator[courier.MachineProblem]:
-    """The problem of too little room on the disk that holds the state. The state's directory may not exist yet."""
-    place = next((path for path in (Path(settings.state_dir), *Path(settings.state_dir).parents) if path.exists()), Path("/"))
-    found = os.statvfs(place)
-    problem = problem_of_room(settings.state_dir, found.f_bfree * found.f_frsize, found.f_blocks * found.f_frsize)
-    if problem is not None:
-        yield problem
+    """Yield the problems of too little room for the state directory and the run directory."""
+    state, run = _file_system_of(Path(settings.state_dir)), _file_system_of(Path(settings.run_dir))
+    yield from filter(None, (
+        problem_of_room(settings.state_dir, state.f_bfree * state.f_frsize, state.f_blocks * state.f_frsize),
+        problem_of_run_directory(settings.run_dir, run.f_bfree * run.f_frsize, run.f_blocks * run.f_frsize, run.f_ffree, run.f_files),
+    ))  # fmt: skip
+
+
+def _file_system_of(directory: Path) -> os.statvfs_result:
+    """Return the figures of the file system that holds a directory, which may not exist yet."""
+    return os.statvfs(next((path for path in (directory, *directory.parents) if os.path.exists(path)), Path("/")))
 
 
 def _is_refused(problem: courier.MachineProblem) -> bool:

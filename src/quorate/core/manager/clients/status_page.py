@@ -28,6 +28,7 @@ from quorate.model.sentences import Said, Sentence, say
 from quorate.model.settings import Link, SerialLink
 from quorate.model.state import usage
 from quorate.model.state.history import LOST
+from quorate.model.state.run_directory import RUN_DIRECTORY_FULL
 from quorate.model.store import won
 from quorate.model.words import in_words
 
@@ -304,6 +305,8 @@ class StatusPage:
         for name in sorted(state.nodes):
             for fork in (status.get_attribute(state.cib, name, LOST) or "").split():
                 yield say("manager.changes-lost", node=name, fork=fork)
+            if directory := status.get_attribute(state.cib, name, RUN_DIRECTORY_FULL):
+                yield say("manager.run-directory-full", node=name, directory=directory)
             record = self._cluster.promises.records.get(name)
             if record is not None and record.promise.off_ms and not record.promise.has_watchdog:
                 continue  # the other nodes count on it all the same, and `promise_banners` says so

@@ -157,6 +157,8 @@ SENTENCES: Mapping[str, str] = {
     # ---- what runs
     "disk-full": "{directory} 所在的磁盘已使用 {percent} %，剩余 {megabytes} MB。磁盘写满后，配置更改会在一段时间后被拒绝，"
     "在那里写入的服务会失败",
+    "run-directory-full": "运行目录 {directory} 所在的文件系统已满或即将写满：剩余 {kilobytes} KiB 和 {inodes} 个 inode。"
+    "服务继续运行，但需要在那里写入的代理可能失败",
     "free-room": "请释放一些空间",
     "see-arbiter-file": "请更正 quorate.toml 中该文件的位置，或更正它的访问权限；`quorate arbiters --try` 会再次询问仲裁器",
     "with-risk": "{what}{risk}",

@@ -33,7 +33,7 @@ SENTENCES: Mapping[str, str] = {
     "not-joined": "该节点尚未取得集群状态，它显示的内容可能已过时",
     "cannot-run": "`quorate check` 发现错误：密钥、地址、端口、设备、目录或 Corosync 的文件有问题",
     "machine": "`quorate check` 对某台机器有警告",
-    "disk-full": "保存节点状态的磁盘已满或即将写满",
+    "disk-full": "保存节点状态或运行目录的磁盘已满或即将写满",
     "port-closed": "节点的防火墙丢弃了其他机器发往 quorate 端口的数据",
     "unconfined": "机器使用 SELinux 或 AppArmor，但某个面向网络的进程没有受到限制",
     "denied": "SELinux 或 AppArmor 在过去一天内拒绝了 quorate 某个运行中进程的访问",

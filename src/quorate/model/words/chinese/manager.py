@@ -46,6 +46,8 @@ SENTENCES: Mapping[str, str] = {
         "正在更换密钥：{nodes:row} 尚未使用第 {epoch} 代密钥。请把密钥文件复制到那里并运行 `quorate key reload`"
         "（详情见 `quorate key status`）"
     ),
+    "run-directory-full": "{node} 的运行目录 {directory} 已满或无法写入。服务继续运行，但其代理可能需要空间。\n"
+    "请在那里释放一些空间（docs/operations.md，a full disk）",
     "disk-full": "{node} 的磁盘已满或即将写满：很快将无法在那里保存配置更改。\n请释放一些空间（docs/operations.md，a full disk）",
     "not-synced": "本节点没有集群的最新状态：以下内容可能已过时。请查询其他节点",
     "changes-lost": (

@@ -174,6 +174,8 @@ SENTENCES: Mapping[str, str] = {
     # ---- what runs
     "disk-full": "The disk that holds {directory} is {percent} % full: {megabytes} MB are left. When it is full, configuration changes "
     "are refused after a while, and services that write there fail",
+    "run-directory-full": "The file system of the run directory {directory} is full or nearly so: {kilobytes} KiB and {inodes} inodes are "
+    "left. Services keep running, but agents that write there may fail",
     "free-room": "Free some space",
     "see-arbiter-file": "Correct this file's place in quorate.toml, or its access rights; `quorate arbiters --try` asks the arbiter again",
     "with-risk": "{what}{risk}",

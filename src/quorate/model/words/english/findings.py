@@ -33,7 +33,7 @@ SENTENCES: Mapping[str, str] = {
     "not-joined": "this node does not hold the cluster's state yet, so what it shows may be old",
     "cannot-run": "`quorate check` finds an error: in the key, addresses, ports, devices, directories or Corosync's file",
     "machine": "`quorate check` has a warning about a machine",
-    "disk-full": "the disk that holds a node's state is full, or nearly so",
+    "disk-full": "the disk that holds a node's state or its run directory is full, or nearly so",
     "port-closed": "the firewall of a node drops what others send to a port of quorate",
     "unconfined": "the machine uses SELinux or AppArmor, and a process that faces a network is not confined",
     "denied": "SELinux or AppArmor has denied a running process of quorate an access in the last day",

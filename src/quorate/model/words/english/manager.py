@@ -59,6 +59,10 @@ SENTENCES: Mapping[str, str] = {
         "THE KEY IS BEING CHANGED: {nodes:spaced} does not use epoch {epoch} yet; copy the key file "
         "there and run `quorate key reload` (`quorate key status` tells more)"
     ),
+    "run-directory-full": (
+        "The run directory {directory} of {node} is full or cannot be written. Services keep running, but their agents may need room.\n"
+        "Free some space there (docs/operations.md, a full disk)"
+    ),
     "disk-full": (
         "THE DISK OF {node} IS FULL, or nearly so: soon no change of the configuration can be stored there. \n"
         "Free some space (docs/operations.md, a full disk)"

@@ -97,6 +97,8 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "This node cannot keep the configuration and leaves the group: {error}",
     ),
     "storage-low": ("Changes are stored in the room kept back for a full disk: {text}",),
+    "run-directory-full": ("The run directory {directory} is full or cannot be written: {error}. Services keep running; free some space",),
+    "run-directory-room": ("The run directory {directory} has room again",),
     "storage-room": ("The disk has room again",),
     "storage-hangs": ("The disk has not answered for {after_s} s: this manager ends, the others need not wait for it",),
     "stored-state": ("{text}",),

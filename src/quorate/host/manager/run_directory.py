@@ -1,0 +1,73 @@
+"""The manager's check of its run directory. A directory that is full or cannot be written stops no service, but people must hear of it.
+
+It is reported in the log, by an alert, and in a node attribute from which the status of every node makes a warning.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from pathlib import Path
+
+from quorate import atomic_file
+from quorate.core import events
+from quorate.host import run_reserve
+from quorate.model.ids import SECOND
+from quorate.model.messages import protocol
+from quorate.model.state.run_directory import RUN_DIRECTORY_FULL, is_nearly_full
+from quorate.model.words.reports import sentence
+
+from .own_attributes import OwnWord
+
+EVERY_NS = 5 * SECOND
+RECOVERED_NS = 15 * SECOND  # without a problem, before it counts as over: a journal that rotates frees space for a moment only
+_PROBE = "write-probe"
+_NOBODY = -1  # no client waits for the answer
+
+
+def find_problem(run: Path) -> str:
+    """Return why the run directory cannot take more files, or "" if it can."""
+    try:
+        atomic_file.write(run / _PROBE, b"\n", 0o600, durable=False)
+        (run / _PROBE).unlink()
+        room = os.statvfs(run)
+    except OSError as error:
+        return error.strerror or str(error)
+    if is_nearly_full(room.f_bavail * room.f_frsize, room.f_blocks * room.f_frsize, room.f_favail, room.f_files):
+        return f"{room.f_bavail * room.f_frsize // 1024} KiB and {room.f_favail} inodes are left"
+    return ""
+
+
+class RunDirectoryCheck:
+    """Reports a run directory that is full, and refills its reserve when there is room. Call `check` often."""
+
+    def __init__(self, run: Path, post: Callable[[events.Event], None], log: Callable[[str, str, dict[str, str]], None]) -> None:
+        self._run, self._post, self._log = run, post, log
+        self._attribute = OwnWord(RUN_DIRECTORY_FULL, post)
+        self._next_at = 0
+        self._failed_at: int | None = None  # of the last check that found a problem; None when that is over
+        run_reserve.fill(run)
+
+    def forget(self) -> None:
+        self._attribute.forget()
+
+    def check(self, now: int) -> None:
+        self._next_at = self._next_at or now + EVERY_NS  # the first check waits until the manager has joined the cluster
+        if now < self._next_at:
+            return
+        self._next_at = now + EVERY_NS
+        if problem := find_problem(self._run):
+            if self._failed_at is None:
+                self._report("warning", "run-directory-full", {"directory": str(self._run), "error": problem})
+            self._failed_at = now
+        else:
+            run_reserve.fill(self._run)
+            if self._failed_at is not None and now - self._failed_at >= RECOVERED_NS:
+                self._failed_at = None
+                self._report("notice", "run-directory-room", {"directory": str(self._run)})
+        self._attribute.say(None if self._failed_at is None else str(self._run))
+
+    def _report(self, severity: str, code: str, fields: dict[str, str]) -> None:
+        self._log(severity, code, fields)
+        alert = protocol.AlertRaised(serial=0, kind="storage", task=code, text=sentence(code, fields, whole=False))
+        self._post(events.Asked(client=_NOBODY, uid=0, user="root", request=alert))

@@ -1,0 +1,118 @@
+"""Spare files in the run directory, for the time when its file system has no space or no inodes left.
+
+Whatever fills /run also takes each page that becomes free. So a spare file is not deleted to make room: it is overwritten and renamed.
+Only what cannot be made by a rename, such as a socket, gets the room of deleted spare files.
+
+Every process of a node may take spare files. The manager, or the daemon of a remote node, replaces them when there is room again.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import ctypes
+import errno
+import os
+import threading
+from collections.abc import Callable
+from pathlib import Path
+from typing import TypeVar
+
+from quorate import atomic_file, directories
+
+NAME = ".reserve"  # no resource can have this name, so no directory of secrets has
+SIZES = (16 * 1024,) * 32 + (256 * 1024,) * 4  # most files need one page; the restart facts grow with the number of resources
+NO_ROOM = (errno.ENOSPC, errno.EDQUOT)
+_TAKEN = "taken-"
+_AT_FDCWD, _RENAME_EXCHANGE = -100, 2
+_LIBC = ctypes.CDLL(None, use_errno=True)
+
+Result = TypeVar("Result")
+
+
+def fill(run: Path) -> None:
+    """Create the spare files that are missing or too small, unless that would take the last free space. It never raises."""
+    directory = run / NAME
+    with contextlib.suppress(OSError):  # the manager's check of the run directory reports the cause
+        room = os.statvfs(run)
+        if room.f_blocks and room.f_bavail * room.f_frsize < 2 * sum(SIZES) or room.f_files and room.f_favail < 2 * len(SIZES):
+            return
+        directories.own(directory, 0o700)
+        present = {path.name: size for size, path in _spare_files(directory)}
+        for number, size in enumerate(SIZES):
+            if present.get(str(number), 0) < size:
+                atomic_file.write(directory / str(number), bytes(size), 0o600, durable=False)
+
+
+def write(path: Path, data: bytes, mode: int, *, recycles: bool = False, run: Path | None = None) -> None:
+    """Replace a file of the run directory atomically, by a spare file if there is no room. Raises OSError.
+
+    With `recycles`, the replaced file becomes a spare file, so that frequent writes do not use up the reserve. No other process may have
+    such a file open or mapped. `run` is the run directory, for a file that is outside it but on the same file system."""
+    near = path if run is None else run / path.name
+    try:
+        atomic_file.write(path, data, mode, durable=False)
+    except OSError as error:
+        if error.errno not in NO_ROOM:
+            raise
+        if not _write_into_spare_file(_spare_files_for(near), path, data, mode, recycles):
+            with_room(near, lambda: atomic_file.write(path, data, mode, durable=False))
+
+
+def with_room(path: Path, create: Callable[[], Result]) -> Result:
+    """Call `create`, which makes `path`. As long as it fails for lack of room, delete a spare file and call it again. Raises OSError."""
+    while True:
+        try:
+            return create()
+        except OSError as error:
+            spare_files = _spare_files_for(path) if error.errno in NO_ROOM else []
+            if not spare_files:
+                raise
+            spare_files[0][1].unlink(missing_ok=True)
+
+
+def _write_into_spare_file(spare_files: list[tuple[int, Path]], path: Path, data: bytes, mode: int, recycles: bool) -> bool:
+    """Put the data into the smallest spare file that holds it, and rename that. Return False if there is none."""
+    for size, spare in spare_files:
+        if size < len(data):
+            continue
+        taken = spare.with_name(f"{_TAKEN}{threading.get_native_id()}")
+        try:
+            spare.rename(taken)
+        except FileNotFoundError:
+            continue  # another process was faster
+        try:
+            with open(taken, "r+b") as file:
+                file.write(data)
+                file.truncate()
+                os.fchmod(file.fileno(), mode)
+            if recycles and _exchange(taken, path):
+                taken.rename(spare)
+            else:
+                taken.rename(path)
+        finally:
+            taken.unlink(missing_ok=True)
+        return True
+    return False
+
+
+def _exchange(one: Path, other: Path) -> bool:
+    """Swap two files atomically. Return False if one is missing, or if the C library or the file system cannot do it."""
+    if not hasattr(_LIBC, "renameat2"):
+        return False
+    return bool(_LIBC.renameat2(_AT_FDCWD, os.fsencode(one), _AT_FDCWD, os.fsencode(other), _RENAME_EXCHANGE) == 0)
+
+
+def _spare_files_for(path: Path) -> list[tuple[int, Path]]:
+    """Return the spare files for a path that is in the run directory or up to two levels below it."""
+    return next((files for parent in path.parents[:3] if (files := _spare_files(parent / NAME))), [])
+
+
+def _spare_files(directory: Path) -> list[tuple[int, Path]]:
+    """Return the spare files with the bytes that each has allocated, the smallest first."""
+    files = []
+    with contextlib.suppress(OSError):  # there is no reserve, or it is not for this user
+        for path in directory.iterdir():
+            if path.name.isdecimal():
+                with contextlib.suppress(FileNotFoundError):
+                    files.append((path.stat().st_blocks * 512, path))
+    return sorted(files)

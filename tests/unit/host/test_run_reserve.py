@@ -1,0 +1,113 @@
+"""The reserves of the run directory and of the state directory, and the check that reports a full one, on a tmpfs of the test's own."""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import itertools
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from quorate import atomic_file
+from quorate.core import events
+from quorate.host import places, run_reserve
+from quorate.host.agents.agents_log import VARIABLE, AgentsLog
+from quorate.host.manager.reserve import Reserve
+from quorate.host.manager.run_directory import EVERY_NS, RECOVERED_NS, RunDirectoryCheck
+from quorate.host.shared_record import RecordWriter
+from quorate.host.stamp import StampReader, StampWriter
+from quorate.model.messages import protocol
+
+
+@pytest.fixture
+def run(tmp_path: Path) -> Iterator[Path]:
+    """A directory on a small tmpfs. It is mounted in the namespace of a child, so that nothing stays mounted after a crash."""
+    script = 'mount -t tmpfs -o size=6m,nr_inodes=200 test "$0" && mkdir "$0/quorate" && echo ready && exec cat'
+    command = ["unshare", "--mount", "sh", "-c", script, str(tmp_path)]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
+        assert holder.stdout is not None
+        if not holder.stdout.readline():
+            pytest.skip("a tmpfs cannot be mounted without root")
+        yield Path(f"/proc/{holder.pid}/root{tmp_path}/quorate")
+
+
+def flood(run: Path, what: str) -> None:
+    """Take all free "space", all free "inodes", or both."""
+    if "space" in what:
+        with contextlib.suppress(OSError), open(run.parent / "flood", "ab", buffering=0) as file:
+            while True:
+                file.write(bytes(65536))
+    if "inodes" in what:
+        with contextlib.suppress(OSError):
+            for number in itertools.count():
+                (run.parent / f"flood-{number}").touch()
+
+
+def drain(run: Path) -> None:
+    for path in run.parent.glob("flood*"):
+        path.unlink()
+
+
+@pytest.mark.parametrize("what", ["space", "inodes", "space and inodes"])
+def test_the_restart_facts_are_saved_any_number_of_times_under_a_flood(run: Path, what: str) -> None:
+    run_reserve.fill(run)
+    for number in range(3 * len(run_reserve.SIZES)):
+        flood(run, what)
+        facts = bytes([number]) * (30_000 + number)
+        places.save_facts(run / "facts", facts)
+        assert places.load_facts(run / "facts") == facts
+    flood(run, what)
+    StampWriter(run / "stamp", 7)
+    assert (StampReader(run / "stamp").read() or ())[1:] == (7,)
+    RecordWriter(run / "record")
+
+
+def test_a_write_that_exceeds_the_reserve_leaves_the_old_file(run: Path) -> None:
+    run_reserve.fill(run)
+    run_reserve.write(run / "file", b"old", 0o600)
+    flood(run, "space")
+    with pytest.raises(OSError) as raised:
+        run_reserve.write(run / "file", bytes(2 * sum(run_reserve.SIZES)), 0o600)
+    assert raised.value.errno == errno.ENOSPC and (run / "file").read_bytes() == b"old"
+
+
+def test_agents_get_their_log_only_while_it_has_room(run: Path) -> None:
+    log, environment = AgentsLog(run / "agents.log"), {VARIABLE: str(run / "agents.log"), "A": "b"}
+    assert log.without_if_full(environment) == environment and log.end() == 0
+    flood(run, "space")
+    with open(log.path, "ab") as file:
+        file.write(bytes(100_000))  # an action that has begun can still log
+    assert log.without_if_full(environment) == {"A": "b"}
+    drain(run)
+    assert log.without_if_full(environment) == environment
+
+
+@pytest.mark.parametrize("what", ["space", "inodes"])
+def test_a_full_run_directory_is_reported_once_and_so_is_its_recovery(run: Path, what: str) -> None:
+    posted: list[events.Event] = []
+    codes: list[str] = []
+    check = RunDirectoryCheck(run, posted.append, lambda severity, code, fields: codes.append(code))
+    check.check(0)
+    check.check(EVERY_NS)
+    flood(run, what)
+    check.check(2 * EVERY_NS)
+    check.check(3 * EVERY_NS)
+    drain(run)
+    check.check(4 * EVERY_NS)
+    assert codes == ["run-directory-full"]
+    check.check(3 * EVERY_NS + RECOVERED_NS)
+    assert codes == ["run-directory-full", "run-directory-room"]
+    requests = [event.request for event in posted if isinstance(event, events.Asked)]
+    assert [request.task for request in requests if isinstance(request, protocol.AlertRaised)] == codes
+    assert [request.value for request in requests if isinstance(request, protocol.AttributeSet)] == [None, str(run), None]
+
+
+def test_the_reserve_of_the_state_directory_holds_inodes_too(run: Path) -> None:
+    reserve = Reserve(run, 1024 * 1024)
+    reserve.fill()
+    flood(run, "inodes")
+    assert reserve.give()
+    atomic_file.write(run / "promise", b"kept", 0o600)
