@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import json
 from typing import Any
 
 import pytest
 
 from quorate.core.leftovers import ServiceProcess, service_pids
+from quorate.model.state import left_running
+from quorate.model.words import in_words
 
 
 def main(pid: int, program: str, **more: Any) -> ServiceProcess:
@@ -46,3 +49,18 @@ CASES = {
 def test_which_processes_belong_to_the_service(processes: list[ServiceProcess], own: set[int]) -> None:
     assert service_pids(processes, {"haproxy", "python3.11"}) == own
     assert service_pids(processes[::-1], {"haproxy", "python3.11"}) == own
+
+
+def test_the_report_of_what_is_left_running_is_bounded_and_harmless() -> None:
+    processes = {f"r{number}": ["7 (\x1b[2J\n" + "x" * 500 + ")"] * 10 for number in range(100)}
+    value = left_running.format_attribute(processes)
+    assert value is not None and len(value) < 8000
+    for text in (value, json.dumps(processes)):  # the second is from a remote node that bounds nothing
+        lines = [in_words(sentence) for sentence in left_running.sentences("n1", text)]
+        assert len(lines) == left_running.RESOURCES_MAX
+        assert all(line.isprintable() and len(line) < 400 and line.endswith("...") for line in lines)
+
+
+@pytest.mark.parametrize("value", [None, "", "[]", '{"r": 1}', "{"])
+def test_a_report_that_cannot_be_read_says_nothing(value: str | None) -> None:
+    assert left_running.sentences("n1", value) == []

@@ -28,6 +28,7 @@ from quorate.model.messages import courier
 from quorate.model.messages.protocol import LinkState, NodeFacts, Trouble, Waiting
 from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings
+from quorate.model.state import left_running
 from quorate.model.state.fencings import Tried
 from quorate.model.words import in_words
 from tests.build import device
@@ -199,6 +200,7 @@ BITES: list[tuple[str, Severity, Facts]] = [
         id=2, name="n2", in_view=False, manager=False, synced=False, boot_id="", feature_set="", votes=1))))),
     ("waiting", U, facts(running=running(waiting=(Waiting(code="nodes", text="WAITING FOR n2. Start it", stops_all=True),)))),
     ("waiting", W, facts(running=running(waiting=(Waiting(code="engine", text="n2 answers"),)))),
+    ("left-running", W, facts(running=running(sentences=tuple(left_running.sentences("n2", '{"web": ["12 (perl)"]}'))))),
     ("changes-lost", W, facts(configuration=pair_cib(POWER, WEB, status=started("power") + LOSS), running=running())),
     ("path-down", W, facts(running=running(links=(LinkState(peer="n2", link="net1", kind="udp", address="", up=False),)))),
     ("settings-differ", W, facts(running=of_peer(digest="another"))),

@@ -120,6 +120,7 @@ CODES = (
     "node-absent",
     live.UNHEALTHY,
     "changes-lost",
+    "left-running",
     "path-down",
     "settings-differ",
     "versions-differ",

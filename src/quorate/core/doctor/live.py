@@ -14,6 +14,7 @@ from quorate.model.cib.remotes import remote_names
 from quorate.model.cib.status import get_attribute
 from quorate.model.messages import protocol
 from quorate.model.sentences import Said, halves, say, with_remedy
+from quorate.model.state import left_running
 from quorate.model.state.history import LOST
 from quorate.model.state.run_directory import is_nearly_full
 from quorate.model.words import LANGUAGES, has_words, in_words, problem_and_remedy
@@ -89,6 +90,7 @@ def findings(facts: Facts) -> Iterator[Finding]:
     if facts.running is None:
         return
     yield from _losses(facts)
+    yield from _left_running(facts.running.status)
     yield from _troubles(facts.running, [node.name for node in facts.settings.nodes])
     yield from _differences(facts, facts.running)
 
@@ -159,6 +161,13 @@ def _losses(facts: Facts) -> Iterator[Finding]:
                 remedy=say("doctor.look-at-changes", fork=fork),
                 lines=(f"quorate history show {fork}", f"quorate history restore {fork}"),
             )
+
+
+def _left_running(status: protocol.StatusReply) -> Iterator[Finding]:
+    for sentence in left_running.among(status.sentences):
+        node = str(sentence.fields["node"])
+        remedy = say("services.check-left-running", node=node)
+        yield Finding(code="left-running", severity=Severity.WARNING, what=sentence, where=node, remedy=remedy)
 
 
 def _nodes(status: protocol.StatusReply, points: Sequence[Point], *, is_cut: bool) -> Iterator[Finding]:

@@ -57,7 +57,7 @@ from .feeder_client import FeederClient
 from .following import Following
 from .inbox import Inbox, of_remote
 from .link_watch import LinkWatch, Troubles
-from .own_attributes import DiskGuardLook, LocalCheck, LossLook, UsageLook, WatchdogLook
+from .own_attributes import DiskGuardLook, LeftRunningReport, LocalCheck, LossLook, UsageLook, WatchdogLook
 from .recorder import Recorder
 from .run_directory import RunDirectoryCheck
 from .scheduler_client import KilledInputs, SchedulerClient
@@ -552,6 +552,7 @@ def _make_agents(
         disks.begin()
         looks.append(usage)
         looks.append(disks)
+        looks.append(LeftRunningReport(loop, runner.services.left, post))
         return times.runs(runner)
 
     return make

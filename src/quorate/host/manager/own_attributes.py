@@ -17,12 +17,14 @@ from typing import Protocol
 from quorate.core import events
 from quorate.core.fencing.watchdog_fencing import UNARMED
 from quorate.host import clock
+from quorate.host.services.left_running import LeftRunning
 from quorate.host.services.usage import ServicePlace, Usage, room, usage_of
 from quorate.host.stamp import ARMED, StampReader, watchdog_stamp_of
 from quorate.host.timers import Loop
 from quorate.model.fencing.agents import GUARDS, UNGUARDED, WATCHDOG_SCRIPTS
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
+from quorate.model.state import left_running
 from quorate.model.state.history import LOST, LOST_TOLD_MAX, NOTE_SUFFIX, parse_note
 from quorate.model.state.usage import ATTRIBUTE, NodeUsage, ServiceUsage, written
 
@@ -181,6 +183,25 @@ class LossLook:
             return
         if notes:
             self._found = " ".join(unseen[-LOST_TOLD_MAX:])
+
+
+# ---- processes that stops have left running --------------------------------------------------------------------------
+
+
+class LeftRunningReport:
+    """Reports to the cluster which processes the stops on this node have left running. `post` takes the event that sets the attribute."""
+
+    def __init__(self, loop: Loop, left: LeftRunning, post: Callable[[events.Event], None]) -> None:
+        self._loop, self._left = loop, left
+        self._word = OwnWord(left_running.ATTRIBUTE, post, private=True)
+        left.on_change = self._report
+
+    def forget(self) -> None:
+        self._word.forget()
+        self._loop.call_soon(self._report)
+
+    def _report(self) -> None:
+        self._word.say(self._left.attribute())
 
 
 # ---- what the services need ------------------------------------------------------------------------------------------

@@ -37,6 +37,7 @@ from quorate.model.files.authkey import AuthKey, AuthKeyError
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol, remote
 from quorate.model.sentences import say
+from quorate.model.state import left_running
 
 from . import container
 from .link import GREETING_BYTES_MAX, GREETING_S, LinkBroken, RemoteLink, answer
@@ -90,6 +91,7 @@ CALLERS_MAX = 16  # of whom nobody knows yet whether they are of the cluster
 _POKE = remote.encode(remote.Poke())
 _LOOK_S = 5.0  # between two looks for clients that are stuck
 _RC_DISCONNECTED = 102
+_NOBODY = 0  # the number of no client
 
 
 class Daemon:
@@ -113,6 +115,7 @@ class Daemon:
         self._callers: dict[asyncio.Task[None], str] = {}  # the oldest first; from where, "" once it has proved to be of the cluster
         self._stranger_told_at = -SECOND
         self._wall = -1
+        self._left_reported: tuple[RemoteLink | None, str | None] = (None, None)
         self._ipc = IpcServer(run / SOCKET, self._asked, log)
         self._looking = asyncio.get_running_loop().create_task(self._look())
 
@@ -164,6 +167,19 @@ class Daemon:
         while True:
             await asyncio.sleep(_LOOK_S)
             self._ipc.cut_stuck(clock.now())
+            self._report_left_running()
+
+    def _report_left_running(self) -> None:
+        """Report the processes that stops have left running: when they change, and again in each new session."""
+        value, (session, reported) = self._agents.services.left.attribute(), self._left_reported
+        if self._session is None or (value == reported and (value is None or session is self._session)):
+            return
+        self._left_reported = self._session, value
+        request = protocol.AttributeSet(
+            serial=0, request=f"left-running-{os.urandom(8).hex()}", node=self._node.name, name=left_running.ATTRIBUTE, value=value,
+            private=True, wait=False,
+        )  # fmt: skip
+        self._asked(events.Asked(client=_NOBODY, uid=0, user="root", request=request))
 
     # ---- events and effects -----------------------------------------------------------------------------------------
 

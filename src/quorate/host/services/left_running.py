@@ -13,7 +13,9 @@ import msgspec
 
 from quorate.host import run_reserve
 from quorate.host.timers import Loop
+from quorate.model.state.left_running import format_attribute
 
+from .clearing import format_processes
 from .groups import Groups
 from .processes import Process
 from .survey import survey
@@ -42,6 +44,10 @@ class LeftRunning:
 
     def of(self, service: str) -> tuple[Process, ...]:
         return self._processes.get(service, ())
+
+    def attribute(self) -> str | None:
+        """Return the value of the attribute that reports them to the cluster."""
+        return format_attribute({service: format_processes(roots) for service, roots in self.roots.items()})
 
     def record(self, service: str, processes: Iterable[Process]) -> None:
         """Replace what is left running of a service."""

@@ -17,6 +17,7 @@ from quorate.model.entries import is_of
 from quorate.model.harmless import one_line
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
+from quorate.model.state import left_running
 from quorate.model.words import in_words
 from quorate.model.zones import LocalTime
 
@@ -113,6 +114,12 @@ def _lost_node(waiting: protocol.Waiting) -> object:
     return waiting.text.partition(" ")[0] if waiting.said is None else waiting.said.fields.get("node")
 
 
+def _with_members(root: etree._Element, resource: str) -> list[str]:
+    """Return the name of a resource, and those of the primitives in it."""
+    holders = (element for element in root.iterfind("configuration/resources//*") if element.get("id") == resource)
+    return [resource, *(primitive.get("id", "") for holder in holders for primitive in holder.iter("primitive"))]
+
+
 @click.command(context_settings={"help_option_names": ["-h", "--help"]})
 @click.argument("resource", required=False)
 @click.option("-N", "--node", help="Say only why RESOURCE is not on this node, and what would move it there.")
@@ -139,6 +146,9 @@ def explain(resource: str | None, node: str | None, as_json: bool, file: str | N
             for name, said in reply.slow if reply is not None and not as_json else ():
                 if is_of(resource, name):
                     click.echo(in_words(said))
+            for said in left_running.among(reply.sentences) if reply is not None and not as_json else ():
+                if any(is_of(name, str(said.fields["resource"])) for name in _with_members(root, resource)):
+                    click.echo(one_line(in_words(said)))
             if reply is not None and not as_json and any(is_of(resource, name) for name in reply.polled):
                 click.echo(in_words(say("services.polled", resource=resource, node=reply.node)))
     except CommandFailed as failure:

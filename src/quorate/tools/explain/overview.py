@@ -19,6 +19,7 @@ from quorate.core.scheduler.working_set import Resource, Role
 from quorate.model.cib import Cib
 from quorate.model.harmless import one_line
 from quorate.model.messages.protocol import StatusReply
+from quorate.model.state import left_running
 from quorate.model.words import in_words
 
 from . import causes, text
@@ -43,11 +44,13 @@ def overview(root: etree._Element, now: int, reply: StatusReply | None, as_json:
     """The whole output. `reply`: None for a file."""
     points = verdict(Cib(root), now, reply) if reply is not None else ()
     found = [] if _is_hidden(points) else list(resources(schedule(root, now, explained=True)))
+    left = [in_words(sentence) for sentence in left_running.among(reply.sentences if reply is not None else ())]
     if as_json:
         said = [{"code": point.code, "level": point.level, "text": in_words(in_full(point, now)), "commands": list(point.commands)}
                 for point in points]
-        return json.dumps({"points": said, "resources": [msgspec.to_builtins(each) for each in found]}, indent=2)
-    return "\n".join(map(one_line, _lines(points, found, now)))
+        whole = {"points": said, "resources": [msgspec.to_builtins(each) for each in found]}
+        return json.dumps(whole | ({"left_running": left} if left else {}), indent=2)
+    return "\n".join(map(one_line, (*_lines(points, found, now), *left)))
 
 
 def _is_hidden(points: tuple[Point, ...]) -> bool:

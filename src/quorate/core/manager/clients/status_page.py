@@ -26,7 +26,7 @@ from quorate.model.fencing.devices import read_devices
 from quorate.model.messages import protocol
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.settings import Link, SerialLink
-from quorate.model.state import usage
+from quorate.model.state import left_running, usage
 from quorate.model.state.history import LOST
 from quorate.model.state.run_directory import RUN_DIRECTORY_FULL
 from quorate.model.store import won
@@ -299,6 +299,9 @@ class StatusPage:
         if not situation.synced:
             yield say("manager.not-synced")
         yield from self._of_nodes()
+        for node in cluster.state.cib.status.iterfind("node_state"):
+            name = node.get("uname", "")
+            yield from left_running.sentences(name, known_attribute(cluster.state.cib, name, left_running.ATTRIBUTE))
 
     def _of_nodes(self) -> Iterator[Sentence]:
         state = self._cluster.state

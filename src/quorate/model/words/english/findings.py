@@ -104,6 +104,7 @@ SENTENCES: Mapping[str, str] = {
     "waiting": "the cluster waits for a node, an arbiter, votes, a fencing or the end of a lease; the finding says what ends the wait",
     "node-unhealthy": "a health attribute of a node is red, for example because a disk is frozen or has become read-only",
     "node-absent": "a node is not in the cluster",
+    "left-running": "the stop of a resource has left processes running that may serve others",
     "changes-lost": "the cluster does not use some changes of the configuration that a node had, and nobody has looked at them",
     "path-down": "a heartbeat link to a node is down, and the cause is not known yet",
     "settings-differ": "values in quorate.toml that must be equal on all nodes are different",

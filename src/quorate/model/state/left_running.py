@@ -1,0 +1,48 @@
+"""The processes that stops have left running on a node, as the private attribute in which the node reports them to all others.
+
+Earlier releases replicate the attribute like any other and do not read it. A remote node may be untrusted, so the reader bounds everything.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+
+import msgspec
+
+from quorate.model.harmless import one_line
+from quorate.model.sentences import Sentence, say
+
+ATTRIBUTE = "#left-running"
+CODE = "services.left-running"  # of the sentence in a status
+RESOURCES_MAX = 20
+PROCESSES_MAX = 5  # of each resource
+_NAME_CHARACTERS_MAX = 48
+_RESOURCE_CHARACTERS_MAX = 255
+_VALUE = msgspec.json.Decoder(dict[str, list[str]])
+
+
+def format_attribute(processes: Mapping[str, Sequence[str]]) -> str | None:
+    """Return the attribute's value for the names of processes by resource, or None if there are none."""
+    return msgspec.json.encode(_bounded(processes)).decode() if processes else None
+
+
+def sentences(node: str, value: str | None) -> list[Sentence]:
+    """Return a sentence for each resource in a node's attribute. A value that this release cannot read gives none."""
+    try:
+        processes = _bounded(_VALUE.decode(value or "{}"))
+    except msgspec.MsgspecError:
+        return []
+    return [say(CODE, resource=resource, node=node, processes=tuple(names)) for resource, names in processes.items()]
+
+
+def among(banners: Iterable[Sentence]) -> list[Sentence]:
+    """Return those of a status's sentences that report processes left running."""
+    return [sentence for sentence in banners if sentence.code == CODE]
+
+
+def _bounded(processes: Mapping[str, Sequence[str]]) -> dict[str, list[str]]:
+    bounded = {}
+    for resource in sorted(processes)[:RESOURCES_MAX]:
+        names = [one_line(name)[:_NAME_CHARACTERS_MAX] for name in processes[resource][:PROCESSES_MAX]]
+        bounded[one_line(resource)[:_RESOURCE_CHARACTERS_MAX]] = names + ["..."] * (len(processes[resource]) > PROCESSES_MAX)
+    return bounded
