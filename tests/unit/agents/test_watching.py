@@ -112,7 +112,8 @@ def test_the_news_says_whether_the_process_has_crashed(rig: AgentRig, number: in
     async def act(node: Node) -> None:
         await node.starts()
         os.kill(int((rig.root / "below").read_text()), number)
-        assert (await come(lambda: node.news))[0].has_crashed == has_crashed
+        news = (await come(lambda: node.news))[0]
+        assert (news.has_crashed, news.was_stopped) == (has_crashed, not has_crashed)
 
     on_node(rig, act)
 

@@ -57,9 +57,6 @@ class Gap(msgspec.Struct, kw_only=True):
     has_failed_start: bool = False
     probes: int | None = None
 
-    def allows_retry(self, now: int) -> bool:
-        return now < min(self.began + GAP_NS, self.due + RECOVERY_NS)
-
 
 class Gaps:
     """The gaps of one node's services, by resource. `can_clear`: the node may write into the log itself, which a remote node may not."""
@@ -148,11 +145,14 @@ class Gaps:
 
     def retries(self, request: ActionRequest, outcome: results.Outcome, now: int) -> bool:
         """Return whether a failed action is run again before the cluster hears of it. After a crash, a failed start is a reason to fail
-        over at once. A failed stop costs the node, and is always worth the wait."""
+        over at once. A failed stop costs the node, and is worth a longer wait."""
         gap = self._gaps.get(request.resource)
-        if gap is None or outcome[1] == TIMEOUT or not gap.allows_retry(now):
+        if gap is None or outcome[1] == TIMEOUT or now >= gap.due + RECOVERY_NS:
             return False
-        return request.operation == "stop" or (request.operation == "start" and gap.cause != "crash")
+        is_short = now < gap.began + GAP_NS
+        if request.operation == "stop":
+            return is_short or gap.cause != "crash"
+        return request.operation == "start" and is_short and gap.cause != "crash"
 
     def note_result(self, request: ActionRequest, outcome: results.Outcome, has_failed: bool, now: int) -> results.Outcome:
         """Note the final result of a single action, and return what the log is to have of it."""

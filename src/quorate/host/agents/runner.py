@@ -341,8 +341,8 @@ class AgentRunner:
         self._shutdown.ask()
         self._deliver(news)
 
-    def _on_unit_stopping(self, service: str, has_failed: bool) -> None:
-        self._hear(ev.ServiceNews(about="service", name=service, has_crashed=has_failed))
+    def _on_unit_stopping(self, service: str, state: str) -> None:
+        self._hear(ev.ServiceNews(about="service", name=service, has_crashed=state == "failed", was_stopped=state == "inactive"))
 
     def _judged(self, service: str, exited: ev.AgentExited, values: Sequence[str] | None) -> None:
         """Deliver the result of a service's monitor. Of a bad answer soon after an event the core must know whether the whole machine

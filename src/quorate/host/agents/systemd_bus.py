@@ -54,7 +54,7 @@ class SystemdBus:
         self._ending: asyncio.Future[None] | None = None
         self._results: OrderedDict[str, str] = OrderedDict()
         self._waiting: set[asyncio.Future[None]] = set()
-        self._watched: dict[str, Callable[[bool], None]] = {}  # by path of a unit
+        self._watched: dict[str, Callable[[str], None]] = {}  # by path of a unit
 
     async def call(self, path: str, interface: str, member: str, signature: str, arguments: list[str]) -> Any:
         """Call a method of systemd. Raises SystemdError and Unanswered."""
@@ -81,8 +81,8 @@ class SystemdBus:
         """How a job has ended (done, failed, dependency, canceled, timeout, ...), "" when it is not known."""
         return self._results.get(job, "")
 
-    def watch(self, unit: str, ends: Callable[[bool], None]) -> None:
-        """Have `ends` called whenever the unit of this path ends, until it is forgotten. Its argument is whether the unit has failed."""
+    def watch(self, unit: str, ends: Callable[[str], None]) -> None:
+        """Have `ends` called whenever the unit of this path ends, until it is forgotten. Its argument is the unit's new state."""
         is_new = unit not in self._watched
         self._watched[unit] = ends
         if is_new:
@@ -170,7 +170,7 @@ class SystemdBus:
         if message.member == "PropertiesChanged" and message.path in self._watched and len(message.body) == 3:
             state = message.body[1].get("ActiveState")
             if message.body[0] == UNIT and state is not None and state.value in _ENDS:
-                self._watched[message.path](state.value == "failed")
+                self._watched[message.path](state.value)
             return
         if message.member != "JobRemoved" or message.interface != MANAGER or len(message.body) != 4:
             return

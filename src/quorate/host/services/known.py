@@ -25,6 +25,7 @@ from quorate.model import python
 
 from . import keeper_program
 from .clearing import Clearing, Remains
+from .exit_status import is_crash
 from .groups import Groups, NoGroups, place_of
 from .left_running import LeftRunning
 from .processes import Process, children, line_below, look, read_stat, ticks_ago, topmost
@@ -358,11 +359,14 @@ class Services:
         living = self._survey(service)
         self._roots[service] = {entry.process: root_of(pid, living) for pid, entry in living.items()}
 
-    def _ended(self, service: str, process: Process | None, has_crashed: bool) -> None:
+    def _ended(self, service: str, process: Process | None, status: int | None) -> None:
+        has_crashed = is_crash(status)
+        was_stopped = status is not None and not has_crashed
         above = [line[: line.index(process)] for line in self._lines.get(service, ()) if process in line] if process else []
         self._changed.add(service)
         supervisors = tuple(each for line in above for each in line if each.lives())
         if process is not None:
             exit = ProcessExit(heard=ticks_ago(0), supervisors=supervisors, has_crashed=has_crashed)
             self._exits.setdefault(service, {})[process] = exit
-        self._tell(ServiceNews(about="service", name=service, is_supervised=bool(supervisors), has_crashed=has_crashed))
+        news = ServiceNews(about="service", name=service, is_supervised=bool(supervisors), has_crashed=has_crashed, was_stopped=was_stopped)
+        self._tell(news)

@@ -18,7 +18,7 @@ from pathlib import Path
 
 from quorate.host.timers import Loop
 
-from .exit_status import is_crash, wait_status
+from .exit_status import wait_status
 from .processes import Process
 
 _GROUPS = 0x10 | 0x100  # RTMGRP_IPV4_IFADDR, RTMGRP_IPV6_IFADDR
@@ -33,13 +33,13 @@ _MOUNTS_BYTES_MAX = 4 * 1024 * 1024
 
 class KernelWatch:
     """Hears from the kernel when processes end, addresses are removed, or file systems are unmounted. `ended` gets the service, the
-    process that has ended (None when the group of the service is empty), and whether it is known to have crashed. `removed` gets the
+    process that has ended (None when the group of the service is empty), and its wait status if that is known. `removed` gets the
     address, and `unmounted` the place. `begin` before anything else."""
 
     def __init__(
         self,
         loop: Loop,
-        ended: Callable[[str, Process | None, bool], None],
+        ended: Callable[[str, Process | None, int | None], None],
         removed: Callable[[str], None],
         unmounted: Callable[[str], None],
     ) -> None:
@@ -123,10 +123,10 @@ class KernelWatch:
 
     def _hear_end(self, service: str, descriptor: int) -> None:
         process = self._processes[descriptor]
-        has_crashed = is_crash(wait_status(process, descriptor))
+        status = wait_status(process, descriptor)
         self._of[service].remove(descriptor)
         self._drop(descriptor)
-        self._ended(service, process, has_crashed)
+        self._ended(service, process, status)
 
     def _hear_group(self, service: str, descriptor: int) -> None:
         """A death and a birth within some milliseconds look like nothing, so what the file says counts only when all have ended."""
@@ -137,7 +137,7 @@ class KernelWatch:
             self._of[service].remove(descriptor)
             self._drop(descriptor)
         if b"populated 0" in text:
-            self._ended(service, None, False)
+            self._ended(service, None, None)
 
     def _hear_addresses(self) -> None:
         assert self._socket is not None
