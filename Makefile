@@ -11,7 +11,7 @@ ENGINE ?= heartbeat
 LOWEST = tests/contract/test_lock_interfaces.py tests/unit/agents/test_systemd.py $(patsubst %,tests/unit/%,cib console lock_service settings shell witness)
 CHANGED = $(wildcard $(shell git ls-files --modified --others --exclude-standard))
 
-.PHONY: help setup demo pictures deb rpm demo-rpm demo-machines demo-storage bundles-podman booth soak-storage soak-watchdog soak-store soak-claims simulate-store simulate-self-fencing soak-update test test-all test-of unit test-again check lint bench bench-peer bench-commands bench-scheduler bench-locks bench-size bench-size-live bench-growth docs lowest soak soak-access soak-pair soak-reload truth simulate groups planted pairs fuzz matrix lock clean packages conformance
+.PHONY: help setup demo pictures deb rpm demo-rpm demo-machines demo-storage bundles-podman booth soak-storage soak-watchdog soak-store soak-claims simulate-store simulate-services simulate-self-fencing soak-update test test-all test-of unit test-again check lint bench bench-peer bench-commands bench-scheduler bench-locks bench-size bench-size-live bench-growth docs lowest soak soak-access soak-pair soak-reload truth simulate groups planted pairs fuzz matrix lock clean packages conformance
 .DEFAULT_GOAL := help
 
 help:
@@ -59,6 +59,7 @@ help:
 	@echo "make soak-access a reader and a limited operator ask a live cluster at random, for HOURS=1 or MINUTES=... (SEED=1)"
 	@echo "make simulate    SEEDS=2000 simulated clusters with faults"
 	@echo "make simulate-self-fencing  SEEDS=2000 simulated runs of failover without a fence device"
+	@echo "make simulate-services  SEEDS=2000 simulated gaps and crashes of a service, with events and with polling only"
 	@echo "make simulate-store  SEEDS=2000 simulated runs of two nodes with a store"
 	@echo "make groups      SEEDS=2000 simulated runs of the group layer, on each number of nodes"
 	@echo "make planted     puts each known bug into the code in turn: within 60 seeds the simulator must find it"
@@ -243,6 +244,9 @@ simulate: .venv/.ready
 simulate-self-fencing: .venv/.ready
 	@$(BIN)/quorate simulate --self-fencing --seeds $(SEEDS)
 
+simulate-services: .venv/.ready
+	@$(BIN)/quorate simulate --services --seeds $(SEEDS)
+
 simulate-store: .venv/.ready
 	@$(BIN)/quorate simulate --store --seeds $(SEEDS)
 
@@ -255,6 +259,7 @@ planted: .venv/.ready
 	@$(BIN)/quorate simulate --mutants --seeds 60
 	@$(BIN)/quorate simulate --daily --mutants --seeds 60
 	@$(BIN)/quorate simulate --life --mutants --seeds 60
+	@$(BIN)/quorate simulate --services --mutants --seeds 200
 	@$(BIN)/quorate simulate --storage --mutants --seeds 60
 	@$(BIN)/quorate simulate --store --mutants --seeds 60
 

@@ -12,6 +12,7 @@ import pytest
 from quorate.analysis.planted import BUGS
 from quorate.simulation import mutants_arbitration, mutants_promises  # they register their own
 from quorate.simulation.life.planted import BUGS as LIFE_BUGS
+from quorate.simulation.watching.mutants import BUGS as SERVICES_BUGS
 from quorate.simulation.mutants import MUTANTS
 from quorate.simulation.mutants_group import MUTANTS as GROUP_MUTANTS
 
@@ -43,11 +44,11 @@ def test_what_is_named_exists(page: str):
 def test_planted_bugs_exist_and_each_is_named():
     assert mutants_arbitration.thinks_for_ever.__name__.replace("_", "-") in MUTANTS
     assert mutants_promises.wait_too_short.__name__.replace("_", "-") in MUTANTS
-    known = set(MUTANTS) | set(BUGS) | set(LIFE_BUGS) | {mutant.name for mutant in GROUP_MUTANTS}
+    known = set(MUTANTS) | set(BUGS) | set(LIFE_BUGS) | set(SERVICES_BUGS) | {mutant.name for mutant in GROUP_MUTANTS}
     rows = [line for line in (ROOT / "docs/rules.md").read_text().splitlines() if line.startswith("|")]
     named = {bug for row in rows for bug in BUG.findall(row.rsplit("|", 2)[1])}
     assert named <= known, named - known
-    assert set(BUGS) <= named, set(BUGS) - named
+    assert {*BUGS, *SERVICES_BUGS} <= named, {*BUGS, *SERVICES_BUGS} - named
     # these guard no row of their own
     assert set(MUTANTS) - named <= {"everybody-is-dc", "fence-without-right"}
 

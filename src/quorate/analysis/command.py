@@ -8,6 +8,7 @@ import click
 
 DAILY = "--daily"
 LIFE = "--life"
+SERVICES = "--services"
 STORAGE = "--storage"
 STORE = "--store"
 
@@ -31,6 +32,10 @@ def simulate(arguments: tuple[str, ...]) -> None:
         from quorate.simulation.life import campaign as life
 
         raise SystemExit(life.main([each for each in arguments if each != LIFE]))
+    if SERVICES in arguments:
+        from quorate.simulation.watching import campaign as services
+
+        raise SystemExit(services.main([each for each in arguments if each != SERVICES]))
     if STORAGE in arguments:
         from quorate.simulation.storage import campaign as storage
 

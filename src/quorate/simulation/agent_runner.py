@@ -116,8 +116,11 @@ class SimulatedRunner:
     def _tell_end(self, running: RunningAction, rc: int, timed_out: bool) -> None:
         """Tells the end of an action to the manager that has begun it, if that one still runs."""
         if self._node.manager_process.run == running.manager_run:
-            took_ms = (self._around.world.now - running.began_at) // MILLISECOND
-            self._node.learns(ev.AgentExited(key=running.key, rc=rc, timed_out=timed_out, started_at=self._node.wall, execution_ms=took_ms))
+            self._node.learns(self._describe_end(running, rc, timed_out))
+
+    def _describe_end(self, running: RunningAction, rc: int, timed_out: bool) -> ev.AgentExited:
+        took_ms = (self._around.world.now - running.began_at) // MILLISECOND
+        return ev.AgentExited(key=running.key, rc=rc, timed_out=timed_out, started_at=self._node.wall, execution_ms=took_ms)
 
     def _has_done(self, effect: fx.RunAgent) -> None:
         """Makes true what a successful action has done."""

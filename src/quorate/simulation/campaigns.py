@@ -1,4 +1,4 @@
-"""What the campaigns of acts share (`--daily`, `--life`, `--store`, `--storage`): their options, planted bugs, and many seeds at once."""
+"""What the campaigns of acts share (`--daily`, `--life`, `--services`, `--store`, `--storage`): options, planted bugs, many seeds."""
 
 from __future__ import annotations
 

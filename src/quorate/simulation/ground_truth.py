@@ -34,7 +34,8 @@ class SimulatedDisk(msgspec.Struct):
     alerts: list[alert_model.Record] = msgspec.field(default_factory=list)
     settings: Agreed | None = None  # as the engine finds them at its next start
     between: tuple[str, ...] = ()  # engines, while a change of it is open
-    is_full: bool = False
+    is_full: bool = False  # and its reserve is used up
+    needs_reserve: bool = False  # full, but the reserve still takes the writes
     delay_ns: tuple[int, int] = DISK_DELAY_NS
     busy_until: int = 0
 
@@ -71,6 +72,7 @@ class SimulatedMachine(msgspec.Struct):
     services: dict[str, RunningService] = msgspec.field(default_factory=dict)
     agents: dict[str, RunningAction] = msgspec.field(default_factory=dict)
     facts: bytes = b""
+    is_run_full: bool = False  # its run directory has no room, so the facts stay as they were
     powered_off_at: int = -1
     knows_all: bool = False  # since it was started: a view with every node, or a person's word that who is missing is off
     lied_about: bool = False  # a device said this boot is off, and it is not

@@ -260,7 +260,7 @@ class SimulatedNode(SimulatedSupervisor):
                 self._meet(effect.meet_by)
                 clock.after(max(0, effect.at - clock.now), lambda: self._switch_engine(effect, run))
             case fx.SaveFacts():
-                self.machine.facts = effect.data
+                self.machine.facts = self.machine.facts if self.machine.is_run_full else effect.data
             case fx.TellFeeder():
                 self.feeder.tell(effect.terms)
             case fx.RunAgent() if (refusal := self.feeder.refusal(effect)) is not None:
@@ -381,7 +381,7 @@ class SimulatedNode(SimulatedSupervisor):
                 self.around.notify(lambda observer: observer.stored_promises(self.name))
             case fx.AppendJournal():
                 disk.journal.extend(effect.records)
-        self.learns(ev.Saved(key=effect.key))
+        self.learns(ev.Saved(key=effect.key, shortage="no space left on device" if disk.needs_reserve else ""))
 
     # ---- scheduler, agents -----------------------------------------------------------------------
 

@@ -61,7 +61,7 @@ def _parser() -> argparse.ArgumentParser:
         description="Run simulated clusters with random faults, in virtual time. The same seed gives the same run.",
         epilog="Other runs have options of their own: quorate simulate --daily --help (an administrator's commands, with promotable "
         "clones and other services), --life --help (changes of the cluster's settings), --storage --help (two storage controllers), "
-        "--store --help (the store of two nodes).",
+        "--store --help (the store of two nodes), --services --help (gaps and crashes of a service).",
     )
     parser.add_argument(
         "--seeds",

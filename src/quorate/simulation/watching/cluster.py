@@ -1,0 +1,122 @@
+"""A simulated cluster whose server has processes, and whose kernels report events.
+
+The node's decision about what survives a stop is the real one (`core/leftovers`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+
+import msgspec
+
+from quorate.core import effects as fx
+from quorate.core import events as ev
+from quorate.core import leftovers
+from quorate.core.manager import ManagerConfiguration
+from quorate.model.ids import MILLISECOND
+from quorate.simulation.agent_runner import AgentNode, SimulatedRunner
+from quorate.simulation.cluster import SimulatedCluster
+from quorate.simulation.ground_truth import RunningAction, RunningService
+from quorate.simulation.observers import Observer
+from quorate.simulation.services import OCF_ERROR, OCF_NOT_RUNNING, OCF_OK, SimulatedAgents, SimulatedResult
+from quorate.simulation.world import Violation, World
+
+from .plan import SERVER, Plan
+from .processes import HELPER, OWN_PROGRAMS, ServerProcesses
+
+ACTION_NS = {"monitor": 40 * MILLISECOND, "promote": 900 * MILLISECOND}  # fixed, so that both plays of a seed keep their phase
+OTHER_NS = 200 * MILLISECOND
+
+
+class WatchedCluster(SimulatedCluster, Observer):
+    """`servers` has the processes of the server by node. `refusals` has the exit codes of actions that meet a gap, by node, resource and
+    operation."""
+
+    def __init__(self, world: World, plan: Plan) -> None:
+        self.plan = plan
+        self.servers: dict[str, ServerProcesses] = {}
+        self.refusals: dict[tuple[str, str, str], int] = {}
+        nodes = tuple((name, number + 1, 1) for number, name in enumerate(plan.names))
+        is_pair = plan.size == 2
+        settings = [
+            ManagerConfiguration(cluster="daily", node=name, nodes=nodes, two_node=is_pair, wait_for_all=is_pair, settings_digest="daily")
+            for name in plan.names
+        ]
+        super().__init__(world, settings, plan.build_cib())
+        self.agents = _Agents(self.between, self)
+        self.observers.append(self)
+
+    def runner_for(self, node: AgentNode) -> SimulatedRunner:
+        return _Runner(node, self)
+
+    def came_to_life(self, node: str, resource: str) -> None:
+        if resource == SERVER:
+            self.servers[node] = ServerProcesses.start(self.plan.shape, has_helper=self.plan.has_helper)
+
+    def lost_power(self, node: str) -> None:
+        self.servers.pop(node, None)
+
+    def report(self, node: str, event: ev.ServiceNews) -> None:
+        """Deliver an event as often and as late as the plan says."""
+        if not self.plan.knows_exits:
+            event = msgspec.structs.replace(event, has_crashed=False, was_stopped=False)
+        for delay in self.plan.event_delays:
+            self.world.after(delay, partial(self.nodes[node].learns, event))
+
+    def start_by_hand(self, node: str, resource: str, former: RunningService) -> None:
+        """Start a service outside the cluster, unless it runs on this node already."""
+        machine = self.nodes[node].machine
+        if resource not in machine.services:
+            self.world.note(node, f"{resource} is started by hand")
+            machine.services[resource] = msgspec.structs.replace(former, since=self.world.now)
+            self.notify(lambda observer: observer.came_to_life(node, resource))
+
+
+class _Agents(SimulatedAgents):
+    def __init__(self, between: Callable[[int, int], int], cluster: WatchedCluster) -> None:
+        super().__init__(between)
+        self._cluster = cluster
+
+    def outcome(self, node: str, effect: fx.RunAgent, life: RunningService | None) -> SimulatedResult:
+        ns = ACTION_NS.get(effect.operation, OTHER_NS)
+        if (rc := self._cluster.refusals.get((node, effect.resource, effect.operation))) is not None:
+            return SimulatedResult(rc, ns)
+        server = self._cluster.servers.get(node) if effect.resource == SERVER and life is not None else None
+        if server is not None and not server.is_visible and effect.operation != "stop":
+            return SimulatedResult(OCF_NOT_RUNNING if effect.operation == "monitor" else OCF_ERROR, ns)  # a start finds the port in use
+        return SimulatedResult(super().outcome(node, effect, life).rc, ns)
+
+
+class _Runner(SimulatedRunner):
+    def __init__(self, node: AgentNode, cluster: WatchedCluster) -> None:
+        super().__init__(node, cluster)
+        self._cluster = cluster
+
+    def _ends(self, effect: fx.RunAgent, running: RunningAction, boot: int, outcome: SimulatedResult) -> None:
+        server = self._cluster.servers.get(self._name) if effect.resource == SERVER else None
+        if server is not None and effect.operation == "stop" and outcome.rc == OCF_OK and self._is_current(running, boot):
+            outcome = SimulatedResult(self._stop(server), outcome.ns)
+        if effect.operation == "monitor" and outcome.rc == OCF_NOT_RUNNING and self._cluster.plan.is_promotable:
+            self._node.give_score(effect, None)  # as stock agents do
+        super()._ends(effect, running, boot, outcome)
+
+    def _stop(self, server: ServerProcesses) -> int:
+        """Run the agent's stop, kill what belongs to the service, and return the exit code that the cluster gets."""
+        had_helper = HELPER in server.processes
+        server.run_stop()
+        own = leftovers.service_pids(list(server.processes.values()), OWN_PROGRAMS)
+        server.kill(*own)
+        if had_helper and HELPER not in server.processes:
+            raise Violation("helper-killed", f"the stop on {self._name} has killed a helper that serves others")
+        if any(pid in server.processes and not server.processes[pid].has_exited for pid in own):
+            return OCF_ERROR
+        if server.is_alive:
+            raise Violation("survived-stop", f"the stop on {self._name} counts as done, and the server is alive")
+        del self._cluster.servers[self._name]
+        return OCF_OK
+
+    def _describe_end(self, running: RunningAction, rc: int, timed_out: bool) -> ev.AgentExited:
+        server = self._cluster.servers.get(self._name) if running.resource == SERVER else None
+        is_recovering = server is not None and server.is_recovering
+        return msgspec.structs.replace(super()._describe_end(running, rc, timed_out), is_recovering=is_recovering)

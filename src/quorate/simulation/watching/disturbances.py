@@ -1,0 +1,143 @@
+"""What administrators, packages and crashes do to a service on the node that serves it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+
+from quorate.core.events import ServiceNews
+from quorate.model.messages import protocol
+from quorate.simulation.services import OCF_ERROR, OCF_UNCONFIGURED
+
+from .cluster import WatchedCluster
+from .plan import ADDRESS, DIRECTORY, IP, MOUNT, SERVER
+from .processes import CHILD, MAIN
+
+OCF_NOT_INSTALLED = 5
+Refusals = Mapping[tuple[str, str], int]
+
+
+def restart(cluster: WatchedCluster, node: str, refusals: Refusals | None = None) -> None:
+    """Stop the server by hand, and start it after the gap if its files are mounted on this node."""
+    machine = cluster.nodes[node].machine
+    former = machine.services[SERVER]
+    cluster.servers.pop(node)
+    cluster.dies(node, SERVER)
+    cluster.report(node, ServiceNews(about="service", name=SERVER, was_stopped=True))
+    _open_gap(cluster, node, refusals or {}, lambda: cluster.start_by_hand(node, SERVER, former))
+
+
+def upgrade(cluster: WatchedCluster, node: str) -> None:
+    """Restart the server as a package does. Its program is missing during the gap."""
+    restart(cluster, node, {(SERVER, "start"): OCF_NOT_INSTALLED, (SERVER, "monitor"): OCF_NOT_INSTALLED})
+
+
+def restart_interface(cluster: WatchedCluster, node: str) -> None:
+    """Remove the interface for the gap. It comes back without the address."""
+    cluster.dies(node, ADDRESS)
+    cluster.report(node, ServiceNews(about="address", name=IP))
+    _open_gap(cluster, node, {(ADDRESS, "start"): OCF_UNCONFIGURED}, lambda: None)
+
+
+def remount(cluster: WatchedCluster, node: str) -> None:
+    """Unmount the server's files for the gap. Without them its agent can neither stop nor start it."""
+    former = cluster.nodes[node].machine.services[MOUNT]
+    cluster.dies(node, MOUNT)
+    cluster.report(node, ServiceNews(about="mount", name=DIRECTORY))
+    refusals = {(MOUNT, "start"): OCF_ERROR, (SERVER, "stop"): OCF_NOT_INSTALLED, (SERVER, "start"): OCF_NOT_INSTALLED}
+    _open_gap(cluster, node, refusals, lambda: cluster.start_by_hand(node, MOUNT, former))
+
+
+def crash(cluster: WatchedCluster, node: str) -> None:
+    """Kill the main process. Its child lives on."""
+    cluster.world.note(node, "the server's main process is killed")
+    cluster.servers[node].kill(MAIN)
+    cluster.report(node, ServiceNews(about="service", name=SERVER, has_crashed=True))
+
+
+def crash_and_fail_start(cluster: WatchedCluster, node: str) -> None:
+    """Kill the server. It cannot start during the gap, as when its port is still in use."""
+    crash(cluster, node)
+    _open_gap(cluster, node, {(SERVER, "start"): OCF_ERROR}, lambda: None)
+
+
+def recover_slowly(cluster: WatchedCluster, node: str) -> None:
+    """Kill the child of the supervisor. The new child has no pid file until its crash recovery is over."""
+    server = cluster.servers[node]
+    server.lose_pid_file(has_crashed_child=True)
+    server.is_recovering = True
+    cluster.report(node, ServiceNews(about="service", name=SERVER, is_supervised=True, has_crashed=True))
+    _open_gap(cluster, node, {}, lambda: server.write_pid_file() if CHILD in server.processes else None)
+
+
+def lose_pid_file(cluster: WatchedCluster, node: str) -> None:
+    """Remove the pid file. No event reports that."""
+    cluster.servers[node].lose_pid_file()
+    if cluster.plan.gap_ns % 2:
+        move(cluster, node)
+
+
+def move(cluster: WatchedCluster, node: str) -> None:
+    ban = f'<constraints><rsc_location id="away" rsc="site" node="{node}" score="-INFINITY"/></constraints>'
+    change_cib(cluster, node, "constraints", ban)
+
+
+def move_unkillable(cluster: WatchedCluster, node: str) -> None:
+    """Move a server whose child hangs in the kernel."""
+    cluster.servers[node].is_unkillable = True
+    move(cluster, node)
+
+
+def fail_writes(cluster: WatchedCluster, node: str) -> None:
+    """Fill the state directory and the run directory of the node for a while."""
+    machine = cluster.nodes[node].machine
+
+    def set_full(is_full: bool) -> None:
+        cluster.world.note(node, f"its directories {'are full' if is_full else 'have room'}")
+        machine.disk.needs_reserve = machine.is_run_full = is_full
+        machine.disk.is_full = is_full and not cluster.plan.has_reserve
+
+    set_full(True)
+    cluster.world.after(cluster.plan.full_ns, lambda: set_full(False))
+
+
+def change_description(cluster: WatchedCluster, node: str) -> None:
+    """Change the configuration in a way that touches no service, so that the node has something to write."""
+    change_cib(cluster, node, "resources", '<resources><group id="site" description="changed"/></resources>')
+
+
+def change_cib(cluster: WatchedCluster, node: str, section: str, xml: str) -> None:
+    serial, request = cluster.new_request("change")
+    cluster.world.note("admin", xml)
+    change = protocol.CibChange(serial=serial, request=request, kind="modify", section=section, xml=xml.encode(), allow_create=True)
+    cluster.ask(node, change)
+
+
+def _open_gap(cluster: WatchedCluster, node: str, refusals: Refusals, close: Callable[[], None]) -> None:
+    """Let actions fail until the gap ends. Whoever began it finishes the job then, unless the machine was fenced."""
+    machine = cluster.nodes[node].machine
+    boot = machine.boot
+    cluster.refusals = {(node, *action): rc for action, rc in refusals.items()}
+
+    def end() -> None:
+        cluster.world.note(node, "the gap ends")
+        cluster.refusals = {}
+        if machine.is_on and machine.boot == boot:
+            close()
+
+    cluster.world.after(cluster.plan.gap_ns, end)
+
+
+DISTURBANCES: Mapping[str, Callable[[WatchedCluster, str], None]] = {
+    "restart": restart,
+    "upgrade": upgrade,
+    "interface-restart": restart_interface,
+    "remount": remount,
+    "primary-restart": restart,
+    "crash": crash,
+    "crash-and-failed-start": crash_and_fail_start,
+    "slow-recovery": recover_slowly,
+    "lost-pid-file": lose_pid_file,
+    "move": move,
+    "unkillable": move_unkillable,
+    "failing-writes": change_description,
+}

@@ -1,0 +1,68 @@
+"""The processes of a simulated server, what its agent sees of them, and what its agent's stop leaves alive."""
+
+from __future__ import annotations
+
+import msgspec
+from msgspec.structs import replace
+
+from quorate.core.leftovers import ServiceProcess
+
+MAIN, CHILD, HELPER = 10, 11, 20
+OWN_PROGRAMS = ("server",)
+_PROGRAMS = {  # of the main process, its child and the helper
+    "daemon": ("server", "server", "rpcbind"),
+    "wrapper": ("dash", "java", "java"),  # a start script that does not `exec`
+    "supervised": ("dash", "server", "dash"),  # as mysqld_safe
+    "interpreter": ("python3", "python3", "python3"),
+}
+
+
+class ServerProcesses(msgspec.Struct, kw_only=True):
+    """The server on one machine. It holds its port and its data while the main process or its child lives. The helper was started with it,
+    and serves others too. `is_visible`: the agent finds the server by its pid file."""
+
+    shape: str
+    processes: dict[int, ServiceProcess]
+    is_visible: bool = True
+    is_recovering: bool = False
+    is_unkillable: bool = False
+
+    @classmethod
+    def start(cls, shape: str, *, has_helper: bool) -> ServerProcesses:
+        main, child, helper = _PROGRAMS[shape]
+        processes = [
+            ServiceProcess(pid=MAIN, session=MAIN, program=main, is_main=True, has_pid_file=True),
+            ServiceProcess(pid=CHILD, parent=MAIN, session=MAIN, program=child),
+        ]
+        if has_helper:
+            processes.append(ServiceProcess(pid=HELPER, session=HELPER, program=helper, is_main=True, has_pid_file=helper != "rpcbind"))
+        return cls(shape=shape, processes={process.pid: process for process in processes})
+
+    @property
+    def is_alive(self) -> bool:
+        return any(pid in self.processes and not self.processes[pid].has_exited for pid in (MAIN, CHILD))
+
+    def lose_pid_file(self, *, has_crashed_child: bool = False) -> None:
+        self.is_visible = False
+        self.processes[MAIN] = replace(self.processes[MAIN], has_pid_file=False, has_crashed_child=has_crashed_child)
+
+    def write_pid_file(self) -> None:
+        self.is_visible, self.is_recovering = True, False
+        self.processes[MAIN] = replace(self.processes[MAIN], has_pid_file=True, has_crashed_child=False)
+
+    def kill(self, *pids: int) -> None:
+        """End these processes. The node remembers a main process that has exited, and a child without its parent is an orphan."""
+        if CHILD in pids and not self.is_unkillable:
+            self.processes.pop(CHILD, None)
+        if HELPER in pids:
+            del self.processes[HELPER]
+        if MAIN in pids:
+            self.is_visible = self.is_recovering = False
+            self.processes[MAIN] = replace(self.processes[MAIN], has_exited=True, has_pid_file=False)
+            if CHILD in self.processes:
+                self.processes[CHILD] = replace(self.processes[CHILD], parent=1)
+
+    def run_stop(self) -> None:
+        """Do what the agent's stop does, which always reports success."""
+        if self.is_visible:
+            self.kill(*((MAIN,) if self.shape == "wrapper" else (MAIN, CHILD)))

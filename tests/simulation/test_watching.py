@@ -1,0 +1,38 @@
+"""Gaps, surviving processes and full disks end no worse with events than with polling, and mutants of the rules are caught."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorate.simulation.watching.campaign import run_seed
+from quorate.simulation.watching.mutants import BUGS
+from quorate.simulation.watching.plan import ACTS
+
+CATCHING_SEEDS = {
+    "nothing-held": (11, "worse-than-polling"),
+    "failcount-ignored": (14, "worse-than-polling"),
+    "crash-held": (28, "crash-awaited"),
+    "recovery-ignored": (36, "worse-than-polling"),
+    "primary-asked": (3, "worse-than-polling"),
+    "stop-not-retried": (4, "worse-than-polling"),
+    "start-not-retried": (20, "worse-than-polling"),
+    "all-nodes-banned": (4, "later-than-polling"),
+    "ban-stays": (4, "worse-than-polling"),
+    "no-probe": (21, "twice-unnoticed"),
+    "living-main-spared": (1, "survived-stop"),
+    "orphan-spared": (2, "survived-stop"),
+    "interpreter-killed": (6, "helper-killed"),
+    "failed-write-stops": (1, "write-harmed"),
+}
+
+
+@pytest.mark.parametrize("act", ACTS)
+def test_no_rule_is_broken(act):
+    assert run_seed(1, (act,)).violation == ""
+
+
+@pytest.mark.parametrize("name", BUGS)
+def test_a_mutant_is_caught(name):
+    seed, code = CATCHING_SEEDS[name]
+    assert run_seed(seed, BUGS[name].acts, BUGS[name]).violation.startswith(code)
+    assert run_seed(seed, BUGS[name].acts).violation == ""
