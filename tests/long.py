@@ -67,6 +67,7 @@ LONG = {
     "simulation/test_life.py": "planted_bug",
     "simulation/test_prove.py": rf"no_remedy|with_its_remedy\[(?!(?:{SHOWN.replace('_', ' ')}))",
     "simulation/test_prove_command.py": "makes_worse|has_every_fault",
+    "simulation/test_watching.py": "mutant",
 }
 
 

@@ -12,9 +12,9 @@ import pytest
 from quorate.analysis.planted import BUGS
 from quorate.simulation import mutants_arbitration, mutants_promises  # they register their own
 from quorate.simulation.life.planted import BUGS as LIFE_BUGS
-from quorate.simulation.watching.mutants import BUGS as SERVICES_BUGS
 from quorate.simulation.mutants import MUTANTS
 from quorate.simulation.mutants_group import MUTANTS as GROUP_MUTANTS
+from quorate.simulation.watching.mutants import BUGS as SERVICES_BUGS
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = ("docs/rules.md", "docs/scenarios.md", "docs/SECURITY.md", "docs/extending.md")

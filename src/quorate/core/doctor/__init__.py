@@ -16,7 +16,7 @@ from .condition import UNDER_WAY, State, serves, state_of, with_failures
 from .departure import cost_of_leaving, objection_to_reload, services_lost_by_rest
 from .facts import Card, Facts, MachineFacts, MachineProblem, Peer, Running, stance_of
 from .findings import Finding, Point, Rank, Severity, as_line, in_full
-from .live import problem_of_room
+from .live import problem_of_room, problem_of_run_directory
 from .next_loss import Crowded, crowded, sizes_of
 from .seen import NodeState, being_fenced, state_beside, state_of_node
 from .services import unwatched
@@ -49,6 +49,7 @@ __all__ = [
     "meaning",
     "objection_to_reload",
     "problem_of_room",
+    "problem_of_run_directory",
     "serves",
     "services_lost_by_rest",
     "sizes_of",

@@ -13,8 +13,7 @@ from pathlib import Path
 import msgspec
 
 from quorate import __version__
-from quorate.core.doctor import Facts, MachineFacts, Peer, Running, problem_of_room
-from quorate.core.doctor.live import problem_of_run_directory
+from quorate.core.doctor import Facts, MachineFacts, Peer, Running, problem_of_room, problem_of_run_directory
 from quorate.model.cib import Cib, CibError
 from quorate.model.messages import courier, protocol
 from quorate.model.promises import has_feeder
