@@ -20,6 +20,7 @@ from pathlib import Path
 import msgspec
 
 from quorate import directories
+from quorate.host.services.processes import read_user
 
 from .process import acts, kill_group
 
@@ -102,7 +103,7 @@ class Ledger:
         wanted = os.fsencode(f"{MARK}={_plain(str(self.directory))}\t")
         for pid in (int(name) for name in os.listdir("/proc") if name.isdigit()):
             try:
-                if not _may_be_agent(pid):
+                if not _may_be_agent(pid) or read_user(pid) != os.getuid():  # any user can put a mark into an environment
                     continue
                 environment = Path(f"/proc/{pid}/environ").read_bytes().split(b"\0")
                 command = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")

@@ -137,6 +137,15 @@ def read_stat(pid: int) -> ProcessStat | None:
     )
 
 
+def read_user(pid: int) -> int | None:
+    """Return the real user ID of a process, or None if it is gone. A setuid program keeps that of the user who started it."""
+    try:
+        lines = Path(f"/proc/{pid}/status").read_bytes().split(b"\n")
+    except OSError:
+        return None
+    return next((int(line.split()[1]) for line in lines if line.startswith(b"Uid:")), None)
+
+
 def ticks_ago(seconds: float) -> int:
     """Return the time so many seconds ago in the unit of `Process.began`."""
     return int((time.clock_gettime(time.CLOCK_BOOTTIME) - seconds) * os.sysconf("SC_CLK_TCK"))

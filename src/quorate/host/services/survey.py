@@ -14,7 +14,7 @@ from pathlib import Path, PurePath
 import msgspec
 
 from .groups import PROCESSES_MAX, Groups
-from .processes import Process, ProcessStat, children, program_of, read_stat
+from .processes import Process, ProcessStat, children, program_of, read_stat, read_user
 
 PID_DIRECTORY = "/run"
 MACHINE_WIDE = "quorate-fronts"  # the process name of the keeper of all volumes, which the first volume's agent starts
@@ -100,10 +100,11 @@ def serves_fuse(pid: int) -> bool:
 
 
 def _read_pid(path: str) -> int:
-    """Return the number at the beginning of a file, or 0."""
+    """Return the PID in a file, or 0. Anybody can write to /run/lock, so the file must belong to root or to the user of that process."""
     try:
         with open(os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW | os.O_CLOEXEC), "rb", buffering=0) as file:
-            return int((file.read(32) or b"").split()[0])
+            pid, owner = int((file.read(32) or b"").split()[0]), os.fstat(file.fileno()).st_uid
+            return pid if owner in (0, read_user(pid)) else 0
     except (OSError, ValueError, IndexError):
         return 0
 
