@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 
+from quorate.analysis.shell import crm
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor import Executor
 from quorate.model.cib import Cib
-from quorate.model.cib.recovery import predict_recovery
+from quorate.model.cib.recovery import hears_events, predict_recovery
 from quorate.model.cib.status import set_attribute
 from quorate.model.entries import ActionResult, HistoryCleared
 from quorate.model.ids import SECOND
 from quorate.simulation.daily.configuration import Piece, document, primitive
+from quorate.simulation.daily.run import Day
 
 from .rig import NOTHING, ExecutorRig, request
 
@@ -236,3 +240,27 @@ def test_what_one_more_failure_would_cost(meta, failures, recovery):
 
 def test_a_failed_primary_cannot_be_taken_back():
     assert predict({}, target_rc=8) == "lasting"
+
+
+def test_a_regular_monitor_that_has_looked_before_the_event_does_not_end_the_wait():
+    node = Node("move")
+    node.wait(49)
+    node.now += SECOND
+    (run,) = node.fire(next(iter(node.timers)))
+    node.now += SECOND // 10
+    node.lose_service(STOPPED)
+    node.perform(node.exit(run))
+    node.wait(10)
+    node.codes.clear()
+    node.wait(100)
+    assert node.logged == []
+
+
+def test_the_manuals_command_turns_events_off():
+    page = (Path(__file__).parents[3] / "docs/services.md").read_text()
+    (command,) = [line for line in page.splitlines() if line.startswith("crm ") and "monitor-on-event" in line]
+    day = Day(1, crm, given=document(["n1", "n2"], [Piece(id="web", xml=primitive("web", "Service"))], {}, 0))
+    for node in day.cluster.nodes.values():
+        node.boot()
+    assert day.rests() and day.crm(command.removeprefix("crm ")) == 0 and day.rests()
+    assert not any(hears_events(node.manager.state.cib, "web") for node in day.cluster.nodes.values())

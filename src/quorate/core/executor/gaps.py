@@ -22,7 +22,7 @@ from quorate.core import events as ev
 from quorate.model.cib.recovery import Recovery, restarts_on_failure
 from quorate.model.cib.status import COMPLETE, TIMEOUT
 from quorate.model.entries import ActionRequest, HistoryCleared
-from quorate.model.ids import SECOND
+from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import Sentence, say
 
 from . import results
@@ -129,7 +129,10 @@ class Gaps:
         if has_failed:
             gap.is_held = False
             self._last_failure, self._recovery_until = gap, now + GAP_NS
-        elif begun_at >= gap.last_event and (gap.monitor is None or gap.monitor.key == monitor.key or now >= gap.due):
+        elif begun_at < gap.last_event:
+            if now >= gap.due and gap.monitor is not None and gap.monitor.key == monitor.key:  # this was the regular run
+                gap.due = now + monitor.interval_ms * MILLISECOND
+        elif gap.monitor is None or gap.monitor.key == monitor.key or now >= gap.due:
             self._close(monitor.resource)
 
     # ---- the recovery -----------------------------------------------------------------------------------------------
