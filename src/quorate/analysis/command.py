@@ -35,7 +35,7 @@ def simulate(arguments: tuple[str, ...]) -> None:
     if SERVICES in arguments:
         from quorate.simulation.watching import campaign as services
 
-        raise SystemExit(services.main([each for each in arguments if each != SERVICES]))
+        raise SystemExit(services.main([argument for argument in arguments if argument != SERVICES]))
     if STORAGE in arguments:
         from quorate.simulation.storage import campaign as storage
 

@@ -56,7 +56,7 @@ def lines(incident: Incident, teller: str) -> Iterator[str]:
         yield ""
         yield "Not served: " + "; ".join(_away(incident.interruptions))
         reported = {(plain(fact.resource), fact.at) for fact in timeline if fact.kind is EntryKind.REPORTED}
-        vague = [(each.resource, each.since) in reported for each in incident.interruptions if _is_vague(each)]
+        vague = [(gap.resource, gap.since) in reported for gap in incident.interruptions if _is_vague(gap)]
         if any(vague):
             yield "Two times: the longer one counts from the event, the shorter one from the monitor that failed."
         if not all(vague):

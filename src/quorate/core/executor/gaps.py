@@ -215,7 +215,7 @@ class Gaps:
         if cleared.node not in (None, self._node):
             return
         if cleared.failcounts and cleared.operation in (None, "start"):
-            for resource in [each for each in self._bans if cleared.concerns(each)]:
+            for resource in [banned for banned in self._bans if cleared.concerns(banned)]:
                 del self._bans[resource]
                 self._effects.cancel_timer(BAN_TIMER + resource)
         if cleared.resource in self._gaps and cleared == self._build_refresh(cleared.resource):

@@ -77,7 +77,7 @@ def find_monitor(instance: ResourceQueue) -> Recurring | None:
         return None
     monitors = [each for each in instance.recurring.values() if each.request.operation == "monitor"]
     monitors = [each for each in monitors if each.last is not None or not each.request.start_delay_ms]  # the service may need that time
-    return min(monitors, key=lambda each: each.request.interval_ms, default=None)
+    return min(monitors, key=lambda monitor: monitor.request.interval_ms, default=None)
 
 
 def counts(monitor: Recurring, has_failed: bool, system_stops: bool, is_held: bool) -> bool:

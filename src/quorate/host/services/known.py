@@ -151,7 +151,7 @@ class Services:
         record = self._taken(service)
         if operation == "start":
             self._exits.pop(service, None)
-            alive = [each for each in self._first.get(service, ()) if each.lives()]  # of a start that no stop has followed
+            alive = [process for process in self._first.get(service, ()) if process.lives()]  # of a start that no stop has followed
             self._know(service, tuple(dict.fromkeys((*alive, *(record.first or topmost(self.groups.processes(service), killed))))))
         else:
             former = self._first.get(service, ())
@@ -186,11 +186,11 @@ class Services:
             self._first[service] = tuple(dict.fromkeys(root_of(pid, living) for pid in living))
         self._know(service, self._first[service])
         self._roots[service] = {entry.process: root_of(pid, living) for pid, entry in living.items()} | self._orphans(service)
-        self._died_before_stop[service] = {each.program for each in self._first[service] if each.program and not each.lives()}
+        self._died_before_stop[service] = {process.program for process in self._first[service] if process.program and not process.lives()}
 
     def is_recovering(self, service: str) -> bool:
         """Return whether a supervisor of the service has forked a new child since a watched process below it exited."""
-        watched = {each.pid for line in self._lines.get(service, ()) for each in line}
+        watched = {process.pid for line in self._lines.get(service, ()) for process in line}
         slack = ticks_ago(0) - ticks_ago(HEARD_WITHIN_S)
         return any(
             child not in watched and (found := look(child)) is not None and found[0].began >= exit.heard - slack
@@ -212,9 +212,9 @@ class Services:
             self._restless[service] += 1
         self._changed.discard(service)
         former = self._first.get(service, ())
-        alive = tuple(each for each in former if each.lives())
+        alive = tuple(process for process in former if process.lives())
         if found := tuple(dict.fromkeys((*alive, *topmost(self.groups.processes(service))))):
-            if service not in self._unconfirmed and {each.key for each in found} == {each.key for each in alive}:
+            if service not in self._unconfirmed and {process.key for process in found} == {process.key for process in alive}:
                 found = former  # a first process may have been replaced from outside, so the others may be only helpers
             self._unconfirmed.discard(service)
             if found != former:
@@ -324,14 +324,14 @@ class Services:
 
     def _orphans(self, service: str) -> dict[Process, Process]:
         """Return the processes that were seen below a first process that has exited since, each with that first process."""
-        exited = {each.key for each in self._first.get(service, ()) if not each.lives()}
+        exited = {process.key for process in self._first.get(service, ()) if not process.lives()}
         return {process: root for process, root in self._roots.get(service, {}).items() if root.key in exited}
 
     def _describe(self, service: str, living: Survey) -> list[ServiceProcess]:
         """Return the facts about a service's living processes, and about its first processes that have exited."""
         first, sessions = self._first.get(service, ()), self._sessions.get(service, {})
-        mains, orphans, left = ({each.key for each in group} for group in (first, self._orphans(service), self.left.of(service)))
-        supervisors = {each.key for exit in self._exits.get(service, {}).values() if exit.has_crashed for each in exit.supervisors}
+        mains, orphans, left = ({process.key for process in group} for group in (first, self._orphans(service), self.left.of(service)))
+        supervisors = {process.key for exit in self._exits.get(service, {}).values() if exit.has_crashed for process in exit.supervisors}
         named = pids_in_pid_files(self._watch.has) if any(entry.process.key in mains for entry in living.values()) else frozenset()
         exited = [
             ServiceProcess(pid=each.pid, session=sessions.get(each.pid, 0), program=each.name, is_main=True, has_exited=True)
@@ -364,7 +364,7 @@ class Services:
         was_stopped = status is not None and not has_crashed
         above = [line[: line.index(process)] for line in self._lines.get(service, ()) if process in line] if process else []
         self._changed.add(service)
-        supervisors = tuple(each for line in above for each in line if each.lives())
+        supervisors = tuple(process for line in above for process in line if process.lives())
         if process is not None:
             exit = ProcessExit(heard=ticks_ago(0), supervisors=supervisors, has_crashed=has_crashed)
             self._exits.setdefault(service, {})[process] = exit

@@ -142,7 +142,7 @@ class Play(Observer):
             total = sum(parse_score(pair.get("value")) or 0 for pair in counts if pair.get("name", "").startswith("fail-count"))
             if total >= (self.plan.threshold or INFINITY):
                 return True
-        return any(each.name == node and each.standby for each in unpack(cib.root, self.cluster.nodes[node].wall).nodes)
+        return any(known.name == node and known.standby for known in unpack(cib.root, self.cluster.nodes[node].wall).nodes)
 
     # ---- rules that hold in each play -------------------------------------------------------------------------------
 
