@@ -90,6 +90,15 @@ def test_a_database_in_crash_recovery_does_not_run_twice(cluster: RemoteCluster)
     assert cluster.lab.pids("n1", "mysqld_safe") == cluster.lab.pids("n1", "mariadbd") == []
 
 
+def test_an_incident_begins_when_the_process_has_exited(cluster: RemoteCluster) -> None:
+    parameters = "binfile=/bin/sleep cmdline_options=9999 pidfile=/run/sleeper.pid"
+    start(cluster, "sleeper", f"primitive sleeper ocf:heartbeat:anything params {parameters} op monitor interval=1h")
+    former = output(cluster, "n1", "sleep 8; cat /run/sleeper.pid; kill -9 $(cat /run/sleeper.pid)").strip()
+    cluster.until("a new process", lambda: output(cluster, "n1", "cat /run/sleeper.pid").strip() not in ("", former))
+    cluster.until("the incident", lambda: "Not served: sleeper" in output(cluster, "n2", "crm_resource --wait; quorate explain --incident"))
+    assert "nobody knows when" not in output(cluster, "n2", "quorate explain --incident")
+
+
 @pytest.mark.parametrize("node", ["n1", FAR])
 def test_a_shared_helper_lives_on_and_is_reported_everywhere_until_it_exits(cluster: RemoteCluster, node: str) -> None:
     first, second = f"first-{node}", f"second-{node}"

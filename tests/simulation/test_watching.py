@@ -19,6 +19,8 @@ CATCHING_SEEDS = {
     "all-nodes-banned": (4, "later-than-polling"),
     "ban-stays": (4, "worse-than-polling"),
     "no-probe": (21, "twice-unnoticed"),
+    "no-last-probe": (48, "worse-than-polling"),
+    "failure-not-refuted": (1144, "worse-than-polling"),
     "living-main-spared": (1, "survived-stop"),
     "orphan-spared": (2, "survived-stop"),
     "interpreter-killed": (6, "helper-killed"),

@@ -217,6 +217,29 @@ def test_a_service_that_comes_back_after_it_has_left_is_probed_by_the_cluster():
     assert node.clearings() == [(10, None)] and node.executor.active() == ("r",) and node.runs[-1] == (10, "monitor")
 
 
+@pytest.mark.parametrize(("event", "is_back", "runs", "clearings"), [
+    (UNKNOWN, True, ["monitor", "stop"], [(30, None)]), (UNKNOWN, False, ["monitor", "stop"], []), (CRASHED, True, ["stop"], []),
+])  # fmt: skip
+def test_a_service_that_comes_back_before_its_stop_has_not_failed(event, is_back, runs, clearings):
+    node = Node("move")
+    node.lose_service(event)
+    node.wait(30)
+    node.runs.clear()
+    node.codes["monitor"] = 0 if is_back else 7
+    node.ask("stop")
+    assert [operation for _, operation in node.runs] == runs and node.clearings() == clearings
+    assert node.results("stop") == [(30, 0)] and node.executor.active() == ()
+
+
+def test_a_regular_monitor_that_finds_the_service_again_clears_the_history_and_is_not_logged():
+    node = Node("move")
+    node.lose_service(UNKNOWN)
+    node.wait(30)
+    node.codes.clear()
+    node.wait(100)
+    assert node.results("monitor") == [(21, 7)] and [operation for _, operation in node.clearings()] == [None]
+
+
 def test_the_probes_end_after_ten_minutes_and_are_not_logged():
     node = recovering()
     node.wait(3_000)

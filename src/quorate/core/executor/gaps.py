@@ -4,6 +4,7 @@ An event meets every gap in a service, also one that an administrator or a packa
 until the next regular monitor, the node
 
 - holds a bad answer back, unless the service has crashed or would only be restarted in place,
+- probes the service before the recovery stops it, because it may have come back since it failed,
 - tries a stop or a start of the recovery again if it fails,
 - lets a start that still fails ban this node only, and has that ban cleared later,
 - probes the service for a while after it was stopped here, because whoever began the gap may end it yet.
@@ -32,6 +33,7 @@ from .queue import Recurring
 GAP_NS = 20 * SECOND  # the longest gap that is taken for intended
 RETRY_NS = SECOND  # between two tries of a stop or a start
 RECOVERY_NS = 3 * SECOND  # what the recovery after a regular monitor may take to get to its start
+LAST_PROBE_MS = 3_000  # the longest that a probe may delay the stop
 BAN_NS = 60 * SECOND  # until a failed start is forgotten
 PROBE_PAUSES_NS = (2 * SECOND,) * 15 + (10 * SECOND,) * 9 + (30 * SECOND,) * 16  # ten minutes
 GAPS_MAX = 4096
@@ -46,7 +48,9 @@ class Gap(msgspec.Struct, kw_only=True):
     """The time from an event until the service is seen to run again. Times are in ns.
 
     `monitor` is None for a service that had no event itself, and is only stopped and started with one that had. `due` is the time of the
-    regular monitor, from which on polling would have done the same. `probes` counts those since the last stop."""
+    regular monitor, from which on polling would have done the same. `is_overdue`: the failure counts only because the gap was too long,
+    and the service has not been stopped since. `has_come_back`: a probe has found it, and the log does not know yet. `probes` counts those
+    since the last stop."""
 
     monitor: ActionRequest | None
     began: int
@@ -54,6 +58,8 @@ class Gap(msgspec.Struct, kw_only=True):
     last_event: int = 0
     cause: Literal["unknown", "crash", "stop"] = "unknown"
     is_held: bool = False
+    is_overdue: bool = False
+    has_come_back: bool = False
     has_failed_start: bool = False
     probes: int | None = None
 
@@ -121,6 +127,15 @@ class Gaps:
         if (gap := self._gaps.get(resource)) is not None:
             gap.is_held = False
 
+    def refutes_failure(self, resource: str, now: int) -> bool:
+        """Note a good answer, and return whether it shows that a long gap has ended by itself. Such an answer stays out of the log: the
+        history is cleared, and the answer would then stand for a monitor that no longer runs."""
+        gap = self._gaps.get(resource)
+        if gap is None or not (gap.is_overdue and self._can_clear):
+            return False
+        self.note_probe(resource, True, now)
+        return True
+
     def note_answer(self, monitor: ActionRequest, has_failed: bool, begun_at: int, now: int) -> None:
         """Note an answer of a recurring monitor that counts. A good one ends the gap, unless the agent may have looked before the event."""
         gap = self._gaps.get(monitor.resource)
@@ -128,6 +143,7 @@ class Gaps:
             return
         if has_failed:
             gap.is_held = False
+            gap.is_overdue = gap.began + GAP_NS <= now < gap.due
             self._last_failure, self._recovery_until = gap, now + GAP_NS
         elif begun_at < gap.last_event:
             if now >= gap.due and gap.monitor is not None and gap.monitor.key == monitor.key:  # this was the regular run
@@ -145,6 +161,15 @@ class Gaps:
             self._add(resource, Gap(monitor=None, began=failure.began, due=failure.due, cause=failure.cause))
         if (gap := self._gaps.get(resource)) is not None and request.operation in ("stop", *STARTING):
             self._end_probes(resource, gap)
+
+    def take_last_probe(self, request: ActionRequest) -> ActionRequest | None:
+        """Return the monitor with which to probe the service before this action. The stop would remove the evidence that the gap has
+        ended, and the failure would count for good."""
+        gap = self._gaps.get(request.resource)
+        if gap is None or gap.monitor is None or not (gap.is_overdue and self._can_clear and request.operation == "stop"):
+            return None
+        gap.is_overdue = False
+        return msgspec.structs.replace(gap.monitor, timeout_ms=min(gap.monitor.timeout_ms, LAST_PROBE_MS))
 
     def retries(self, request: ActionRequest, outcome: results.Outcome, now: int) -> bool:
         """Return whether a failed action is run again before the cluster hears of it. After a crash, a failed start is a reason to fail
@@ -199,11 +224,14 @@ class Gaps:
         """Note what a probe of this node's own has found. If the service is back, the failure was a gap: it is forgotten with the rest
         of the history, so the cluster probes the service itself and recovers it as one that runs twice."""
         gap = self._gaps.get(resource)
-        if gap is None or gap.probes is None:
+        if gap is None:
             return
-        if is_active:
+        if is_active or gap.has_come_back:
+            gap.has_come_back = True
             self._effects.report("warning", "service-came-back", resource=resource)
             self._effects.log(self._build_refresh(resource))
+        if gap.probes is None:
+            return
         gap.probes += 1
         if gap.probes < len(PROBE_PAUSES_NS):
             self._effects.set_timer(PROBE_TIMER + resource, now + PROBE_PAUSES_NS[gap.probes])
@@ -219,7 +247,9 @@ class Gaps:
                 del self._bans[resource]
                 self._effects.cancel_timer(BAN_TIMER + resource)
         if cleared.resource in self._gaps and cleared == self._build_refresh(cleared.resource):
-            self._end_probes(cleared.resource, self._gaps[cleared.resource])
+            gap = self._gaps[cleared.resource]
+            gap.has_come_back = gap.is_overdue = False
+            self._end_probes(cleared.resource, gap)
 
     def _build_refresh(self, resource: str) -> HistoryCleared:
         return HistoryCleared(request="", node=self._node, resource=resource, exact=True)

@@ -275,8 +275,10 @@ class Executor(ManagerPart):
             for job in [job for job in instance.jobs if request.operation == "stop" and job.not_before > now and not job.tries]:
                 instance.jobs.remove(job)
                 self._ended(instance, job, results.refused(say("reasons.delayed-stop")), now)
-            not_before = now + request.start_delay_ms * MILLISECOND
-            instance.jobs.append(AgentJob(request=request, call_id=self._calls, queued_at=now, not_before=not_before))
+            call_id, not_before = self._calls, now + request.start_delay_ms * MILLISECOND
+            if (monitor := self._gaps.take_last_probe(request)) is not None:
+                self._queue_probe(instance, monitor, now)
+            instance.jobs.append(AgentJob(request=request, call_id=call_id, queued_at=now, not_before=not_before))
             self._advance(instance, now)
 
     def _history_cleared(self, cleared: HistoryCleared) -> None:
@@ -642,6 +644,8 @@ class Executor(ManagerPart):
         is_held = is_early and self._gaps.holds(request, ended, self._predict_recovery(request), event.is_recovering, now)
         if not news.counts(monitor, is_bad, event.system_stops, is_held):
             return False
+        if not is_bad and self._gaps.refutes_failure(request.resource, now):
+            return False
         self._gaps.note_answer(request, is_bad, job.begun_at, now)
         return True
 
@@ -663,9 +667,12 @@ class Executor(ManagerPart):
             self._gaps.note_probe(resource, False, now)
             self._forget_if_idle(instance)
             return
+        self._queue_probe(instance, monitor, now)
+        self._advance(instance, now)
+
+    def _queue_probe(self, instance: ResourceQueue, monitor: ActionRequest, now: int) -> None:
         self._calls += 1
         instance.jobs.append(AgentJob(request=probe_request(monitor, self._calls), call_id=self._calls, queued_at=now, local=True))
-        self._advance(instance, now)
 
     def _probed(self, instance: ResourceQueue, job: AgentJob, ended: results.Outcome, now: int) -> None:
         is_active = ended[1] == COMPLETE and ended[0] in results.ACTIVE_CODES

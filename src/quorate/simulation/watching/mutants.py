@@ -87,6 +87,16 @@ def no_probe() -> list[Any]:
     return [mock.patch.object(Gaps, "find_probed", lambda *_: None)]
 
 
+@bug("the stop removes a mount that has come back, unseen", "remount")
+def no_last_probe() -> list[Any]:
+    return [mock.patch.object(Gaps, "take_last_probe", lambda *_: None)]
+
+
+@bug("a failure stays although the monitor has found the mount again", "remount")
+def failure_not_refuted() -> list[Any]:
+    return [mock.patch.object(Gaps, "refutes_failure", lambda *_: False)]
+
+
 @bug("a stop kills only what a dead main process has left", "lost-pid-file slow-recovery")
 def living_main_spared() -> list[Any]:
     return [mock.patch.object(leftovers, "_own_mains", lambda *_, **__: [])]

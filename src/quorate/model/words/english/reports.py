@@ -315,7 +315,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "failure-held": ("{resource} is down, perhaps on purpose; this does not count as a failure yet",),
     "action-retried": ("{operation} of {resource} failed right after an event (code {rc}), and is tried again",),
     "failed-start-forgotten": ("The start of {resource} had failed right after an event; this node may be tried again",),
-    "service-came-back": ("{resource} was started here outside the cluster, after the cluster had stopped it; it is probed again",),
+    "service-came-back": ("{resource} was started here outside the cluster, after its failure; it is probed again",),
     "no-service-groups": ("Services have no control groups here ({why}): of each service only the first process is known",),
     "stop-ended-more": ("{resource} is stopped; its agent had left processes of it running, which were ended too: {processes}",),
     "stop-left-others": ("{resource} is stopped; processes that were started with it live on, and are left alone: {processes}",),
