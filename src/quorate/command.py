@@ -7,6 +7,7 @@ nothing. Usage errors end with 64 as in Pacemaker's commands.
 from __future__ import annotations
 
 import importlib
+import sys
 from collections.abc import Sequence
 from typing import NoReturn
 
@@ -103,7 +104,8 @@ def quorate() -> None:
 
 def main(arguments: Sequence[str] | None = None) -> NoReturn:
     """Entry point of the console script."""
-    carry_out(quorate, arguments)
+    words = sys.argv[1:] if arguments is None else arguments
+    carry_out(quorate, arguments, keeps_umask="claim" in words[:1])  # it creates no file, and its command inherits the umask
 
 
 if __name__ == "__main__":

@@ -36,10 +36,11 @@ class TextStream:
         return getattr(self._stream, name)
 
 
-def carry_out(command: click.Command, arguments: Sequence[str] | None = None) -> NoReturn:
+def carry_out(command: click.Command, arguments: Sequence[str] | None = None, *, keeps_umask: bool = False) -> NoReturn:
     """Run `command` on `arguments` (default: this process's) and end the process; an integer that it returns is the exit code. Nobody but
-    the owner can write what it creates, whatever the umask."""
-    os.umask(os.umask(0o077) | 0o022)
+    the owner can write what it creates, whatever the umask, unless it `keeps_umask`."""
+    if not keeps_umask:
+        os.umask(os.umask(0o077) | 0o022)
     speak(sys.stdout, sys.stderr)
     # None: it is closed
     with redirect_stdout(sys.stdout and TextStream(sys.stdout)), redirect_stderr(sys.stderr and TextStream(sys.stderr)):
