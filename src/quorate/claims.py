@@ -14,11 +14,11 @@ from __future__ import annotations
 
 import os
 from collections.abc import Generator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 
 from quorate.tools.failure import CommandFailed
-from quorate.tools.store import holding
 from quorate.tools.store.client import StoreConnection
+from quorate.tools.store.guarding import GuardedClaim
 
 
 class ClaimError(Exception):
@@ -28,31 +28,35 @@ class ClaimError(Exception):
 
 @contextmanager
 def claim(name: str, *, wait_seconds: float = 0.0) -> Generator[bool]:
-    """Whether this program has the claim. Raises ClaimError.
+    """Yield whether this program has the claim. Raises ClaimError.
+
+    The name stays taken until the block is left or the program is killed, and until the processes that the program started meanwhile have
+    exited. A guardian process, which is started with `sys.executable`, sees to that.
 
     If the name cannot be given back at once, the end of the block tries it for two minutes, also after an exception. A second Ctrl-C ends
-    this; then `quorate claim NAME --release` gives it back.
+    this wait. The guardian then keeps trying in the background.
 
     If the node leaves the cluster within the block, another node can have the claim after 15 s. A program that runs longer than this asks
     `quorate claim NAME -- COMMAND` to run it, which ends it in time."""
-    holder = holding.new_holder()
-    with StoreConnection(os.environ) as connection:
+    with ExitStack() as stack:
         try:
-            is_held = holding.take(connection, name, holder=holder, wait_seconds=wait_seconds).is_mine
+            connection = stack.enter_context(StoreConnection(os.environ))
+            guarded = stack.enter_context(closing(GuardedClaim(connection, name)))
+            is_held = guarded.take(wait_seconds=wait_seconds).is_mine
         except CommandFailed as error:
             raise ClaimError(error.message) from None
+        if not is_held:
+            stack.close()
+            yield False
+            return
+        guarded.begin()
         try:
-            yield is_held
+            yield True
         except BaseException:  # it says more than a claim that cannot be given back now
             with suppress(CommandFailed):
-                _give_back(connection, name, holder, is_held=is_held)
+                guarded.leave_block()
             raise
         try:
-            _give_back(connection, name, holder, is_held=is_held)
+            guarded.leave_block()
         except CommandFailed as error:
             raise ClaimError(error.message) from None
-
-
-def _give_back(connection: StoreConnection, name: str, holder: str, *, is_held: bool) -> None:
-    if is_held:
-        holding.give_back(connection, name, holder=holder)

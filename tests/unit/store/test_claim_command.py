@@ -95,8 +95,7 @@ def test_a_command_runs_and_the_claim_is_given_back(store: Played) -> None:
     assert isinstance(first, rq.Claim) and isinstance(last, rq.Release) and first.holder == last.holder != ""
 
 
-def test_a_command_ends_when_the_claim_is_lost(store: Played, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(holding, "LOOK_SECONDS", 0.05)
+def test_a_command_ends_when_the_claim_is_lost(store: Played) -> None:
     store.answer = lambda request: rq.Claimed("backup", "n1", is_mine=len(store.asked) < 3)
     code, said = run("backup", "--", "sleep", "60")
     assert code == 75 and "the command was ended" in said
@@ -135,9 +134,8 @@ def test_a_claim_is_given_back_after_a_long_fencing(store: Played, monkeypatch: 
     assert run("backup", "--", "true")[0] == 0 and len(store.asked) == 10
 
 
-def test_the_claim_of_a_command_that_was_ended_is_given_back(store: Played, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_claim_of_a_command_that_was_ended_is_given_back(store: Played) -> None:
     """A store that has started again still has it."""
-    monkeypatch.setattr(holding, "LOOK_SECONDS", 0.05)
     store.answer = lambda request: rq.Claimed("backup", "n1", is_mine=len(store.asked) < 2)
     assert run("backup", "--", "sleep", "60")[0] == 75 and isinstance(store.asked[-1], rq.Release)
 

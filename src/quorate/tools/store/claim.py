@@ -10,14 +10,33 @@ from quorate.model.store import requests
 from quorate.tools.staging import told
 
 from ..failure import CommandFailed, Exit
-from . import holding
+from . import holding, running
+from .channel import Finished
 from .client import StoreConnection, failure
+from .guarding import GuardedClaim
 
 _HELP = {"help_option_names": ["-h", "--help"]}
 NAME_MAX = 200
 
 
-@click.command(context_settings={**_HELP, "ignore_unknown_options": False})
+class _ClaimCommand(click.Command):
+    """Refuses what an empty shell variable leaves of `NAME -- COMMAND`. It would run nothing, and take a name that nobody releases."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        has_separator = "--" in args
+        is_separator_last = args[-1:] == ["--"]
+        rest = super().parse_args(ctx, args)
+        given = ctx.params
+        if ctx.resilient_parsing or given["show"] or given["release"]:
+            return rest
+        if given["command"][:1] == ("",) or (is_separator_last and not given["command"]):
+            raise click.UsageError("the COMMAND after -- is empty", ctx)
+        if has_separator and not given["command"] and not given["name"].startswith("-"):
+            raise click.UsageError("NAME is missing before --", ctx)
+        return rest
+
+
+@click.command(cls=_ClaimCommand, context_settings={**_HELP, "ignore_unknown_options": False})
 @click.argument("name")
 @click.argument("command", nargs=-1, type=click.UNPROCESSED)
 @click.option(
@@ -33,68 +52,105 @@ NAME_MAX = 200
     "for_seconds",
     type=click.IntRange(5, 30 * 86400),
     metavar="SECONDS",
-    help="The claim ends by itself after so long.",
+    help="The claim expires after so long. With a COMMAND it lasts at least so long, so that no node runs the command again meanwhile.",
 )
 @click.option("--release", is_flag=True, help="Give the claim back.")
 @click.option("--show", is_flag=True, help="Only say which node has the claim.")
+@click.option("-q", "--quiet", is_flag=True, help="Say nothing if somebody else has the claim.")
+@click.option(
+    "-E",
+    "--conflict-exit-code",
+    type=click.IntRange(0, 255),
+    default=1,
+    metavar="NUMBER",
+    help="The exit code if somebody else has the claim. Default: 1.",
+)
 @told
-def claim(name: str, command: tuple[str, ...], wait_seconds: float, for_seconds: int | None, release: bool, show: bool) -> int:
-    """Claim NAME for this node: at most one node has it. With a COMMAND (after --), run it while this node has the claim.
+def claim(
+    *,
+    name: str,
+    command: tuple[str, ...],
+    wait_seconds: float,
+    for_seconds: int | None,
+    release: bool,
+    show: bool,
+    quiet: bool,
+    conflict_exit_code: int,
+) -> int:
+    """Claim NAME for this node: at most one node has it. With a COMMAND (after --), run it, and keep the claim until it and all processes
+    that it started have exited.
 
     Exit codes: 0 if this node has the claim now, or had it already; 1 if another node or command has it; 75 if this cannot be decided now.
     With a COMMAND: the exit code of the command, or 75 if the claim was lost and the command was ended."""
     if not name.strip() or len(name) > NAME_MAX or not name.isprintable():
         raise click.UsageError(f"NAME has 1 to {NAME_MAX} printable characters")
-    if release + show + bool(command) + (for_seconds is not None) > 1:
-        raise click.UsageError("--release, --show, --for and a COMMAND exclude each other")
-    with StoreConnection(os.environ) as connection:
-        if show:
-            answer = connection.ask(requests.Claims(name))
-            if not isinstance(answer, requests.Held):
-                raise failure(answer)
-            found = answer.claims[0] if answer.claims else requests.Claimed(name, "", is_mine=False)
-            click.echo(f"{found.node or 'no node'} has the claim {name}")
-            return 0 if found.is_mine else 1
-        if release:
-            found = holding.give_back(connection, name)
-            if found.node:
-                _say(found)
-            return 1 if found.node else 0
-        holder = holding.new_holder() if command else ""
-        found = holding.take(connection, name, holder=holder, ttl_ms=1000 * (for_seconds or 0), wait_seconds=wait_seconds)
-        if not found.is_mine or not command:
-            return _say(found)
-        return _run(connection, name, holder, command)
+    if release + show + (bool(command) or for_seconds is not None) > 1:
+        raise click.UsageError("--release and --show exclude each other, --for and a COMMAND")
 
+    def report_conflict(owner: requests.Claimed) -> int:
+        if not quiet:
+            click.echo(f"{owner.node or 'no node'} has the claim {name}")
+        return conflict_exit_code if owner.node else 1
 
-def _say(found: requests.Claimed) -> int:
-    """Who has it is only said where it is not who asked."""
-    if not found.is_mine:
-        click.echo(f"{found.node} has the claim {found.name}")
-    return 0 if found.is_mine else 1
-
-
-def _run(connection: StoreConnection, name: str, holder: str, command: tuple[str, ...]) -> int:
     try:
-        code = holding.Runner(connection, name, holder).run(command)
-    except OSError as error:
-        click.echo(f"error: {command[0]}: cannot be started: {error.strerror}", err=True)
-        code = Exit.NOT_INSTALLED
-    if code is None:
-        click.echo(f"error: this node has lost the claim {name}, and the command was ended", err=True)
-        code = Exit.TEMPFAIL
-    _give_back(connection, name, holder)
+        with StoreConnection(os.environ) as connection:
+            if show:
+                owner = _owner(connection, name)
+                if not owner.is_mine:
+                    return report_conflict(owner)
+                click.echo(f"{owner.node} has the claim {name}")
+                return 0
+            if release:
+                owner = holding.give_back(connection, name)
+                return report_conflict(owner) if owner.node else 0
+            if not command:
+                owner = holding.take(connection, name, ttl_ms=1000 * (for_seconds or 0), wait_seconds=wait_seconds)
+                return 0 if owner.is_mine else report_conflict(owner)
+            with running.GuardedCommand(connection, name, command) as job:
+                owner = job.claim.take(wait_seconds=wait_seconds, keep_seconds=for_seconds or 0)
+                if not owner.is_mine:
+                    return report_conflict(owner)
+                code = _run(job, name, command[0])
+    except KeyboardInterrupt:
+        running.exit_by_interrupt()
+    if job.is_interrupted:
+        running.exit_by_interrupt()
     return code
 
 
-def _give_back(connection: StoreConnection, name: str, holder: str) -> None:
+def _owner(connection: StoreConnection, name: str) -> requests.Claimed:
+    answer = connection.ask(requests.Claims(name))
+    if not isinstance(answer, requests.Held):
+        raise failure(answer)
+    return answer.claims[0] if answer.claims else requests.Claimed(name, "", is_mine=False)
+
+
+def _run(job: running.GuardedCommand, name: str, program: str) -> int:
+    """Run the command, release the name unless processes are left, and return the exit code."""
+    finished = job.run()
+    code: int = Exit.TEMPFAIL
+    if finished is None:
+        click.echo(f"error: the guardian of the claim {name} was killed, and the command was ended", err=True)
+    elif finished.start_errno:
+        click.echo(f"error: {program}: cannot be started: {os.strerror(finished.start_errno)}", err=True)
+        code = Exit.NOT_INSTALLED
+    elif finished.is_lost:
+        click.echo(f"error: this node has lost the claim {name}, and the command was ended", err=True)
+    else:
+        code = finished.returncode if finished.returncode >= 0 else 128 - finished.returncode
+    _give_back(job.claim, name, finished)
+    return code
+
+
+def _give_back(guarded: GuardedClaim, name: str, finished: Finished | None) -> None:
     """Give a claim back, and warn if that fails. The exit code is the command's, whatever comes of this."""
 
     def wait(why: CommandFailed) -> None:
         click.echo(f"The claim {name} cannot be given back yet: {why.message}. Trying for two minutes; Ctrl-C ends this", err=True)
 
     try:
-        holding.give_back(connection, name, holder=holder, is_late=wait)
+        guarded.release(finished, is_late=wait)
     except (CommandFailed, KeyboardInterrupt) as error:
         why = f": {error.message}" if isinstance(error, CommandFailed) else ""
-        click.echo(f"warning: the claim {name} is not given back yet{why}. Later: quorate claim {name} --release", err=True)
+        remedy = "Later" if finished is None else "This is retried in the background. By hand"
+        click.echo(f"warning: the claim {name} is not given back yet{why}. {remedy}: quorate claim {name} --release", err=True)

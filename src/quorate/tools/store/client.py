@@ -25,13 +25,16 @@ class Absent(CommandFailed):
 
 
 class StoreConnection:
-    """Use as a context manager or call `close`. It connects with the first question, and again after `Absent`."""
+    """Use as a context manager or call `close`. It connects with the first question, and again after `Absent`.
+
+    `is_claim_in_doubt` says that a claim was requested, and that no answer has said since whether it was granted."""
 
     def __init__(self, environ: Mapping[str, str], seconds: float = ANSWER_SECONDS) -> None:
         self._seconds = seconds
         self.path = os.path.join(run_dir(environ), requests.SOCKET_NAME)
         self._socket: socket.socket | None = None
         self._number = 0
+        self.is_claim_in_doubt = False
 
     def __enter__(self) -> StoreConnection:
         return self
@@ -61,6 +64,8 @@ class StoreConnection:
                 self._socket = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
                 self._socket.settimeout(self._seconds)
                 self._socket.connect(self.path)
+            was_in_doubt = self.is_claim_in_doubt
+            self.is_claim_in_doubt |= isinstance(request, requests.Claim)
             self._socket.sendall(frames.frame(requests.encode(requests.StoreQuestion(self._number, request))), socket.MSG_NOSIGNAL)
             while True:
                 answered = requests.decode_answer(frames.receive(self._socket, requests.FRAME_BYTES_MAX))
@@ -68,6 +73,10 @@ class StoreConnection:
                 if answered.number == self._number and not isinstance(answer, requests.Watching | requests.Seen | requests.WatchEnded):
                     if isinstance(answer, requests.Unavailable) and answer.code == "many-programs":
                         self.close()  # as the store does
+                    if isinstance(answer, requests.Claimed):
+                        self.is_claim_in_doubt = False
+                    elif not (isinstance(answer, requests.Unavailable) and answer.may_count):
+                        self.is_claim_in_doubt = was_in_doubt
                     return answer
         except PermissionError:
             self.close()

@@ -1,0 +1,98 @@
+"""The messages between the guardian of a claim and its caller, which is `quorate claim` or a program that uses `quorate.claims`.
+
+    caller      Order          Begin   (BlockLeft)            Dismiss
+    guardian          Ready                         Finished
+
+The caller takes the name between `Ready` and `Begin`, and releases it between `Finished` and `Dismiss`. If the channel closes anywhere
+after `Ready` without `Dismiss`, the guardian releases the name as soon as the job is over.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import os
+import socket
+
+import msgspec
+
+from quorate import frames
+
+_FRAME_BYTES_MAX = 16 * 1024 * 1024  # more than the kernel allows for a command line with its environment
+
+
+class Order(msgspec.Struct, frozen=True, kw_only=True, tag=True):
+    """What to guard: either a `command` with its `environment`, or a block of the program `caller`.
+
+    `fork_pipe` is the read end of a pipe whose write end the program and its forks have open."""
+
+    run_dir: bytes
+    holder: str
+    name: str
+    caller: int
+    command: tuple[bytes, ...] = ()
+    environment: dict[bytes, bytes] = {}
+    fork_pipe: int | None = None
+
+
+class Ready(msgspec.Struct, frozen=True, kw_only=True, tag=True):
+    """The guardian is out of reach of signals for the caller's process group. `main_pid` will run the command."""
+
+    pid: int
+    main_pid: int
+
+
+class Begin(msgspec.Struct, frozen=True, tag=True):
+    """The caller has the name. It stays taken at least until `keep_until`, in seconds of CLOCK_BOOTTIME."""
+
+    keep_until: float
+
+
+class BlockLeft(msgspec.Struct, frozen=True, tag=True):
+    """The program has left its `with` block."""
+
+
+class Finished(msgspec.Struct, frozen=True, kw_only=True, tag=True):
+    """The command has exited, or the block was left."""
+
+    returncode: int = 0  # negative for a signal
+    start_errno: int = 0  # why the command could not be started
+    is_lost: bool = False  # the node lost the name, and the job was killed
+    has_leftovers: bool = False  # processes of the job still run, so the guardian will release the name
+
+
+class Dismiss(msgspec.Struct, frozen=True, tag=True):
+    """The name is released, or was never taken."""
+
+
+Message = Order | Ready | Begin | BlockLeft | Finished | Dismiss
+_DECODER: msgspec.msgpack.Decoder[Message] = msgspec.msgpack.Decoder(Message)
+
+
+def send(channel: socket.socket, message: Message) -> None:
+    with contextlib.suppress(ConnectionError):  # the peer has exited, which the next `receive` shows
+        channel.sendall(frames.frame(msgspec.msgpack.encode(message)), socket.MSG_NOSIGNAL)
+
+
+def receive(channel: socket.socket) -> Message | None:
+    """Wait for the next message. Return None if the peer has closed the channel."""
+    try:
+        return _DECODER.decode(frames.receive(channel, _FRAME_BYTES_MAX))
+    except (EOFError, ConnectionError):
+        return None
+
+
+def socket_pair() -> tuple[socket.socket, socket.socket]:
+    """Return two connected, blocking sockets, whatever default timeout the program has set."""
+    first, second = (socket.socket(fileno=above_stdio(end.detach())) for end in socket.socketpair())
+    first.setblocking(True)
+    second.setblocking(True)
+    return first, second
+
+
+def above_stdio(descriptor: int) -> int:
+    """Move a descriptor to 3 or above. A new one takes the place of a standard stream if the caller has closed that."""
+    try:
+        return fcntl.fcntl(descriptor, fcntl.F_DUPFD_CLOEXEC, 3)
+    finally:
+        os.close(descriptor)

@@ -1,0 +1,153 @@
+"""The guardian of a claim: a process that outlives its caller, so that the name is held exactly as long as the job runs.
+
+It renews the claim, has the job killed if the node loses it, and releases it whenever the caller cannot: the caller was killed, got no
+answer from the store, or returned while processes of the job still ran. `guarding` starts it, and `channel` has the protocol.
+"""
+
+from __future__ import annotations
+
+import os
+import select
+import signal
+import socket
+import sys
+import time
+
+from quorate.model.store import requests
+
+from ..failure import CommandFailed
+from . import holding
+from .channel import Begin, Dismiss, Finished, Order, Ready, receive, send
+from .client import StoreConnection
+from .jobs import BlockJob, CommandJob
+
+POLL_SECONDS = 1.0
+GONE_SECONDS = 5.0  # without any answer the node has left, and another one may have the claim after 15 s
+GRACE_SECONDS = 0.3  # for processes that exit together with the main process
+GRACE_POLL_SECONDS = 0.02
+RETRY_SECONDS = 5.0
+_IGNORED = (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, signal.SIGUSR1, signal.SIGUSR2)
+
+
+class Guardian:
+    def __init__(self, channel: socket.socket, order: Order, job: CommandJob | BlockJob, connection: StoreConnection) -> None:
+        self._channel, self._order, self._job, self._connection = channel, order, job, connection
+        self._confirmed_at = 0.0
+
+    def run(self) -> None:
+        send(self._channel, Ready(pid=os.getpid(), main_pid=self._job.main_pid))
+        message = receive(self._channel)
+        if not isinstance(message, Begin):
+            self._job.cancel()
+            if not isinstance(message, Dismiss):
+                # The store may read the caller's last request after the first release, because that comes on another connection.
+                self._release()
+                self._release()
+        elif start_errno := self._job.start():
+            self._job.cancel()
+            self._hand_over(Finished(start_errno=start_errno))
+        elif (finished := self._wait_for_job()) is not None:
+            self._hand_over(finished, message.keep_until)
+        else:
+            self._release(message.keep_until)
+
+    def _wait_for_job(self) -> Finished | None:
+        """Keep the claim until no process of the job is left. Return what the caller must be sent, or None if it has its report."""
+        wakeup = _wake_on_child_exit()
+        sources = select.poll()
+        sources.register(wakeup, select.POLLIN)
+        sources.register(self._channel, select.POLLIN)
+        self._confirmed_at = holding.now()
+        poll_at = self._confirmed_at + POLL_SECONDS
+        has_ended = is_lost = is_reported = False
+        while self._job.is_running():
+            if self._job.has_ended and not has_ended:
+                has_ended, poll_at = True, holding.now() + GRACE_SECONDS
+            if holding.now() >= poll_at:
+                if not self._renew() and not is_lost:
+                    is_lost = True
+                    self._job.on_claim_lost()
+                    continue
+                poll_at = holding.now() + POLL_SECONDS
+                if has_ended and not is_reported:
+                    is_reported = True
+                    send(self._channel, Finished(returncode=self._job.returncode, is_lost=is_lost, has_leftovers=True))
+            pause_seconds = GRACE_POLL_SECONDS if has_ended and not is_reported else max(0.0, poll_at - holding.now())
+            readable = dict(sources.poll(1000 * pause_seconds))
+            if wakeup in readable:
+                os.read(wakeup, 4096)
+            if self._channel.fileno() in readable:
+                if receive(self._channel) is None:
+                    sources.unregister(self._channel)
+                    poll_at = 0.0  # the store refuses `--release` only while the holder is connected
+                self._job.on_caller_done()
+        return None if is_reported else Finished(returncode=self._job.returncode, is_lost=is_lost)
+
+    def _renew(self) -> bool:
+        """Return whether this node still has the claim. It stays while the store waits for the other node."""
+        try:
+            answer = self._connection.ask(requests.Claim(self._order.name, 0, self._order.holder))
+        except CommandFailed:
+            return holding.now() - self._confirmed_at < GONE_SECONDS
+        if isinstance(answer, requests.Unavailable) and answer.code == "many-programs":  # nor would it say that the node leaves
+            return holding.now() - self._confirmed_at < GONE_SECONDS
+        self._confirmed_at = holding.now()
+        if isinstance(answer, requests.Claimed):
+            return answer.is_mine
+        return not isinstance(answer, requests.Unavailable) or answer.code != "leaving"
+
+    def _hand_over(self, finished: Finished, keep_until: float = 0.0) -> None:
+        """Let the caller release the name, and do it here if the caller does not."""
+        send(self._channel, finished)
+        if not isinstance(receive(self._channel), Dismiss):
+            self._release(keep_until)
+
+    def _release(self, keep_until: float = 0.0) -> None:
+        """Release the name, however long the store is unavailable. Nothing else would before this node is off."""
+        while True:
+            try:
+                holding.give_back(self._connection, self._order.name, holder=self._order.holder, keep_until=keep_until)
+            except CommandFailed:
+                time.sleep(RETRY_SECONDS)
+            else:
+                return
+
+
+def _wake_on_child_exit() -> int:
+    """Return a descriptor that becomes readable when a child exits."""
+    reader, writer = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
+    signal.signal(signal.SIGCHLD, lambda number, frame: None)
+    signal.set_wakeup_fd(writer, warn_on_full_buffer=False)
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGCHLD})
+    return reader
+
+
+def _detach(kept: list[int]) -> None:
+    """Leave the caller's session, and close its descriptors: whoever reads the job's output must not wait for the guardian."""
+    for number in _IGNORED:
+        signal.signal(number, signal.SIG_IGN)
+    os.setsid()
+    os.chdir("/")
+    null = os.open(os.devnull, os.O_RDWR)
+    for descriptor in range(3):
+        os.dup2(null, descriptor)
+    for descriptor in map(int, os.listdir("/proc/self/fd")):
+        if descriptor > 2 and descriptor not in kept:
+            os.closerange(descriptor, descriptor + 1)  # unlike `close`, it accepts the one that the listing itself used
+
+
+def main() -> None:
+    """Guard one claim. The first argument is the descriptor of the channel; the second is the name, for people who read `ps`."""
+    channel = socket.socket(fileno=int(sys.argv[1]))
+    order = receive(channel)
+    if not isinstance(order, Order) or os.fork():  # a program that waits for all its children must not wait for this one
+        os._exit(0)
+    job = CommandJob(order, channel) if order.fork_pipe is None else BlockJob(order, order.fork_pipe)
+    _detach([channel.fileno(), *job.descriptors])
+    with StoreConnection({"QUORATE_RUN": os.fsdecode(order.run_dir)}) as connection:
+        Guardian(channel, order, job, connection).run()
+    os._exit(0)  # the caller waits for this, and Python's own shutdown is slow
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,146 @@
+"""The caller's part of a claim for a job: start its guardian, take the name, and release it or leave that to the guardian."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import secrets
+import signal
+import socket
+import subprocess
+from collections.abc import Callable, Mapping, Sequence
+
+from quorate.model import python
+from quorate.model.store import requests
+
+from ..failure import CommandFailed, Exit
+from . import holding
+from .channel import Begin, BlockLeft, Dismiss, Finished, Order, Ready, above_stdio, receive, send, socket_pair
+from .client import StoreConnection
+from .jobs import marker
+from .processes import GUARDIAN_MODULE
+
+UNDECIDED_SECONDS_MAX = 120.0  # longer than a fencing, or a restart of quorate
+
+
+class GuardedClaim:
+    """A claim for one `command`, or for a block of this program if there is none. Call `close` at the end.
+
+    The guardian runs before the name is requested, so there is no moment in which killing this process would leave the name taken. Raises
+    CommandFailed if it cannot be started."""
+
+    def __init__(
+        self, connection: StoreConnection, name: str, command: Sequence[str] = (), environment: Mapping[bytes, bytes] | None = None
+    ) -> None:
+        self._connection, self._name = connection, name
+        self._holder = secrets.token_hex(8)  # it excludes all others on this node
+        self._owner_pid = os.getpid()
+        self._may_hold = False
+        self._keep_until = 0.0
+        self._fork_pipe: int | None = None
+        try:
+            self._channel, self.guardian = self._start_guardian(command, environment or {})
+        except OSError as error:
+            self._close_fork_pipe()
+            raise CommandFailed(Exit.TEMPFAIL, f"The guardian of the claim {name} cannot be started: {error.strerror or error}") from None
+
+    def take(self, *, wait_seconds: float, keep_seconds: float = 0.0) -> requests.Claimed:
+        """Ask for the name, and return who has it then. Once the job has started, the name stays taken for at least `keep_seconds`.
+
+        Such a job is due once, so it waits for a store that cannot decide. It gives up long before the claim of another node, which may
+        have run the job meanwhile, expires."""
+        self._may_hold = True
+        try:
+            retry_seconds = min(keep_seconds / 2, UNDECIDED_SECONDS_MAX)
+            owner = holding.take(self._connection, self._name, holder=self._holder, wait_seconds=wait_seconds, retry_seconds=retry_seconds)
+        except CommandFailed:
+            self._may_hold = self._connection.is_claim_in_doubt
+            raise
+        self._may_hold = owner.is_mine
+        self._keep_until = holding.now() + keep_seconds
+        return owner
+
+    def begin(self) -> None:
+        """Start the command, or begin the block."""
+        if self._fork_pipe is not None:
+            os.environ[marker(self._holder)] = "1"
+        send(self._channel, Begin(self._keep_until))
+
+    def wait(self) -> Finished | None:
+        """Wait for the guardian's report. Return None if the guardian was killed."""
+        message = receive(self._channel)
+        return message if isinstance(message, Finished) else None
+
+    def leave_block(self) -> None:
+        """End the block, and release the name unless processes are left. In a fork of the program, this releases nothing."""
+        self._close_fork_pipe()
+        if os.getpid() == self._owner_pid:
+            send(self._channel, BlockLeft())
+            self.release(self.wait())
+
+    def release(self, finished: Finished | None, *, is_late: Callable[[CommandFailed], None] = lambda why: None) -> None:
+        """Release the name unless processes of the job are left. Raises CommandFailed; the guardian then keeps trying."""
+        if finished is not None and finished.has_leftovers:
+            return
+        keep_until = 0.0 if finished is not None and finished.start_errno else self._keep_until
+        holding.give_back(self._connection, self._name, holder=self._holder, keep_until=keep_until, is_late=is_late)
+        self._may_hold = False
+
+    def close(self) -> None:
+        """Dismiss the guardian, or leave the name to it if it may still be taken."""
+        self._close_fork_pipe()
+        with self._channel:
+            if os.getpid() != self._owner_pid:
+                return
+            if self._may_hold:
+                self._channel.shutdown(socket.SHUT_WR)  # a fork may have the channel open
+                return
+            send(self._channel, Dismiss())
+            receive(self._channel)
+        with contextlib.suppress(ChildProcessError):  # it is a child only if this process is a subreaper, or init
+            os.waitpid(self.guardian.pid, 0)
+
+    def _close_fork_pipe(self) -> None:
+        if self._fork_pipe is not None:
+            os.environ.pop(marker(self._holder), None)
+            os.close(self._fork_pipe)
+            self._fork_pipe = None
+
+    def _start_guardian(self, command: Sequence[str], environment: Mapping[bytes, bytes]) -> tuple[socket.socket, Ready]:
+        channel, other_end = socket_pair()
+        with contextlib.ExitStack() as on_failure:
+            on_failure.enter_context(channel)
+            with other_end, contextlib.ExitStack() as passed:
+                fork_pipe = None
+                if not command:
+                    fork_pipe, self._fork_pipe = map(above_stdio, os.pipe())
+                    passed.callback(os.close, fork_pipe)
+                starter = _spawn(self._name, other_end.fileno(), fork_pipe)
+            order = Order(
+                run_dir=os.fsencode(os.path.abspath(os.path.dirname(self._connection.path))),
+                holder=self._holder,
+                name=self._name,
+                caller=self._owner_pid,
+                command=tuple(map(os.fsencode, command)),
+                environment=dict(environment),
+                fork_pipe=fork_pipe,
+            )
+            send(channel, order)
+            starter.wait()  # it forks the guardian and exits
+            ready = receive(channel)
+            if not isinstance(ready, Ready):
+                raise ChildProcessError("it exited at once")
+            on_failure.pop_all()
+        return channel, ready
+
+
+def _spawn(name: str, channel: int, fork_pipe: int | None) -> subprocess.Popen[bytes]:
+    words = python.module(GUARDIAN_MODULE, str(channel), name.replace("\0", ""))
+    former_mask = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})  # Ctrl-C would print a traceback while Python starts
+    try:
+        if fork_pipe is not None:
+            return subprocess.Popen(words, pass_fds=(channel, fork_pipe))
+        os.set_inheritable(channel, True)
+        return subprocess.Popen(words, close_fds=False)  # the command inherits all that `quorate claim` has inherited
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, former_mask)

@@ -1,0 +1,157 @@
+"""The two kinds of job that a guardian waits for: a command with its descendants, and a `with` block with the processes that it started."""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+import select
+import shutil
+import signal
+import socket
+import time
+from typing import NoReturn
+
+from . import processes
+from .channel import Order, socket_pair
+
+
+def marker(holder: str) -> str:
+    """Return the environment variable that the processes of a block inherit."""
+    return f"QUORATE_CLAIM_{holder}"
+
+
+class CommandJob:
+    """A command. The guardian is a subreaper, so every process of the job stays below it, however it detaches itself.
+
+    The main process is forked at once and waits for `start`. So it keeps the caller's process group, terminal, descriptors and working
+    directory, as under flock(1), while the guardian gives up all of these."""
+
+    def __init__(self, order: Order, channel: socket.socket) -> None:
+        processes.set_subreaper(True)
+        self.returncode = 0
+        self.has_ended = False  # the main process
+        self._trigger, other_end = socket_pair()
+        signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # if it is ignored, the kernel discards exit codes
+        self.main_pid = os.fork()
+        if self.main_pid == 0:
+            self._trigger.close()
+            channel.close()
+            _exec_when_triggered(order, other_end.fileno())
+        other_end.close()
+        self.descriptors = [self._trigger.fileno()]
+
+    def start(self) -> int:
+        """Run the command. Return 0, or the errno if it cannot be started."""
+        with self._trigger, contextlib.suppress(ConnectionError):  # a signal has killed the main process, which `is_running` finds
+            self._trigger.sendall(b"!")
+            return int(self._trigger.recv(16) or 0)
+        return 0
+
+    def cancel(self) -> None:
+        """Reap the main process of a command that was not started."""
+        self._trigger.close()
+        os.kill(self.main_pid, signal.SIGKILL)  # Ctrl-Z may have stopped it
+        os.waitpid(self.main_pid, 0)
+
+    def is_running(self) -> bool:
+        """Reap the processes that have exited, and return whether any is left."""
+        try:
+            while (exited := os.waitpid(-1, os.WNOHANG))[0]:
+                if exited[0] == self.main_pid and not self.has_ended:
+                    self.returncode, self.has_ended = os.waitstatus_to_exitcode(exited[1]), True
+        except ChildProcessError:
+            return False
+        return True
+
+    def on_caller_done(self) -> None:
+        """The command goes on if its caller is killed."""
+
+    def on_claim_lost(self) -> None:
+        processes.terminate(lambda: processes.descendants(os.getpid()))
+
+
+def _exec_when_triggered(order: Order, trigger: int) -> NoReturn:
+    try:
+        if signal.getsignal(signal.SIGINT) is not signal.SIG_IGN:
+            signal.signal(signal.SIGINT, signal.SIG_DFL)
+        for number in (signal.SIGPIPE, signal.SIGXFSZ):  # Python ignores them
+            signal.signal(number, signal.SIG_DFL)
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGINT})
+        if os.read(trigger, 1):
+            _exec(order.command, order.environment)
+    except OSError as error:
+        os.write(trigger, b"%d" % (error.errno or errno.EINVAL))
+    finally:
+        os._exit(127)
+
+
+def _exec(command: tuple[bytes, ...], environment: dict[bytes, bytes]) -> NoReturn:
+    """Do what execvp(3) does: a file without `#!` is a shell script."""
+    try:
+        os.execvpe(command[0], command, environment)
+    except OSError as error:
+        if error.errno != errno.ENOEXEC or (script := shutil.which(command[0])) is None:
+            raise
+        os.execve("/bin/sh", [b"/bin/sh", script, *command[1:]], environment)
+
+
+class BlockJob:
+    """A `with` block of another program. Its processes are not below the guardian, so they are recognised in three ways.
+
+    A fork has the write end of a pipe open. A program that was executed has `marker` in its environment. And whatever was once seen below
+    the program, or below another process of the job, is remembered."""
+
+    main_pid = 0
+    returncode = 0
+
+    def __init__(self, order: Order, fork_pipe: int) -> None:
+        self.has_ended = False  # the block
+        self.descriptors = [fork_pipe]
+        self._caller = order.caller
+        self._marker = f"{marker(order.holder)}=".encode()
+        self._forks = select.poll()
+        self._forks.register(fork_pipe, select.POLLIN)
+        self._known: set[tuple[int, int]] = set()
+        self._began = int(time.clock_gettime(time.CLOCK_BOOTTIME) * os.sysconf("SC_CLK_TCK"))
+
+    def start(self) -> int:
+        return 0
+
+    def cancel(self) -> None:
+        """Nothing was prepared."""
+
+    def is_running(self) -> bool:
+        if not self.has_ended:
+            self._scan()
+            return True
+        # One scan can miss a process whose parent forks and exits meanwhile.
+        return not self._forks.poll(0) or self._scan() or self._scan()
+
+    def on_caller_done(self) -> None:
+        if not self.has_ended:
+            self._scan()
+            self.has_ended = True
+
+    def on_claim_lost(self) -> None:
+        """A library does not kill the program that uses it."""
+
+    def _scan(self) -> bool:
+        """Remember the processes of the job, and return whether there are any."""
+        recent = [process for process in processes.all_processes() if process.started >= self._began]
+        family = processes.with_descendants(filter(self._belongs, recent), recent)
+        self._known = {process.identity for process in family if not self._is_helper(process)}
+        return bool(self._known)
+
+    def _belongs(self, process: processes.Process) -> bool:
+        if process.identity in self._known or (process.parent == self._caller and not self.has_ended):
+            return True
+        return self._marker in processes.proc_file(process.pid, "environ")
+
+    def _is_helper(self, process: processes.Process) -> bool:
+        """Return whether this is another guardian, or one of the servers that `multiprocessing` keeps until the program exits."""
+        if process.parent == self._caller:
+            words = processes.proc_file(process.pid, "cmdline")
+            if b"from multiprocessing.resource_tracker " in words or b"from multiprocessing.forkserver " in words:
+                return True
+        return processes.is_guardian(process)

@@ -1,0 +1,101 @@
+"""Find and signal the processes of a job that runs under a claim. Source: proc(5), prctl(2)."""
+
+from __future__ import annotations
+
+import contextlib
+import ctypes
+import os
+import signal
+import time
+from collections import defaultdict
+from collections.abc import Callable, Iterable
+from pathlib import Path
+
+import msgspec
+
+from .holding import now
+
+GUARDIAN_MODULE = "quorate.tools.store.guardian"
+TERMINATE_SECONDS = 5.0  # between SIGTERM and SIGKILL
+_POLL_SECONDS = 0.05
+_PR_SET_CHILD_SUBREAPER = 36
+
+
+class Process(msgspec.Struct, frozen=True, kw_only=True):
+    """A live process. `started` is in clock ticks since the boot, and tells it from a later process with the same PID."""
+
+    pid: int
+    parent: int
+    group: int
+    started: int
+
+    @property
+    def identity(self) -> tuple[int, int]:
+        return self.pid, self.started
+
+
+def all_processes() -> list[Process]:
+    """Return all processes but zombies."""
+    processes = []
+    for pid in (int(name) for name in os.listdir("/proc") if name.isdecimal()):
+        fields = proc_file(pid, "stat").rpartition(b")")[2].split()
+        if fields and (fields[0] != b"Z" or int(fields[17]) > 1):  # other threads may outlive the main thread
+            processes.append(Process(pid=pid, parent=int(fields[1]), group=int(fields[2]), started=int(fields[19])))
+    return processes
+
+
+def proc_file(pid: int, name: str) -> bytes:
+    """Return a file of /proc/PID, or nothing if the process has exited or may not be inspected."""
+    try:
+        return Path(f"/proc/{pid}/{name}").read_bytes()
+    except OSError:
+        return b""
+
+
+def with_descendants(roots: Iterable[Process], processes: Iterable[Process]) -> list[Process]:
+    """Return the roots and all processes below them, each once."""
+    children = defaultdict[int, list[Process]](list)
+    for process in processes:
+        children[process.parent].append(process)
+    family = list(roots)
+    for process in family:
+        family += children.pop(process.pid, [])
+    return list(dict.fromkeys(family))
+
+
+def descendants(pid: int, *, without: frozenset[tuple[int, int]] = frozenset()) -> list[Process]:
+    """Return the processes below `pid`, but for the children that `without` identifies and what is below these.
+
+    The guardians of nested claims are left out, because they must live to release their names."""
+    processes = all_processes()
+    children = [process for process in processes if process.parent == pid and process.identity not in without]
+    return [process for process in with_descendants(children, processes) if not is_guardian(process)]
+
+
+def is_guardian(process: Process) -> bool:
+    """Return whether this is the guardian of a claim. A command that is about to start has the same command line, but leads no group."""
+    return process.group == process.pid and proc_file(process.pid, "cmdline").split(b"\0")[2:4] == [b"-m", GUARDIAN_MODULE.encode()]
+
+
+def set_subreaper(is_subreaper: bool) -> None:
+    """Choose whether this process adopts the orphans among its descendants. Raises OSError."""
+    if ctypes.CDLL(None, use_errno=True).prctl(_PR_SET_CHILD_SUBREAPER, ctypes.c_ulong(is_subreaper), 0, 0, 0) != 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+
+
+def send_signal(processes: Iterable[Process], number: int) -> None:
+    """Send a signal, and then SIGCONT, because a stopped process would not act on it."""
+    for process in processes:
+        with contextlib.suppress(ProcessLookupError, PermissionError):  # it has exited, or runs as another user and is waited for
+            os.kill(process.pid, number)
+            os.kill(process.pid, signal.SIGCONT)
+
+
+def terminate(find: Callable[[], list[Process]]) -> None:
+    """Send SIGTERM to the processes that `find` returns, later SIGKILL, and return when none is left."""
+    send_signal(find(), signal.SIGTERM)
+    deadline = now() + TERMINATE_SECONDS
+    while processes := find() or find():  # one scan can miss a process whose parent forks and exits meanwhile
+        if now() >= deadline:
+            send_signal(processes, signal.SIGKILL)
+        time.sleep(_POLL_SECONDS)

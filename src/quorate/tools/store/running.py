@@ -1,0 +1,99 @@
+"""What `quorate claim` does while its command runs: pass signals on, and stand in if the guardian is killed.
+
+The command is in the caller's process group, as under flock(1). So the terminal, Ctrl-C and Ctrl-Z need no help.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+import sys
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from threading import get_ident
+from typing import NoReturn
+
+from . import processes
+from .channel import Finished
+from .client import StoreConnection
+from .guarding import GuardedClaim
+
+_FORWARDED = (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, signal.SIGUSR1, signal.SIGUSR2)
+_WAKE_UP = signal.SIGURG  # harmless if it is left over
+_SI_KERNEL = 0x80  # the `si_code` of a signal from the terminal
+
+
+class GuardedCommand:
+    """A command that waits for its claim. Use it as a context manager.
+
+    After `run`, `is_interrupted` says that Ctrl-C or SIGINT has ended the command."""
+
+    def __init__(self, connection: StoreConnection, name: str, command: Sequence[str]) -> None:
+        self.is_interrupted = False
+        # A shell that ran `exec quorate claim` may have left children, which are not the job's.
+        self._strangers = frozenset(process.identity for process in processes.descendants(os.getpid()))
+        processes.set_subreaper(True)
+        self.claim = GuardedClaim(connection, name, command, _caller_environment())
+
+    def __enter__(self) -> GuardedCommand:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        processes.set_subreaper(False)
+        self.claim.close()
+
+    def run(self) -> Finished | None:
+        """Run the command until its main process exits. Return None if the guardian was killed; the job is then killed too."""
+        forwarded = {number for number in _FORWARDED if signal.getsignal(number) is not signal.SIG_IGN}  # as under nohup
+        interrupts = list[signal.struct_siginfo]()
+        former_mask = signal.pthread_sigmask(signal.SIG_BLOCK, {*forwarded, _WAKE_UP})
+        try:
+            self.claim.begin()
+            with ThreadPoolExecutor(1) as pool:
+                main_thread = get_ident()
+                report = pool.submit(self.claim.wait)
+                report.add_done_callback(lambda _: signal.pthread_kill(main_thread, _WAKE_UP))
+                while not report.done() or forwarded & signal.sigpending():
+                    received = signal.sigwaitinfo({*forwarded, _WAKE_UP})
+                    if received.si_signo == signal.SIGINT:
+                        interrupts.append(received)
+                    if received.si_signo != _WAKE_UP:
+                        self._forward(received)
+            finished = report.result()
+            if finished is None:
+                processes.terminate(self._job_processes)
+            elif interrupts and finished.returncode != 0:
+                self.is_interrupted = finished.returncode == -signal.SIGINT or any(map(_is_from_keyboard, interrupts))
+            return finished
+        finally:
+            signal.pthread_sigmask(signal.SIG_SETMASK, former_mask)
+
+    def _job_processes(self) -> list[processes.Process]:
+        return processes.descendants(os.getpid(), without=self._strangers)
+
+    def _forward(self, received: signal.struct_siginfo) -> None:
+        """Pass a signal to the job's processes in the process group of its main process, unless the terminal has sent it there already."""
+        job = self._job_processes()
+        group = next((process.group for process in job if process.pid == self.claim.guardian.main_pid), os.getpgrp())
+        if not (_is_from_keyboard(received) and group == os.getpgrp()):
+            processes.send_signal((process for process in job if process.group == group), received.si_signo)
+
+
+def exit_by_interrupt() -> NoReturn:
+    """Die of SIGINT. After an ordinary exit, even with 130, a shell takes Ctrl-C for handled and goes on with its script."""
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
+    signal.raise_signal(signal.SIGINT)
+    sys.exit(128 + signal.SIGINT)  # the init process of a container cannot signal itself
+
+
+def _is_from_keyboard(received: signal.struct_siginfo) -> bool:
+    return received.si_code == _SI_KERNEL and received.si_signo in (signal.SIGINT, signal.SIGQUIT)
+
+
+def _caller_environment() -> dict[bytes, bytes]:
+    """Return the environment without the LC_CTYPE that Python sets if it starts in the C locale, as under cron (PEP 538)."""
+    environment = {key: value for key, value in os.environb.items() if key != b"LC_CTYPE"}
+    for entry in processes.proc_file(os.getpid(), "environ").split(b"\0"):
+        if entry.startswith(b"LC_CTYPE="):
+            environment[b"LC_CTYPE"] = entry.removeprefix(b"LC_CTYPE=")
+    return environment

@@ -1,0 +1,70 @@
+"""Jobs under `quorate claim` on two real nodes. `make soak-claims` runs these; tests/contract/test_claim_jobs.py has the quick ones."""
+
+from __future__ import annotations
+
+import shlex
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from tests.cluster.test_store import Nodes, two_nodes
+from tests.contract.test_claim_jobs import QUORATE, WORKER, crontab_command
+from tests.waiting import until
+
+pytestmark = [pytest.mark.namespaces, pytest.mark.soak]
+STORE_PID = "for p in /proc/[0-9]*; do ls -l $p/fd 2>/dev/null | grep -q /var/lib/quorate/store && echo ${p#/proc/}; done | head -1"
+
+
+@pytest.fixture(scope="module")
+def nodes() -> Iterator[Nodes]:
+    yield from two_nodes()
+
+
+def shell(nodes: Nodes, node: str, script: str) -> tuple[int, str]:
+    return nodes.on(node, "sh", "-c", script)
+
+
+def until_free(nodes: Nodes, name: str) -> None:
+    until(lambda: shell(nodes, "n2", f"quorate claim {name} -- true")[0] == 0, lambda: shell(nodes, "n2", f"quorate claim {name} --show"))
+
+
+@pytest.mark.parametrize("delay_seconds", [0, 3])
+def test_the_crontab_line_of_the_manual_runs_the_job_once(nodes: Nodes, delay_seconds: int) -> None:
+    line = crontab_command().replace("nightly", f"nightly-{delay_seconds}")
+    line = line.replace("/usr/sbin/quorate", QUORATE).replace("/usr/local/bin/backup", "echo ran")
+
+    def cron(node: str, delay: int) -> tuple[int, str]:
+        time.sleep(delay)
+        return shell(nodes, node, f"env -i PATH=/usr/bin:/bin /bin/sh -c {shlex.quote(line)} </dev/null")
+
+    with ThreadPoolExecutor() as pool:
+        assert sorted(pool.map(cron, ["n1", "n2"], [0, delay_seconds])) == [(0, "ran\n"), (1, "")]
+    assert [cron("n1", 0), cron("n2", 0)] == [(1, ""), (1, "")]
+
+
+def test_the_name_is_free_for_the_next_period(nodes: Nodes) -> None:
+    assert shell(nodes, "n1", "quorate claim period --for 5 -- true") == (0, "")
+    until_free(nodes, "period")
+
+
+@pytest.mark.parametrize("signal_name", ["TERM", "KILL"])
+def test_the_other_node_waits_for_the_last_process_of_the_job(nodes: Nodes, signal_name: str) -> None:
+    name = f"job-{signal_name}"
+    job = shlex.quote(f"setsid sh -c {shlex.quote(WORKER)}; true")
+    start = f"cd /tmp; rm -f pid; touch alive; quorate claim {name} -- sh -c {job} >/dev/null 2>&1 &"
+    assert shell(nodes, "n1", f"{start} until [ -e pid ]; do sleep 0.1; done; kill -{signal_name} $!")[0] == 0
+    assert shell(nodes, "n2", f"quorate claim {name} --wait 3 -- true") == (1, f"n1 has the claim {name}\n")
+    assert shell(nodes, "n1", f"quorate claim {name} --release")[0] == 1
+    shell(nodes, "n1", "rm /tmp/alive")
+    until_free(nodes, name)
+
+
+def test_a_lost_answer_does_not_block_the_job(nodes: Nodes) -> None:
+    store = int(shell(nodes, "n2", STORE_PID)[1])
+    assert shell(nodes, "n2", f"kill -STOP {store}")[0] == 0
+    code, output = shell(nodes, "n1", "quorate claim unanswered -- echo ran")
+    shell(nodes, "n2", f"kill -CONT {store}")
+    assert code == 75, output
+    until_free(nodes, "unanswered")

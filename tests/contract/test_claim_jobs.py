@@ -1,0 +1,310 @@
+"""`quorate claim` and `quorate.claims` as real processes, in shell scripts and on a terminal, against a fake store.
+
+The variants that are marked `soak` run with `make soak`."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import pty
+import re
+import shlex
+import signal
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from quorate.model.store import requests as rq
+from tests.unit.store.test_claim_command import Played
+from tests.waiting import PATIENCE_SECONDS, until
+
+soak = pytest.mark.soak
+QUORATE = str(Path(sys.executable).parent / "quorate")
+PAGE = Path(__file__).resolve().parents[2] / "docs" / "store.md"
+WORKER = "echo $$ >pid.new; mv pid.new pid; while [ -e alive ]; do sleep 0.05; done\n"  # it runs until the test deletes `alive`
+
+
+class Node:
+    """A directory for jobs, and a store with one name. While `is_slow`, the store does what it is asked but says that it may not have."""
+
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
+        self.environment = {"QUORATE_RUN": str(directory), "PATH": f"{Path(QUORATE).parent}:/usr/bin:/bin"}
+        self.holder: str | None = None
+        self.is_slow = self.is_leaving = False
+        self.store = Played(directory)
+        self.store.answer = self._answer
+        self.started: list[subprocess.Popen[bytes]] = []
+        (directory / "alive").touch()
+        (directory / "worker").write_text(WORKER)
+
+    def _answer(self, request: object) -> object:
+        assert isinstance(request, rq.Claim | rq.Release)
+        if isinstance(request, rq.Claim) and self.is_leaving:
+            return rq.Unavailable("leaving")
+        if isinstance(request, rq.Claim) and self.holder is None:
+            self.holder = request.holder
+        elif isinstance(request, rq.Release) and self.holder == request.holder and not self.is_slow:
+            self.holder = None
+        if self.is_slow:
+            return rq.Unavailable("slow", may_count=True)
+        return rq.Claimed(request.name, "" if self.holder is None else "n1", is_mine=self.holder == request.holder)
+
+    def start(self, *words: str) -> subprocess.Popen[bytes]:
+        self.started.append(subprocess.Popen(words, cwd=self.directory, env=self.environment, start_new_session=True))
+        return self.started[-1]
+
+    def shell(self, script: str) -> tuple[int, str]:
+        """Run a script, and read its output to the end."""
+        done = subprocess.run(
+            ["bash", "-c", script], cwd=self.directory, env=self.environment, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT, text=True, timeout=PATIENCE_SECONDS,
+        )  # fmt: skip
+        return done.returncode, done.stdout
+
+    def worker(self) -> int:
+        until((self.directory / "pid").exists, "the worker runs")
+        return int((self.directory / "pid").read_text())
+
+    def assert_held_until_the_worker_exits(self) -> None:
+        self.worker()
+        asked = len(self.store.asked)
+        until(lambda: self.holder is None or len(self.store.asked) > asked, "the claim is renewed")
+        assert not any(isinstance(request, rq.Release) for request in self.store.asked), "it was released while the worker ran"
+        (self.directory / "alive").unlink()
+        until(lambda: self.holder is None, "it is released after the worker")
+
+
+@pytest.fixture
+def node(tmp_path: Path) -> Iterator[Node]:
+    made = Node(tmp_path)
+    yield made
+    made.is_slow = False
+    (tmp_path / "alive").unlink(missing_ok=True)
+    for process in made.started:
+        process.kill()
+        process.wait()
+    until(lambda: not guardians(made), "no guardian is left")
+    made.store.listener.close()
+
+
+def guardians(node: Node) -> list[int]:
+    pids = []
+    for directory in Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            is_guardian = b"quorate.tools.store.guardian" in (directory / "cmdline").read_bytes().split(b"\0")
+            if is_guardian and f"QUORATE_RUN={node.directory}\0".encode() in (directory / "environ").read_bytes():
+                pids.append(int(directory.name))
+    return pids
+
+
+def crontab_command() -> str:
+    """Return the command of the manual's crontab line."""
+    (command,) = re.findall(r"^0 3 \* \* \* (.*)$", PAGE.read_text(), re.MULTILINE)
+    assert "%" not in command, "cron would make a line break of it"
+    return str(command)
+
+
+# ---- the name is held as long as the job runs --------------------------------------------------------------------------
+
+
+def test_a_daemon_keeps_the_name_but_not_the_caller_or_its_pipe(node: Node) -> None:
+    daemon = "(setsid env -i sh worker <&- >&- 2>&- &); echo started; exit 3"
+    assert node.shell(f"quorate claim job -- sh -c {shlex.quote(daemon)}") == (3, "started\n")
+    node.assert_held_until_the_worker_exits()
+
+
+@soak
+def test_a_worker_that_outlives_sigterm_keeps_the_name(node: Node) -> None:
+    claim = node.start(QUORATE, "claim", "job", "--", "sh", "-c", """sh -c 'trap "touch heard" TERM; . ./worker'; true""")
+    node.worker()
+    claim.terminate()
+    assert claim.wait(PATIENCE_SECONDS) == 128 + signal.SIGTERM
+    until((node.directory / "heard").exists, "the signal is passed to the worker")
+    node.assert_held_until_the_worker_exits()
+
+
+@pytest.mark.parametrize("victim", [pytest.param("process", marks=soak), "group"])
+def test_the_name_follows_the_job_after_sigkill(node: Node, victim: str) -> None:
+    claim = node.start(QUORATE, "claim", "job", "--", "sh", "-c", "setsid sh worker; true")
+    node.worker()
+    (os.kill if victim == "process" else os.killpg)(claim.pid, signal.SIGKILL)
+    claim.wait()
+    node.assert_held_until_the_worker_exits()
+
+
+@soak
+def test_a_lost_claim_kills_processes_in_other_sessions(node: Node) -> None:
+    claim = node.start(QUORATE, "claim", "job", "--", "sh", "-c", "(setsid sh worker &); sleep 600")
+    worker = node.worker()
+    node.is_leaving = True
+    assert claim.wait(PATIENCE_SECONDS) == 75
+    assert not Path(f"/proc/{worker}").exists() and node.holder is None
+
+
+@soak
+def test_a_job_does_not_outlive_its_guardian_and_other_children_are_spared(node: Node) -> None:
+    claim = node.start("sh", "-c", "(while [ -e alive ]; do sleep 0.05; done; touch spared) & exec quorate claim job -- sh worker")
+    node.worker()
+    (guardian,) = guardians(node)
+    os.kill(guardian, signal.SIGKILL)
+    assert claim.wait(PATIENCE_SECONDS) == 75 and node.holder is None
+    (node.directory / "alive").unlink()
+    until((node.directory / "spared").exists, "the shell's own child has lived on")
+
+
+# ---- lost answers --------------------------------------------------------------------------------------------------------
+
+LIBRARY = "import os, subprocess, sys, time\nfrom quorate import claims\nwith claims.claim('job'):\n    %s\n"
+
+
+@pytest.mark.parametrize("caller", ["command", pytest.param("library", marks=soak)])
+def test_a_name_is_released_after_a_lost_answer(node: Node, caller: str) -> None:
+    node.is_slow = True
+    words = (QUORATE, "claim", "job", "--", "touch", "ran") if caller == "command" else (sys.executable, "-c", LIBRARY % "pass")
+    assert node.start(*words).wait(PATIENCE_SECONDS) == (75 if caller == "command" else 1)
+    assert node.holder is not None
+    node.is_slow = False
+    until(lambda: node.holder is None, "it is released")
+    assert not (node.directory / "ran").exists()
+
+
+@soak
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL], ids=lambda number: number.name)
+def test_a_name_is_released_after_a_signal_during_the_wait_for_the_answer(node: Node, number: signal.Signals) -> None:
+    node.is_slow = True
+    claim = node.start("env", "--default-signal", QUORATE, "claim", "job", "--wait", "600", "--", "touch", "ran")
+    until(lambda: node.holder)
+    claim.send_signal(number)
+    assert claim.wait(PATIENCE_SECONDS) == -number
+    node.is_slow = False
+    until(lambda: node.holder is None, "it is released")
+    assert not (node.directory / "ran").exists()
+
+
+@soak
+def test_a_refusal_leaves_no_guardian(node: Node) -> None:
+    node.is_leaving = True
+    assert node.shell("quorate claim job -- true")[0] == 75
+    assert not guardians(node) and len(node.store.asked) == 1
+
+
+# ---- scripts, cron and terminals -----------------------------------------------------------------------------------------
+
+
+def test_the_command_inherits_what_it_would_without_a_claim(node: Node) -> None:
+    signals = "grep -E 'SigIgn|SigBlk' /proc/self/status | grep -o '.......$'"  # the C library uses higher ones for itself
+    (node.directory / "job").write_text(f"umask; echo ${{LC_CTYPE-unset}}; {signals}; cat - /dev/fd/7\n")
+    (node.directory / "job").chmod(0o755)  # it has no line `#!`
+    script = "umask 002; trap '' HUP; echo input | %s ./job 7< <(echo seven)"
+    expected = node.shell(script % "env")
+    assert expected[1].endswith("input\nseven\n")
+    assert node.shell(script % "quorate claim job --") == expected
+
+
+@soak
+def test_closed_standard_streams_stay_closed(node: Node) -> None:
+    assert node.shell("quorate claim job -- sh -c '[ ! -e /dev/fd/0 ] && [ ! -e /dev/fd/1 ] && exit 7' <&- >&- 2>&-") == (7, "")
+    assert node.holder is None
+
+
+@pytest.mark.parametrize("words", ["job -- $EMPTY", pytest.param('job -- "$EMPTY"', marks=soak), "$EMPTY -- backup"])
+def test_an_empty_variable_is_a_usage_error(node: Node, words: str) -> None:
+    assert node.shell(f"quorate claim {words}")[0] == 64 and not node.store.asked
+
+
+@soak
+def test_a_conflict_can_be_silent_and_have_its_own_exit_code(node: Node) -> None:
+    node.holder = "another"
+    assert node.shell("quorate claim job -q -E 99 -- echo ran") == (99, "")
+
+
+def test_the_crontab_line_of_the_manual_runs_a_short_job_once(node: Node) -> None:
+    line = crontab_command().replace("/usr/sbin/quorate", QUORATE).replace("/usr/local/bin/backup", "echo ran")
+    assert node.shell(f"PATH=/usr/bin:/bin; {line}; {line}") == (1, "ran\n")
+    (expiry,) = [request.ttl_ms for request in node.store.asked if isinstance(request, rq.Claim) and request.ttl_ms]
+    assert 3_000_000 < expiry <= 3_600_000
+
+
+@soak
+def test_a_command_that_cannot_start_leaves_the_night_to_the_other_node(node: Node) -> None:
+    code, output = node.shell("quorate claim job --for 3600 -- ./missing")
+    assert (code, output) == (5, "error: ./missing: cannot be started: No such file or directory\n")
+    assert node.holder is None
+
+
+@contextlib.contextmanager
+def on_terminal(node: Node, script: str) -> Iterator[tuple[int, subprocess.Popen[bytes]]]:
+    terminal, other_end = pty.openpty()
+    try:
+        on_tty = f"exec env --default-signal bash -c {shlex.quote(script)} <>{os.ttyname(other_end)} >&0 2>&0"
+        yield terminal, node.start("bash", "-c", on_tty)
+    finally:
+        os.close(terminal)
+        os.close(other_end)
+
+
+@pytest.mark.parametrize(
+    "job",
+    [
+        pytest.param("sh worker", id="dies"),
+        pytest.param("""sh -c 'trap "exit 20" INT; . ./worker'""", id="exits", marks=soak),
+        pytest.param("setsid sh worker", id="in-another-session", marks=soak),
+    ],
+)
+def test_ctrl_c_stops_the_script_around_the_claim(node: Node, job: str) -> None:
+    with on_terminal(node, f"quorate claim job -- {job}; touch next; true") as (terminal, shell):
+        node.worker()
+        os.write(terminal, b"\x03")
+        assert shell.wait(PATIENCE_SECONDS) == -signal.SIGINT
+    assert not (node.directory / "next").exists()
+
+
+@soak
+def test_a_command_in_a_pipeline_reads_from_the_terminal(node: Node) -> None:
+    with on_terminal(node, "quorate claim job -- head -n 1 /dev/tty | cat >answer") as (terminal, shell):
+        os.write(terminal, b"secret\n")
+        assert shell.wait(PATIENCE_SECONDS) == 0
+    assert (node.directory / "answer").read_text() == "secret\n"
+
+
+# ---- the library ---------------------------------------------------------------------------------------------------------
+
+BLOCKS = {
+    "child": "subprocess.Popen(['sh', 'worker'], env={})",
+    "daemon": "os.system('(setsid sh worker &)')",
+    "fork": f"if not os.fork(): os.setsid(); os.fork() or os.system({WORKER!r}); os._exit(0)",
+}
+
+
+@soak
+@pytest.mark.parametrize("kind", BLOCKS)
+def test_a_process_that_a_block_started_keeps_the_name(node: Node, kind: str) -> None:
+    assert node.start(sys.executable, "-c", LIBRARY % BLOCKS[kind]).wait(PATIENCE_SECONDS) == 0
+    node.assert_held_until_the_worker_exits()
+
+
+@soak
+def test_the_name_follows_the_child_of_a_killed_program(node: Node) -> None:
+    program = node.start(sys.executable, "-c", LIBRARY % "subprocess.run(['sh', 'worker'])")
+    node.worker()
+    program.terminate()
+    program.wait()
+    node.assert_held_until_the_worker_exits()
+
+
+@soak
+def test_a_fork_that_leaves_the_block_releases_nothing(node: Node) -> None:
+    node.start(sys.executable, "-c", LIBRARY % "if os.fork(): os.wait(); os.system('sh worker')")
+    node.assert_held_until_the_worker_exits()
+
+
+@soak
+def test_the_servers_of_multiprocessing_do_not_keep_the_name(node: Node) -> None:
+    block = "import multiprocessing; pool = multiprocessing.get_context('forkserver').Pool(1); pool.close(); pool.join()"
+    node.start(sys.executable, "-c", LIBRARY % block + "os.system('sh worker')")
+    node.worker()
+    until(lambda: node.holder is None, "it is released while the program runs on")
