@@ -61,6 +61,17 @@ def test_the_other_node_waits_for_the_last_process_of_the_job(nodes: Nodes, sign
     until_free(nodes, name)
 
 
+def test_a_guardian_without_a_store_exits_after_sigterm_and_logs_the_remedy(nodes: Nodes) -> None:
+    """The job removes the link through which its guardian, which is its parent, would reach the store."""
+    job = shlex.quote("echo $PPID; kill -TERM $PPID; rm /tmp/linked/store.sock; kill -KILL $(cat /tmp/caller)")
+    prepare = "mkdir /tmp/linked; ln -s /run/quorate/store.sock /tmp/linked; echo $$ >/tmp/caller"
+    guardian = int(shell(nodes, "n1", f"{prepare}; QUORATE_RUN=/tmp/linked exec quorate claim stranded -- sh -c {job}")[1].split()[0])
+    until(lambda: shell(nodes, "n1", f"kill -0 {guardian}")[0] != 0, "the guardian exits")
+    until(lambda: "quorate claim stranded --release" in shell(nodes, "n1", "cat /var/log/syslog")[1], "the remedy is logged")
+    assert shell(nodes, "n1", "quorate claim stranded --release") == (0, "")
+    until_free(nodes, "stranded")
+
+
 def test_a_lost_answer_does_not_block_the_job(nodes: Nodes) -> None:
     store = int(shell(nodes, "n2", STORE_PID)[1])
     assert shell(nodes, "n2", f"kill -STOP {store}")[0] == 0

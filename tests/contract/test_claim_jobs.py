@@ -18,7 +18,7 @@ from pathlib import Path
 import pytest
 
 from quorate.model.store import requests as rq
-from tests.unit.store.test_claim_command import Played
+from tests.unit.store.test_claim_command import Played, guardians
 from tests.waiting import PATIENCE_SECONDS, until
 
 soak = pytest.mark.soak
@@ -36,12 +36,12 @@ class Node:
         self.holder: str | None = None
         self.is_slow = self.is_leaving = False
         self.store = Played(directory)
-        self.store.answer = self._answer
+        self.store.answer = self.answer
         self.started: list[subprocess.Popen[bytes]] = []
         (directory / "alive").touch()
         (directory / "worker").write_text(WORKER)
 
-    def _answer(self, request: object) -> object:
+    def answer(self, request: object) -> object:
         assert isinstance(request, rq.Claim | rq.Release)
         if isinstance(request, rq.Claim) and self.is_leaving:
             return rq.Unavailable("leaving")
@@ -87,18 +87,8 @@ def node(tmp_path: Path) -> Iterator[Node]:
     for process in made.started:
         process.kill()
         process.wait()
-    until(lambda: not guardians(made), "no guardian is left")
+    until(lambda: not guardians(made.directory), "no guardian is left")
     made.store.listener.close()
-
-
-def guardians(node: Node) -> list[int]:
-    pids = []
-    for directory in Path("/proc").glob("[0-9]*"):
-        with contextlib.suppress(OSError):
-            is_guardian = b"quorate.tools.store.guardian" in (directory / "cmdline").read_bytes().split(b"\0")
-            if is_guardian and f"QUORATE_RUN={node.directory}\0".encode() in (directory / "environ").read_bytes():
-                pids.append(int(directory.name))
-    return pids
 
 
 def crontab_command() -> str:
@@ -149,7 +139,7 @@ def test_a_lost_claim_kills_processes_in_other_sessions(node: Node) -> None:
 def test_a_job_does_not_outlive_its_guardian_and_other_children_are_spared(node: Node) -> None:
     claim = node.start("sh", "-c", "(while [ -e alive ]; do sleep 0.05; done; touch spared) & exec quorate claim job -- sh worker")
     node.worker()
-    (guardian,) = guardians(node)
+    (guardian,) = guardians(node.directory)
     os.kill(guardian, signal.SIGKILL)
     assert claim.wait(PATIENCE_SECONDS) == 75 and node.holder is None
     (node.directory / "alive").unlink()
@@ -161,7 +151,8 @@ def test_a_job_does_not_outlive_its_guardian_and_other_children_are_spared(node:
 LIBRARY = "import os, subprocess, sys, time\nfrom quorate import claims\nwith claims.claim('job'):\n    %s\n"
 
 
-@pytest.mark.parametrize("caller", ["command", pytest.param("library", marks=soak)])
+@soak
+@pytest.mark.parametrize("caller", ["command", "library"])
 def test_a_name_is_released_after_a_lost_answer(node: Node, caller: str) -> None:
     node.is_slow = True
     words = (QUORATE, "claim", "job", "--", "touch", "ran") if caller == "command" else (sys.executable, "-c", LIBRARY % "pass")
@@ -186,15 +177,32 @@ def test_a_name_is_released_after_a_signal_during_the_wait_for_the_answer(node: 
 
 
 @soak
+def test_a_renewal_that_the_store_reads_after_the_release_is_undone(node: Node) -> None:
+    def answer(request: object) -> object:
+        reply = node.answer(request)
+        if isinstance(request, rq.Claim) and len(node.store.asked) > 1:
+            (node.directory / "alive").unlink(missing_ok=True)
+            return rq.Unavailable("slow", may_count=True)
+        if isinstance(request, rq.Release) and node.store.asked.count(request) == 1:
+            node.holder = request.holder  # the renewal takes effect now
+        return reply
+
+    node.store.answer = answer
+    assert node.shell("quorate claim job -- sh worker") == (0, "")
+    assert node.holder is None and not guardians(node.directory)
+
+
+@soak
 def test_a_refusal_leaves_no_guardian(node: Node) -> None:
     node.is_leaving = True
     assert node.shell("quorate claim job -- true")[0] == 75
-    assert not guardians(node) and len(node.store.asked) == 1
+    assert not guardians(node.directory) and len(node.store.asked) == 1
 
 
 # ---- scripts, cron and terminals -----------------------------------------------------------------------------------------
 
 
+@soak
 def test_the_command_inherits_what_it_would_without_a_claim(node: Node) -> None:
     signals = "grep -E 'SigIgn|SigBlk' /proc/self/status | grep -o '.......$'"  # the C library uses higher ones for itself
     (node.directory / "job").write_text(f"umask; echo ${{LC_CTYPE-unset}}; {signals}; cat - /dev/fd/7\n")
@@ -211,7 +219,7 @@ def test_closed_standard_streams_stay_closed(node: Node) -> None:
     assert node.holder is None
 
 
-@pytest.mark.parametrize("words", ["job -- $EMPTY", pytest.param('job -- "$EMPTY"', marks=soak), "$EMPTY -- backup"])
+@pytest.mark.parametrize("words", ["job -- $EMPTY", pytest.param('job -- "$EMPTY"', marks=soak), "$EMPTY -- true"])
 def test_an_empty_variable_is_a_usage_error(node: Node, words: str) -> None:
     assert node.shell(f"quorate claim {words}")[0] == 64 and not node.store.asked
 

@@ -21,6 +21,7 @@ from quorate import claims, frames
 from quorate.model.store import requests as rq
 from quorate.tools.store import holding
 from quorate.tools.store.claim import claim
+from tests.waiting import until
 
 Answers = Callable[[object], object]
 
@@ -64,7 +65,20 @@ def store(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Played]:
     monkeypatch.setenv("QUORATE_RUN", str(tmp_path))
     played = Played(tmp_path)
     yield played
+    played.answer = lambda request: rq.Claimed("backup", "", is_mine=False)
+    until(lambda: not guardians(tmp_path), "no guardian is left")
     played.listener.close()
+
+
+def guardians(run_dir: Path) -> list[int]:
+    """Return the PIDs of the guardians that use the store in `run_dir`."""
+    pids = []
+    for directory in Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            is_guardian = b"quorate.tools.store.guardian" in (directory / "cmdline").read_bytes().split(b"\0")
+            if is_guardian and f"QUORATE_RUN={run_dir}\0".encode() in (directory / "environ").read_bytes():
+                pids.append(int(directory.name))
+    return pids
 
 
 def run(*words: str) -> tuple[int, str]:
@@ -160,7 +174,13 @@ def test_who_waits_until_a_claim_is_given_back_is_told_and_may_end_it(store: Pla
 
 
 def test_what_a_program_raises_is_not_hidden(store: Played) -> None:
-    store.answer = lambda request: rq.Claimed("backup", "n1", is_mine=True) if isinstance(request, rq.Claim) else rq.Refused(code="full")
+    mine = rq.Claimed("backup", "n1", is_mine=True)
+
+    def refuse_the_program(request: object) -> object:
+        """Refuse the first release of each holder. The second comes from the guardian."""
+        return rq.Refused(code="full") if isinstance(request, rq.Release) and store.asked.count(request) == 1 else mine
+
+    store.answer = refuse_the_program
     with pytest.raises(ZeroDivisionError), claims.claim("backup"):
         raise ZeroDivisionError
     with pytest.raises(claims.ClaimError, match="full"), claims.claim("backup"):
@@ -189,6 +209,20 @@ def test_a_command_reads_from_the_terminal(store: Played) -> None:
     process.wait()
     os.close(terminal)
     assert b"got secret" in said
+
+
+def test_a_name_may_follow_the_end_of_the_options(store: Played) -> None:
+    assert run("--", "no-such-program") == (0, "")
+
+
+def test_the_guardian_releases_a_name_after_a_lost_answer(store: Played, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(holding, "BLINK_SECONDS", 0.0)
+    free = rq.Claimed("backup", "", is_mine=False)
+    store.answer = lambda request: rq.Unavailable("slow", may_count=True) if isinstance(request, rq.Claim) else free
+    assert run("backup", "--", "true")[0] == 75
+    first = store.asked[0]
+    assert isinstance(first, rq.Claim)
+    until(lambda: rq.Release("backup", first.holder) in store.asked, "it is released")
 
 
 def test_a_time_that_is_no_number_is_refused(store: Played) -> None:

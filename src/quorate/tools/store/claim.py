@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 
 import click
 
@@ -31,8 +32,8 @@ class _ClaimCommand(click.Command):
             return rest
         if given["command"][:1] == ("",) or (is_separator_last and not given["command"]):
             raise click.UsageError("the COMMAND after -- is empty", ctx)
-        if has_separator and not given["command"] and not given["name"].startswith("-"):
-            raise click.UsageError("NAME is missing before --", ctx)
+        if has_separator and not given["command"] and shutil.which(given["name"]):  # otherwise `-- NAME` only ends the options
+            raise click.UsageError(f"NAME is missing before --, and {given['name']} is a program", ctx)
         return rest
 
 

@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import os
 import select
+import shlex
 import signal
 import socket
 import sys
-import time
+import syslog
 
 from quorate.model.store import requests
 
@@ -20,12 +21,12 @@ from . import holding
 from .channel import Begin, Dismiss, Finished, Order, Ready, receive, send
 from .client import StoreConnection
 from .jobs import BlockJob, CommandJob
+from .releasing import release_patiently
 
 POLL_SECONDS = 1.0
 GONE_SECONDS = 5.0  # without any answer the node has left, and another one may have the claim after 15 s
 GRACE_SECONDS = 0.3  # for processes that exit together with the main process
 GRACE_POLL_SECONDS = 0.02
-RETRY_SECONDS = 5.0
 _IGNORED = (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, signal.SIGUSR1, signal.SIGUSR2)
 
 
@@ -33,8 +34,11 @@ class Guardian:
     def __init__(self, channel: socket.socket, order: Order, job: CommandJob | BlockJob, connection: StoreConnection) -> None:
         self._channel, self._order, self._job, self._connection = channel, order, job, connection
         self._confirmed_at = 0.0
+        self._is_terminated = False
 
     def run(self) -> None:
+        """Guard the claim. Raises CommandFailed if the name cannot be released."""
+        signal.signal(signal.SIGTERM, self._on_sigterm)
         send(self._channel, Ready(pid=os.getpid(), main_pid=self._job.main_pid))
         message = receive(self._channel)
         if not isinstance(message, Begin):
@@ -96,21 +100,23 @@ class Guardian:
             return answer.is_mine
         return not isinstance(answer, requests.Unavailable) or answer.code != "leaving"
 
+    def _on_sigterm(self, *_: object) -> None:
+        """Shorten the wait for the store after the job. The job itself is still guarded, because it may take long to exit."""
+        self._is_terminated = True
+
     def _hand_over(self, finished: Finished, keep_until: float = 0.0) -> None:
         """Let the caller release the name, and do it here if the caller does not."""
         send(self._channel, finished)
         if not isinstance(receive(self._channel), Dismiss):
             self._release(keep_until)
+        elif self._connection.is_claim_in_doubt:
+            # The store may have read an unanswered renewal after the caller's release. The caller waits for this, so it is kept short.
+            self._is_terminated = True
+            self._release(keep_until)
 
     def _release(self, keep_until: float = 0.0) -> None:
-        """Release the name, however long the store is unavailable. Nothing else would before this node is off."""
-        while True:
-            try:
-                holding.give_back(self._connection, self._order.name, holder=self._order.holder, keep_until=keep_until)
-            except CommandFailed:
-                time.sleep(RETRY_SECONDS)
-            else:
-                return
+        order = self._order
+        release_patiently(self._connection, order.name, order.holder, keep_until=keep_until, is_terminated=lambda: self._is_terminated)
 
 
 def _wake_on_child_exit() -> int:
@@ -145,7 +151,12 @@ def main() -> None:
     job = CommandJob(order, channel) if order.fork_pipe is None else BlockJob(order, order.fork_pipe)
     _detach([channel.fileno(), *job.descriptors])
     with StoreConnection({"QUORATE_RUN": os.fsdecode(order.run_dir)}) as connection:
-        Guardian(channel, order, job, connection).run()
+        try:
+            Guardian(channel, order, job, connection).run()
+        except CommandFailed as error:
+            syslog.openlog("quorate-claim", syslog.LOG_PID, syslog.LOG_DAEMON)
+            remedy = f"If this node still has it: quorate claim {shlex.quote(order.name)} --release"
+            syslog.syslog(syslog.LOG_WARNING, f"The claim {order.name} was not released: {error.message}. {remedy}")
     os._exit(0)  # the caller waits for this, and Python's own shutdown is slow
 
 

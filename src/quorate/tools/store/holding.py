@@ -55,6 +55,7 @@ def give_back(
     *,
     holder: str | None = None,
     keep_until: float = 0.0,
+    is_single_try: bool = False,
     is_late: Callable[[CommandFailed], None] = lambda why: None,
 ) -> requests.Claimed:
     """Release a name, and return who has it then. Before `keep_until` (by `now`), the holder's claim is set to expire at that time instead.
@@ -75,7 +76,7 @@ def give_back(
             if not isinstance(answer, requests.Unavailable):
                 raise why
         waited = now() - began
-        if waited > (BLINK_SECONDS if holder is None else GIVE_BACK_SECONDS):
+        if is_single_try or waited > (BLINK_SECONDS if holder is None else GIVE_BACK_SECONDS):
             raise why
         if waited > BLINK_SECONDS and not is_told:
             is_told = True

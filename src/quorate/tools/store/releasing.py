@@ -1,0 +1,49 @@
+"""How long the guardian of a claim tries to release a name whose job is over.
+
+Nothing else releases it before the node is off, and a store that starts again still has it. So the guardian waits for any store that may
+yet accept the release, but it must not stay for ever, or delay a shutdown.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable
+
+from ..failure import CommandFailed, Exit
+from . import holding
+from .client import Absent, StoreConnection
+
+RETRY_SECONDS_MAX = 5.0
+ABSENT_SECONDS = 24 * 3600.0  # longer than any restart of quorate, or a day's maintenance
+
+
+def release_patiently(
+    connection: StoreConnection, name: str, holder: str, *, keep_until: float = 0.0, is_terminated: Callable[[], bool]
+) -> None:
+    """Release the holder's claim, or let it expire at `keep_until`. Raises the last CommandFailed when it gives up.
+
+    It waits without a limit for a store that cannot decide yet, and `ABSENT_SECONDS` for one that does not answer. Once `is_terminated`,
+    it waits only as long as a fencing takes, or the replacement of the store's process."""
+    answered_at = unterminated_at = holding.now()
+    pause_seconds = holding.AGAIN_SECONDS
+    while True:
+        is_release = holding.now() >= keep_until
+        try:
+            holding.give_back(connection, name, holder=holder, keep_until=keep_until, is_single_try=True)
+        except CommandFailed as error:
+            if not is_terminated():
+                unterminated_at = holding.now()
+            if isinstance(error, Absent):
+                is_removed = not os.path.isdir(os.path.dirname(connection.path))
+                is_hopeless = is_removed or holding.now() - answered_at >= (holding.BLINK_SECONDS if is_terminated() else ABSENT_SECONDS)
+            else:
+                answered_at = holding.now()
+                # A full store may refuse the lease for an expiry, and still accept the release when that time has come.
+                is_hopeless = error.code != Exit.TEMPFAIL and is_release
+            if is_hopeless or holding.now() - unterminated_at >= holding.GIVE_BACK_SECONDS:
+                raise
+        else:
+            return
+        time.sleep(pause_seconds)
+        pause_seconds = min(2 * pause_seconds, RETRY_SECONDS_MAX)
