@@ -113,23 +113,52 @@ def test_a_process_whose_pid_file_the_agent_keeps_is_left_alone_and_named(rig: A
         os.kill(left, signal.SIGKILL)
 
 
+@pytest.fixture
+def session() -> Iterator[Path]:
+    """A control group that is named like a login session."""
+    group = own_group() / f"session-q{os.getpid()}.scope"
+    group.mkdir()
+    yield group
+    (group / "cgroup.kill").write_text("1")
+    until(lambda: "populated 0" in (group / "cgroup.events").read_text())
+    group.rmdir()
+
+
+def start_in_session(rig: AgentRig, session: Path, then: str = "") -> int:
+    """Start a daemon that enters the session, as `su` makes it do. The agent runs `then` before it exits."""
+    rig.ocf(f'case $1 in start) rm -f pids; setsid sh -c "echo \\$\\$ >{session}/cgroup.procs; echo \\$\\$ >pids; exec sleep 600" &\n'
+              f"until test -s pids; do sleep 0.01; done; {then}\nexit 0;; esac")  # fmt: skip
+    (pid,) = started(rig)
+    return pid
+
+
+def members(group: Path) -> list[int]:
+    return [int(pid) for pid in (group / "cgroup.procs").read_text().split()]
+
+
 @needs_groups
-def test_a_daemon_in_a_login_session_is_brought_home(rig: AgentRig) -> None:
-    """systemd ends sessions at a shutdown before the cluster stops anything."""
-    session = own_group() / "session-q1.scope"
-    session.mkdir()
-    rig.ocf(f'case $1 in start) setsid sh -c "echo \\$\\$ >{session}/cgroup.procs; echo \\$\\$ >pids; exec sleep 600" &\n'
-              "until test -s pids; do sleep 0.01; done; exit 0;; esac")  # fmt: skip
+def test_a_daemon_is_moved_out_of_its_login_session_which_stays_open_while_it_runs(rig: AgentRig, session: Path) -> None:
+    """systemd ends sessions at a shutdown before the cluster stops anything, and logind removes the IPC objects of a user without one."""
+    daemons = [start_in_session(rig, session)]
     try:
-        (pid,) = started(rig)
+        (first_holder,) = members(session)
+        daemons.append(start_in_session(rig, session))
+        until(lambda: is_gone(first_holder))  # one holder is enough for a service and a user
+        (holder,) = members(session)
         groups = Groups(rig.settings.run_directory)
         groups.prepare()
-        assert groups.processes("r") == (pid,)
-        os.kill(pid, signal.SIGKILL)
-        until(lambda: is_gone(pid))
+        assert sorted(groups.processes("r")) == sorted(daemons)
+        assert b"OCF_" not in Path(f"/proc/{holder}/environ").read_bytes()
     finally:
-        until(lambda: not (session / "cgroup.procs").read_text())
-        session.rmdir()
+        for pid in daemons:
+            os.kill(pid, signal.SIGKILL)
+    until(lambda: is_gone(holder))
+
+
+@needs_groups
+def test_a_daemon_stays_in_its_login_session_if_the_holder_does_not_run(rig: AgentRig, session: Path) -> None:
+    pid = start_in_session(rig, session, then=f"rm {rig.settings.run_directory}/keeper.py")
+    until(lambda: members(session) == [pid])
 
 
 @needs_groups

@@ -5,6 +5,9 @@ parents end while the agent runs become its children (`man 2 PR_SET_CHILD_SUBREA
 Some agents start theirs with `su`, which puts it into a login session. systemd ends sessions at a shutdown before the cluster can stop
 anything, so what is in a session is brought into the service's group.
 
+An empty session closes, and logind then removes the user's shared memory, semaphores, /run/user/UID and user manager (logind.conf(5)).
+So the keeper leaves a holder in the session: this program again, with `--hold-session`, which sleeps as long as the service runs.
+
 It ends as the agent did. RECORD then says what is left, or why the agent could not be executed. Killed with its process group, it leaves
 no record, and what the agent had started lives on in the group.
 
@@ -17,25 +20,20 @@ import ctypes
 import errno
 import json
 import os
+import select
 import signal
 import sys
 from collections.abc import Iterator
 
 PR_SET_DUMPABLE, PR_SET_CHILD_SUBREAPER = 4, 36
 SESSION = ".scope"
+HOLD = "--hold-session"
+SESSION_STOP_SIGNALS = (signal.SIGTERM, signal.SIGHUP)  # systemd sends both to a session that it stops
+STOPPING_POLL_MS = 200
+HOLDER_START_MS = 10_000  # far longer than Python needs to start on a busy machine
 PROCESSES_MAX = 2000  # of a service, that are looked at
 ROUNDS_MAX = 10  # of looking for those that were forked while the others were brought home
 IGNORED_BY_PYTHON = (signal.SIGPIPE, signal.SIGXFSZ)
-
-
-def enter(group: str) -> bool:
-    """Whether this process is in the group. An agent runs outside as well as inside."""
-    try:
-        with open(f"{group}/cgroup.procs", "w") as file:
-            file.write("0")
-    except OSError:
-        return False
-    return True
 
 
 def begin(command: list[str]) -> int:
@@ -82,28 +80,146 @@ def descendants(first: list[int]) -> Iterator[int]:
         waiting += children(pid)
 
 
-def is_in_session(pid: int) -> bool:
-    """Whether a process is in the session of a login. What is in another unit of systemd has its own manager, and stays there."""
+def group_of(process: int | str) -> str:
+    """Return the control group of a process as the kernel names it, or "" if the process has exited."""
     try:
-        with open(f"/proc/{pid}/cgroup") as file:
-            path = next((line.strip()[3:] for line in file if line.startswith("0::")), "")
+        with open(f"/proc/{process}/cgroup") as file:
+            return next((line.strip()[3:] for line in file if line.startswith("0::")), "")
     except OSError:
-        return False
-    unit = path.rpartition("/")[2]
+        return ""
+
+
+def is_session(group: str) -> bool:
+    """Whether a control group is a login session. What is in another unit of systemd has its own manager, and stays there."""
+    unit = group.rpartition("/")[2]
     return unit.startswith("session-") and unit.endswith(SESSION)
 
 
+def move(pid: int, group: str) -> bool:
+    """Move a process into a control group; 0 is this process. Return whether that has worked."""
+    try:
+        with open(f"{group}/cgroup.procs", "w") as file:
+            file.write(str(pid))
+    except OSError:
+        return False
+    return True
+
+
 def bring_home(first: list[int], group: str) -> None:
+    """Move the service's processes from login sessions into its group, in which this process is.
+
+    They stay in a session that can get no holder: an early stop at a shutdown does less harm than the loss of their shared memory."""
+    own = group_of("self")
+    is_held: dict[str, bool] = {}
     for _ in range(ROUNDS_MAX):
-        away = [pid for pid in descendants(first) if is_in_session(pid)]
-        for pid in away:
-            try:
-                with open(f"{group}/cgroup.procs", "w") as file:
-                    file.write(str(pid))
-            except OSError:
-                pass  # it has ended
-        if not away:
+        sessions = {pid: session for pid in descendants(first) if is_session(session := group_of(pid))}
+        for session in set(sessions.values()) - is_held.keys():
+            is_held[session] = start_holder(os.path.normpath(os.path.join(group, os.path.relpath(session, own))), group)
+        movable = [pid for pid, session in sessions.items() if is_held[session]]
+        for pid in movable:
+            move(pid, group)
+        if not movable:
             return
+
+
+def start_holder(session: str, group: str) -> bool:
+    """Start a holder in a session, in place of earlier ones for the same user and service. Return whether it runs there."""
+    events = f"{group}/cgroup.events"
+    earlier = find_holders(os.path.dirname(session), events)
+    try:
+        holder, ready = spawn_holder(events)
+    except OSError:
+        return False
+    answer = select.poll()
+    answer.register(ready, select.POLLIN)
+    is_placed = move(holder, session) and bool(answer.poll(HOLDER_START_MS) and os.read(ready, 1))
+    os.close(ready)
+    for pid in earlier if is_placed else [holder]:
+        try:
+            os.kill(pid, signal.SIGKILL)
+        except OSError:
+            pass  # it has exited
+    return is_placed
+
+
+def spawn_holder(events: str) -> tuple[int, int]:
+    """Return the PID of a new holder, and a pipe to which it writes when it is ready. Raises OSError.
+
+    It gets the service's group as an open file, and none of the agent's variables: agents search command lines for the names of their
+    services, and the variables may contain passwords."""
+    command = [*sys.orig_argv[: len(sys.orig_argv) - len(sys.argv) + 1], HOLD]
+    environment = {name: value for name, value in os.environ.items() if name == "LD_LIBRARY_PATH"}  # some Pythons need it
+    ready, output = os.pipe()
+    files = [
+        (os.POSIX_SPAWN_OPEN, 0, events, os.O_RDONLY, 0),
+        (os.POSIX_SPAWN_DUP2, output, 1),
+        (os.POSIX_SPAWN_OPEN, 2, os.devnull, os.O_WRONLY, 0),
+    ]
+    try:
+        return os.posix_spawn(sys.executable, command, environment, file_actions=files, setsid=True, setsigmask=SESSION_STOP_SIGNALS), ready
+    except OSError:
+        os.close(ready)
+        raise
+    finally:
+        os.close(output)
+
+
+def find_holders(user_slice: str, events: str) -> list[int]:
+    """Return the holders of a service in the sessions of one user. They would pile up while something that outlives each stop keeps the
+    service's group populated."""
+    pids: list[int] = []
+    try:
+        for session in filter(is_session, os.listdir(user_slice)):
+            with open(f"{user_slice}/{session}/cgroup.procs") as file:
+                pids += map(int, file.read().split())
+    except OSError:
+        pass  # a session has just closed; a holder too many does no harm
+    return [pid for pid in pids[:PROCESSES_MAX] if standard_input(pid) == events]
+
+
+def standard_input(process: int | str) -> str:
+    try:
+        return os.readlink(f"/proc/{process}/fd/0")
+    except OSError:
+        return ""
+
+
+def hold_session() -> None:
+    """Stay in a login session until the service's group is empty. Standard input is the group's `cgroup.events`.
+
+    When systemd stops the session, the holder stays as long as quorate runs, too. So at a shutdown systemd takes away the user's runtime
+    directory and manager only after the cluster has stopped the service, and a service that is left running delays nothing."""
+    os.chdir("/")
+    try:
+        with open("/proc/self/oom_score_adj", "w") as file:
+            file.write("-1000")  # to kill it would free next to nothing, and cost the service its shared memory
+    except OSError:
+        pass  # a container does not allow it
+    quorate_group = standard_input("self").rsplit("/", 3)[0]  # above services/NAME/cgroup.events
+    signals, wakeup = os.pipe2(os.O_NONBLOCK)
+    signal.set_wakeup_fd(wakeup)
+    for number in SESSION_STOP_SIGNALS:
+        signal.signal(number, lambda *_: None)
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, SESSION_STOP_SIGNALS)
+    changes = select.poll()
+    changes.register(0, select.POLLPRI)
+    changes.register(signals, select.POLLIN)
+    os.write(1, b"\n")
+    is_stopping = False
+    try:
+        while b"populated 1" in os.pread(0, 4096, 0) and (not is_stopping or has_processes(quorate_group)):
+            if signals in dict(changes.poll(STOPPING_POLL_MS if is_stopping else None)):
+                changes.unregister(signals)
+                is_stopping = True
+    except OSError as error:
+        if error.errno not in (errno.ENODEV, errno.ENOENT):  # the group has been removed
+            raise
+
+
+def has_processes(group: str) -> bool:
+    """Return whether a process is in the group itself, as opposed to the groups below it. Raises OSError."""
+    with open(f"{group}/cgroup.procs") as file:
+        return bool(file.read(1))
 
 
 def told(pid: int) -> list[object]:
@@ -142,8 +258,11 @@ def end_as(code: int) -> None:
 
 
 def main() -> None:
+    if sys.argv[1:] == [HOLD]:
+        hold_session()
+        return
     group, place, *command = sys.argv[1:]
-    is_inside = bool(group) and enter(group)
+    is_inside = bool(group) and move(0, group)  # an agent runs outside as well as inside
     ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     try:
         agent = begin(command)
