@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import stat
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -12,7 +13,7 @@ import pytest
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.agents import AgentRunner, AgentSettings
-from quorate.host.services.groups import Groups
+from quorate.host.services.groups import Groups, own_group
 from quorate.model.agents.waits import WaitSample
 from tests.waiting import PATIENCE_SECONDS, until
 
@@ -118,3 +119,14 @@ def agent(
         "resource": "r", "agent_class": "ocf", "provider": "test", "interval_ms": 0, "parameters": {}, "meta": {},
     } | more  # fmt: skip
     return fx.RunAgent(key=key, agent=name, operation=operation, timeout_ms=timeout_ms, **values)  # type: ignore[arg-type]
+
+
+@pytest.fixture
+def session() -> Iterator[Path]:
+    """A control group that is named like a login session."""
+    group = own_group() / f"session-q{os.getpid()}.scope"
+    group.mkdir()
+    yield group
+    (group / "cgroup.kill").write_text("1")
+    until(lambda: "populated 0" in (group / "cgroup.events").read_text())
+    group.rmdir()

@@ -113,17 +113,6 @@ def test_a_process_whose_pid_file_the_agent_keeps_is_left_alone_and_named(rig: A
         os.kill(left, signal.SIGKILL)
 
 
-@pytest.fixture
-def session() -> Iterator[Path]:
-    """A control group that is named like a login session."""
-    group = own_group() / f"session-q{os.getpid()}.scope"
-    group.mkdir()
-    yield group
-    (group / "cgroup.kill").write_text("1")
-    until(lambda: "populated 0" in (group / "cgroup.events").read_text())
-    group.rmdir()
-
-
 def start_in_session(rig: AgentRig, session: Path, then: str = "") -> int:
     """Start a daemon that enters the session, as `su` makes it do. The agent runs `then` before it exits."""
     rig.ocf(f'case $1 in start) rm -f pids; setsid sh -c "echo \\$\\$ >{session}/cgroup.procs; echo \\$\\$ >pids; exec sleep 600" &\n'

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from quorate.core import effects as fx
 from quorate.host.services import clearing, known, left_running, survey
 from tests.waiting import come, until
 
@@ -105,6 +106,21 @@ def test_what_a_failed_start_has_left_is_killed(rig: AgentRig) -> None:
     rig.ocf(f"{FUNCTIONS}case $1 in start) run main sleep 600; rm main.pid; exit 1;; esac")
     assert rig.exited(agent("start")).rc == 1
     assert rig.exited(agent("stop")).rc == 0 and is_gone(pid(rig, "main"))
+
+
+@pytest.mark.parametrize("operation", ["start", "promote"])
+def test_what_a_killed_action_has_put_into_a_login_session_is_killed(rig: AgentRig, session: Path, operation: str) -> None:
+    """A database is started by `su`, and its recovery takes longer than the action may."""
+    rig.ocf(f"case $1 in {operation}) setsid sh -c 'echo $$ >{session}/cgroup.procs; echo $$ >main; exec sleep 600' & wait;; esac")
+
+    async def act(node: Node) -> None:
+        node.runner.perform(agent(operation))
+        await come(lambda: (rig.root / "main").exists() and (rig.root / "main").read_text())
+        node.runner.perform(fx.KillAgent(key="k"))
+        await come(lambda: node.answers)
+        assert (await node.does(agent("stop"))).rc == 0 and is_gone(pid(rig, "main"))
+
+    on_node(rig, act)
 
 
 def test_what_a_demote_has_started_is_killed(rig: AgentRig) -> None:

@@ -98,7 +98,8 @@ def _last_reason(text: bytes) -> bytes:
 
 class RunningProcess:
     """A process that runs with a time-out. It is spawned by the constructor, which may raise SpawnError. `on_exit` is called once, never
-    from inside it; `on_gone` after an exit with `survives`, when it has ended after all."""
+    from inside it; `on_gone` after an exit with `survives`, when it has ended after all. `on_killing` gets its PID just before it is
+    killed with its process group."""
 
     def __init__(
         self,
@@ -112,10 +113,12 @@ class RunningProcess:
         stdin: bytes | None = None,
         on_spawned: Callable[[int], None] | None = None,
         on_gone: Callable[[], None] | None = None,
+        on_killing: Callable[[int], None] | None = None,
     ) -> None:
         self._loop = loop
         self._on_exit = on_exit
         self._on_gone = on_gone
+        self._on_killing = on_killing
         self._output = _Output(STDOUT_BYTES_MAX, keep_last=False)
         self._errors = _Output(STDERR_BYTES_MAX, keep_last=True)
         self._timed_out = self._killed = self._told = False
@@ -146,6 +149,8 @@ class RunningProcess:
         self._end_group()
 
     def _end_group(self) -> None:
+        if self._on_killing is not None:
+            self._on_killing(self.pid)
         kill_group(self.pid)
         self._timer.cancel()
         self._timer = self._loop.call_later(KILL_GRACE_S, self._survives)

@@ -325,6 +325,7 @@ class AgentRunner:
             self._running[key] = resident or RunningProcess(
                 self._loop, argv, environment,
                 directory=self.settings.working_directory, stdin=plan.stdin, **watch,
+                on_killing=partial(self.services.on_killing, service) if brings else None,
             )  # fmt: skip
         except SpawnError as error:
             self.ledger.end(entry)

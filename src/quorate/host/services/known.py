@@ -97,6 +97,7 @@ class Services:
         self._definitions: dict[str, int] = {}
         self._roots: dict[str, dict[Process, Process]] = {}  # for each process at the last survey, its highest ancestor
         self._died_before_stop: dict[str, set[str]] = {}  # the programs of first processes
+        self._interrupted: dict[str, list[Process]] = {}  # what an action had started when it was killed
         self._unconfirmed: set[str] = set()  # services of which a first process exited while they settled
         self.left = LeftRunning(loop, run_directory / "left-running.json", self.groups, self._first.__contains__)
         self.mounts: dict[str, tuple[str, ...]] = {}  # of services that run here
@@ -145,19 +146,24 @@ class Services:
         can_run = file is not None and self._program.exists() and os.access(command[0], os.X_OK)  # an upgrade of Python may be under way
         return command if can_run else list(argv)
 
+    def on_killing(self, service: str, keeper: int) -> None:
+        """Note the descendants of a keeper that is about to be killed. It cannot record them any more, and those that `su` has put into a
+        login session are not in the service's group."""
+        started = (found[0] for pid in keeper_program.descendants(children(keeper)) if (found := look(pid)) is not None)
+        self._interrupted.setdefault(service, []).extend(started)
+
     def acted(self, service: str, operation: str, killed: int = 0) -> int:
         """An action of BRINGING is over. `killed`: its process group, if that was killed. Returns the number of the error for which the
         agent could not be executed, or 0."""
         record = self._taken(service)
-        if operation == "start":
+        is_start, started = operation == "start", self._interrupted.pop(service, ())
+        new = record.first or topmost(survey(self.groups, service, started, with_group=is_start), killed)
+        former = self._first.get(service, ())
+        alive = [process for process in former if process.lives()]  # at a start: of one that no stop has followed
+        self._know(service, tuple(dict.fromkeys((*alive, *new))) if new or is_start else former)
+        if is_start:
             self._exits.pop(service, None)
-            alive = [process for process in self._first.get(service, ()) if process.lives()]  # of a start that no stop has followed
-            self._know(service, tuple(dict.fromkeys((*alive, *(record.first or topmost(self.groups.processes(service), killed))))))
-        else:
-            former = self._first.get(service, ())
-            alive = [each for each in former if each.lives()]
-            self._know(service, tuple(dict.fromkeys((*alive, *record.first))) if record.first else former)
-        if operation == "start" and not record.error:
+        if is_start and not record.error:
             self._settling.add(service)
             self._loop.call_later(SETTLED_S, self._settled, service, self._first.get(service, ()))
         return record.error
