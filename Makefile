@@ -11,7 +11,7 @@ ENGINE ?= heartbeat
 LOWEST = tests/contract/test_lock_interfaces.py tests/unit/agents/test_systemd.py $(patsubst %,tests/unit/%,cib console lock_service settings shell witness)
 CHANGED = $(wildcard $(shell git ls-files --modified --others --exclude-standard))
 
-.PHONY: help setup demo pictures deb rpm demo-rpm demo-machines demo-storage bundles-podman booth soak-storage soak-watchdog soak-store soak-claims simulate-store simulate-services simulate-self-fencing soak-update test test-all test-of unit test-again check lint bench bench-peer bench-commands bench-scheduler bench-locks bench-size bench-size-live bench-growth docs lowest soak soak-access soak-pair soak-reload truth simulate groups planted pairs fuzz matrix lock clean packages conformance
+.PHONY: help setup demo pictures deb rpm demo-rpm demo-machines demo-storage bundles-podman booth soak-storage soak-watchdog soak-store soak-claims simulate-store simulate-services simulate-self-fencing soak-update test test-all test-of unit test-again check lint bench bench-peer bench-commands bench-scheduler bench-locks bench-size bench-size-live bench-growth docs lowest soak soak-access soak-links soak-pair soak-reload truth simulate groups planted pairs fuzz matrix lock clean packages conformance
 .DEFAULT_GOAL := help
 
 help:
@@ -55,6 +55,7 @@ help:
 	@echo "make bundles-podman  the tests of services inside bundles with podman itself, in an image that is made here"
 	@echo "make booth       booth between two clusters: a site is lost and comes back, with both loss policies"
 	@echo "make soak-store  PostgreSQL with Patroni on two nodes: ROUNDS=5 power cuts and as many cable cuts, with the store and with etcd (WITH=\"--modes sync\")"
+	@echo "make soak-links  live nodes behind a small MTU, and nodes whose addresses come late"
 	@echo "make soak-claims the store on live nodes: 10,000 claims at once, long histories under faults, each refusal, an upgrade and the way back"
 	@echo "make soak-access a reader and a limited operator ask a live cluster at random, for HOURS=1 or MINUTES=... (SEED=1)"
 	@echo "make simulate    SEEDS=2000 simulated clusters with faults"
@@ -220,6 +221,9 @@ defects: .venv/.ready packages
 soak: .venv/.ready packages
 	@QUORATE_SOAK_ROUNDS=$(or $(ROUNDS),20) QUORATE_CUTS=$(or $(CUTS),100) $(BIN)/pytest -m "soak or namespaces" tests/cluster tests/contract
 
+soak-links: .venv/.ready packages
+	@$(BIN)/pytest -m soak tests/cluster/test_links.py
+
 soak-pair: .venv/.ready packages
 	@QUORATE_CUTS=$(or $(CUTS),100) $(BIN)/pytest tests/cluster/test_two_nodes.py
 
@@ -253,7 +257,7 @@ simulate-store: .venv/.ready
 # Each of them is a test by itself, on 2, 3, 5 and 8 nodes, on both engines, and while settings change.
 groups: .venv/.ready
 	@QUORATE_GROUP_SEEDS=$(SEEDS) $(BIN)/pytest -n $(shell nproc) tests/simulation/test_group.py tests/simulation/test_group_changes.py \
-		tests/simulation/test_corosync.py -k "invariants_hold or loses_nobody or nobody_who_stays"
+		tests/simulation/test_corosync.py tests/simulation/test_mtu.py -k "invariants_hold or loses_nobody or nobody_who_stays or until_it_heals"
 
 planted: .venv/.ready
 	@$(BIN)/quorate simulate --mutants --seeds 60

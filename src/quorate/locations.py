@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 CONFIG_FILE_DEFAULT = "/etc/quorate/quorate.toml"
+LAST_EXIT_FILE = "last-exit"  # in the run directory: why quorate does not run (host/last_exit.py)
 _COROSYNC_PATH = "/usr/sbin:/usr/local/sbin:/sbin:/usr/bin"
 
 

@@ -46,7 +46,7 @@ SHOWN_BY = {
     "restart-is-a-loss": (6, 6), "newest-of-any": (0, 5), "written-for-oneself": (2, 2), "counter-lost": (0, 3),
     "restarted-together": (12, 6), "late-are-left": (7, 6), "own-pace": (1, 6), "left-for-the-new": (2, 6),
     "large-for-all": (0, 3), "late-is-forgiven": (0, 6), "own-patience": (2, 6), "sleeper-accuses": (13, 6),
-    "where-it-hears": (4, 6), "deaf-stay": (5, 6),
+    "where-it-hears": (4, 6), "deaf-stay": (5, 6), "mtu-ignored": (0, 6), "mtu-found-late": (0, 6), "mtu-stays-small": (0, 6),
 }  # fmt: skip
 
 
@@ -226,9 +226,9 @@ def test_large_blocks_rest_after_a_loss(sender: int) -> None:
     cluster.run(1)
     whole, frames = cluster.network.send, set()
 
-    def send(link: str, source: int, target: int, data: Sized, count: int) -> None:
+    def send(link: str, source: int, target: int, data: Sized, count: int = 1, frame_bytes: int = 0) -> None:
         frames.add(count)
-        whole(link, source, target, data, count)
+        whole(link, source, target, data, count, frame_bytes)
 
     cluster.network.send = send  # type: ignore[method-assign]
 
@@ -339,8 +339,8 @@ def test_messages_go_where_the_other_node_hears(nodes: int, crossed: int) -> Non
 def test_who_is_heard_but_takes_no_messages_is_no_member_for_long(deaf: int) -> None:
     cluster = together(3, links=("lan", "ring"))
     for other in set(cluster.nodes) - {deaf}:
-        cluster.network.lose_large(other, deaf, 300)
-        cluster.network.lose_large(deaf, other, 300)
+        cluster.network.lose_large(other, deaf, 240)  # less than the smallest part
+        cluster.network.lose_large(deaf, other, 240)
     others = [node for node in cluster.nodes if node != deaf]
     told = {node: listened(cluster, node) for node in others}
     for node in others:
@@ -358,15 +358,15 @@ def test_a_path_that_loses_large_packets_is_named_on_both_links_until_it_is_mend
     whole = cluster.network.send
     lost: set[int] = set()
 
-    def send(link: str, source: int, target: int, data: Sized, frames: int = 1) -> None:
+    def send(link: str, source: int, target: int, data: Sized, frames: int = 1, frame_bytes: int = 0) -> None:
         if link == hole and source == 1 and len(data) > 1_000:
             lost.add(len(data))
         else:
-            whole(link, source, target, data, frames)
+            whole(link, source, target, data, frames, frame_bytes)
 
     cluster.network.send = send  # type: ignore[method-assign]
     cluster.run(20)
-    assert diagnoses(told) == [("large-lost", 1, hole)] and lost == {1_400}
+    assert diagnoses(told) == [("large-lost", 1, hole)] and lost == {1_400, 1_200}  # large heartbeats and probes
     cluster.network.send = whole  # type: ignore[method-assign]
     cluster.run(6)
     told.clear()
@@ -410,7 +410,7 @@ def test_heartbeats_cost_a_node_in_proportion_to_the_number_of_nodes() -> None:
         wire_send = cluster.network.send
 
         def send(
-            link: str, source: int, target: int, data: bytes, _: int, sent: list[int] = sent, on: object = wire_send
+            link: str, source: int, target: int, data: bytes, *_: int, sent: list[int] = sent, on: object = wire_send
         ) -> None:
             sent.append(len(data))
             on(link, source, target, data)  # type: ignore[operator]

@@ -93,6 +93,10 @@ def _written(body: bytes, version: int) -> bytes:
     return body if version == wire.VERSION_OLDEST else body.translate(_WRITTEN[version])
 
 
+def _is_of_mtu_search(packet: wire.Packet) -> bool:
+    return isinstance(packet, wire.Challenge | wire.ChallengeAnswer) and packet.nonce < 0
+
+
 def _kind(link: str) -> LinkKind:
     return next((kind for kind in LinkKind if link.startswith(kind.value)), LinkKind.UDP)
 
@@ -118,6 +122,7 @@ class EngineNode:
         self._make_engine = make_engine
         self._births = world.births
         self._random = world.stream(f"engine{self.id}")
+        self._probe_random = world.stream(f"probes{self.id}")
         self._stored_counter = 0
         self.incarnation = 0
         self._sequences: dict[int, int] = {}  # by the link's number
@@ -200,7 +205,7 @@ class EngineNode:
     def _carry_out(self, effect: Effect) -> None:
         match effect:
             case SendPacket():
-                self._send(effect.link, effect.peers, effect.packet, effect.version)
+                self._send(effect.link, effect.peers, effect.packet, effect.version, effect.datagram_bytes)
             case SetTimer(name=name, at=at):
                 self.computer.set_timer(name, at, lambda: self.handle(TimerFired(name=name)))
             case CancelTimer(name=name):
@@ -213,7 +218,7 @@ class EngineNode:
                 self.reports[code] = self.reports.get(code, 0) + 1
                 self.world.note(self.computer.name, code + " " + " ".join(f"{k}={v}" for k, v in fields))
 
-    def _send(self, link: str, peers: tuple[NodeId, ...], packet: wire.Packet, version: int) -> None:
+    def _send(self, link: str, peers: tuple[NodeId, ...], packet: wire.Packet, version: int, datagram_bytes: int = 0) -> None:
         oldest, newest = self.configuration.speaks
         if not oldest <= version <= newest:
             raise Violation(f"node {self.id} speaks {oldest} to {newest} and writes version {version}")
@@ -232,8 +237,13 @@ class EngineNode:
             frames = 1 if by.is_slow else -(-len(datagram) // by.mtu_bytes)
             if frames > 1 and version < wire.LARGE_BLOCKS_SINCE and isinstance(packet, wire.Submitted | wire.Ordered | wire.Filled):
                 raise Violation(f"blocks of {len(datagram)} bytes in a packet of version {version}, which cannot go in parts")
+            frame_bytes = datagram_bytes or by.mtu_bytes
+            frames = -(-len(datagram) // datagram_bytes) if datagram_bytes else frames
             for node in there:
-                self.network.send(way, self.id, node, datagram, frames)
+                if _is_of_mtu_search(packet):
+                    self.network.send_aside(way, self.id, node, datagram)
+                else:
+                    self.network.send(way, self.id, node, datagram, frames, frame_bytes)
 
     def _header(self, number: int, version: int) -> wire.Header:
         self._sequences[number] = self._sequences.get(number, 0) + 1
@@ -276,7 +286,7 @@ class EngineNode:
             header.sequence,
             packet,
             self.world.now,
-            self._random.getrandbits(63),
+            (self._probe_random if _is_of_mtu_search(packet) else self._random).getrandbits(63),
         )
         for answer in outcome.answers:
             self._send(link, (source,), answer, header.version)

@@ -17,11 +17,13 @@ from quorate.core.membership.links import FailureDetector
 from quorate.core.membership.steadiness import Steadiness
 from quorate.core.messaging.changeover import Changeover
 from quorate.core.messaging.conversation import Conversation
+from quorate.core.messaging.mtu_probes import MtuProbes
 from quorate.core.messaging.order import OrderLog, Sequencer, SubmissionQueue
 from quorate.core.messaging.replay import Gatekeeper
 from quorate.core.messaging.rounds import ViewChanges
 from quorate.model.engine import wire
 from quorate.simulation.group_changes import run_changes
+from quorate.simulation.group_mtu import run_mtu
 from quorate.simulation.group_run import GroupRun, run_group
 from quorate.simulation.group_token import run_token
 
@@ -30,7 +32,7 @@ FLAPS_FREE = 2
 
 class GroupMutant(msgspec.Struct, frozen=True):
     """`name` is the option's value; `bug` says in a sentence what is wrong with the planted code. `is_of_settings`: it shows when
-    settings change; `is_of_token`: when the token adapts."""
+    settings change; `is_of_token`: when the token adapts; `is_of_mtu`: when a path has a small MTU."""
 
     name: str
     bug: str
@@ -41,11 +43,14 @@ class GroupMutant(msgspec.Struct, frozen=True):
     kinds: tuple[str, ...] = ()
     is_of_settings: bool = False
     is_of_token: bool = False
+    is_of_mtu: bool = False
 
     def shown_by(self, seed: int, nodes: int) -> GroupRun:
         """One seed's run of the kind that may show it; the bug must be planted."""
         if self.is_of_settings:
             return GroupRun(seed, nodes, run_changes(seed).violation)
+        if self.is_of_mtu:
+            return run_mtu(seed)
         if self.is_of_token:
             return GroupRun(seed, nodes, run_token(seed).violation)
         return run_group(seed, nodes, kinds=self.kinds)
@@ -218,6 +223,22 @@ def _where_it_hears(self: FailureDetector, node: Any) -> tuple[str, ...]:
 
 def _deaf_stay(self: Conversation, now: int) -> tuple[Any, ...]:
     return ()
+
+
+def _full_packets(self: FailureDetector, node: Any, link_name: str) -> int:
+    return 0
+
+
+def _no_search(self: MtuProbes, peer: Any, now: int) -> None:
+    return
+
+
+def _search_once(original: Callable[..., None]) -> Callable[..., None]:
+    def check_path(self: MtuProbes, path: Any, now: int) -> None:
+        if not path.mtu.is_confirmed:
+            original(self, path, now)
+
+    return check_path
 
 
 def _no_counter(self: ViewChanges, margin: int = 0) -> None:
@@ -464,6 +485,25 @@ MUTANTS: tuple[GroupMutant, ...] = (
         _silent_while_asleep(FailureDetector._is_silent),
         is_of_token=True,
     ),
+    GroupMutant(
+        "mtu-ignored", "a path with a small MTU gets full packets", FailureDetector, "datagram_bytes", _full_packets, is_of_mtu=True
+    ),
+    GroupMutant(
+        "mtu-found-late",
+        "only missing large heartbeats start a search for the MTU, and a message that is stuck does not",
+        MtuProbes,
+        "on_large_packet_lost",
+        _no_search,
+        is_of_mtu=True,
+    ),
+    GroupMutant(
+        "mtu-stays-small",
+        "a path with a small MTU is never measured again",
+        MtuProbes,
+        "check_path",
+        _search_once(MtuProbes.check_path),
+        is_of_mtu=True,
+    ),
 )
 
 
@@ -472,7 +512,7 @@ def hunt(mutant: GroupMutant, seeds: range = range(60)) -> GroupRun | None:
     show sooner; the others with whatever a seed draws."""
     with mutant.planted():
         for seed in seeds:
-            for nodes in (6,) if mutant.kinds or mutant.is_of_settings or mutant.is_of_token else (8, 3, 5, 2):
+            for nodes in (6,) if mutant.kinds or mutant.is_of_settings or mutant.is_of_token or mutant.is_of_mtu else (8, 3, 5, 2):
                 run = mutant.shown_by(seed, nodes)
                 if run.violation is not None:
                     return run

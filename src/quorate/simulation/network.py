@@ -43,6 +43,7 @@ class Network:
         self.conditions = {link: Conditions() for link in self.links}
         self._random = world.stream("network")
         self._draw = self._random.random
+        self._draw_aside = world.stream("network-aside").random
         self._receivers: dict[int, Receiver] = {}
         self._cuts: dict[tuple[str, int, int], int] = {}  # -> since
         self._holes: dict[tuple[str, int, int], int] = {}  # -> the most bytes that pass
@@ -140,14 +141,14 @@ class Network:
 
     # ---- sending ------------------------------------------------------------------------------------------------
 
-    def send(self, link: str, source: int, target: int, data: Sized, frames: int = 1) -> None:
-        """What travels in several `frames` is lost with any of them."""
+    def send(self, link: str, source: int, target: int, data: Sized, frames: int = 1, frame_bytes: int = 0) -> None:
+        """What travels in several `frames` is lost with any of them. `frame_bytes` is then the size of a full frame."""
         counters = self.counters
         counters["sent"] += 1
         if (link, source, target) in self._cuts:
             counters["cut"] += 1
             return
-        if self._holes and len(data) > self._holes.get((link, source, target), len(data)):
+        if self._holes and (frame_bytes if frames > 1 else len(data)) > self._holes.get((link, source, target), len(data)):
             counters["lost"] += 1
             return
         conditions = self.conditions[link]
@@ -169,6 +170,16 @@ class Network:
         if conditions.duplicate and draw() < conditions.duplicate:
             counters["duplicated"] += 1
             self._arrive_later(link, source, target, data, delay + self._delay(link))
+
+    def send_aside(self, link: str, source: int, target: int, data: Sized) -> None:
+        """Send a datagram under the same conditions as any other, but with a random stream of its own. So it does not change what a seed
+        does to the other datagrams."""
+        draw, sent = self._draw, self.counters["sent"]
+        self._draw, self.counters["sent"] = self._draw_aside, 0
+        try:
+            self.send(link, source, target, data)
+        finally:
+            self._draw, self.counters["sent"] = draw, sent
 
     def _delay(self, link: str) -> int:
         conditions = self.conditions[link]

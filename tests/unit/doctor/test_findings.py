@@ -125,6 +125,7 @@ BITES: list[tuple[str, Severity, Facts]] = [
     ("cannot-run", B, facts(machine=machine("machine", fatal=True))),
     ("machine", W, facts(machine=machine("machine"))),
     ("disk-full", W, facts(machine=machine("disk-full"))),
+    ("last-start", W, facts(machine=machine("last-start"))),
     ("watchdog-missing", U, facts(machine=machine("watchdog-missing"))),
     ("watchdog-unfit", U, facts(machine=machine("watchdog-unfit"))),
     ("no-fencing", U, facts(configuration=pair_cib(WEB))),

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from quorate.core.doctor import Card, MachineProblem
+from quorate.host import last_exit
 from quorate.host.manager.storage import Storage
 from quorate.model import entries
 from quorate.model.entries import Position
@@ -232,3 +233,23 @@ def test_what_only_root_may_see_is_no_fault_of_the_node(
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
     code, out, _ = quorate("doctor", "--cib", str(home / "good.xml"))
     assert code == 3 and "cannot-run" not in out and "not seen  /etc/quorate/authkey" in out
+
+
+def test_the_doctor_says_why_the_last_start_has_failed(home: Path, quorate: Run) -> None:
+    quorate("keygen")
+    (home / "run_dir").mkdir()
+    last_exit.record(home / "run_dir", "link net0: 127.0.0.1 port 5405 is in use by another program")
+    assert "is in use by another program" in " ".join(quorate("doctor")[1].split())
+    last_exit.clear(home / "run_dir")
+    assert "last-start" not in quorate("doctor", "--json")[1]
+
+
+def test_a_missing_address_is_fatal_for_the_doctor_only_if_no_link_is_left(home: Path, quorate: Run) -> None:
+    quorate("keygen")
+    config = home / "quorate.toml"
+    config.write_text(config.read_text().replace("127.0.1.", "192.0.2."))
+    out = quorate("doctor", "--json")[1]
+    assert "192.0.2.1 is not an address of this machine" in out and "cannot-run" not in out
+    assert quorate("check")[0] == 78, "a typo in one address is still found"
+    config.write_text(config.read_text().replace("127.0.0.", "198.51.100."))
+    assert "cannot-run" in quorate("doctor", "--json")[1]

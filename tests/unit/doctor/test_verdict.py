@@ -323,7 +323,8 @@ def test_when_a_command_is_right_stands_before_it(name: str, step: str, command:
 
 
 @pytest.mark.parametrize(("name", "step"), [
-    ("one of five nodes is off", "It was shut down cleanly. If the work there is over, start it again"),
+    ("one of five nodes is off", "It has left the cluster and not joined again. If the work there is over, start it again. "
+     "If a start has failed, `quorate doctor` there says why"),
     ("one of two nodes is off", "Switch n2 on, or start quorate there"),
     ("no quorum, and the policy is to go on", "See first that the network of n1 works: a node that starts and does not see n1 may fence "
      "it. Then switch n2 and n3 on, or start quorate there"),

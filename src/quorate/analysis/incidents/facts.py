@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator
 import msgspec
 from msgspec.structs import replace
 
+from quorate.analysis.incidents.link_faults import MtuHistory
 from quorate.analysis.replay.sources import Film, moments_of
 from quorate.core import events as ev
 from quorate.core.manager import Manager
@@ -25,8 +26,10 @@ from quorate.core.scheduler import unpack
 from quorate.model import entries
 from quorate.model.cib import Cib, CibError, CibVersion
 from quorate.model.cib.document import parse_fragment
+from quorate.model.cib.private import known_attribute
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.state import link_faults
 from quorate.tools.history.incidents.entries import CHANGES as CHANGES
 from quorate.tools.history.incidents.entries import EntryKind as EntryKind
 from quorate.tools.history.incidents.entries import Fact as Fact
@@ -52,6 +55,7 @@ class FactReader:
         self._heard_at = 0
         self._cib: Cib | None = None
         self._courier = Envelopes()
+        self._mtu = MtuHistory()
         self._fenced: dict[tuple[str, str], str] = {}  # boots that a device has declared to be over -> the fencing
         self._refuted: set[str] = set()  # those fencings whose node came back from the same boot; membership only
         self.begins_whole = True  # what was to run ran when the first file begins
@@ -89,6 +93,8 @@ class FactReader:
         self._members = view.members if view is not None else self._members
         if manager.replication is not None:
             self._boots |= {name: record.boot_id for name, record in manager.state.nodes.items() if record.boot_id}
+            for name in manager.state.nodes:
+                self._mtu.on_attribute(name, known_attribute(manager.state.cib, name, link_faults.ATTRIBUTE))
             yield self._configured(manager.state.cib, at, with_places=self._cib is None)
 
     def _configured(self, cib: Cib, at: int, *, with_places: bool) -> Fact:
@@ -120,6 +126,8 @@ class FactReader:
             case group.LinkChanged(up=False):
                 self._silent[event.peer] = at, event.cause in group.ENGINE_ENDED
                 yield Fact(at=at, kind=EntryKind.UNHEARD, node=self._name(event.peer), why=f"{event.link}: {event.cause}")
+            case group.Diagnosis() if event.peer is not None:
+                self._mtu.on_diagnosis(at, event, self._name(event.peer))
             case group.ViewChanged():
                 yield from self._view(at, event.view)
             case group.Delivered():
@@ -138,7 +146,8 @@ class FactReader:
                 is_alive = number in view.nodes or (is_recent and has_ended)
                 well_at = at if is_alive else (silent_at if is_recent else at) - self._token_ns
                 self._lost_at[name] = at
-                yield Fact(at=at, kind=EntryKind.LOST, node=name, well_at=well_at, is_alive=is_alive)
+                paths = self._mtu.on_node_lost(at, name, self._own)
+                yield Fact(at=at, kind=EntryKind.LOST, node=name, well_at=well_at, is_alive=is_alive, why=paths)
         for number in view.members:
             if self._members and number not in self._members:
                 self._leaving.discard(self._name(number))
@@ -154,6 +163,8 @@ class FactReader:
             if self._cib is None:
                 yield from self._snapshot(at, message)
         else:
+            if isinstance(message, entries.AttributeUpdate) and message.name == link_faults.ATTRIBUTE:
+                self._mtu.on_attribute(message.node, message.value)
             if isinstance(message, entries.ShutdownAsked):
                 self._leaving.add(message.node)
             if isinstance(message, entries.FenceResult) and message.confirmed and not message.void and message.action != "on":

@@ -139,7 +139,7 @@ def _step(fact: Fact, *, is_aimed: bool, is_cause: bool) -> str:
         case EntryKind.LOST if fact.is_alive:
             return f"quorate has ended on {fact.node}, and the machine runs"
         case EntryKind.LOST:
-            return f"{fact.node} is silent" if is_aimed else f"{fact.node} IS LOST"
+            return f"{fact.node} is silent" if is_aimed else f"{fact.node} IS LOST" + (f". {fact.why}" if fact.why else "")
         case EntryKind.BACK:
             return f"{fact.node} is a member again" + (", after a boot" if fact.is_booted else "")
         case EntryKind.FAILED:

@@ -119,6 +119,7 @@ CODES = (
     "no-stickiness",
     "waiting",
     "node-absent",
+    "last-start",
     live.UNHEALTHY,
     "changes-lost",
     "left-running",

@@ -38,6 +38,9 @@ _OF_FILES = ("No such file or directory", "Permission denied", "Is a directory")
 _SENDING = "wire-send-error"
 _ONE_WAY = "wire-one-way"  # told again and again while it lasts; the link is up here
 _ONE_WAY_CAUSES = ("cause-one-way-blocked", "cause-one-way-loss")
+_NOT_OPEN = "wire-not-open"
+_LARGE_LOST = "wire-large-lost"
+_LINK_BANNERS = {"manager.small-mtu": _LARGE_LOST, "manager.large-lost": _LARGE_LOST, "manager.link-not-open": _NOT_OPEN}  # -> finding
 _FOR_PEOPLE = ("fencing", "takeover")  # this goes on until somebody helps
 _LEFT = ("left", "holding")  # by the words of `Presence`: its machine is on, as far as anybody knows
 _SILENT = ("cause-peer-missing", "cause-no-answer")  # nothing answers: of a node that is off this is no news
@@ -91,6 +94,7 @@ def findings(facts: Facts) -> Iterator[Finding]:
         return
     yield from _losses(facts)
     yield from _left_running(facts.running.status)
+    yield from _link_faults(facts.running.status)
     yield from _troubles(facts.running, [node.name for node in facts.settings.nodes])
     yield from _differences(facts, facts.running)
 
@@ -197,6 +201,27 @@ def _nodes(status: protocol.StatusReply, points: Sequence[Point], *, is_cut: boo
     )
 
 
+def _link_faults(status: protocol.StatusReply) -> Iterator[Finding]:
+    """Return the faults of links that any node has published."""
+    for banner in status.sentences:
+        if banner.code in _LINK_BANNERS:
+            what, remedy = problem_and_remedy(banner)
+            where = say("doctor.link", link=banner.fields["link"])
+            yield Finding(code=_LINK_BANNERS[banner.code], severity=Severity.WARNING, what=what, where=where, remedy=remedy)
+
+
+def _is_published(trouble: protocol.Trouble, status: protocol.StatusReply) -> bool:
+    """Return whether `_link_faults` reports this trouble of the local node, or its cause."""
+    for banner in status.sentences:
+        if banner.code not in _LINK_BANNERS or banner.fields["link"] != trouble.link:
+            continue
+        if _LINK_BANNERS[banner.code] == _LARGE_LOST and trouble.code in (_LARGE_LOST, "wire-small-mtu"):
+            return True
+        if _LINK_BANNERS[banner.code] == _NOT_OPEN and banner.fields["node"] in (status.node, trouble.peer):
+            return True
+    return False
+
+
 def _troubles(running: Running, names: list[str]) -> Iterator[Finding]:
     """Why paths are silent, as far as it is known; a path that is down without a known cause is told as such."""
     status = running.status
@@ -219,6 +244,8 @@ def _troubles(running: Running, names: list[str]) -> Iterator[Finding]:
         if trouble.code in _SILENT and trouble.peer not in here:
             continue
         explained.add(path)
+        if _is_published(trouble, status):
+            continue
         if (trouble.code, trouble.text) in told:
             continue  # the same of another peer
         told.add((trouble.code, trouble.text))

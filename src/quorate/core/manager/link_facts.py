@@ -33,6 +33,8 @@ class LinkFacts(ManagerPart):
                 self.links[(peer, link)] = event
                 self.turns += 1
                 report("info" if is_up else "warning", "link-up" if is_up else "link-down", peer=name_of(peer), link=link, cause=cause)
+            case group.Diagnosis(code=group.MTU_RESTORED) if event.peer is not None:
+                report("notice", event.code, peer=name_of(event.peer), link=event.link or "", **event.fields)
             case group.Diagnosis():
                 suspect = "" if event.peer is None else name_of(event.peer)
                 report("warning", "wire-" + event.code, peer=suspect, link=event.link or "", **event.fields)

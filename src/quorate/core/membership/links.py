@@ -27,8 +27,10 @@ from __future__ import annotations
 import msgspec
 
 from quorate.core.membership.configuration import EngineConfiguration, LinkConfiguration
+from quorate.model.engine import wire
 from quorate.model.ids import MILLISECOND, NodeId
 
+from .path_mtu import PathMtu
 from .steadiness import CALM_AFTER_TROUBLE_NS, CALM_NS, Steadiness
 
 BEATS_TO_PROVE = 3
@@ -67,6 +69,8 @@ class PeerLink(msgspec.Struct):
     lost: int = 0
     beat_number: int = 0
     large_lost: int = 0  # large beats in a row that did not come, while all others did
+    loses_large_there: bool = False  # the peer misses large beats on this link, perhaps ours
+    mtu: PathMtu = msgspec.field(default_factory=PathMtu)  # of the path from here to the peer
     stamp: int = 0
     stamp_at: int = 0
     rtt_us: int | None = None
@@ -318,11 +322,21 @@ class FailureDetector:
         oldest = self._configuration.speaks[0]
         return max(oldest, speaks[0]) if speaks else oldest
 
+    def datagram_bytes(self, node: NodeId, link_name: str) -> int:
+        """Return the size of the parts into which packets for a peer must be cut on a link. It is 0 if the path takes full packets, or if
+        the peer's release cannot put parts together."""
+        peer = self.peers[node]
+        path = peer.links.get(link_name)
+        if path is None or peer.speaks is None or min(peer.speaks[1], self._configuration.speaks[1]) < wire.LARGE_BLOCKS_SINCE:
+            return 0
+        return path.mtu.datagram_bytes
+
     def ways(self, node: NodeId) -> tuple[str, ...]:
         """The links by which to speak to a peer: the best one that works in both directions. If there is none, also those that are silent
         here: the peer may hear this node on them.
 
-        The best: up before down, heard both ways and lately before doubtful, quick before slow, then as configured."""
+        The best: up before down, heard both ways and lately before doubtful, quick before slow, full packets before a small MTU, then
+        as configured."""
         links = self.peers[node].links
         if not links:
             return ()
@@ -366,6 +380,6 @@ class FailureDetector:
             self.heard_peers = tuple(node for node, other in self.peers.items() if other.heard)
 
 
-def _rank(link: PeerLink) -> tuple[bool, bool, bool]:
+def _rank(link: PeerLink) -> tuple[bool, bool, bool, bool]:
     """The lowest is the best to send by."""
-    return (not link.up, link.is_suspect or not link.heard_there, link.link.is_slow)
+    return (not link.up, link.is_suspect or not link.heard_there, link.link.is_slow, link.mtu.limit_bytes > 0)

@@ -423,7 +423,7 @@ class Conversation:
             for first, blocks in self._packed(low, run):
                 if live:
                     assert self.sequencer is not None
-                    again: wire.Packet = wire.Ordered(
+                    again: wire.Ordered | wire.Filled = wire.Ordered(
                         log.view, first, self.sequencer.top, self.sequencer.stable, blocks
                     )
                 else:

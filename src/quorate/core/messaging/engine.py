@@ -19,6 +19,7 @@ import msgspec
 from quorate.core.membership.configuration import EngineConfiguration, LinkConfiguration, changed
 from quorate.core.membership.links import FailureDetector, LinkTurn, Peer, PeerLink
 from quorate.core.membership.neighbourhood import Neighbourhood
+from quorate.core.messaging import mtu_probes
 from quorate.core.messaging.changeover import Changeover
 from quorate.core.messaging.conversation import Conversation
 from quorate.core.messaging.interface import (
@@ -70,6 +71,7 @@ class HeartbeatEngine:
         self._neighbourhood = Neighbourhood(configuration.node, self.detector, configuration.token_ns)
         self._conversation = Conversation(configuration, self.detector, self._outbox)
         self._changes = ViewChanges(configuration, self.detector, self._neighbourhood, self._conversation, self._outbox)
+        self._probes = mtu_probes.MtuProbes(configuration, self.detector, self._outbox)
         self.renewals = HeartbeatRenewals(self._conversation)
         self._started = False
         self._stopped = False
@@ -113,6 +115,8 @@ class HeartbeatEngine:
                 self._changes.consider(now)
             self._conversation.flush(now)
             self._send_news(now)
+            for peer in self._outbox.take_lossy_peers():
+                self._probes.on_large_packet_lost(peer, now)
         return self._outbox.take(now)
 
     def _send_news(self, now: int) -> None:
@@ -208,6 +212,8 @@ class HeartbeatEngine:
             self._changes.on_round_timer(now)
         elif name == "resend":
             self._conversation.on_resend_timer(now)
+        elif name == mtu_probes.TIMER:
+            self._probes.on_timer(now)
 
     @property
     def _beat_interval(self) -> int:
@@ -274,7 +280,7 @@ class HeartbeatEngine:
             stamp=now // 1000,
             view=conversation.key,
             counter=self._changes.counter,
-            flags=self._flags() | link.method << wire.METHOD_SHIFT,
+            flags=self._flags() | self._link_flags(link, hears_here),
             hears=hears,
             hears_here=None if hears_here == hears else hears_here,
             alike=None if len(alike) == len(hears) else tuple(node for node, _ in alike),
@@ -293,6 +299,10 @@ class HeartbeatEngine:
             room = link.mtu_bytes - wire.sealed_bytes(beat) - 1  # the length of so many bytes takes one more
             beat = msgspec.structs.replace(beat, padding=bytes(max(0, room)))
         self._outbox.send(link.name, peers, beat, Priority.BEAT)
+
+    def _link_flags(self, link: LinkConfiguration, heard: tuple[NodeId, ...]) -> int:
+        missed = max((self.detector.peers[peer].links[link.name].large_lost for peer in heard), default=0)
+        return link.method << wire.METHOD_SHIFT | (wire.FLAG_LARGE_LOST if missed >= mtu_probes.LARGE_BEATS_TO_SUSPECT else 0)
 
     def _flags(self) -> int:
         conversation = self._conversation
@@ -367,14 +377,16 @@ class HeartbeatEngine:
                 self._on_turns(self.detector.farewell(peer, now), now)
             case wire.SettingsPacket():
                 self._on_settings(packet)
-            case wire.Beat() | wire.Challenge() | wire.ChallengeAnswer():
+            case wire.ChallengeAnswer():
+                self._on_probe_answer(peer, known.links[event.link], packet)
+            case wire.Beat() | wire.Challenge():
                 pass
             case _:
                 assert_never(packet)
 
     def _on_beat(self, peer: NodeId, link_name: str, beat: wire.Beat, turned: bool, now: int) -> None:
         link = self.detector.peers[peer].links[link_name]
-        self._notice_size(link, beat.number)
+        self._notice_size(peer, link, beat.number)
         if link.beat_number and beat.number > link.beat_number + 1:
             link.lost += beat.number - link.beat_number - 1
         if beat.number <= link.beat_number:
@@ -382,6 +394,7 @@ class HeartbeatEngine:
         link.beat_number = beat.number
         link.stamp, link.stamp_at = beat.stamp, now
         link.heard_there = beat.is_heard_here(self._me)
+        link.loses_large_there = bool(beat.flags & wire.FLAG_LARGE_LOST)
         known = self.detector.peers[peer]
         known.speaks, known.epoch, known.token_ms = beat.speaks, beat.epoch, beat.token_ms
         if beat.token_ms and beat.epoch < self._changeover.target.epoch:
@@ -402,13 +415,26 @@ class HeartbeatEngine:
             self._send_beat(link.link, (peer,), now)
         self._consider_wanted |= changed and not turned
 
-    def _notice_size(self, link: PeerLink, number: int) -> None:
+    def _notice_size(self, peer: NodeId, link: PeerLink, number: int) -> None:
         """A path that loses large packets only: a small one that is missing, or late, is the loss that any path may have."""
         missing = number - link.beat_number - 1
         if missing == 1 and (number - 1) % self.configuration.large_every == 0:
             link.large_lost += 1
         elif missing or number % self.configuration.large_every == 0:
+            if not missing and link.large_lost >= LARGE_LOST:
+                self._report_mtu_restored("large-lost", peer, link)
             link.large_lost = 0
+
+    def _on_probe_answer(self, peer: NodeId, link: PeerLink, answer: wire.ChallengeAnswer) -> None:
+        was_confirmed = link.mtu.is_confirmed
+        self._probes.on_answer(link, answer)
+        if was_confirmed and not link.mtu.is_confirmed:
+            self._report_mtu_restored("small-mtu", peer, link)
+
+    def _report_mtu_restored(self, ended: str, peer: NodeId, link: PeerLink) -> None:
+        """Report that the diagnosis with the code `ended` no longer holds for a path."""
+        if self._diagnosed_at.pop((ended, peer, link.link.name), None) is not None:
+            self._tell_diagnosis(group.MTU_RESTORED, peer, link.link.name, {"ended": ended})
 
     def _on_turns(self, turns: list[LinkTurn], now: int) -> None:
         for turn in turns:
@@ -541,6 +567,7 @@ class HeartbeatEngine:
         self._conversation.adopt(present)
         self._changes.adopt(present)
         self._outbox.adopt(present)
+        self._probes.adopt(present)
         if self._changeover.changes_nodes:
             self._changes.stay_together(now + TOGETHER_NS)
         elif {node.id for node in former.nodes} != {node.id for node in present.nodes} or former.leaving != present.leaving:
@@ -559,6 +586,11 @@ class HeartbeatEngine:
                     self._diagnose("proving", node, name, fields, now)
                 if link.up and link.large_lost >= LARGE_LOST:
                     self._diagnose("large-lost", node, name, {"bytes": str(link.link.mtu_bytes)}, now)
+                if link.up and link.mtu.is_confirmed:
+                    parts_fit = self.detector.datagram_bytes(node, name) == link.mtu.limit_bytes
+                    fields = {"limit": str(link.mtu.limit_bytes)} if parts_fit else {"bytes": str(link.link.mtu_bytes)}
+                    self._diagnose("small-mtu", node, name, fields, now)
+                self._probes.check_path(link, now)
                 if not link.up or link.heard_there:
                     link.one_way_since = now
                 elif now - link.one_way_since >= limit:

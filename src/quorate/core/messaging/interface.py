@@ -24,7 +24,7 @@ from quorate.model.ids import NodeId
 #
 # The driver's duties:
 # * A packet is given only after header check, source check, seal and `replay.Gatekeeper` have passed it; Challenge and
-#   ChallengeAnswer stay below the engine.
+#   ChallengeAnswer stay below the engine, except for the answers to its MTU probes.
 # * An authentic packet written in a version that this node does not speak is not decoded but told as LinkTrouble
 #   "version" with the header's `version` and `oldest`. Answers to challenges are written in the version of what they answer.
 # * Sockets are drained before timers are fired, so that silence is judged after what has arrived was heard.
@@ -105,13 +105,15 @@ class Priority(IntEnum):
 class SendPacket(msgspec.Struct, frozen=True):
     """One packet to some peers over one link: encode and seal once, send to each. Losing it is allowed. Pacing of
     slow links has been done; the driver sends at once and drops (reporting LinkFault) what the system refuses.
-    `version`: in which it is to be written; all these peers speak it."""
+    `version`: in which it is to be written; all these peers speak it. `datagram_bytes`: if it is not 0, the path has a small MTU, and a
+    larger packet is to be cut into parts of this size."""
 
     link: str
     peers: tuple[NodeId, ...]
     packet: wire.Packet
     priority: Priority
     version: int
+    datagram_bytes: int = 0
 
 
 class StoreCounter(msgspec.Struct, frozen=True):
@@ -143,5 +145,7 @@ def in_runs(wanted: Iterable[Effect]) -> Iterator[list[SendPacket] | Local]:
 
 
 def _go_together(one: SendPacket, other: SendPacket) -> bool:
-    same_way = (one.link, one.peers, one.priority) == (other.link, other.peers, other.priority)
+    if isinstance(one.packet, wire.MtuProbe):
+        return False  # virtual interfaces pass a run of datagrams whatever their size, which would mislead a probe
+    same_way = (one.link, one.peers, one.priority, one.datagram_bytes) == (other.link, other.peers, other.priority, other.datagram_bytes)
     return same_way and type(one.packet) is type(other.packet)  # a shared link takes some kinds to all of its nodes

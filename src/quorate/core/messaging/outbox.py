@@ -3,14 +3,22 @@
 Control packets go by every link to a peer (large ones not by slow links beside quick ones), the rest by its best one.
 A link with `bytes_per_second` is paced here: packets wait in order of priority, one beat only (the newest), and what
 exceeds the bound is dropped, for the order is repaired by asking again.
+
+A peer behind a path with a small MTU gets its packets in smaller parts. A large packet that is sent again and again is the sign of such a
+path: `take_lossy_peers` names its receiver.
 """
 
 from __future__ import annotations
 
+import zlib
 from collections import deque
+from collections.abc import Hashable
+
+from msgspec.structs import replace
 
 from quorate.core.membership.configuration import EngineConfiguration, LinkConfiguration
 from quorate.core.membership.links import FailureDetector
+from quorate.core.membership.path_mtu import DATAGRAM_BYTES_MIN
 from quorate.core.messaging.interface import (
     CancelTimer,
     Effect,
@@ -27,6 +35,8 @@ from quorate.model.ids import SECOND, NodeId
 PACED_PACKETS_MAX = 64  # for each priority and slow link
 BURST_BYTES = 512
 SLOW_CONTROL_BYTES = 512
+REPEATS_TO_SUSPECT = 4
+REPEATS_KEPT_MAX = 4096  # packets that are counted; then the count begins again
 
 
 class _PacedLink:
@@ -76,6 +86,8 @@ class Outbox:
         self._effects: list[Effect] = []
         self._timers: dict[str, int] = {}
         self._paced: dict[str, _PacedLink] = {}
+        self._repeats: dict[tuple[NodeId, Hashable], int] = {}  # by receiver and packet
+        self._lossy_peers: list[NodeId] = []
         self.dropped = 0
         self.adopt(configuration)
 
@@ -115,16 +127,40 @@ class Outbox:
     def _send(self, sending: SendPacket) -> None:
         paced = self._paced.get(sending.link)
         if paced is None:
-            self._effects.append(sending)
+            self._effects += self._fit_to_paths(sending)
         elif not paced.put(sending):
             self.dropped += 1
+
+    def _fit_to_paths(self, sending: SendPacket) -> list[SendPacket]:
+        """Give each peer behind a small MTU a copy of its own, with the size of its parts."""
+        sizes = {peer: size for peer in sending.peers if (size := self._detector.datagram_bytes(peer, sending.link))}
+        if not sizes or wire.measures_mtu(sending.packet):
+            return [sending]
+        packet_bytes = wire.sealed_bytes(sending.packet)
+        copies = [replace(sending, peers=(peer,), datagram_bytes=size) for peer, size in sizes.items() if size < packet_bytes]
+        others = tuple(peer for peer in sending.peers if sizes.get(peer, packet_bytes) >= packet_bytes)
+        return [replace(sending, peers=others), *copies] if others else copies
+
+    def _count_repeat(self, peer: NodeId, identity: Hashable) -> None:
+        if len(self._repeats) >= REPEATS_KEPT_MAX:
+            self._repeats.clear()
+        count = self._repeats[peer, identity] = self._repeats.get((peer, identity), 0) + 1
+        if count % REPEATS_TO_SUSPECT == 0 and peer not in self._lossy_peers:
+            self._lossy_peers.append(peer)
+
+    def take_lossy_peers(self) -> list[NodeId]:
+        """Return the peers to which one large packet has been sent several times, and forget them."""
+        peers, self._lossy_peers = self._lossy_peers, []
+        return peers
 
     def control(self, peers: tuple[NodeId, ...], packet: wire.Packet, version: int | None = None) -> None:
         """Send a control packet by every link that leads to each peer. A large one goes by a slow link only if there is no better."""
         by_link: dict[str, list[NodeId]] = {}
-        is_large = bool(self._paced) and wire.sealed_bytes(packet) > SLOW_CONTROL_BYTES
+        packet_bytes = wire.sealed_bytes(packet)
         for peer in peers:
-            spare_slow = is_large and not self._detector.is_slow(peer)
+            if packet_bytes > DATAGRAM_BYTES_MIN:
+                self._count_repeat(peer, zlib.crc32(wire.encode(packet)))
+            spare_slow = packet_bytes > SLOW_CONTROL_BYTES and not self._detector.is_slow(peer)
             for name, way in self._detector.peers[peer].links.items():
                 if not (spare_slow and way.link.is_slow):
                     by_link.setdefault(name, []).append(peer)
@@ -147,10 +183,16 @@ class Outbox:
             self.send(link, tuple(reached), packet, priority, version)
 
     def again(
-        self, peer: NodeId, packet: wire.Packet, priority: Priority = Priority.NORMAL, version: int | None = None
+        self,
+        peer: NodeId,
+        packet: wire.Submitted | wire.Ordered | wire.Filled,
+        priority: Priority = Priority.NORMAL,
+        version: int | None = None,
     ) -> None:
         """What was lost: by every quick link, since the best one may pass beats and lose just this (a path that takes no large
         packets); by the best if all are slow."""
+        if wire.sealed_bytes(packet) > DATAGRAM_BYTES_MIN:
+            self._count_repeat(peer, (packet.view, packet.first))
         if self._detector.is_slow(peer):
             self.data((peer,), packet, priority, version)
             return

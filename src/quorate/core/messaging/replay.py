@@ -10,6 +10,7 @@ Not decided here: sealing and the nonces' randomness (host), and silence or memb
   incarnation is admitted when it returns that nonce under its own seal. From then on the former incarnation is
   retired for good.
 * A retired incarnation that still answers challenges means two nodes with one id: "duplicate-id".
+* The answers to the engine's MTU probes go up to it. They never admit an incarnation.
 
 Bounds: for each peer one admitted incarnation, 4 under challenge (the oldest makes room), 8 retired remembered, and one
 window for each link number.
@@ -122,12 +123,14 @@ class Gatekeeper:
         if isinstance(packet, wire.Challenge):
             return PacketVerdict(answers=(wire.ChallengeAnswer(packet.nonce),))
         if isinstance(packet, wire.ChallengeAnswer):
-            return _DROP
+            return _DELIVER if packet.is_of_mtu_probe else _DROP
         return _DELIVER
 
     def _from_stranger(self, state: _Peer, incarnation: int, packet: wire.Packet, now: int, nonce: int) -> PacketVerdict:
         candidate = state.candidates.get(incarnation)
         if isinstance(packet, wire.ChallengeAnswer):
+            if packet.is_of_mtu_probe:
+                return _DROP  # the peer has restarted during a search
             if candidate is None or packet.nonce != candidate.nonce or now - candidate.made_at > NONCE_LIFE_NS:
                 return PacketVerdict(code="replay")
             del state.candidates[incarnation]

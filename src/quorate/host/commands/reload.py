@@ -14,7 +14,7 @@ from pathlib import Path
 import click
 
 from quorate import __version__
-from quorate.host import clock, places
+from quorate.host import clock, last_exit, places
 from quorate.host.console import config_option
 from quorate.host.kept_settings import node_settings
 from quorate.model import settings
@@ -51,6 +51,8 @@ def reload(config: str | None, timeout_s: int, force: bool) -> int:
         run = places.places(node_settings(path)).run
         running = reloading.told(run)
         holder = _holder(run)
+        if last_exit.waiting_supervisor(run):
+            raise ReloadFailed("quorate waits for a heartbeat link on this node, and runs nothing; restart it: systemctl restart quorate")
         if running is None or running.process != holder:
             raise ReloadFailed(_OLD if holder else "quorate does not run on this node; start it: systemctl start quorate")
         chosen = trial.examine(path, running.format)

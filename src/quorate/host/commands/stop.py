@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import fcntl
 import os
+import signal
 import sys
 import time
 from pathlib import Path
 
 import click
 
-from quorate.host import clock, places
+from quorate.host import clock, last_exit, places
 from quorate.host.console import config_option
 from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning
@@ -36,6 +37,9 @@ def stop(config: str | None, node: str | None, timeout_s: int, force: bool) -> i
         chosen = places.load_settings(places.config_path(config))
         where = places.places(chosen)
         remote = node is not None and node != chosen.node
+        if not remote and (supervisor := last_exit.waiting_supervisor(where.run)):
+            os.kill(supervisor, signal.SIGTERM)
+            return 0 if wait_until_left(where.run, timeout_s) else ExitCode.TIMEOUT
         if not is_worth_it(where.manager_socket, chosen, node or chosen.node, force, timeout_s):
             click.echo("nothing was done; to stop all the same: quorate stop --force", err=True)
             return ExitCode.UNSAFE

@@ -8,7 +8,7 @@ Order within a turn: links are drained, the manager is heard, the engine takes a
 then what came of it is written. Each has its share in a turn, so that no side starves the heartbeat.
 
 A manager that does not drain its socket, or whose stamp is too old, is absent. Errors at the start end the process
-with one sentence (exit code 78: the configuration, 71: the machine); later a link that fails is told and tried again.
+with one sentence (exit code 78: the configuration, 71: the machine). One link that works is enough; the others are tried again.
 """
 
 from __future__ import annotations
@@ -314,6 +314,9 @@ class EngineProcess:
         configured = self._configured.get(first.link)
         if configured is None:
             return  # it has gone meanwhile
+        if fault := self._links.fault_of(configured.number):
+            self._report_not_open(configured, fault)
+            return
         peers = configured.widened(first.peers, first.packet)
         bodies = [(wire.encode(each.packet), each.version) for each in run]
         adapters = self._links.of(configured.number)
@@ -323,7 +326,8 @@ class EngineProcess:
             for body, version in bodies:
                 sealed = self._seal.seal(configured.number, body, version, epoch)
                 in_parts = version >= wire.LARGE_BLOCKS_SINCE and not configured.is_slow
-                datagrams += parts.cut(sealed, configured.mtu_bytes) if in_parts else [sealed]
+                room = first.datagram_bytes or (configured.mtu_bytes if in_parts else len(sealed))
+                datagrams += parts.cut(sealed, room)
             cause = link.send(peers, datagrams, int(first.priority))
             if cause is not None and link.kind == "serial":
                 self._link_failed(link, cause, now)
@@ -331,6 +335,12 @@ class EngineProcess:
                 causes.append(cause)
         if causes and len(causes) == len(adapters):
             self._handle(interface.LinkFault(link=first.link, cause=causes[0]))
+
+    def _report_not_open(self, configured: configuration.LinkConfiguration, fault: str) -> None:
+        """Report a link that cannot be opened. The fencer must also know that this node cannot send on it."""
+        cause = fault.removeprefix(f"link {configured.name}: ")
+        self._trouble("not-open", None, self._links.of(configured.number)[0], cause=cause)
+        self._handle(interface.LinkFault(link=configured.name, cause=cause))
 
     def _link_failed(self, link: Link, cause: str, now: int) -> None:
         """The device is gone: tell it once."""
@@ -639,7 +649,7 @@ def _needs(chosen: settings.Settings, where: places.Places) -> list[Need]:
 
 
 def main(arguments: list[str] | None = None) -> int:
-    return engine_process.main(run, "start although a link cannot be opened, and retry", arguments)
+    return engine_process.main(run, "start although no link can be opened, and retry", arguments)
 
 
 if __name__ == "__main__":

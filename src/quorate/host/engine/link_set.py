@@ -62,6 +62,10 @@ class LinkSet:
         """Which links of the present settings are not open, and why; what only waits for its former self is none."""
         return "; ".join(fault for number, fault in sorted(self._faults.items()) if not self._former.get(number))
 
+    def fault_of(self, number: int) -> str:
+        """Return why a link cannot be opened; "" if it is open, or only waits for its former self to close."""
+        return "" if self._former.get(number) else self._faults.get(number, "")
+
     # ---- opening and closing --------------------------------------------------------------------------------------
 
     def start(self, now: int) -> None:
@@ -181,12 +185,16 @@ def _serial_link(agreed: Agreed, link: settings.SerialLink, own_name: str) -> Li
 
 
 def open_links(links: tuple[Link, ...], tolerant: bool, log: Log) -> None:
-    """Open the links. Raises LinkError for the first that fails, unless `tolerant` (a restart: the others carry on, this one is
-    retried)."""
+    """Open the links that work, and log the others: `LinkSet` tries them again.
+
+    Raises LinkError if none works, unless `tolerant`: after a restart of the engine, the node is running already."""
+    errors: dict[str, LinkError] = {}
     for link in links:
         try:
             link.open()
         except LinkError as error:
-            if not tolerant:
-                raise
-            log.write("error", "link-fault", {"link": link.name, "cause": str(error)})
+            errors[link.name] = error
+    if errors and len(errors) == len(links) and not tolerant:
+        raise LinkError("; ".join(map(str, errors.values())))
+    for name, fault in errors.items():
+        log.write("error", "link-fault", {"link": name, "cause": str(fault)})

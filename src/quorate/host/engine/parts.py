@@ -1,6 +1,7 @@
 """A packet that is larger than a frame travels in parts, each in a datagram of its own.
 
-Otherwise IP would cut it, and some networks lose such fragments. A part is `"P", its place, how many there are, the last eight bytes of the
+Otherwise IP would cut it, and some networks lose such fragments. On a path with a small MTU, the parts are smaller.
+A part is `"P", its place, how many there are, the last eight bytes of the
 packet's header`, and then its share of the sealed packet.
 
 A part has no seal of its own, and cannot get one: nodes of released versions would not understand it. So who has no key is kept out by
@@ -21,7 +22,7 @@ MAGIC = b"P"
 _NAME_BYTES = 8  # with the end of the incarnation: what a former run left incomplete is of another packet
 _RUN_BYTES = 2
 _HEAD = struct.Struct(f">cBB{_NAME_BYTES}s")
-_PARTS_MAX = 16
+_PARTS_MAX = 40  # the largest packet in the smallest parts; releases that do not measure the MTU take 16
 UNDER_WAY_MAX = 64  # packets of one sender that are not complete: more than a burst has, because datagrams may overtake each other
 BYTES_MAX = 4 * 1024 * 1024  # of all senders
 LIFE_NS = 2 * SECOND

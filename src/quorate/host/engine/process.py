@@ -9,7 +9,7 @@ import sys
 from collections.abc import Callable
 from typing import Protocol
 
-from quorate.host import places, realtime
+from quorate.host import last_exit, places, realtime
 from quorate.host.kept_settings import node_settings
 from quorate.host.log import Log
 from quorate.host.spare import WAIT, wait_for_go
@@ -27,6 +27,7 @@ class Turning(Protocol):
 
 def cannot_start(error: Exception, log: Log, chosen: settings.Settings) -> int:
     log.write("critical", "cannot-start", {"error": str(error)})
+    last_exit.record(places.places(chosen).run, str(error))
     if chosen.log_file:  # whoever started this looks at the terminal first
         print(error, file=sys.stderr)
     return EXIT_CONFIGURATION

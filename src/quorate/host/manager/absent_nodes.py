@@ -30,7 +30,9 @@ REFUSED_NS = 3 * SECOND  # a kernel may refuse one packet in a second only
 STEADY_NS = SECOND  # a group that has just changed may still lose what is said
 AGAIN_NS = 20 * SECOND
 PACKETS_NS = 12 * SECOND  # the engine tells of them every ten seconds
-_OF_THE_NETWORK = ("send-error", "one-way", "large-lost", "proving", "paused", "replay", "duplicate-id")  # no sign of a peer's life
+_OF_THE_NETWORK = (  # no sign of a peer's life
+    "send-error", "not-open", "one-way", "large-lost", "small-mtu", group.MTU_RESTORED, "proving", "paused", "replay", "duplicate-id",
+)  # fmt: skip
 
 Ask = Callable[[Collection[str]], Awaitable[set[str]]]
 

@@ -30,7 +30,7 @@ from quorate import __version__
 from quorate.core import effects, events
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.manager.settings.meeting import Meeting
-from quorate.host import clock, places, realtime
+from quorate.host import clock, last_exit, places, realtime
 from quorate.host.alerts.service import AlertService
 from quorate.host.arbiters.arbiter_client import ArbiterClient, surroundings
 from quorate.host.ending import at_once, end_node
@@ -44,6 +44,7 @@ from quorate.model.cib.remotes import remote_names
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol, remote
+from quorate.model.state import link_faults
 from quorate.model.state.history import DIRECTORY as HISTORY
 from quorate.model.state.history import FORKS
 from quorate.model.state.recording import DIRECTORY as RECORDING
@@ -57,7 +58,7 @@ from .feeder_client import FeederClient
 from .following import Following
 from .inbox import Inbox, of_remote
 from .link_watch import LinkWatch, Troubles
-from .own_attributes import DiskGuardLook, LeftRunningReport, LocalCheck, LossLook, UsageLook, WatchdogLook
+from .own_attributes import DiskGuardLook, LeftRunningReport, LocalCheck, LossLook, OwnWord, UsageLook, WatchdogLook
 from .recorder import Recorder
 from .run_directory import RunDirectoryCheck
 from .scheduler_client import KilledInputs, SchedulerClient
@@ -127,6 +128,7 @@ class Daemon:
         self._facts_file = where.run / "manager.facts"
         self._unsaved_facts: bytes | None = None
         self._troubles = Troubles()
+        self._link_faults = OwnWord(link_faults.ATTRIBUTE, self.post, private=True)
         self._tried = FencingRecord(where.state)
         self._stamp = StampWriter(where.stamp, clock.now())
         history = History(where.state / HISTORY)
@@ -154,6 +156,7 @@ class Daemon:
             *looks,
             self._run_directory,
             self._losses,
+            self._link_faults,
             self._disk_guard,
             *((self._watchdog,) if self._watchdog is not None else ()),
         )
@@ -502,6 +505,7 @@ class Daemon:
         self._run_directory.check(now)
         if self._unsaved_facts is not None:
             self._save_facts(self._unsaved_facts)
+        self._link_faults.say(link_faults.encode(self._troubles.faults_to_publish(now)))
         if self._meeting.until and now >= self._meeting.until:
             for event in self._meeting.over():
                 self._hear(event)
@@ -565,6 +569,7 @@ async def serve(machine: StateMachine, chosen: settings.Settings, where: places.
         stored = storage.load()
     except StorageError as error:
         log.write("critical", "cannot-start", {"error": str(error)})
+        last_exit.record(where.run, str(error))
         return EXIT_CONFIGURATION
     looks: list[LocalCheck] = []
     daemon = Daemon(machine, chosen, where, log, _make_agents(chosen, where, log, looks), storage, looks)

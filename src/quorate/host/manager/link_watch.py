@@ -23,6 +23,7 @@ from quorate.model.engine import group
 from quorate.model.ids import SECOND
 from quorate.model.messages.protocol import Trouble
 from quorate.model.settings import NetworkLink, SerialLink, Settings
+from quorate.model.state import link_faults
 from quorate.model.words.reports import sentence
 
 # ---- troubles for the doctor -----------------------------------------------------------------------------------------
@@ -40,12 +41,18 @@ _Key = tuple[str, str, str]  # what it is about, peer, link
 class Troubles:
     def __init__(self) -> None:
         self._kept: dict[_Key, tuple[int, Trouble]] = {}
+        self._faults: dict[_Key, tuple[int, link_faults.KnownLinkFault]] = {}  # what the other nodes are to know
 
     def heard(self, code: str, fields: Mapping[str, str], now: int, wall: int) -> None:
         """Note a trouble of a link, or its end. Called with every report; most are about something else."""
         peer, link = fields.get("peer", ""), fields.get("link", "")
+        if code.startswith("wire-") and (diagnosis := code.removeprefix("wire-")) in link_faults.CODES:
+            self._faults[code, peer, link] = (now, link_faults.fault_of(diagnosis, link, peer, fields))
         if code == "link-up":
             self._kept.pop(("cause", peer, link), None)
+            self._forget((f"wire-{link_faults.NOT_OPEN}", "", link))
+        elif code == group.MTU_RESTORED:
+            self._forget((f"wire-{fields['ended']}", peer, link))
         elif code == "address-single":
             self._kept.pop(("own", "", link), None)
         elif code.startswith(("wire-", "cause-")):
@@ -58,6 +65,15 @@ class Troubles:
             )
             if len(self._kept) > KEPT_MAX:
                 del self._kept[next(iter(self._kept))]
+
+    def _forget(self, key: _Key) -> None:
+        self._kept.pop(key, None)
+        self._faults.pop(key, None)
+
+    def faults_to_publish(self, now: int) -> list[link_faults.KnownLinkFault]:
+        """Return the present faults that the status shows on all nodes."""
+        self._faults = {key: (at, fault) for key, (at, fault) in self._faults.items() if now - at <= WIRE_NS}
+        return [fault for _, fault in self._faults.values()]
 
     def present(self, now: int) -> tuple[Trouble, ...]:
         """The oldest first."""

@@ -32,8 +32,11 @@ class Notifier:
         self._is_ready = True
         self._say(f"In the cluster: {' '.join(members)} ({len(members)} of {len(self.nodes)} nodes)", *ready)
 
-    def waits(self, what: str) -> None:
-        self._say(what)
+    def waits(self, what: str, *, is_ready: bool = False) -> None:
+        """Show what the node waits for. With `is_ready`, systemd stops waiting for the node's start."""
+        ready = ["READY=1"] if is_ready and not self._is_ready else []
+        self._is_ready = self._is_ready or is_ready
+        self._say(what, *ready)
 
     def stops(self, what: str) -> None:
         self._say(what, "STOPPING=1")

@@ -13,9 +13,11 @@ from pathlib import Path
 
 import click
 
-from quorate.host import clock, kept_settings, keys, places, realtime, run_reserve, state_format
+from quorate.host import clock, kept_settings, keys, last_exit, places, realtime, run_reserve, state_format
 from quorate.host.console import config_option
 from quorate.host.engine import corosync_process
+from quorate.host.engine.adapters import LinkError
+from quorate.host.engine.process import cannot_start
 from quorate.host.log import Log
 from quorate.model import settings
 from quorate.model.files import authkey
@@ -23,13 +25,18 @@ from quorate.model.ids import SECOND
 
 from . import engine_switch, preloading
 from .children import Renewal, children_of, names
+from .first_link import wait_for_first_link
 from .handover import Handover
 from .listeners import Listeners
 from .notify import Notifier
 from .succession import Succession
-from .supervisor import EXIT_CONFIGURATION, Supervisor
+from .supervisor import EXIT_CONFIGURATION, EXIT_LEFT, Supervisor
 
 _ENDING_NS = 3 * SECOND  # for a former supervisor
+
+
+class _RunsAlready(places.PlaceError):
+    """Another supervisor holds the run directory."""
 
 
 def _warn_newcomer(chosen: settings.Settings, log: Log) -> None:
@@ -57,7 +64,7 @@ def _hold(where: places.Places) -> int:
     if not is_held:
         holder = os.pread(descriptor, 32, 0).decode(errors="replace").strip() or "unknown"
         os.close(descriptor)
-        raise places.PlaceError(
+        raise _RunsAlready(
             f"{where.run}: quorate runs here already (process {holder}); stop it first, or choose another run_dir"
         ) from None
     os.ftruncate(descriptor, 0)
@@ -97,6 +104,7 @@ def run(config: str | None) -> int:
     services continue to run. If a watchdog is armed, it then resets the node."""
     os.umask(places.UMASK)  # also of all that it starts
     path = places.config_path(config).absolute()
+    where = None
     try:
         chosen = kept_settings.node_settings(path)
         where = places.places(chosen)
@@ -110,7 +118,10 @@ def run(config: str | None) -> int:
         state_format.mark(where.state)
     except (places.PlaceError, settings.SettingsError, authkey.AuthKeyError) as error:
         click.echo(str(error), err=True)
+        if where is not None and not isinstance(error, _RunsAlready):
+            last_exit.record(where.run, str(error))
         return EXIT_CONFIGURATION
+    last_exit.clear(where.run)
     realtime.name_process("quorate")
     log = Log(chosen.node, "supervisor", chosen.log_file)
     for warning in chosen.warnings():
@@ -119,9 +130,18 @@ def run(config: str | None) -> int:
         _warn_newcomer(chosen, log)
     os.chdir("/")
     try:
-        return supervisor_of(chosen, path, lock, log).run()
+        return _supervise(chosen, path, lock, log)
     finally:
         os.close(lock)
+
+
+def _supervise(chosen: settings.Settings, config: Path, lock: int, log: Log) -> int:
+    """Wait for a heartbeat link if there is none, and run the node. Return the exit code."""
+    try:
+        started_with = wait_for_first_link(chosen, config, log, Notifier(os.environ.get("NOTIFY_SOCKET")))
+    except (LinkError, places.PlaceError, settings.SettingsError) as error:
+        return cannot_start(error, log, chosen)
+    return EXIT_LEFT if started_with is None else supervisor_of(started_with, config, lock, log).run()
 
 
 def supervisor_of(chosen: settings.Settings, config: Path, lock: int, log: Log, former: Handover | None = None) -> Supervisor:

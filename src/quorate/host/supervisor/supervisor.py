@@ -30,7 +30,7 @@ import traceback
 from collections.abc import Callable, Collection
 
 from quorate import __version__
-from quorate.host import clock, memory, places, realtime
+from quorate.host import clock, last_exit, memory, places, realtime
 from quorate.host.log import STANDARD_ERROR, Log
 from quorate.host.spare import GO, WAIT
 from quorate.host.stamp import StampReader
@@ -51,6 +51,7 @@ EXIT_INTERNAL = 70
 EXIT_NODE = 75
 EXIT_CONFIGURATION = 78
 
+_EXIT_REASONS = {EXIT_INTERNAL: "the manager failed again and again", EXIT_NODE: "the node had to go down"}
 _PAUSES_NS = tuple(ms * MILLISECOND for ms in (0, 100, 250, 500, 1000, 2000, 5000))
 _STEADY_NS = 30 * SECOND  # a child that lived so long starts afresh in the pauses
 _CHECK_NS = 500 * MILLISECOND
@@ -92,6 +93,7 @@ class Supervisor:
         self._renewed = renewed
         self._log = log
         self._shared = shared
+        self._run_dir = places.places(chosen).run
         self._stamp = StampReader(places.places(chosen).stamp)
         self._stall_ns = chosen.manager_stall_ms * MILLISECOND
         self._awake_since = clock.now()
@@ -124,7 +126,15 @@ class Supervisor:
             self._turn()
         self._notifier.stops("Ends" if self._exit == EXIT_LEFT else f"Ends with exit code {self._exit}: see the log")
         self._end_all()
+        self._record_exit(self._exit)
         return self._exit
+
+    def _record_exit(self, code: int) -> None:
+        """Leave the reason for the doctor. A child that could not start has left its own."""
+        if code == EXIT_LEFT:
+            last_exit.clear(self._run_dir)
+        elif code in _EXIT_REASONS or not last_exit.is_recorded(self._run_dir):
+            last_exit.record(self._run_dir, f"{_EXIT_REASONS.get(code, 'a process could not start')} (exit code {code})")
 
     # ---- turning ------------------------------------------------------------------------------------------------
 

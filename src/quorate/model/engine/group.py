@@ -29,6 +29,7 @@ from quorate.model.settings.agreed import Agreed
 
 MESSAGE_BYTES_MAX = 16 * 1024 * 1024
 DIAGNOSIS_GAP_NS = 10 * SECOND  # between two of a kind
+MTU_RESTORED = "mtu-restored"  # the code of the one Diagnosis that is good news
 
 
 class View(msgspec.Struct, frozen=True, kw_only=True):
@@ -86,7 +87,9 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True, tag="diagnosis"):
 
     Codes: "wrong-key", "key-epoch", "other-engine", "large-lost" (fields: bytes),
     "foreign-cluster", "replay", "one-way", "version" (fields: theirs, ours, behind), "undecodable",
-    "duplicate-id", "garbage", "address-mismatch", "paused" (fields: gap_ms), "send-error".
+    "duplicate-id", "garbage", "address-mismatch", "paused" (fields: gap_ms), "send-error", "not-open" (fields: cause),
+    "small-mtu" (fields: limit, or bytes if the packets cannot be made small enough). MTU_RESTORED (fields: ended) says that
+    "large-lost" or "small-mtu" no longer holds.
     """
 
     code: str

@@ -173,6 +173,7 @@ FLAG_NARROW: Final = 4  # the sender reaches some member of its view over slow l
 FLAG_FROZEN: Final = 8  # the sender takes part in a round
 FLAGS_OF_NODE: Final = 15  # the rest of a beat's flags is about its link:
 METHOD_SHIFT: Final = 4  # three bits: 0 not said, else the place in METHODS, from 1
+FLAG_LARGE_LOST: Final = 128  # the sender misses the large beats of some peer on this link
 METHODS: Final = ("udp", "multicast", "broadcast", "serial")
 
 
@@ -323,10 +324,20 @@ class Challenge(_Packet, frozen=True, array_like=True, gc=False, tag=13):
     nonce: int
 
 
+class MtuProbe(Challenge, frozen=True, array_like=True, gc=False, tag=13):
+    """A challenge with padding and a negative nonce, which tests the MTU of a path. Its receiver decodes it as a plain Challenge."""
+
+    padding: bytes
+
+
 class ChallengeAnswer(_Packet, frozen=True, array_like=True, gc=False, tag=14):
     """Below the engine: the answer to the challenge that carried `nonce`."""
 
     nonce: int
+
+    @property
+    def is_of_mtu_probe(self) -> bool:
+        return self.nonce < 0
 
 
 class SettingsPacket(_Packet, frozen=True, array_like=True, gc=False, tag=15):
@@ -366,6 +377,11 @@ def decode(body: bytes) -> Packet:
     """Decode the body of a packet. Raises msgspec.ValidationError or msgspec.DecodeError (both are ValueError). Only for authenticated
     bytes."""
     return decoded(_decoder, body)
+
+
+def measures_mtu(packet: Packet) -> bool:
+    """Return whether a packet was padded to test the path. It must be sent as one datagram."""
+    return isinstance(packet, Beat | MtuProbe) and bool(packet.padding)
 
 
 def sealed_bytes(packet: Packet) -> int:

@@ -14,10 +14,11 @@ import msgspec
 
 from quorate import __version__
 from quorate.core.doctor import Facts, MachineFacts, Peer, Running, problem_of_room, problem_of_run_directory
+from quorate.locations import LAST_EXIT_FILE
 from quorate.model.cib import Cib, CibError
 from quorate.model.messages import courier, protocol
 from quorate.model.promises import has_feeder
-from quorate.model.sentences import say
+from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.state import durations
 from quorate.model.state import fencings as fencing_record
@@ -32,7 +33,7 @@ from ..drills import read as read_drills
 from ..failure import CommandFailed
 from ..node_files import is_running, read_settings
 from ..peer_requests import ask_peers
-from ..setup.check import examine_machine
+from ..setup.check import as_at_start, examine_machine
 from . import machine, storage_files, stored
 from .machine import own_cards, own_zone
 from .stored import read_configuration
@@ -56,13 +57,15 @@ def gather(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> Gathere
     """Gather the facts about this machine and the cluster. `cib`: judged in place of the cluster's own configuration, which is not asked
     then. Raises SettingsError."""
     settings = read_settings(config)
-    found = list(examine_machine(settings))
+    found = as_at_start(settings, examine_machine(settings))
     problems = (*(each for each in found if not _is_refused(each)), *_room(settings), *storage_files.problems())
     cards = own_cards()
     problems = (*problems, *firewall.problems(settings, cards))
     if cib is None and is_running(settings):
         problems = (*problems, *machine.cgroup_problems(), *machine.store_problems(settings))
         problems = (*problems, *machine.patching_problems(), *confinement.problems())
+    elif cib is None:
+        problems = (*_last_exit(settings), *problems)
     unseen = [in_words(say("flaws.at", place=each.place, problem=each.whole)) for each in found if _is_refused(each)]
     facts = Facts(
         settings=settings,
@@ -114,6 +117,17 @@ def _room(settings: Settings) -> Iterator[courier.MachineProblem]:
 def _file_system_of(directory: Path) -> os.statvfs_result:
     """Return the figures of the file system that holds a directory, which may not exist yet."""
     return os.statvfs(next((path for path in (directory, *directory.parents) if os.path.exists(path)), Path("/")))
+
+
+def _last_exit(settings: Settings) -> Iterator[courier.MachineProblem]:
+    """Return why quorate does not run here, if its last start failed, waits for a link, or has ended by itself."""
+    try:
+        reason = Path(settings.run_dir, LAST_EXIT_FILE).read_text(errors="replace")
+    except OSError:  # it has not run since the boot, or has left cleanly
+        return
+    if reason:
+        said = with_remedy(say("doctor.last-exit", reason=reason), say("doctor.after-last-exit"))
+        yield courier.MachineProblem(fatal=False, place=settings.node, said=said, code="last-start", lines=("journalctl -u quorate",))
 
 
 def _is_refused(problem: courier.MachineProblem) -> bool:
@@ -234,7 +248,8 @@ def examined(config: Path) -> courier.Examined:
         settings = read_settings(config)
         digest, tried, took = settings.digest(), _own_record(settings, []), stored.read_durations(Path(settings.state_dir))
         identity, gap_ms = machine.watchdog_identity(settings), _renewal_gap_ms(settings)
-        found = [*examine_machine(settings), *_room(settings), *machine.cgroup_problems(), *machine.store_problems(settings)]
+        found = as_at_start(settings, examine_machine(settings))
+        found += [*_room(settings), *machine.cgroup_problems(), *machine.store_problems(settings)]
         found += [*machine.patching_problems(), *firewall.problems(settings, own_cards()), *confinement.problems()]
         if storage_files.has_sets(Path(settings.state_dir)):
             found += storage_files.problems()

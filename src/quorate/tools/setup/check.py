@@ -13,10 +13,11 @@ import shutil
 import socket
 import stat
 import subprocess
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 
 import click
+from msgspec.structs import replace
 
 from quorate import locations, softdog
 from quorate.locations import config_path
@@ -161,9 +162,24 @@ def _examine_links(settings: Settings) -> Iterator[MachineProblem]:
         yield from examine_link(settings, link, lambda address, port: running)
 
 
+def as_at_start(settings: Settings, problems: Iterable[MachineProblem]) -> list[MachineProblem]:
+    """Return the problems with the weight that they have for a start: while one link works, a broken link does not keep the node out.
+
+    `quorate check` stays strict, because it must find a typo in any address."""
+    found = list(problems)
+    places = {_place_of(settings, link) for link in settings.my_links}
+    if settings.engine != "heartbeat" or all(any(each.fatal and each.place == place for each in found) for place in places):
+        return found
+    return [replace(each, fatal=False) if any(each.place == place for place in places) else each for each in found]
+
+
+def _place_of(settings: Settings, link: Link) -> str:
+    return f"{settings.source}: link {link.name}"
+
+
 def examine_link(settings: Settings, link: Link, is_own: IsOwn) -> Iterator[MachineProblem]:
     """The problems of this node's end of a link. `is_own`: whether a port that is taken is taken by this very node."""
-    place = f"{settings.source}: link {link.name}"
+    place = _place_of(settings, link)
     if isinstance(link, SerialLink):
         yield from _examine_device(place, link, settings.node)
         return

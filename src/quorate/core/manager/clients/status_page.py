@@ -26,7 +26,7 @@ from quorate.model.fencing.devices import read_devices
 from quorate.model.messages import protocol
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.settings import Link, SerialLink
-from quorate.model.state import left_running, usage
+from quorate.model.state import left_running, link_faults, usage
 from quorate.model.state.history import LOST
 from quorate.model.state.run_directory import RUN_DIRECTORY_FULL
 from quorate.model.store import won
@@ -302,6 +302,8 @@ class StatusPage:
         for node in cluster.state.cib.status.iterfind("node_state"):
             name = node.get("uname", "")
             yield from left_running.sentences(name, known_attribute(cluster.state.cib, name, left_running.ATTRIBUTE))
+        published = {name: known_attribute(cluster.state.cib, name, link_faults.ATTRIBUTE) for name in situation.online}
+        yield from link_faults.format_faults({name: link_faults.decode(value) for name, value in published.items() if value})
 
     def _of_nodes(self) -> Iterator[Sentence]:
         state = self._cluster.state

@@ -2,12 +2,20 @@
 
 from __future__ import annotations
 
+import errno
 from collections.abc import Sequence
 from typing import Protocol
 
+_NOT_THERE = frozenset({errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT, errno.ENODEV, errno.ENOENT, errno.ENXIO})
+
 
 class LinkError(Exception):
-    """A link cannot be opened; one sentence with place and remedy."""
+    """A link cannot be opened; one sentence with place and remedy. `is_missing` says that its address, interface or device is not there,
+    which may change without anybody's help."""
+
+    def __init__(self, text: str, cause: OSError | None = None) -> None:
+        super().__init__(text)
+        self.is_missing = cause is not None and cause.errno in _NOT_THERE
 
 
 class Link(Protocol):

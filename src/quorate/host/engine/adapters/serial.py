@@ -137,7 +137,7 @@ class SerialLink:
         try:
             descriptor = os.open(self._device, os.O_RDWR | os.O_NOCTTY | os.O_NONBLOCK | os.O_CLOEXEC)
         except OSError as error:
-            raise LinkError(self._explain(error)) from None
+            raise LinkError(self._explain(error), error) from None
         try:
             self._configure(descriptor)
         except (termios.error, OSError) as error:

@@ -54,7 +54,7 @@ class SharedLink(UdpLink):
             self._prepare()
         except OSError as error:
             self.close()
-            raise LinkError(self._explain_common(error)) from None
+            raise LinkError(self._explain_common(error), error) from None
         self._both = select.epoll()
         for each in (self._socket, self._common):
             assert each is not None

@@ -106,7 +106,10 @@ class UdpLink:
     def open(self) -> None:
         """Open the socket. Raises LinkError with a sentence for people."""
         family = socket.AF_INET6 if ":" in self._own else socket.AF_INET
-        made = socket.socket(family, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
+        try:
+            made = socket.socket(family, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
+        except OSError as error:  # the kernel has no IPv6, for example
+            raise LinkError(self._explain(error), error) from None
         try:
             listening.share(made)  # with the supervisor's guard
             made.bind((self._own, self._port))
@@ -114,7 +117,7 @@ class UdpLink:
                 raise OSError(errno.EADDRINUSE, os.strerror(errno.EADDRINUSE))
         except OSError as error:
             made.close()
-            raise LinkError(self._explain(error)) from None
+            raise LinkError(self._explain(error), error) from None
         enlarge(made)
         mark_urgent(made)
         self._takes_runs = _takes_runs(made)

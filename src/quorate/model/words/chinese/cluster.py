@@ -42,7 +42,9 @@ SENTENCES: Mapping[str, str] = {
     "unmanaged-twice": "集群不会处理，因为 {name} 不受管理：请手动结束一份，然后检查数据",
     "left-twice": "集群不会处理（multiple-active）：请手动结束一份，然后检查数据",
     "bring-back": "请打开 {nodes:several}，或在那里启动 quorate",
-    "bring-back-left": "节点是正常关闭的。如果那里的工作已完成，请重新启动它",
+    "bring-back-left": (
+        "节点已离开集群，之后没有再加入。如果那里的工作已完成，请重新启动它。如果启动失败，在那里运行 `quorate doctor` 可查看原因"
+    ),
     "bring-back-seen": "请先确认 {node} 的网络正常：启动后看不到 {node} 的节点可能会隔离它。然后打开 {nodes:several}，或在那里启动 quorate",
     "mend-there": "先在那里排除原因，再运行 `crm resource cleanup {name}`；服务随后可能立即迁移",
     "next-none-fenced": "无法隔离任何节点：{devices:several} 没有运行。如果 {nodes:several} 失联，它的服务将保持停止",

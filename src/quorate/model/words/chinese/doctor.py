@@ -199,6 +199,8 @@ SENTENCES: Mapping[str, str] = {
     "请在{nodes:该节点|每个节点}上运行",
     "power-nodes": "如果 {nodes:several} 已关闭，请打开电源。如果 quorate 没有自动启动，请启动它；它的日志说明缺少什么",
     "look-at-path": "检查那里的网线、网卡、交换机和地址",
+    "last-exit": "quorate 的上次启动没能让本节点留在集群中：{reason}",
+    "after-last-exit": "请排除原因。然后重新启动 quorate，除非它正在等待链路",
     "path-down": "在链路 {link} 上收不到 {peer} 的信号：少了一条路径，下一次故障可能会使节点分离",
     "look-at-cable": "检查网线、网卡和交换机；链路中断几秒之后，日志中会有原因",
     "versions-differ": "各节点运行不同的版本（{versions}）；它们按其中最旧的版本协同工作",

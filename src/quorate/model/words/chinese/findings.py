@@ -103,6 +103,7 @@ SENTENCES: Mapping[str, str] = {
     "node-unhealthy": "节点的某个健康属性为红色，例如磁盘已冻结或变为只读",
     "node-absent": "某个节点不在集群中",
     "left-running": "停止资源后，仍有可能在为其他服务工作的进程在运行",
+    "last-start": "quorate 没有在本节点运行，因为上次启动失败或仍在等待，或者它已自行退出",
     "changes-lost": "集群没有采用某个节点上的一些配置更改，而且还没有人查看过它们",
     "path-down": "到某个节点的心跳链路中断，原因尚不清楚",
     "settings-differ": "quorate.toml 中必须在所有节点上相同的值不同",

@@ -49,6 +49,15 @@ SENTENCES: Mapping[str, str] = {
     "run-directory-full": "{node} 的运行目录 {directory} 已满或无法写入。服务继续运行，但其代理可能需要空间。\n"
     "请在那里释放一些空间（docs/operations.md，a full disk）",
     "disk-full": "{node} 的磁盘已满或即将写满：很快将无法在那里保存配置更改。\n请释放一些空间（docs/operations.md，a full disk）",
+    "small-mtu": (
+        "链路 {link} 的 MTU 过小（{paths}）：{limit} 字节的数据包能到达，完整大小的数据包不能。quorate 在该链路上改发较小的数据包。\n"
+        "请比较路径上各网卡、交换机和隧道的 MTU（`ip link`、`tracepath`）"
+    ),
+    "large-lost": (
+        "链路 {link} 的 MTU 过小（{paths}）：大数据包会丢失，较大的更改可能导致失去一个节点。\n"
+        "请比较路径上各网卡、交换机和隧道的 MTU（`ip link`、`tracepath`）"
+    ),
+    "link-not-open": "{node} 在没有链路 {link} 的情况下运行，并且每秒尝试打开它。\n原因：{cause}",
     "not-synced": "本节点没有集群的最新状态：以下内容可能已过时。请查询其他节点",
     "changes-lost": (
         "有更改丢失：集群继续运行时没有包含 {node} 上的部分配置。"

@@ -45,7 +45,10 @@ SENTENCES: Mapping[str, str] = {
     "unmanaged-twice": "The cluster does nothing about it, because {name} is not managed: end one by hand, then check the data",
     "left-twice": "The cluster does nothing about it (multiple-active): end one by hand, then check the data",
     "bring-back": "Switch {nodes:several} on, or start quorate there",
-    "bring-back-left": "{nodes:It was|They were} shut down cleanly. If the work there is over, start {nodes:it|them} again",
+    "bring-back-left": (
+        "{nodes:It has|They have} left the cluster and not joined again. If the work there is over, start {nodes:it|them} again. "
+        "If a start has failed, `quorate doctor` there says why"
+    ),
     "bring-back-seen": "See first that the network of {node} works: a node that starts and does not see {node} may fence it. Then switch "
     "{nodes:several} on, or start quorate there",
     "mend-there": "Mend the cause there and run `crm resource cleanup {name}`; the service may then move at once",

@@ -220,6 +220,8 @@ SENTENCES: Mapping[str, str] = {
     "power-nodes": "Switch {nodes:several} on if {nodes:it is|they are} off. If quorate does not start there by itself, start it; its "
     "log says what it misses",
     "look-at-path": "Look at cable, card, switch and addresses there",
+    "last-exit": "The last start of quorate has not kept this node in the cluster: {reason}",
+    "after-last-exit": "Remove the cause. Then start quorate again, unless it is waiting for a link",
     "path-down": "{peer} is not heard on link {link}: with one path less, the next fault may part the nodes",
     "look-at-cable": "Look at cable, card and switch; the log has the cause a few seconds after it has gone down",
     "versions-differ": "The nodes run different releases ({versions}); they work together as the oldest of them",

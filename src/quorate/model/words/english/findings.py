@@ -105,6 +105,7 @@ SENTENCES: Mapping[str, str] = {
     "node-unhealthy": "a health attribute of a node is red, for example because a disk is frozen or has become read-only",
     "node-absent": "a node is not in the cluster",
     "left-running": "the stop of a resource has left processes running that may serve others",
+    "last-start": "quorate does not run on this node, because its last start has failed or waits, or because it has exited by itself",
     "changes-lost": "the cluster does not use some changes of the configuration that a node had, and nobody has looked at them",
     "path-down": "a heartbeat link to a node is down, and the cause is not known yet",
     "settings-differ": "values in quorate.toml that must be equal on all nodes are different",

@@ -67,6 +67,15 @@ SENTENCES: Mapping[str, str] = {
         "THE DISK OF {node} IS FULL, or nearly so: soon no change of the configuration can be stored there. \n"
         "Free some space (docs/operations.md, a full disk)"
     ),
+    "small-mtu": (
+        "Link {link} has a small MTU ({paths}): packets of {limit} bytes arrive, full ones do not. quorate sends smaller packets there. \n"
+        "Compare the MTU of the interfaces, switches and tunnels on the path (`ip link`, `tracepath`)"
+    ),
+    "large-lost": (
+        "Link {link} has a small MTU ({paths}): large packets are lost, and a large change may cost a node. \n"
+        "Compare the MTU of the interfaces, switches and tunnels on the path (`ip link`, `tracepath`)"
+    ),
+    "link-not-open": "{node} runs without link {link}, and tries every second to open it. \nThe cause: {cause}",
     "not-synced": "This node does not hold the cluster's state: what follows may be old. Ask another node",
     "changes-lost": (
         "CHANGES WERE LOST: the cluster went on without what {node} had in its configuration. `quorate history show {fork}` tells what. "

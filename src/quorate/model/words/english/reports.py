@@ -11,6 +11,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "started": ("{process} started (version {version})", "The engine started with token {token_ms} ms"),
     "stopping": ("{process} stops: {cause}", "The engine says good-bye: {cause}"),
     "cannot-start": ("Cannot start: {error}",),
+    "no-link-yet": ("No heartbeat link can be opened yet, so this node waits: {cause}",),
     "realtime-refused": ("{what}",),
     "unconfined": ("{what}",),
     "settings": ("Advice: {advice}", "The engine works by the settings of epoch {epoch}: {nodes} nodes, token {token_ms} ms"),
@@ -170,6 +171,14 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "Small packets of {peer} arrive on link {link}, large ones ({bytes} bytes) do not; compare the MTU of cards, switches and tunnels "
         "on the way (`ip link`, and from {peer} `ping -M do -s {bytes} ADDRESS`)",
     ),
+    "wire-small-mtu": (
+        "Packets of {limit} bytes reach {peer} on link {link}, full ones do not, so smaller packets are sent; compare the MTU of the "
+        "interfaces, switches and tunnels on the path (`ip link`, `tracepath`)",
+        "Packets of {bytes} bytes do not reach {peer} on link {link}, and cannot be made small enough; compare the MTU of the "
+        "interfaces, switches and tunnels on the path (`ip link`, `tracepath`)",
+    ),
+    "mtu-restored": ("Large packets pass again between this node and {peer} on link {link}",),
+    "wire-not-open": ("This node runs without link {link}, and tries every second to open it: {cause}",),
     "wire-proving": (
         "{peer} is heard again on link {link}, which failed {times} times lately: it counts when it has been steady for another "
         "{seconds} s; look at its cables and plugs",

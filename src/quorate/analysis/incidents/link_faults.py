@@ -1,0 +1,36 @@
+"""The paths with a small MTU that a recording knows of, so that an incident can name them when a node is lost."""
+
+from __future__ import annotations
+
+from quorate.model.engine import group
+from quorate.model.state import link_faults
+from quorate.model.state.link_faults import KnownLinkFault
+from quorate.model.words import in_words, problem_and_remedy
+
+_DIAGNOSIS_LIFE_NS = 5 * group.DIAGNOSIS_GAP_NS // 2  # the engine repeats a diagnosis as long as it holds
+
+
+class MtuHistory:
+    """Follows what the nodes have published, and the recording node's own diagnoses: a broken path may not carry the attribute."""
+
+    def __init__(self) -> None:
+        self._published: dict[str, tuple[KnownLinkFault, ...]] = {}
+        self._diagnosed: dict[tuple[str, str, str], tuple[int, KnownLinkFault]] = {}  # by code, link and peer
+
+    def on_attribute(self, node: str, value: str | None) -> None:
+        self._published[node] = link_faults.decode(value)
+
+    def on_diagnosis(self, at: int, diagnosis: group.Diagnosis, peer: str) -> None:
+        link = diagnosis.link or ""
+        if diagnosis.code in (link_faults.SMALL_MTU, link_faults.LARGE_LOST):
+            self._diagnosed[diagnosis.code, link, peer] = (at, link_faults.fault_of(diagnosis.code, link, peer, diagnosis.fields))
+        elif diagnosis.code == group.MTU_RESTORED:
+            self._diagnosed.pop((diagnosis.fields.get("ended", ""), link, peer), None)
+
+    def on_node_lost(self, at: int, node: str, own: str) -> str:
+        """Forget what a lost node has published, and describe the faults of the paths from and to it; "" if there are none. `own` is the
+        recording node."""
+        recent = tuple(fault for seen_at, fault in self._diagnosed.values() if at - seen_at <= _DIAGNOSIS_LIFE_NS)
+        faults = {**self._published, own: (*self._published.get(own, ()), *recent)}
+        self._published.pop(node, None)
+        return ". ".join(in_words(problem_and_remedy(said)[0]) for said in link_faults.format_mtu_faults(faults, node))

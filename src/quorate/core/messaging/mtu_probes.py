@@ -1,0 +1,79 @@
+"""Probes that measure the MTU of the path to a peer.
+
+Decided here: when a search begins, and what its probes look like. Not decided here: what the answers mean (membership/path_mtu.py).
+
+A healthy cluster sends no probes. A search begins when a large packet has to be sent again and again, or when large heartbeats are missing
+in either direction. A path with a limit is searched again every few seconds, so that it gets full packets when it has healed.
+
+A probe is a challenge with padding. Every release answers challenges, so this works with peers that know nothing about probes.
+"""
+
+from __future__ import annotations
+
+from quorate.core.membership.configuration import EngineConfiguration
+from quorate.core.membership.links import FailureDetector, PeerLink
+from quorate.core.membership.path_mtu import SMALLER_SIZES
+from quorate.core.messaging.interface import Priority
+from quorate.core.messaging.outbox import Outbox
+from quorate.model.engine import wire
+from quorate.model.ids import SECOND, NodeId
+
+TIMER = "mtu"
+SEARCH_AGAIN_NS = 5 * SECOND
+LARGE_BEATS_TO_SUSPECT = 2  # missing in a row
+_SIZES = 1 << 16  # a probe's nonce holds the number of its search and its size
+
+
+class MtuProbes:
+    """Searches the paths that may lose large packets. It sends one round of probes in each `retry_ns`."""
+
+    def __init__(self, configuration: EngineConfiguration, detector: FailureDetector, outbox: Outbox) -> None:
+        self._configuration = configuration
+        self._detector = detector
+        self._outbox = outbox
+
+    def adopt(self, configuration: EngineConfiguration) -> None:
+        self._configuration = configuration
+
+    def on_large_packet_lost(self, peer: NodeId, now: int) -> None:
+        """Search all paths to a peer to which the same large packet was sent several times."""
+        for path in self._detector.peers[peer].links.values() if peer in self._detector.peers else ():
+            self._begin_search(path, now)
+
+    def check_path(self, path: PeerLink, now: int) -> None:
+        """Search a path if it has a limit or loses large heartbeats, unless it was searched lately. Called with each heartbeat."""
+        is_doubtful = path.mtu.limit_bytes or path.loses_large_there or path.large_lost >= LARGE_BEATS_TO_SUSPECT
+        if is_doubtful and (not path.mtu.search or now - path.mtu.searched_at >= SEARCH_AGAIN_NS):
+            self._begin_search(path, now)
+
+    def _begin_search(self, path: PeerLink, now: int) -> None:
+        if path.up and not (path.is_suspect or path.link.is_slow or path.mtu.rounds_left):
+            path.mtu.begin_search(now)
+            if self._outbox.timer(TIMER) is None:
+                self._outbox.set_timer(TIMER, now)
+
+    def on_timer(self, now: int) -> None:
+        """Send the next round of each search."""
+        for node, peer in self._detector.peers.items():
+            for name, path in peer.links.items():
+                if not path.mtu.rounds_left:
+                    continue
+                path.mtu.rounds_left -= 1
+                for size in (path.link.mtu_bytes, *SMALLER_SIZES):  # the largest first, because a full queue drops the last
+                    self._outbox.send(name, (node,), _probe(path.mtu.search, size), Priority.CONTROL)
+                self._outbox.set_timer(TIMER, now + self._configuration.retry_ns)
+
+    @staticmethod
+    def on_answer(path: PeerLink, answer: wire.ChallengeAnswer) -> None:
+        search, size = divmod(-answer.nonce, _SIZES)
+        if search == path.mtu.search:
+            path.mtu.on_answer(size, path.link.mtu_bytes)
+
+
+def _probe(search: int, size: int) -> wire.MtuProbe:
+    """Return a probe whose sealed datagram has `size` bytes."""
+    nonce = -(search * _SIZES + size)
+    excess = wire.sealed_bytes(wire.MtuProbe(nonce, bytes(size))) - size
+    probe = wire.MtuProbe(nonce, bytes(size - excess))
+    shortfall = size - wire.sealed_bytes(probe)  # the length of a short padding takes one byte less
+    return wire.MtuProbe(nonce, bytes(size - excess + shortfall))

@@ -1,0 +1,85 @@
+"""The wait for the first heartbeat link, at the start of a node whose addresses and serial devices are all missing.
+
+Nothing else starts meanwhile: a node without any link would take the other nodes for lost, and might fence them. No watchdog is armed.
+
+An address that the cluster has agreed on is late, and the wait for it has no end. Any other address may be a typo, so the start fails after
+a short time, which is enough for IPv6 to finish its duplicate address detection.
+"""
+
+from __future__ import annotations
+
+import signal
+from pathlib import Path
+
+from quorate.host import clock, kept_settings, last_exit, places
+from quorate.host.engine.adapters import LinkError
+from quorate.host.engine.link_set import make_links
+from quorate.host.log import Log
+from quorate.model import settings
+from quorate.model.ids import SECOND
+from quorate.model.settings.agreed import Agreed
+
+from .notify import Notifier
+
+GRACE_NS = 10 * SECOND
+_RETRY_SECONDS = 0.5
+_SIGNALS = frozenset({signal.SIGTERM, signal.SIGINT, signal.SIGHUP})
+
+
+def wait_for_first_link(chosen: settings.Settings, config: Path, log: Log, notifier: Notifier) -> settings.Settings | None:
+    """Return the settings to start with as soon as a link can be opened, or None if the node is told to stop before.
+
+    The file is read again when it changes, so that a wrong address can be corrected meanwhile. Raises LinkError if the addresses stay
+    missing and the cluster has never used them, and what `node_settings` raises."""
+    where, began, mark, logged = places.places(chosen), clock.now(), places.change_mark(config), ""
+    former_mask = signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)
+    try:
+        while problem := missing_links(chosen):
+            if problem != logged:
+                logged = problem
+                log.write("error", "no-link-yet", {"cause": problem})
+                last_exit.record_wait(where.run, problem)
+            is_overdue = clock.now() - began >= GRACE_NS
+            if is_overdue and not _has_agreed_link(chosen, where.state):
+                raise LinkError(problem)
+            # systemd holds up the boot until the unit is ready, and a later unit may bring the address.
+            notifier.waits(f"Waits for a heartbeat link: {problem}", is_ready=is_overdue)
+            received = signal.sigtimedwait(_SIGNALS, _RETRY_SECONDS)
+            if received is not None and received.si_signo != signal.SIGHUP:
+                return None
+            if received is not None:
+                log.reopen()
+            if mark != (mark := places.change_mark(config)):
+                chosen = kept_settings.node_settings(config)
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, former_mask)
+        if logged:
+            last_exit.clear(where.run)
+    return chosen
+
+
+def missing_links(chosen: settings.Settings) -> str:
+    """Return why no link can be opened yet. It is "" if one can, and if waiting would not help: the engine then reports the error."""
+    errors = []
+    for link in make_links(Agreed.of(chosen), chosen.node_id) if chosen.engine == "heartbeat" else ():
+        try:
+            link.open()
+        except LinkError as error:
+            errors.append(error)
+        else:
+            link.close()
+            return ""
+    return "; ".join(map(str, errors)) if any(error.is_missing for error in errors) else ""
+
+
+def _has_agreed_link(chosen: settings.Settings, state: Path) -> bool:
+    """Return whether the settings that the cluster has agreed on have one of this node's addresses or devices."""
+    agreed = kept_settings.kept(state)
+    name = None if agreed is None else agreed.name_of(chosen.node_id)
+    if agreed is None or name is None:
+        return False
+    return not {_end_of(link, name) for link in agreed.links}.isdisjoint(_end_of(link, chosen.node) for link in chosen.my_links)
+
+
+def _end_of(link: settings.Link, node: str) -> str | None:
+    return (link.devices if isinstance(link, settings.SerialLink) else link.addresses).get(node)

@@ -1,0 +1,78 @@
+"""Faults of heartbeat links that one node has noticed, in the private node attribute by which all nodes know them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+
+import msgspec
+
+from quorate.model.sentences import Sentence, say
+
+ATTRIBUTE = "#link-faults"
+SMALL_MTU = "small-mtu"  # the node has measured a limit on the path to the peer
+LARGE_LOST = "large-lost"  # the peer's large heartbeats do not reach the node
+NOT_OPEN = "not-open"  # the node cannot open its end of the link
+CODES = (SMALL_MTU, LARGE_LOST, NOT_OPEN)  # as the engine's diagnoses have them
+PATHS_SHOWN_MAX = 6
+
+
+class KnownLinkFault(msgspec.Struct, frozen=True, array_like=True, order=True):
+    """One fault, as the node that has noticed it publishes it."""
+
+    code: str
+    link: str
+    peer: str = ""
+    limit_bytes: int = 0  # with SMALL_MTU: the size of the packets that it sends; 0 if it cannot make them small enough
+    cause: str = ""  # with NOT_OPEN
+
+
+def fault_of(code: str, link: str, peer: str, fields: Mapping[str, str]) -> KnownLinkFault:
+    """Return the fault that a diagnosis of the engine describes. `code` is one of CODES."""
+    return KnownLinkFault(code, link, peer, int(fields.get("limit", "0")), fields.get("cause", ""))
+
+
+def encode(faults: Iterable[KnownLinkFault]) -> str | None:
+    """Return the value of the attribute, or None if there is no fault."""
+    ordered = sorted(faults)
+    return msgspec.json.encode(ordered).decode() if ordered else None
+
+
+def decode(value: str | None) -> tuple[KnownLinkFault, ...]:
+    """Return the faults in a value of the attribute. A value that somebody has set by hand has none."""
+    try:
+        return msgspec.json.decode(value or "[]", type=tuple[KnownLinkFault, ...])
+    except msgspec.DecodeError:
+        return ()
+
+
+def format_mtu_faults(faults: Mapping[str, Iterable[KnownLinkFault]], of_node: str = "") -> Iterator[Sentence]:
+    """Describe the paths that lose large packets, link by link. `faults` are by the node that has noticed them. With `of_node`, only the
+    paths from and to that node are described."""
+    limits: dict[str, dict[tuple[str, str], int]] = {}  # by link, then by sender and receiver; 0: the sender does not adapt
+    for node, noticed in faults.items():
+        for fault in noticed:
+            if of_node not in ("", node, fault.peer):
+                continue
+            if fault.code == SMALL_MTU:
+                limits.setdefault(fault.link, {})[node, fault.peer] = fault.limit_bytes
+            elif fault.code == LARGE_LOST:
+                limits.setdefault(fault.link, {}).setdefault((fault.peer, node), 0)
+    for link, paths in sorted(limits.items()):
+        if measured := {path: limit for path, limit in paths.items() if limit}:
+            yield say("manager.small-mtu", link=link, paths=_format_paths(measured), limit=min(measured.values()))
+        if unmeasured := [path for path, limit in paths.items() if not limit]:
+            yield say("manager.large-lost", link=link, paths=_format_paths(unmeasured))
+
+
+def format_faults(faults: Mapping[str, tuple[KnownLinkFault, ...]]) -> Iterator[Sentence]:
+    """Describe all faults for the status. `faults` are by the node that has noticed them."""
+    for node, noticed in sorted(faults.items()):
+        for fault in noticed:
+            if fault.code == NOT_OPEN:
+                yield say("manager.link-not-open", node=node, link=fault.link, cause=fault.cause)
+    yield from format_mtu_faults(faults)
+
+
+def _format_paths(paths: Iterable[tuple[str, str]]) -> str:
+    names = [f"{sender} -> {receiver}" for sender, receiver in sorted(paths)]
+    return ", ".join(names[:PATHS_SHOWN_MAX]) + (", ..." if len(names) > PATHS_SHOWN_MAX else "")
