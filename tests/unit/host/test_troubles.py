@@ -5,7 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 
 from quorate.host.manager.experience import FencingRecord
-from quorate.host.manager.link_watch import KEPT_MAX, WIRE_NS, Troubles
+from quorate.host.manager.link_watch import KEPT_MAX, WIRE_NS, LinkFaultsReport, Troubles
+from quorate.model.state import link_faults
 from quorate.model.state.fencings import NAME, Tried, parse
 
 LINK = {"peer": "n2", "link": "net"}
@@ -60,3 +61,23 @@ def test_fencings_are_kept_with_the_last_success_and_the_last_failure(tmp_path: 
     (tmp_path / NAME).write_bytes(b"rubbish")
     heard("fenced", 70)
     assert parse((tmp_path / NAME).read_bytes()) == {"n2": Tried(worked_at=70, device="power", took_s=3)}
+
+
+def test_a_new_manager_withdraws_the_faults_of_the_former_only_when_the_engine_has_not_repeated_them() -> None:
+    posted = []
+    report = LinkFaultsReport(Troubles(), posted.append, 0)
+    report.check(WIRE_NS - 1)
+    assert not posted
+    report.check(WIRE_NS)
+    assert [event.request.value for event in posted] == [None]
+
+
+def test_a_fault_is_published_and_withdrawn_at_once() -> None:
+    troubles, posted = Troubles(), []
+    report = LinkFaultsReport(troubles, posted.append, 0)
+    troubles.heard("wire-small-mtu", {**LINK, "limit": "1200"}, 1, 7)
+    report.check(1)
+    troubles.heard("mtu-restored", {**LINK, "ended": "small-mtu"}, 2, 7)
+    report.check(2)
+    fault = link_faults.KnownLinkFault("small-mtu", "net", "n2", 1200)
+    assert [link_faults.decode(event.request.value) for event in posted] == [(fault,), ()]

@@ -44,7 +44,6 @@ from quorate.model.cib.remotes import remote_names
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol, remote
-from quorate.model.state import link_faults
 from quorate.model.state.history import DIRECTORY as HISTORY
 from quorate.model.state.history import FORKS
 from quorate.model.state.recording import DIRECTORY as RECORDING
@@ -57,8 +56,8 @@ from .experience import AgentTimes, FencingRecord
 from .feeder_client import FeederClient
 from .following import Following
 from .inbox import Inbox, of_remote
-from .link_watch import LinkWatch, Troubles
-from .own_attributes import DiskGuardLook, LeftRunningReport, LocalCheck, LossLook, OwnWord, UsageLook, WatchdogLook
+from .link_watch import LinkFaultsReport, LinkWatch, Troubles
+from .own_attributes import DiskGuardLook, LeftRunningReport, LocalCheck, LossLook, UsageLook, WatchdogLook
 from .recorder import Recorder
 from .run_directory import RunDirectoryCheck
 from .scheduler_client import KilledInputs, SchedulerClient
@@ -128,7 +127,7 @@ class Daemon:
         self._facts_file = where.run / "manager.facts"
         self._unsaved_facts: bytes | None = None
         self._troubles = Troubles()
-        self._link_faults = OwnWord(link_faults.ATTRIBUTE, self.post, private=True)
+        self._link_faults = LinkFaultsReport(self._troubles, self.post, clock.now())
         self._tried = FencingRecord(where.state)
         self._stamp = StampWriter(where.stamp, clock.now())
         history = History(where.state / HISTORY)
@@ -505,7 +504,7 @@ class Daemon:
         self._run_directory.check(now)
         if self._unsaved_facts is not None:
             self._save_facts(self._unsaved_facts)
-        self._link_faults.say(link_faults.encode(self._troubles.faults_to_publish(now)))
+        self._link_faults.check(now)
         if self._meeting.until and now >= self._meeting.until:
             for event in self._meeting.over():
                 self._hear(event)

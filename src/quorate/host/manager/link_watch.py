@@ -16,6 +16,7 @@ from collections.abc import Awaitable, Callable, Mapping
 
 import msgspec
 
+from quorate.core import events
 from quorate.core.membership.causes import LinkCause, LinkEvidence, cause_of
 from quorate.host import clock
 from quorate.host.probes import ProbeError, echo, interface, neighbour
@@ -25,6 +26,8 @@ from quorate.model.messages.protocol import Trouble
 from quorate.model.settings import NetworkLink, SerialLink, Settings
 from quorate.model.state import link_faults
 from quorate.model.words.reports import sentence
+
+from .own_attributes import OwnWord
 
 # ---- troubles for the doctor -----------------------------------------------------------------------------------------
 # What the manager has noticed on the network lately, for `quorate doctor`: the newest of each kind, peer and link.
@@ -82,6 +85,24 @@ class Troubles:
             for (about, _, _), (at, trouble) in self._kept.items()
             if about in ("own", "cause") or now - at <= WIRE_NS
         )
+
+
+class LinkFaultsReport:
+    """Publishes this node's link faults to the cluster. Call `check` often. `post` takes the event that sets the attribute."""
+
+    def __init__(self, troubles: Troubles, post: Callable[[events.Event], None], now: int) -> None:
+        self._troubles = troubles
+        self._attribute = OwnWord(link_faults.ATTRIBUTE, post, private=True)
+        self._silent_until = now + WIRE_NS  # A new manager knows no fault before the engine has repeated its diagnoses.
+
+    def forget(self) -> None:
+        self._attribute.forget()
+
+    def check(self, now: int) -> None:
+        faults = self._troubles.faults_to_publish(now)
+        if faults or now >= self._silent_until:
+            self._silent_until = 0
+            self._attribute.say(link_faults.encode(faults))
 
 
 # ---- causes ----------------------------------------------------------------------------------------------------------
