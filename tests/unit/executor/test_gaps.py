@@ -26,9 +26,9 @@ STOPPED = ev.ServiceNews(about="service", name="r", was_stopped=True)
 
 
 class Node(ExecutorRig):
-    """A node whose service has run for 10 s, with the next regular monitor in 50 s. Agents answer at once with the codes in `codes`."""
+    """A node whose service has run for 10 s, with a monitor every `interval_s`. Agents answer at once with the codes in `codes`."""
 
-    def __init__(self, recovery="restart", *, is_remote=False, **monitor):
+    def __init__(self, recovery="restart", *, is_remote=False, interval_s=60, **monitor):
         self.logged, self.runs, self.codes, self.flags = [], [], {}, {}
         super().__init__()
         self.executor = Executor("a", lambda resource: 20_000, predict_recovery=lambda monitor: recovery, is_remote=is_remote)
@@ -36,7 +36,7 @@ class Node(ExecutorRig):
         self.rights(take_over=True)
         self.began = self.now + 10 * SECOND
         self.ask("start")
-        self.ask("monitor", 60_000, **monitor)
+        self.ask("monitor", interval_s * 1000, **monitor)
         self.wait(10)
         self.logged.clear()
         self.runs.clear()
@@ -77,13 +77,13 @@ class Node(ExecutorRig):
 
 
 @pytest.mark.parametrize(("event", "recovery", "rc", "counts_at"), [
-    (CRASHED, "restart", 7, 0), (CRASHED, "move", 7, 0), (CRASHED, "lasting", 7, 0), (UNKNOWN, "restart", 7, 0), (UNKNOWN, "move", 7, 21),
-    (STOPPED, "restart", 7, 21), (STOPPED, "lasting", 7, 50), (UNKNOWN, "restart", 6, 50), (CRASHED, "polled", 7, 50),
+    (CRASHED, "restart", 7, 0), (CRASHED, "move", 7, 0), (CRASHED, "lasting", 7, 0), (UNKNOWN, "restart", 7, 0), (UNKNOWN, "move", 7, 61),
+    (STOPPED, "restart", 7, 61), (STOPPED, "lasting", 7, 110), (UNKNOWN, "restart", 6, 110), (CRASHED, "polled", 7, 110),
 ])  # fmt: skip
 def test_when_a_failure_counts(event, recovery, rc, counts_at):
-    node = Node(recovery)
+    node = Node(recovery, interval_s=120)
     node.lose_service(event, rc)
-    node.wait(55)
+    node.wait(115)
     assert node.results("monitor") == [(counts_at, rc)]
 
 
@@ -98,11 +98,11 @@ def test_a_service_that_comes_back_has_not_failed_and_is_shown_meanwhile():
 
 
 def test_further_events_do_not_prolong_the_wait():
-    node = Node("move")
-    for _ in range(8):
+    node = Node("move", interval_s=120)
+    for _ in range(18):
         node.lose_service(STOPPED)
         node.wait(5)
-    assert node.results("monitor") == [(21, 7)]
+    assert node.results("monitor") == [(61, 7)]
 
 
 def test_a_supervisor_with_a_new_child_has_until_the_regular_monitor():
@@ -218,26 +218,26 @@ def test_a_service_that_comes_back_after_it_has_left_is_probed_by_the_cluster():
 
 
 @pytest.mark.parametrize(("event", "is_back", "runs", "clearings"), [
-    (UNKNOWN, True, ["monitor", "stop"], [(30, None)]), (UNKNOWN, False, ["monitor", "stop"], []), (CRASHED, True, ["stop"], []),
+    (UNKNOWN, True, ["monitor", "stop"], [(70, None)]), (UNKNOWN, False, ["monitor", "stop"], []), (CRASHED, True, ["stop"], []),
 ])  # fmt: skip
 def test_a_service_that_comes_back_before_its_stop_has_not_failed(event, is_back, runs, clearings):
-    node = Node("move")
+    node = Node("move", interval_s=120)
     node.lose_service(event)
-    node.wait(30)
+    node.wait(70)
     node.runs.clear()
     node.codes["monitor"] = 0 if is_back else 7
     node.ask("stop")
     assert [operation for _, operation in node.runs] == runs and node.clearings() == clearings
-    assert node.results("stop") == [(30, 0)] and node.executor.active() == ()
+    assert node.results("stop") == [(70, 0)] and node.executor.active() == ()
 
 
 def test_a_regular_monitor_that_finds_the_service_again_clears_the_history_and_is_not_logged():
-    node = Node("move")
+    node = Node("move", interval_s=120)
     node.lose_service(UNKNOWN)
-    node.wait(30)
+    node.wait(70)
     node.codes.clear()
-    node.wait(100)
-    assert node.results("monitor") == [(21, 7)] and [operation for _, operation in node.clearings()] == [None]
+    node.wait(200)
+    assert node.results("monitor") == [(61, 7)] and [operation for _, operation in node.clearings()] == [None]
 
 
 def test_the_probes_end_after_ten_minutes_and_are_not_logged():

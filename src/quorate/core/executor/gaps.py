@@ -30,7 +30,8 @@ from . import results
 from .activity import STARTING
 from .queue import Recurring
 
-GAP_NS = 20 * SECOND  # the longest gap that is taken for intended
+GAP_NS = 20 * SECOND  # the longest gap of an address or a mount that is taken for intended
+RESTART_NS = 60 * SECOND  # the same for a process, whose gap includes the rest of its stop and its whole start
 RETRY_NS = SECOND  # between two tries of a stop or a start
 RECOVERY_NS = 3 * SECOND  # what the recovery after a regular monitor may take to get to its start
 LAST_PROBE_MS = 3_000  # the longest that a probe may delay the stop
@@ -48,13 +49,14 @@ class Gap(msgspec.Struct, kw_only=True):
     """The time from an event until the service is seen to run again. Times are in ns.
 
     `monitor` is None for a service that had no event itself, and is only stopped and started with one that had. `due` is the time of the
-    regular monitor, from which on polling would have done the same. `is_overdue`: the failure counts only because the gap was too long,
-    and the service has not been stopped since. `has_come_back`: a probe has found it, and the log does not know yet. `probes` counts those
-    since the last stop."""
+    regular monitor, from which on polling would have done the same. Until `intended_until` the gap may be intended. `is_overdue`: the
+    failure counts only because the gap was longer, and the service has not been stopped since. `has_come_back`: a probe has found it, and
+    the log does not know yet. `probes` counts those since the last stop."""
 
     monitor: ActionRequest | None
     began: int
     due: int
+    intended_until: int
     last_event: int = 0
     cause: Literal["unknown", "crash", "stop"] = "unknown"
     is_held: bool = False
@@ -88,7 +90,8 @@ class Gaps:
         resource = monitor.request.resource
         gap = self._gaps.get(resource)
         if gap is None or gap.monitor is None or (now >= gap.due and not gap.is_held):
-            gap = self._add(resource, Gap(monitor=monitor.request, began=now, due=max(now, monitor.due)))
+            until = now + (RESTART_NS if event.about == "service" and not event.has_crashed else GAP_NS)
+            gap = self._add(resource, Gap(monitor=monitor.request, began=now, due=max(now, monitor.due), intended_until=until))
         gap.last_event = now
         if gap.cause == "unknown":
             gap.cause = "crash" if event.has_crashed else "stop" if event.was_stopped else "unknown"
@@ -119,7 +122,7 @@ class Gaps:
         if not is_soft or recovery == "lasting" or (recovery == "move" and not self._can_clear):
             return gap.due
         if recovery == "move" or gap.cause == "stop":
-            return min(gap.began + GAP_NS, gap.due)
+            return min(gap.intended_until, gap.due)
         return gap.began
 
     def end_hold(self, resource: str) -> None:
@@ -143,7 +146,7 @@ class Gaps:
             return
         if has_failed:
             gap.is_held = False
-            gap.is_overdue = gap.began + GAP_NS <= now < gap.due
+            gap.is_overdue = gap.intended_until <= now < gap.due
             self._last_failure, self._recovery_until = gap, now + GAP_NS
         elif begun_at < gap.last_event:
             if now >= gap.due and gap.monitor is not None and gap.monitor.key == monitor.key:  # this was the regular run
@@ -158,7 +161,8 @@ class Gaps:
         it, and then meets the same gap."""
         resource, failure = request.resource, self._last_failure
         if request.operation == "stop" and resource not in self._gaps and failure is not None and now < self._recovery_until:
-            self._add(resource, Gap(monitor=None, began=failure.began, due=failure.due, cause=failure.cause))
+            shared = Gap(monitor=None, began=failure.began, due=failure.due, intended_until=failure.intended_until, cause=failure.cause)
+            self._add(resource, shared)
         if (gap := self._gaps.get(resource)) is not None and request.operation in ("stop", *STARTING):
             self._end_probes(resource, gap)
 
@@ -192,7 +196,7 @@ class Gaps:
             self._begin_probes(resource, gap, now)
         elif request.operation in STARTING and not has_failed:
             self._close(resource)
-        elif request.operation == "start" and (gap.has_failed_start or now < gap.began + 2 * GAP_NS):
+        elif request.operation == "start" and (gap.has_failed_start or now < gap.intended_until + GAP_NS):
             return self._limit_ban(request, gap, outcome, now)
         return outcome
 
@@ -255,7 +259,7 @@ class Gaps:
         return HistoryCleared(request="", node=self._node, resource=resource, exact=True)
 
     def _begin_probes(self, resource: str, gap: Gap, now: int) -> None:
-        if gap.monitor is not None and self._can_clear and now < max(gap.due, gap.began + GAP_NS) + BAN_NS:
+        if gap.monitor is not None and self._can_clear and now < max(gap.due, gap.intended_until) + BAN_NS:
             gap.probes = 0
             self._effects.set_timer(PROBE_TIMER + resource, now + PROBE_PAUSES_NS[0])
 

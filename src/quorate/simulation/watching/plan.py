@@ -78,7 +78,7 @@ def draw_plan(seed: int, acts: Sequence[str] = ()) -> Plan:
     prompt, late = draw.randint(1, 60) * MILLISECOND, draw.randint(1_000, 15_000) * MILLISECOND
     gap_ms = draw.choice((500, 2_000, 10_000, draw.randint(100, 18_000), draw.randint(18_000, 50_000)))
     writes_fail = act == "failing-writes" or draw.random() < 0.15
-    return Plan(
+    plan = Plan(
         act=act,
         size=draw.choice((2, 2, 3)),
         shape="supervised" if act == "slow-recovery" else draw.choice(SHAPES),
@@ -95,3 +95,5 @@ def draw_plan(seed: int, acts: Sequence[str] = ()) -> Plan:
         full_ns=draw.randint(2, 70) * SECOND if writes_fail else 0,
         has_reserve=not writes_fail or act == "failing-writes" or draw.random() < 0.6,
     )
+    is_slow = draw.random() < 0.1  # a gap can outlast the node's patience only between two monitors that are far apart
+    return msgspec.structs.replace(plan, interval_s=120, gap_ns=2 * plan.gap_ns) if is_slow else plan

@@ -27,7 +27,8 @@ from .plan import GAP_ACTS, GROUP, HOME, SERVER, Plan
 LOOK_NS = 500 * MILLISECOND
 FORM_NS = 60 * SECOND
 HEAL_NS = 110 * SECOND  # after the gap and one more monitor
-SHORT_GAP_NS = 18 * SECOND  # a service that is back by then has to stay on its node
+SHORT_GAP_NS = 18 * SECOND  # an address or a mount that is back by then has to stay on its node
+SHORT_RESTART_NS = 58 * SECOND  # the same for a server
 TWICE_NS = 15 * SECOND  # until the cluster has ended a second copy that somebody started by hand
 CRASH_NS = 6 * SECOND  # from a crash until the service is served again
 LATER_NS = 8 * SECOND  # by how much events may be slower than polling
@@ -169,7 +170,8 @@ class Play(Observer):
 
 def compare(plan: Plan, events: Play, polling: Play) -> None:
     """Raise `Violation` if the play with events has ended worse than the one without."""
-    may_move = plan.gap_ns > SHORT_GAP_NS and not plan.is_promotable or plan.act == "crash-and-failed-start"
+    short_ns = SHORT_RESTART_NS if plan.act in ("restart", "upgrade") else SHORT_GAP_NS
+    may_move = plan.gap_ns > short_ns and not plan.is_promotable or plan.act == "crash-and-failed-start"
     allowed = Harm.FENCED if not plan.has_reserve else Harm.MOVED if may_move else Harm.NONE  # a node that cannot store must leave
     if events.harm > max(polling.harm, allowed):
         raise Violation("worse-than-polling", f"with events the end is {events.harm.name}, with polling {polling.harm.name}")
