@@ -15,7 +15,7 @@ import pytest
 from quorate import atomic_file
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.host.services import known, survey
+from quorate.host.services import lifecycle, survey
 from quorate.host.services.clearing import Clearing
 from quorate.host.services.groups import Groups, NoGroups, own_group
 from quorate.host.services.processes import Process, look, program_of
@@ -94,7 +94,7 @@ def test_what_cannot_be_ended_in_time_has_not_been_stopped(daemon: AgentRig, mon
     until(lambda: is_gone(first))
     if not can_end:  # it hangs in the kernel
         monkeypatch.setattr(Process, "send", lambda process, number: None)
-    monkeypatch.setattr(known, "Clearing", lambda *arguments, **more: Clearing(*arguments, **more | {"limit_s": 0.0}))
+    monkeypatch.setattr(lifecycle, "Clearing", lambda *arguments, **more: Clearing(*arguments, **more | {"limit_s": 0.0}))
     stopped = daemon.exited(agent("stop"))
     assert (stopped.rc, stopped.ended != ()) == ((0, True) if can_end else (1, False))
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from quorate.core import effects as fx
-from quorate.host.services import clearing, known, left_running, survey
+from quorate.host.services import clearing, left_running, lifecycle, survey
 from tests.waiting import come, until
 
 from .conftest import AgentRig, agent
@@ -32,7 +32,7 @@ SHARED = "start) test -s helper || run helper sleep 600; run main sleep 600;; st
 @pytest.fixture(autouse=True)
 def quickly(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(survey, "PID_DIRECTORY", str(rig.root))
-    for module, name in ((clearing, "GRACE_S"), (clearing, "PATIENCE_S"), (known, "SETTLED_S"), (left_running, "POLL_S")):
+    for module, name in ((clearing, "GRACE_S"), (clearing, "PATIENCE_S"), (lifecycle, "SETTLED_S"), (left_running, "POLL_S")):
         monkeypatch.setattr(module, name, 0.1)
 
 

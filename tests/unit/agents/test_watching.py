@@ -17,7 +17,7 @@ import pytest
 from quorate.core import events as ev
 from quorate.core.effects import RunAgent
 from quorate.host.agents import AgentRunner
-from quorate.host.services import known
+from quorate.host.services import lifecycle
 from quorate.host.services.exit_status import is_crash, wait_status
 from quorate.host.services.processes import look
 from quorate.host.services.watching import KernelWatch, removed_addresses
@@ -34,7 +34,7 @@ ALONE = "case $1 in start) setsid sleep 600 & echo $! >above;; esac"
 
 @pytest.fixture(autouse=True)
 def settled_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(known, "SETTLED_S", 0.05)
+    monkeypatch.setattr(lifecycle, "SETTLED_S", 0.05)
 
 
 class Node:

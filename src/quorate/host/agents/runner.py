@@ -22,7 +22,8 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.secrets import SecretError, SecretStore, with_secrets
 from quorate.host.services.clearing import Remains, format_processes
-from quorate.host.services.known import BRINGING, ServiceDefinition, Services
+from quorate.host.services.definition import ServiceDefinition
+from quorate.host.services.lifecycle import BRINGING, Services
 from quorate.host.timers import Loop
 from quorate.model.agents import AgentError, parse_metadata
 from quorate.model.agents.programs import NoSuchAgent, is_name
@@ -321,7 +322,7 @@ class AgentRunner:
             group = self.services.begun(service, definition) if brings else ""
             may_stay = plan.may_stay and entry is not None  # without an entry, only a new process can be found again
             resident = self._residents.run(Path(plan.argv[0]), operation, environment, group, **watch) if may_stay else None
-            argv = self.services.kept(service, group, plan.argv) if brings and resident is None else list(plan.argv)
+            argv = self.services.keeper.command(service, group, plan.argv) if brings and resident is None else list(plan.argv)
             self._running[key] = resident or RunningProcess(
                 self._loop, argv, environment,
                 directory=self.settings.working_directory, stdin=plan.stdin, **watch,

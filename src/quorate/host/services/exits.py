@@ -1,0 +1,100 @@
+"""Chooses the processes of a service that the kernel watches, and reports their exits with what they mean for the service."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable
+from pathlib import Path
+
+import msgspec
+
+from quorate.core.events import ServiceNews
+from quorate.host.timers import Loop
+
+from .exit_status import is_crash
+from .processes import Process, children, line_below, look, ticks_ago
+from .watching import KernelWatch
+
+RESTLESS = 3  # harmless exits below a main process, after which only the main processes are watched
+WATCHED_MAX = 16  # main processes of a service, the oldest: each costs descriptors, of which the manager has 1024
+HEARD_WITHIN_S = 1.0  # a supervisor may fork again before this manager hears of its child's exit
+
+
+class ProcessExit(msgspec.Struct, frozen=True, kw_only=True):
+    """The exit of a watched process, after which no monitor has found the service running yet."""
+
+    heard: int  # clock ticks after boot
+    supervisors: tuple[Process, ...]  # the processes above it
+    has_crashed: bool
+
+
+class ExitWatch:
+    """Watches the services of this node. `report` is called when a process has exited, or when an address or a mount is gone."""
+
+    def __init__(self, loop: Loop, report: Callable[[ServiceNews], None]) -> None:
+        self.kernel = KernelWatch(
+            loop, self._on_exit, lambda address: report(ServiceNews(about="address", name=address)),
+            lambda place: report(ServiceNews(about="mount", name=place)),
+        )  # fmt: skip
+        self._report = report
+        self._lines: dict[str, tuple[tuple[Process, ...], ...]] = {}  # of what is watched: each process below the one before
+        self._changed: set[str] = set()  # services that have had an event since their processes were chosen
+        self._restless: Counter[str] = Counter()  # how often the exit of a process below another one meant nothing
+        self._exits: dict[str, dict[Process, ProcessExit]] = {}
+
+    def watch(self, service: str, mains: Iterable[Process], group: Path | None) -> None:
+        """Watch the main processes of a service, and the line of only children below each."""
+        oldest = sorted(mains, key=lambda main: (main.began, main.pid))[:WATCHED_MAX]
+        is_restless = self._restless[service] >= RESTLESS  # a script that starts one program after the other
+        self._lines[service] = tuple((main,) if is_restless else line_below(main) for main in oldest)
+        self.kernel.watch(service, dict.fromkeys(process for line in self._lines[service] for process in line), group)
+
+    def is_current(self, service: str) -> bool:
+        """Return whether a service is watched, and has had no event since its processes were chosen."""
+        return service not in self._changed and self.kernel.watches(service)
+
+    def has_exit_within(self, service: str, seconds: float) -> bool:
+        return any(exit.heard > ticks_ago(seconds) + 1 for exit in self._exits.get(service, {}).values())
+
+    def is_recovering(self, service: str) -> bool:
+        """Return whether a supervisor of the service has forked a new child since a watched process below it exited."""
+        watched = {process.pid for line in self._lines.get(service, ()) for process in line}
+        slack = ticks_ago(0) - ticks_ago(HEARD_WITHIN_S)
+        return any(
+            child not in watched and (found := look(child)) is not None and found[0].began >= exit.heard - slack
+            for exit in self._exits.get(service, {}).values()
+            for supervisor in exit.supervisors
+            if supervisor.lives()
+            for child in children(supervisor.pid)
+        )
+
+    def supervisors_of_crashed(self, service: str) -> list[Process]:
+        """Return the processes below which one has crashed."""
+        return [process for exit in self._exits.get(service, {}).values() if exit.has_crashed for process in exit.supervisors]
+
+    def clear_exits(self, service: str) -> None:
+        self._exits.pop(service, None)
+
+    def on_survived(self, service: str) -> None:
+        """Note that a service runs in spite of its events."""
+        if service in self._changed and any(line[0].lives() for line in self._lines.get(service, ())):
+            self._restless[service] += 1
+        self._changed.discard(service)
+
+    def forget(self, service: str) -> None:
+        for table in (self._lines, self._restless, self._exits):
+            table.pop(service, None)
+        self._changed.discard(service)
+        self.kernel.forget(service)
+
+    def _on_exit(self, service: str, process: Process | None, status: int | None) -> None:
+        has_crashed = is_crash(status)
+        was_stopped = status is not None and not has_crashed
+        above = [line[: line.index(process)] for line in self._lines.get(service, ()) if process in line] if process else []
+        self._changed.add(service)
+        supervisors = tuple(process for line in above for process in line if process.lives())
+        if process is not None:
+            exit = ProcessExit(heard=ticks_ago(0), supervisors=supervisors, has_crashed=has_crashed)
+            self._exits.setdefault(service, {})[process] = exit
+        news = ServiceNews(about="service", name=service, is_supervised=bool(supervisors), has_crashed=has_crashed, was_stopped=was_stopped)
+        self._report(news)

@@ -1,0 +1,42 @@
+"""The copy of `keeper_program` in the run directory, which an upgrade of the package does not replace under this manager."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Sequence
+from pathlib import Path
+
+from quorate import directories
+from quorate.host import run_reserve
+from quorate.model import python
+
+from . import keeper_program
+from .records import Records
+
+_SOURCE = Path(keeper_program.__file__).read_bytes()  # early: an upgrade may replace or remove the file before the next manager begins
+
+
+class KeeperCopy:
+    """Installs the keeper at `path`, and builds the command lines that run it."""
+
+    def __init__(self, path: Path, records: Records) -> None:
+        self.path = path
+        self._records = records
+
+    def install(self) -> None:
+        """Write the copy, and make the directory for its records. Raises OSError; agents then run without a keeper."""
+        try:
+            directories.own(self._records.directory, 0o700)
+            run_reserve.write(self.path, _SOURCE, 0o600)
+        except OSError:
+            with contextlib.suppress(OSError):
+                self.path.unlink()  # a former one may be of another release
+            raise
+
+    def command(self, service: str, group: str, argv: Sequence[str]) -> list[str]:
+        """Return the command line that runs an agent with a keeper, or the agent's own if there can be none."""
+        file = self._records.file(service)
+        command = python.file(str(self.path), group, str(file or ""), *argv)
+        can_run = file is not None and self.path.exists() and os.access(command[0], os.X_OK)  # an upgrade of Python may be under way
+        return command if can_run else list(argv)

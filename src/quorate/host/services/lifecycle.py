@@ -1,0 +1,210 @@
+"""Follows the services of this node through their actions: what a start, a monitor, a probe and a stop mean for their processes.
+
+The keeper reports the main processes after a start (`keeper_program`), `known` holds them, `exits` watches them, and `clearing` kills what
+a stop leaves. Nothing here fails: a service whose processes are not known is run as well.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Iterable
+from functools import partial
+from pathlib import Path
+
+from quorate.core.events import ServiceNews
+from quorate.core.leftovers import ServiceProcess, service_pids
+from quorate.host.timers import Loop
+
+from . import keeper_program
+from .clearing import Clearing, Remains
+from .definition import ServiceDefinition
+from .exits import ExitWatch
+from .groups import Groups, NoGroups, place_of
+from .keeper_copy import KeeperCopy
+from .known import KnownProcesses
+from .processes import Process, children, look, topmost
+from .records import KeeperRecord, Records
+from .survey import Survey, survey
+from .usage import ServicePlace
+
+BRINGING = frozenset({"start", "promote", "demote", "reload", "reload-agent", "migrate_from"})  # may begin or replace processes
+SETTLED_S = 3.0  # after a start: some agents end before their daemon has forked
+
+
+class Services:
+    """The services that run on this node. `report` is called when one may have stopped."""
+
+    def __init__(self, loop: Loop, run_directory: Path, report: Callable[[ServiceNews], None]) -> None:
+        self._loop = loop
+        self._records = Records(run_directory / "services")
+        self.groups = Groups(run_directory)
+        self.keeper = KeeperCopy(run_directory / "keeper.py", self._records)
+        self._known = KnownProcesses(loop, self.groups, self._records, run_directory / "left-running.json")
+        self.left = self._known.left
+        self._exits = ExitWatch(loop, report)
+        self._kernel = self._exits.kernel
+        self._settling: set[str] = set()  # started a moment ago
+        self._unconfirmed: set[str] = set()  # services of which a main process exited while they settled
+        self._interrupted: dict[str, list[Process]] = {}  # what an action had started when it was killed
+        self.mounts: dict[str, tuple[str, ...]] = {}  # of services that run here
+        self._units: dict[str, str] = {}  # control groups of services that systemd runs
+
+    def prepare(self) -> None:
+        """Install the keeper, and watch the services that an earlier manager of this boot has started."""
+        self.groups.prepare()
+        try:
+            self.keeper.install()
+        except OSError as error:
+            self.groups.why_not = f"{self.keeper.path} cannot be written: {error.strerror}"
+        self._kernel.begin()
+        self._known.load()
+        for service in self._known.services():
+            self._watch(service)
+        self.left.load()
+
+    def close(self) -> None:
+        self.left.close()
+        self._kernel.close()
+        self.groups.close()
+
+    # ---- before and after an action --------------------------------------------------------------------------------------
+
+    def begun(self, service: str, definition: ServiceDefinition) -> str:
+        """Prepare for an action of BRINGING. Return the control group that its agent enters, "" where there can be none."""
+        self._known.on_action(service, definition.checksum)
+        return str(self.groups.make(service) or "")
+
+    def on_killing(self, service: str, keeper: int) -> None:
+        """Note the descendants of a keeper that is about to be killed. It cannot record them any more, and those that `su` has put into a
+        login session are not in the service's group."""
+        started = (found[0] for pid in keeper_program.descendants(children(keeper)) if (found := look(pid)) is not None)
+        self._interrupted.setdefault(service, []).extend(started)
+
+    def acted(self, service: str, operation: str, killed: int = 0) -> int:
+        """An action of BRINGING is over. `killed`: its process group, if that was killed. Returns the number of the error for which the
+        agent could not be executed, or 0."""
+        record = self._records.read(service) or KeeperRecord()
+        is_start, started = operation == "start", self._interrupted.pop(service, ())
+        new = record.first or topmost(survey(self.groups, service, started, with_group=is_start), killed)
+        alive = self._known.living_mains(service)  # at a start: of one that no stop has followed
+        self._known.set_mains(service, tuple(dict.fromkeys((*alive, *new))) if new or is_start else self._known.mains(service))
+        if is_start:
+            self._exits.clear_exits(service)
+        if is_start and not record.error:
+            self._settling.add(service)
+            self._loop.call_later(SETTLED_S, self._on_settled, service, self._known.mains(service))
+        return record.error
+
+    def answered(self, service: str, took_s: float = 0.0) -> None:
+        """A monitor that took `took_s` says that the service runs, maybe by another process than before."""
+        if self._exits.has_exit_within(service, took_s):
+            return  # the monitor may have checked before that exit
+        self._exits.clear_exits(service)
+        if service in self._settling or (service not in self._unconfirmed and self._exits.is_current(service)):
+            return
+        self._exits.on_survived(service)
+        former, alive = self._known.mains(service), self._known.living_mains(service)
+        if found := tuple(dict.fromkeys((*alive, *topmost(self.groups.processes(service))))):
+            if service not in self._unconfirmed and {process.key for process in found} == {process.key for process in alive}:
+                found = former  # a main process may have been replaced from outside, so the others may be only helpers
+            self._unconfirmed.discard(service)
+            if found != former:
+                self._known.set_mains(service, found)
+            self._watch(service)
+
+    def stops(self, service: str) -> None:
+        """Stop watching a service whose agent is told to stop it: what exits now is no news."""
+        self._kernel.forget(service)
+        self._known.on_stop(service)
+
+    def stopped(self, service: str, definition: ServiceDefinition, limit_s: float, then: Callable[[Remains], None]) -> None:
+        """Kill what is left of a service whose agent says that it is stopped. Call `then` when that is gone, or after `limit_s`."""
+
+        def on_cleared(remains: Remains) -> None:
+            if not remains.surviving:
+                self._forget(service)
+            self.left.record(service, remains.left)
+            then(remains)
+
+        Clearing(
+            self._loop.call_later, partial(self._known.survey, service), partial(self._describe, service),
+            own_programs=definition.programs, worker_programs=self._known.died_before_stop(service), limit_s=limit_s, then=on_cleared,
+        ).poll()  # fmt: skip
+
+    def probed_as_stopped(self, service: str, definition: ServiceDefinition) -> tuple[Process, ...]:
+        """Return the processes that contradict a probe which found the service stopped. Nothing is killed: it may be unmanaged.
+
+        If there are none, no stop will follow, so all that lives counts as left running. So does what was started by another definition."""
+        living = self._known.survey(service)
+        if living and self._known.may_be_of(service, definition.checksum):
+            if own := service_pids(self._describe(service, living), definition.programs):
+                return tuple(living[pid].process for pid in sorted(own))
+        if living or service in self._known.services():
+            self._forget(service)
+            self.left.record(service, (entry.process for entry in living.values()))
+        return ()
+
+    def runs_in(self, service: str, group: str) -> None:
+        """Note the control group of a service that systemd runs. `group`: of its unit, as systemd names it; "": it runs no more."""
+        self._units.pop(service, None)
+        if group:
+            with contextlib.suppress(NoGroups):
+                self._units[service] = str(place_of(group))
+
+    # ---- questions -------------------------------------------------------------------------------------------------------
+
+    def first(self, service: str) -> tuple[int, ...]:
+        """Return the PIDs of a service's main processes that live."""
+        return tuple(process.pid for process in self._known.living_mains(service))
+
+    def watches(self, service: str) -> bool:
+        """Return whether the exit of a service is noticed at once."""
+        return self._kernel.watches(service)
+
+    def hears(self, service: str, values: Iterable[str]) -> bool:
+        """Return whether the kernel reports its failure: by its processes, or by an address or a mount among its parameters' values."""
+        given = tuple(values)
+        if mounts := tuple(value for value in given if value.startswith("/") and self._kernel.has(value)):
+            self.mounts[service] = mounts
+        return bool(mounts) or service in self._settling or self._kernel.watches(service) or any(map(self._kernel.has, given))
+
+    def is_recovering(self, service: str) -> bool:
+        return self._exits.is_recovering(service)
+
+    def has_unit(self, service: str) -> bool:
+        return service in self._units
+
+    def places(self) -> dict[str, ServicePlace]:
+        """Return where the services run of which this node knows processes or a group."""
+        places = {
+            name: ServicePlace(group=str(self.groups.of(name) or ""), first=tuple(main.pid for main in self._known.mains(name)))
+            for name in self._known.services()
+        }
+        return places | {name: ServicePlace(group=group) for name, group in self._units.items()}
+
+    # ---- private ---------------------------------------------------------------------------------------------------------
+
+    def _on_settled(self, service: str, mains: tuple[Process, ...]) -> None:
+        """Add the processes that were forked since the service's start, if it is still the same start."""
+        self._settling.discard(service)
+        if service not in self._known.services() or self._known.mains(service) != mains:
+            return
+        if all(main.lives() for main in mains):
+            self._known.set_mains(service, tuple(dict.fromkeys((*mains, *topmost(self.groups.processes(service))))))
+        else:
+            self._unconfirmed.add(service)
+        self._watch(service)
+
+    def _watch(self, service: str) -> None:
+        self._exits.watch(service, self._known.mains(service), self.groups.of(service))
+        self._known.note_ancestors(service)
+
+    def _describe(self, service: str, living: Survey) -> list[ServiceProcess]:
+        return self._known.describe(service, living, self._exits.supervisors_of_crashed(service), self._kernel.has)
+
+    def _forget(self, service: str) -> None:
+        self.mounts.pop(service, None)
+        self._unconfirmed.discard(service)
+        self._known.forget(service)
+        self._exits.forget(service)
+        self.groups.remove(service)

@@ -1,0 +1,70 @@
+"""Stores the main processes of each service in the run directory, so that the next manager of this boot knows them.
+
+The keeper writes a service's record at the end of an action, and the manager completes it. A record that cannot be written or read is no
+failure: the service's processes are then found by its control group.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from pathlib import Path
+
+import msgspec
+
+from quorate import atomic_file
+from quorate.host import run_reserve
+
+from .processes import Process
+
+_NAME_BYTES_MAX = 250  # leaves room for the prefix of an unfinished file
+
+
+class KeeperRecord(msgspec.Struct, frozen=True):
+    """The main processes of a service. The keeper writes `first` or `error`, and the manager adds the rest."""
+
+    first: tuple[Process, ...] = ()
+    error: int = 0  # the errno for which the agent could not be executed
+    sessions: dict[int, int] = {}  # of the main processes, by PID
+    definition: int = 0  # `ServiceDefinition.checksum`; 0 if it is not known
+
+
+_DECODER = msgspec.json.Decoder(KeeperRecord)
+
+
+class Records:
+    """The directory with a record for each service."""
+
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
+
+    def file(self, service: str) -> Path | None:
+        """Return the path of a service's record, or None if its name cannot be that of a file."""
+        return None if "/" in service or len(os.fsencode(service)) > _NAME_BYTES_MAX else self.directory / service
+
+    def load(self) -> dict[str, KeeperRecord]:
+        """Return the records that an earlier manager has left, by service. Remove the files that it has not finished."""
+        records = {}
+        for file in self.directory.glob("*"):
+            if atomic_file.is_unfinished(file.name):
+                with contextlib.suppress(OSError):
+                    file.unlink()
+            elif (record := self.read(file.name)) is not None:
+                records[file.name] = record
+        return records
+
+    def read(self, service: str) -> KeeperRecord | None:
+        if (file := self.file(service)) is not None:
+            with contextlib.suppress(OSError, msgspec.MsgspecError):
+                return _DECODER.decode(file.read_bytes())
+        return None
+
+    def write(self, service: str, record: KeeperRecord) -> None:
+        if (file := self.file(service)) is not None:
+            with contextlib.suppress(OSError):
+                run_reserve.write(file, msgspec.json.encode(record), 0o600, recycles=True)
+
+    def remove(self, service: str) -> None:
+        if (file := self.file(service)) is not None:
+            with contextlib.suppress(OSError):
+                file.unlink()
