@@ -34,6 +34,7 @@ class Far:
         self.agents: dict[str, fx.RunAgent] = {}
         self.begun: list[str] = []
         self.facts = b""
+        self.timers: dict[str, int] = {}
         self.told: list[str] = []  # parameter "p" of what was begun
         self.start(boot_id, run)
 
@@ -51,6 +52,8 @@ class Far:
                     self.agents[out.key] = out
                     self.begun.append(f"{out.resource} {out.operation}")
                     self.told.append(out.parameters.get("p", ""))
+                case fx.SetTimer(name=name, at=at):
+                    self.timers[name] = at
                 case fx.SaveFacts(data=data):
                     self.facts = data
                 case fx.KillAgent(key=key):
@@ -60,6 +63,11 @@ class Far:
                     self.do(self.node.handle(ev.MetadataLoaded(agent=agent, xml=None, error="none"), self.now))
                 case _:
                     pass
+
+    def fire_next_timer(self) -> None:
+        name = min(self.timers, key=self.timers.__getitem__)
+        self.now = max(self.now, self.timers.pop(name))
+        self.do(self.node.handle(ev.TimerFired(name=name), self.now))
 
     def exits(self, rc: int = 0) -> None:
         """The oldest agent."""

@@ -57,6 +57,8 @@ class RemoteNode:
         self._executor = Executor(name, lambda resource: STOP_MS, predict_recovery=read_recovery, is_remote=True)
         self._token = 0  # the highest of any session
         self._owed: dict[str, entries.ActionResult] = {}  # by transition key: what no log is known to have
+        # Unacknowledged results with an event, by the form in which a host of an earlier release acknowledges them: without it.
+        self._with_event: dict[entries.ActionResult, entries.ActionResult] = {}
         self._activity_seen = 0
 
     @property
@@ -112,7 +114,8 @@ class RemoteNode:
                 return self._carried(self._executor.handle(_committed(self._own(entry)), Moment(now)))
             case remote.Allowed():
                 return self._allow(message, now)
-            case remote.Recorded(entry=result):
+            case remote.Recorded(entry=recorded):
+                result = self._with_event.pop(_without_event(recorded), recorded)
                 if self._owed.get(result.key) == result:
                     del self._owed[result.key]
                 return self._carried(self._executor.handle(ev.Applied(entry=result, view_index=0, mine=True), Moment(now)))
@@ -158,6 +161,8 @@ class RemoteNode:
             assert isinstance(result, entries.ActionResult)
             self._owed.pop(result.key, None)  # a monitor that tells something newer
             self._owed[result.key] = result
+            if result.event:
+                self._with_event[_without_event(result)] = result
             if self.host:
                 out.append(Say(remote.ActionOutcome(entry=result)))
         if self._executor.activity_changes != self._activity_seen:
@@ -165,6 +170,10 @@ class RemoteNode:
             facts = _Facts(self._here.boot_id, self._executor.activities())
             out.append(fx.SaveFacts(data=msgspec.msgpack.encode(facts)))
         return out
+
+
+def _without_event(result: entries.ActionResult) -> entries.ActionResult:
+    return msgspec.structs.replace(result, event=msgspec.UNSET)
 
 
 def _committed(entry: remote.Given) -> ev.Committed:
