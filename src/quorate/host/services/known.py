@@ -14,7 +14,7 @@ from quorate.host.timers import Loop
 from .groups import Groups
 from .left_running import LeftRunning
 from .processes import Process, read_stat
-from .records import KeeperRecord, Records
+from .records import FORMAT, KeeperRecord, Records
 from .survey import Survey, pids_in_pid_files, root_of, serves_fuse, survey
 
 
@@ -34,6 +34,8 @@ class KnownProcesses:
         """Take over the main processes that an earlier manager knew."""
         for service, record in self._records.load().items():
             self._mains[service], self._sessions[service], self._definitions[service] = record.first, record.sessions, record.definition
+            if record.format < FORMAT:
+                self.set_mains(service, record.first)  # adds the sessions while they can be read
 
     def services(self) -> Collection[str]:
         return self._mains.keys()
@@ -72,7 +74,7 @@ class KnownProcesses:
         self._mains[service] = mains
         former = self._sessions.get(service, {})
         self._sessions[service] = sessions = {main.pid: _session_of(main) or former.get(main.pid, 0) for main in mains}
-        self._records.write(service, KeeperRecord(mains, sessions=sessions, definition=self._definitions.get(service, 0)))
+        self._records.write(service, KeeperRecord(mains, sessions=sessions, definition=self._definitions.get(service, 0), format=FORMAT))
 
     def note_ancestors(self, service: str) -> None:
         self._roots[service] = _roots_of(self.survey(service))

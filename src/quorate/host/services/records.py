@@ -17,6 +17,7 @@ from quorate.host import run_reserve
 
 from .processes import Process
 
+FORMAT = 2  # docs/upgrade.md, "What is stored"
 _NAME_BYTES_MAX = 250  # leaves room for the prefix of an unfinished file
 
 
@@ -27,6 +28,7 @@ class KeeperRecord(msgspec.Struct, frozen=True):
     error: int = 0  # the errno for which the agent could not be executed
     sessions: dict[int, int] = {}  # of the main processes, by PID
     definition: int = 0  # `ServiceDefinition.checksum`; 0 if it is not known
+    format: int = 1  # Format 1 has only `first` and `error`. The keeper writes it, too.
 
 
 _DECODER = msgspec.json.Decoder(KeeperRecord)
@@ -54,9 +56,11 @@ class Records:
         return records
 
     def read(self, service: str) -> KeeperRecord | None:
+        """Return a service's record, or None if it is missing, damaged or of a later format."""
         if (file := self.file(service)) is not None:
             with contextlib.suppress(OSError, msgspec.MsgspecError):
-                return _DECODER.decode(file.read_bytes())
+                record = _DECODER.decode(file.read_bytes())
+                return record if record.format <= FORMAT else None
         return None
 
     def write(self, service: str, record: KeeperRecord) -> None:

@@ -1,0 +1,47 @@
+"""The records of services that another release has left in the run directory, as the manager finds them after `quorate reload`."""
+
+from __future__ import annotations
+
+import os
+import signal
+from pathlib import Path
+
+import msgspec
+
+from quorate.host.services.processes import Process, look, read_stat
+from quorate.host.services.records import FORMAT, KeeperRecord, Records
+from tests.waiting import come
+
+from .conftest import AgentRig, agent
+from .test_watching import ALONE, Node, on_node
+
+# f90bde2e has written this after the start of a service. b1b848a and 8512d10f write no records.
+FORMAT_1 = b'{"first":[[9499,4468631,"/usr/bin/sleep"]],"error":0}'
+
+
+def test_a_record_of_format_1_is_read_whole(tmp_path: Path) -> None:
+    (tmp_path / "r").write_bytes(FORMAT_1)
+    assert Records(tmp_path).load() == {"r": KeeperRecord((Process(9499, 4468631, "/usr/bin/sleep"),), format=1)}
+
+
+def test_a_record_of_a_later_format_is_not_used(tmp_path: Path) -> None:
+    (tmp_path / "r").write_bytes(msgspec.json.encode(msgspec.json.decode(FORMAT_1) | {"format": FORMAT + 1}))
+    assert Records(tmp_path).load() == {}
+
+
+def test_a_service_with_a_record_of_format_1_is_watched_and_gets_its_session(rig: AgentRig) -> None:
+    """A stop finds the workers of a crashed main process by its session, which can only be read while that lives."""
+    rig.ocf(ALONE)
+    assert rig.exited(agent("start")).rc == 0
+    pid = int((rig.root / "above").read_text())
+    records = Records(rig.settings.run_directory / "services")
+
+    async def act(node: Node) -> None:
+        assert node.runner.services.watches("r")
+        record = records.read("r")
+        assert (record.format, record.sessions, record.definition) == (FORMAT, {pid: read_stat(pid).session}, 0)
+        os.kill(pid, signal.SIGKILL)
+        await come(lambda: node.news)
+
+    records.file("r").write_bytes(FORMAT_1.replace(b"9499,4468631", b"%d,%d" % look(pid)[0].key))
+    on_node(rig, act)
