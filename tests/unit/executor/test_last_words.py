@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import itertools
+
 import msgspec
 import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.model.agents import ADDED_ROOM, LOG_LINES_MAX, REASON_ROOM, for_log, in_full
+from quorate.model.agents import ADDED_ROOM, LOG_LINES_MAX, REASON_ROOM, for_log, in_full, shortened
 from quorate.model.fencing.devices import last_words, too_late
 from quorate.model.words import in_words
 from tests.rig import all_of, only
@@ -136,3 +138,45 @@ def test_what_the_agent_calls_an_error_comes_first() -> None:
 def test_what_comes_too_late_names_the_option_that_gives_more_time() -> None:
     assert in_words(too_late("reboot", 60_000, IPMILAN)) == "timed out after 60 s; pcmk_reboot_timeout makes it longer"
     assert in_words(too_late("off", 1_500, "no route")) == "timed out after 1.5 s: no route; pcmk_off_timeout makes it longer"
+
+
+BANNER = "Example Server 4.4.3\nCopyright 2004-2022 its authors.\nAll rights reserved.\n" + "Reading /etc/example/error.conf\n" * 2
+ADVICE = "".join(f"\nIf you think that this is a bug, read page {page} of the manual first." for page in range(4)) + "\nexiting."
+
+
+@pytest.mark.parametrize(
+    "cause",
+    [
+        "Can't open lease database /var/lib/dhcp/dhcpd.leases: No such file or directory",
+        "/etc/example.conf line 12: semicolon expected.",
+        "bind to 0.0.0.0:80: Address already in use",
+        "java.io.IOException: the journal is too old",
+        "/srv/data/pid: Permission denied",
+    ],
+)
+@pytest.mark.parametrize("own", ["", "r" * 60])
+@pytest.mark.parametrize("is_joined", [True, False], ids=["by ocf_run", "line by line"])
+def test_an_error_between_a_banner_and_advice_is_kept(cause: str, own: str, is_joined: bool) -> None:
+    output = BANNER + cause + ADVICE
+    errors = "ERROR: " + " ".join(output.split()) if is_joined else output
+    reason = result(ExecutorRig().done(request("start"), 1, errors=errors, reason=own)).reason
+    assert cause in reason and len(reason) <= REASON_ROOM
+
+
+def test_an_error_in_the_middle_does_not_displace_those_at_the_ends() -> None:
+    filler = "and so on " * 30
+    reason = in_full("", None, f"start failed: {filler}Cannot read /etc/key {filler}FATAL: no password")
+    assert reason.startswith("start failed") and "Cannot read /etc/key" in reason and reason.endswith("FATAL: no password")
+
+
+def test_the_log_and_a_long_reason_of_the_agent_keep_the_error_too() -> None:
+    line = "banner " * 200 + "Cannot read /etc/key " + "advice " * 200
+    assert "Cannot read /etc/key" in for_log(line)[0]
+    assert "Cannot read /etc/key" in result(ExecutorRig().done(request("start"), 1, reason=line)).reason
+
+
+@pytest.mark.parametrize("room", [80, 81, 200])
+def test_an_excerpt_fits_its_room_wherever_the_error_stands(room: int) -> None:
+    for before, after, ends in itertools.product(range(0, 300, 7), range(0, 300, 11), ("", "error ")):
+        excerpt = shortened(f"{ends}{'x' * before} denied {'y' * after} {ends}", room)
+        assert len(excerpt) <= room and "denied" in excerpt, (before, after, ends)

@@ -13,7 +13,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.events import AgentExited
-from quorate.model.agents import AgentError, in_full, parse_metadata
+from quorate.model.agents import AgentError, in_full, parse_metadata, shortened
 from quorate.model.cib.digests import restart_digest
 from quorate.model.cib.status import (
     COMPLETE,
@@ -205,7 +205,7 @@ def action_result(ended: EndedAction, facts: ParameterFacts | None) -> ActionRes
         rc=rc,
         status=status,
         call_id=ended.call_id,
-        reason=text[:REASON_CHARACTERS_MAX],
+        reason=shortened(text, REASON_CHARACTERS_MAX),
         output=ended.output[:OUTPUT_CHARACTERS_MAX],
         started_at=ended.started_at,
         changed_at=ended.changed_at,

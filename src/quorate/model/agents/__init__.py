@@ -245,6 +245,14 @@ _ERRORS = ("CRIT", "CRITICAL", "ERROR")
 _HEADING = lazy_pattern(r"^(?:\S.*:\d+: \w*Warning: |Traceback \(most recent call last\):)")
 # Written at every run: the cluster gives a fence agent options that it does not know (`nodeid`). And the last line of its usage.
 _NOISE = ("Parse error: Ignoring unknown option ", "Please use '-h' for usage")
+# The words by which programs and strerror(3) report an error. They do not count within a path or an option, such as `error.log`.
+_ERROR_WORDS = lazy_pattern(
+    r"(?i)(?<![\w/.=-])(?:can't|cannot|can not|could not|couldn't|unable to|failed|failure|fatal|panic|emerg|errors?"
+    r"|[\w.]+(?:error|exception):|denied|refused|invalid|illegal|unknown|unexpected|expecting|missing|corrupt(?:ed)?|no such"
+    r"|no space|no route|out of memory|too many|timed out|unreachable"
+    r"|not (?:found|permitted|supported)|does not exist|already in use|read-only file|line \d+:)(?![\w/=-]|\.\w)"
+)
+_CONTEXT = 40  # characters around those words that say what they are about
 
 
 def lines(errors: str) -> list[str]:
@@ -301,10 +309,23 @@ def in_full(reason: Said, code: int | None, errors: str) -> Said:
     added = ""
     for found in causes(errors):
         room -= len(f"{added}; ") if added else 0
-        added = _last([line for line in found if line not in before], room, may_cut=not added)
+        added = _most_telling([line for line in found if line not in before], room, may_cut=not added)
         parts += [added] if added else []
     words = [part for part in parts if isinstance(part, str)]
     return "; ".join(words) if len(words) == len(parts) else parts[0] if len(parts) == 1 else say("reasons.several", reasons=tuple(parts))
+
+
+def _most_telling(said: Sequence[str], room: int, *, may_cut: bool) -> str:
+    """Return the last lines that fit. If that leaves out lines with an error, they take the place of the others: many programs print a
+    banner before the error, and advice after it."""
+    last = _last(said, room, may_cut=may_cut)
+    errors = [line for line in said if _ERROR_WORDS.search(line)]
+    if len(said) < 2 or all(line in last for line in errors):
+        return last
+    text = "; ".join(errors)
+    if len(text) > room:
+        return shortened(text, room) if may_cut else _last(errors, room, may_cut=False)
+    return f"{text}; {said[-1]}" if said[-1] not in errors and len(f"{text}; {said[-1]}") <= room else text
 
 
 def _last(said: Sequence[str], room: int, *, may_cut: bool) -> str:
@@ -319,8 +340,33 @@ def _last(said: Sequence[str], room: int, *, may_cut: bool) -> str:
 
 
 def shortened(text: str, room: int) -> str:
-    """The text cut to `room` characters. Its middle goes: what failed stands at the beginning of a message, why at its end."""
+    """The text cut to `room` characters. As a rule its middle goes: what failed stands at the beginning of a message, why at its end.
+
+    But `ocf_run` joins all that a program printed into one line. If an error stands in the middle, that part is kept, and the beginning and
+    the end only if they report an error too."""
     if len(text) <= room:
         return text
     kept = room - len(_CUT)
-    return text[: kept - kept // 2] + _CUT + text[-(kept // 2) :]
+    head, tail = kept - kept // 2, kept // 2
+    starts = [match.start() for match in _ERROR_WORDS.finditer(text)]
+    middle = [start for start in starts if head - min(_CONTEXT, head // 2) < start < len(text) - tail]
+    if not middle or room < 2 * _CONTEXT:
+        return text[:head] + _CUT + text[-tail:]
+    return _excerpt(text, room, middle[0], has_head=starts[0] < middle[0], has_tail=starts[-1] > middle[-1])
+
+
+def _excerpt(text: str, room: int, error_at: int, *, has_head: bool, has_tail: bool) -> str:
+    """Return the part of a text around an error, and a quarter of the room each for its beginning and its end if they are wanted."""
+    side = room // 4
+    head, tail = text[:side] if has_head else "", text[-side:] if has_tail else ""
+    length = room - len(head) - len(tail) - 2 * len(_CUT)
+    start = max(0, error_at - min(_CONTEXT, length // 3))
+    if text[error_at].isupper() and text[error_at + 1].islower():  # A sentence begins here.
+        start = error_at
+    elif start:
+        start = text.find(" ", start, error_at) + 1 or start
+    start = min(start, len(text) - len(tail) - length)
+    end = start + length
+    before = text[:start] if start <= len(head) + len(_CUT) else (head + _CUT).lstrip()
+    after = text[end:] if len(text) - end <= len(tail) + len(_CUT) else (_CUT + tail).rstrip()
+    return before + text[start:end] + after
