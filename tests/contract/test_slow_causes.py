@@ -125,6 +125,41 @@ def test_a_server_that_is_stopped(tmp_path: Path) -> None:
             says(process.pid, "stopped", "curl (PID", f"PID {serving.pid}", "SIGSTOP")
 
 
+THREADED_SERVER = """
+import ctypes, os, socket, subprocess, sys, threading
+listener = socket.socket(socket.AF_UNIX)
+listener.bind(sys.argv[1])
+listener.listen()
+def serve():
+    client, _ = listener.accept()
+    upstream = socket.create_connection(("127.0.0.1", int(sys.argv[2])))
+    open(sys.argv[1] + ".asked", "w").close()
+    {worker}
+threading.Thread(target=serve).start()
+{main}
+"""
+
+
+@pytest.mark.parametrize(
+    ("main", "worker"),
+    [
+        ("ctypes.CDLL(None).sleep(2**31 - 1)", "upstream.recv(1)"),  # as nslcd does
+        ("ctypes.CDLL(None).sleep(600)", "threading.Event().wait()"),
+        ("subprocess.run(['sleep', '600'])", "upstream.recv(1)"),
+    ],
+    ids=["sleeps", "sleeps beside a deadlock", "waits for a child"],
+)
+def test_the_idle_main_thread_of_a_server_is_not_blamed(tmp_path: Path, main: str, worker: str) -> None:
+    (tmp_path / "server.py").write_text(THREADED_SERVER.format(main=main, worker=worker))
+    with server(answers=False) as port, operation(f"exec {PYTHON} -IS {tmp_path}/server.py {tmp_path}/s {port}") as serving:
+        until(lambda: "nanosleep" in _stacks(serving.pid))
+        with operation(f"curl -s --unix-socket {tmp_path}/s http://x/") as process:
+            until(lambda: (tmp_path / "s.asked").exists() and "sys_poll" in _stacks(process.pid))
+            assert says(process.pid, "no-answer", "curl (PID").endswith(f"(PID {serving.pid})")
+            os.kill(serving.pid, signal.SIGSTOP)
+            says(process.pid, "stopped", f"PID {serving.pid}")
+
+
 def test_a_pipe_from_a_process_that_is_stopped() -> None:
     with operation("sleep 62 | cat") as process:
         until(lambda: does(process.pid, "cat") and does(process.pid, "sleep"))

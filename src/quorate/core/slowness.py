@@ -55,10 +55,25 @@ def cause(look: WaitSample) -> WaitCause | None:
     return _Judge(look).operation()
 
 
+def _without_idle_wait(process: ProcessSample) -> ProcessSample:
+    """Return the process without a wait that may be that of an idle thread, so that a sentence ends before it.
+
+    Nothing says which thread of a server has the request. Its main thread may sleep for ever, or wait for a child, a terminal or a control
+    connection, while a worker hangs. A wait for a disk, a file system or a lock is never idle, and is kept."""
+    is_server = process.part != "operation"
+    if process.active_threads or (is_server and process.threads > 1):
+        process = msgspec.structs.replace(process, sleeps_s=0)
+    if process.active_threads and is_server:
+        listening = tuple(socket for socket in process.sockets if socket.state == "listening")
+        call = "" if process.call in (*_WAITS, "read") else process.call
+        process = msgspec.structs.replace(process, sockets=listening, ends=(), call=call)
+    return process
+
+
 class _Judge:
     def __init__(self, look: WaitSample) -> None:
-        self._look = look
-        self._known = {each.pid: each for each in look.processes}
+        self._look = msgspec.structs.replace(look, processes=tuple(map(_without_idle_wait, look.processes)))
+        self._known = {each.pid: each for each in self._look.processes}
         self._judged: dict[int, WaitCause | None] = {}
 
     def operation(self) -> WaitCause | None:
@@ -124,7 +139,7 @@ class _Judge:
             holders = tuple(_named(each) for each in process.holders)
             return WaitCause.of("lock" if holders else "lock-of-unknown", process, process.file, file=process.file, holders=holders)
         if process.sleeps_s >= self._look.window_ms / 1000:
-            return WaitCause.of("sleeps", process, time=f"{process.sleeps_s:g}s")
+            return WaitCause.of("sleeps", process, time=f"{process.sleeps_s:.10g}s")
         return _asleep(process) or alone(process)
 
     def _awaited(self, process: ProcessSample) -> Iterator[ProcessSample]:
@@ -136,7 +151,10 @@ class _Judge:
     def _served(self, process: ProcessSample, depth: int) -> WaitCause | None:
         """The cause if a process waits to be served by another process of this machine, or by another machine."""
         servers = [self._known[end] for socket in _conversations(process) for end in socket.ends if end in self._known]
-        behind = _only([found for each in servers if (found := self._follow(each, depth)) is not None])
+        causes = [found for each in servers if (found := self._follow(each, depth)) is not None]
+        if len(causes) < len(servers):  # The one that sleeps may be the idle parent of workers that share its socket.
+            causes = [found for found in causes if found.code != "sleeps"]
+        behind = _only(causes)
         answer = _network_cause(process, servers)
         return answer if behind is None or answer is None else behind.behind(answer)
 

@@ -120,3 +120,33 @@ def test_a_process_of_which_not_all_moments_are_known() -> None:
 )
 def test_no_cause_is_named_without_evidence(seen: WaitSample) -> None:
     assert cause(seen) is None
+
+
+SERVER = changed(SLEEP, pid=9, parent=8, name="nslcd", part="other")
+CLIENT_WAITS = "psql (PID 2) waited for an answer from nslcd (PID 9)"
+
+
+@pytest.mark.parametrize(
+    ("server", "rest"),
+    [
+        (SERVER, "; nslcd (PID 9) slept, by its own wish for 60s"),
+        (changed(SERVER, threads=6, active_threads=5), ""),
+        (changed(SERVER, threads=6), ""),
+        (changed(SERVER, threads=6, active_threads=1, sleeps_s=0, call="poll", sockets=CURL.sockets), ""),
+        (changed(SERVER, threads=6, active_threads=1, sleeps_s=0, call="read", file="/dev/pts/1"), ""),
+        (changed(SERVER, threads=6, sleeps_s=0, sockets=CURL.sockets), "; nslcd (PID 9) waited for an answer from 10.0.0.9:80"),
+        (changed(SERVER, threads=6, active_threads=5, is_lock=True, file="/a"), "; nslcd (PID 9) waited for a lock on /a"),
+    ],
+)
+def test_a_wait_that_may_be_that_of_an_idle_thread_ends_the_sentence(server: ProcessSample, rest: str) -> None:
+    assert in_words(cause(look(PSQL, server)).said) == CLIENT_WAITS + rest
+
+
+def test_the_sleeping_parent_of_workers_is_not_blamed() -> None:
+    client = changed(PSQL, sockets=(msgspec.structs.replace(DATABASE, ends=(9, 10)),))
+    worker = changed(SERVER, pid=10, parent=9, sleeps_s=0, call="futex")
+    assert in_words(cause(look(client, SERVER, worker)).said) == "psql (PID 2) waited for an answer from /run/pg"
+
+
+def test_a_client_whose_main_thread_sleeps_while_another_one_works_is_not_said_to_sleep() -> None:
+    assert cause(look(changed(SLEEP, threads=2, active_threads=1))) is None

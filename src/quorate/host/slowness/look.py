@@ -189,6 +189,7 @@ class WaitSampler:
         told["call"] = calls.pop() if len(calls) == 1 else ""
         told["ran_ms"] = _since(seen, first.ran, last.ran) + seen.reaped[1] - seen.reaped[0]
         told["waited_ms"] = _since(seen, first.waited, last.waited)
+        told["threads"], told["active_threads"] = last.threads, min(moment.active_threads for moment in seen.moments[-2:])
         if last.wait == seen.wait:
             told |= seen.told
         if seen.files and "D" in seen.states:

@@ -81,7 +81,8 @@ T = TypeVar("T")
 
 class ThreadSample(NamedTuple):
     """What a thread does at one moment. `state`: a letter, as `ps` has it. `call`: "" outside of any, "?" for one that is not known here.
-    `ran`, `waited`: ns on a processor, and ready without one, since it began."""
+    `ran`, `waited`: ns on a processor, and ready without one, since it began. `threads`: of its process. `active_threads`: the other
+    threads that do not just wait for a thread of the same process."""
 
     task: int
     state: str
@@ -89,6 +90,8 @@ class ThreadSample(NamedTuple):
     arguments: tuple[int, ...] = ()
     ran: int = 0
     waited: int = 0
+    threads: int = 1
+    active_threads: int = 0
 
     @property
     def wait(self) -> tuple[object, ...]:
@@ -160,7 +163,9 @@ def moment(pid: int) -> ThreadSample | None:
         if each.state == "D":
             return each
     active = [each for each in others if each.call not in ("futex", "?")]
-    return active[0] if first.call == "futex" and len(active) == 1 else first
+    if first.call == "futex" and len(active) == 1:
+        return active[0]._replace(threads=int(fields[17]))
+    return first._replace(threads=int(fields[17]), active_threads=len(active))
 
 
 def _of_task(pid: int, task: int, state: str) -> ThreadSample:

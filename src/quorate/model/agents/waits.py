@@ -49,7 +49,7 @@ class ProcessSample(msgspec.Struct, frozen=True, omit_defaults=True):
     what that call is about; while a disk is waited for, only if it was the same `place` each time. `ran_ms`, `waited_ms`: on a processor,
     and ready without one, during the look. `sleeps_s`: for how long it had itself put to sleep. `ends`: processes on which it waits: at the
     other end of a pipe, or for whose end. `has_waiting_title`: it shows in its command line that it waits for a lock, as PostgreSQL's
-    do."""
+    do. The wait is that of one of its `threads`. `active_threads`: the others that work, or wait for something outside of the process."""
 
     pid: int
     parent: int
@@ -70,6 +70,8 @@ class ProcessSample(msgspec.Struct, frozen=True, omit_defaults=True):
     has_waiting_title: bool = False
     is_frozen: bool = False
     tracer: Named | None = None
+    threads: int = 1
+    active_threads: int = 0
 
 
 class WaitSample(msgspec.Struct, frozen=True, omit_defaults=True):
