@@ -197,6 +197,7 @@ class StopAsked(msgspec.Struct, frozen=True, kw_only=True):
     """SIGTERM: leave cleanly (empty this node first); a second one stops at once, leaving services running."""
 
     at_once: bool = False
+    signal: entries.StopSignal | None = None
 
 
 # ---- inside the manager: what the log tells its machines --------------------------------------------------------

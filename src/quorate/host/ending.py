@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import os
 import select
+import signal
 import threading
 from collections.abc import Callable
 from typing import TYPE_CHECKING
@@ -60,6 +61,7 @@ def _run(command: list[str]) -> str:
     process = os.fork()
     if process == 0:
         try:
+            signal.pthread_sigmask(signal.SIG_SETMASK, ())  # The manager has its stop signals blocked.
             os.execvp(command[0], command)
         finally:
             os._exit(127)

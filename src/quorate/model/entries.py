@@ -475,11 +475,25 @@ class TakeoverWord(msgspec.Struct, frozen=True, kw_only=True, tag="word"):
     loss: int = 0  # which loss of the node is meant; 0: the present one
 
 
+class StopSignal(msgspec.Struct, frozen=True, kw_only=True):
+    """A signal that told a node to stop."""
+
+    name: str
+    pid: int = 0  # of the sender; 0 if it is not known, or the kernel
+    process: str = ""  # the sender's name; "" if it had exited
+
+    def format(self) -> str:
+        sender = f"{self.process} (PID {self.pid})" if self.process else f"PID {self.pid}"
+        return f"{self.name} from {sender}" if self.pid else self.name
+
+
 class ShutdownAsked(msgspec.Struct, frozen=True, kw_only=True, tag="shutdown"):
-    """The node wants to leave: empty it."""
+    """The node wants to leave: empty it. It got a `signal`, or a `user` gave the command. Earlier releases say neither, and ignore both."""
 
     node: str
     at: int
+    signal: StopSignal | msgspec.UnsetType = msgspec.UNSET
+    user: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class ShutdownDone(msgspec.Struct, frozen=True, kw_only=True, tag="left"):

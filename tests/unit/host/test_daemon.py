@@ -246,7 +246,8 @@ def test_signals_ask_to_stop_cleanly_then_at_once(tmp_path: Path, monkeypatch: p
         for count in (1, 2):
             os.kill(os.getpid(), 15)
             await house.until(lambda n=count: len(house.script.seen(events.StopAsked)) == n)  # type: ignore
-        assert house.script.seen(events.StopAsked) == [events.StopAsked(), events.StopAsked(at_once=True)]
+        asked = house.script.seen(events.StopAsked)
+        assert [(event.at_once, event.signal.name) for event in asked] == [(False, "SIGTERM"), (True, "SIGTERM")]
 
     inside(test, tmp_path, monkeypatch)
 

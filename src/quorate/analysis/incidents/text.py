@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from itertools import takewhile
 
 from msgspec.structs import replace
 
@@ -48,6 +49,7 @@ def lines(incident: Incident, teller: str) -> Iterator[str]:
         if fact.kind is EntryKind.FENCING:
             aimed.add(fact.node)
         step = _step(_as_waited(fact, incident), is_aimed=fact.node in aimed, is_cause=fact is incident.first)
+        step += "" if fact.node in aimed else _format_actions_under_way(fact, timeline)
         if step and step != last:  # one command may change several things
             yield _line(fact.at, begins, f"{step} ({count} times until now)" if count else step)
             yield from (f"{'':27}it said: {line}" for line in _said(fact))
@@ -173,7 +175,7 @@ def _step(fact: Fact, *, is_aimed: bool, is_cause: bool) -> str:
         case EntryKind.LAPSED:
             return f"{fact.node} counts as lost: {fact.why}"
         case EntryKind.LEAVES:
-            return f"{fact.node} is to be stopped by a person"
+            return f"{fact.node} is to be stopped{_format_stopper(fact)}"
         case EntryKind.COMMAND:
             return f"{fact.by} typed: {_shortened(fact.why)}"
         case EntryKind.ATTRIBUTE if is_cause or is_order(fact):
@@ -188,6 +190,33 @@ def _step(fact: Fact, *, is_aimed: bool, is_cause: bool) -> str:
 def _format_event(fact: Fact, event: ServiceEvent) -> str:
     template = _EVENTS.get(event.kind, _EVENTS["service"])  # A later release may know more kinds.
     return template.format(name=event.name, resource=fact.resource, node=fact.node)
+
+
+def _format_stopper(fact: Fact) -> str:
+    """Say what made a node leave. The entries of earlier releases do not tell."""
+    if fact.signal is not None:
+        return f" by a signal, {fact.signal.format()}"
+    return f" by a person ({fact.by})" if fact.by else ""
+
+
+def _format_actions_under_way(fact: Fact, timeline: Sequence[Fact]) -> str:
+    """Name the actions that a node had not finished when it got a signal or was lost: one of them may have done that."""
+    if fact.signal is None and fact.kind is not EntryKind.LOST:
+        return ""
+    begun: dict[tuple[str, str], None] = {}
+    for earlier in takewhile(lambda other: other is not fact, timeline):
+        if earlier.node != fact.node or earlier.is_device:
+            continue
+        if earlier.kind is EntryKind.BEGUN:
+            begun[earlier.operation, earlier.resource] = None
+        elif earlier.kind in (EntryKind.DONE, EntryKind.FAILED):
+            begun.pop((earlier.operation, earlier.resource), None)
+        elif earlier.kind in (EntryKind.FENCED, EntryKind.BACK):
+            begun.clear()
+    actions = [f"the {operation} of {resource}" for operation, resource in begun]
+    if len(actions) > REPEATS_MAX + 1:
+        actions[REPEATS_MAX:] = [f"{len(actions) - REPEATS_MAX} more actions"]
+    return f", during {' and '.join(actions)}" if actions else ""
 
 
 def _word(fact: Fact) -> str:
@@ -240,11 +269,12 @@ def _short(incident: Incident) -> Iterator[str]:
     """The chain of causes in short, each link of the chain once."""
     told: dict[str, None] = {}
     aimed: set[str] = set()  # whose loss follows from this
-    for fact in incident.timeline:
+    timeline = incident.timeline
+    for fact in timeline:
         if fact.kind is EntryKind.FENCING:
             aimed.add(fact.node)
         if link := _link(fact, is_aimed=fact.node in aimed, is_cause=fact is incident.first):
-            told[link] = None
+            told[link + _format_actions_under_way(fact, timeline)] = None
     yield from told
     places: dict[str, list[str]] = {}
     for name, node in _ends_on(incident).items():
@@ -261,7 +291,7 @@ def _link(fact: Fact, *, is_aimed: bool, is_cause: bool) -> str:
         case EntryKind.COMMAND:
             return f"{fact.by} typed `{_shortened(fact.why)}`"
         case EntryKind.LEAVES:
-            return f"{fact.node} was stopped"
+            return f"{fact.node} was stopped{_format_stopper(fact) if fact.signal else ''}"
         case EntryKind.ATTRIBUTE if is_cause or is_order(fact):
             return _attribute(fact)
         case EntryKind.BACK if not is_aimed:

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+import msgspec
+
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.attributes import Attributes
@@ -50,6 +52,7 @@ class Departure(ManagerPart):
         self._is_awaited = False  # the cluster has been asked to let this node go
         self._awaits_release = False  # it asks to be let go when it owes no promise any more
         self._goes_by: int | None = None  # it has been let go
+        self._signal: entries.StopSignal | None = None  # that asked for the stop
         self.is_wanted = self.has_gone = False
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
@@ -76,7 +79,7 @@ class Departure(ManagerPart):
             self._out.do(self._restart_facts.of_the_end(is_expected=False))
             self._out.do(fx.StopNode(how="exit", cause="asked to stop at once", is_emptied=is_emptied))
             return
-        self.is_wanted = True
+        self.is_wanted, self._signal = True, event.signal
         self._out.pass_on(self._attributes.flush())
         if self._cluster.log.view is None or self._is_without_a_dc():
             self._leave_alone(now)
@@ -87,7 +90,8 @@ class Departure(ManagerPart):
     def _ask_to_go(self, now: int) -> None:
         self._awaits_release = self._request_release(now)
         if not self._awaits_release:
-            self._out.pass_on([fx.Log(entry=entries.ShutdownAsked(node=self._cluster.node, at=self._cluster.wall))])
+            request = entries.ShutdownAsked(node=self._cluster.node, at=self._cluster.wall, signal=self._signal or msgspec.UNSET)
+            self._out.pass_on([fx.Log(entry=request)])
 
     def _request_release(self, now: int) -> bool:
         """Ask to promise nothing if services will run on. Return whether the node is still bound."""

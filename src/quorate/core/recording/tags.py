@@ -441,6 +441,7 @@ CLASSES: dict[str, type] = {
     "steps": steps.Steps,
     "stop-asked": ev.StopAsked,
     "stop-node": fx.StopNode,
+    "stop-signal": entries.StopSignal,
     "store-table": settings_parts.StoreTable,
     "stored-state": ev.StoredState,
     "struct-fields": StructFields,

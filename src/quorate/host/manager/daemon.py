@@ -38,10 +38,12 @@ from quorate.host.ipc import IpcServer
 from quorate.host.kept_settings import PASSED, is_written, kept, kept_engines, node_settings
 from quorate.host.log import Log
 from quorate.host.stamp import STAMP_EVERY_NS, AtWork, StampWriter
+from quorate.host.stop_signals import STOPS, StopSignals
 from quorate.host.timers import Timers
 from quorate.model import settings
 from quorate.model.cib.remotes import remote_names
 from quorate.model.engine import group
+from quorate.model.entries import StopSignal
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol, remote
 from quorate.model.state.history import DIRECTORY as HISTORY
@@ -118,6 +120,7 @@ class Daemon:
         self.finished: asyncio.Future[int] = self._loop.create_future()
         self._inbox = Inbox()
         self._pumping = False
+        self._stop_signals = StopSignals(supervisor=os.getppid())
         self._stops = 0
         self._wall = -1
         self._timers = Timers()
@@ -168,9 +171,9 @@ class Daemon:
 
     def start(self, stored: events.StoredState) -> None:
         self._loop.set_exception_handler(self._failed)
-        for number in (signal.SIGTERM, signal.SIGINT):
-            self._loop.add_signal_handler(number, self._asked_to_stop)
-        signal.pthread_sigmask(signal.SIG_UNBLOCK, (signal.SIGTERM, signal.SIGINT))  # what came since the fork comes now
+        for number in STOPS:  # for a manager that no supervisor has started with these signals blocked
+            self._loop.add_signal_handler(number, self._asked_to_stop, StopSignal(name=number.name))
+        self._loop.add_reader(self._stop_signals, self._read_stop_signals)  # what came since the fork comes now
         self._loop.add_signal_handler(signal.SIGHUP, self._log.reopen)
         self._log.write("notice", "started", {"process": "The manager", "version": __version__})
         self._at_work.begin()
@@ -207,6 +210,8 @@ class Daemon:
     async def close(self) -> None:
         """Let go of everything; what was to be written is written."""
         self._at_work.end()
+        self._loop.remove_reader(self._stop_signals)
+        self._stop_signals.close()
         await self._following.close()
         await self._arbiters.close()
         await self._links.close()
@@ -352,10 +357,14 @@ class Daemon:
         except RuntimeError:
             return
 
-    def _asked_to_stop(self) -> None:
+    def _read_stop_signals(self) -> None:
+        for received in self._stop_signals.read():
+            self._asked_to_stop(received)
+
+    def _asked_to_stop(self, received: StopSignal) -> None:
         self._stops += 1
-        self._log.write("notice", "stopping", {"process": "The manager", "cause": f"signal number {self._stops}"})
-        self.post(events.StopAsked(at_once=self._stops > 1))
+        self._log.write("notice", "stopping", {"process": "The manager", "cause": f"signal number {self._stops}, {received.format()}"})
+        self.post(events.StopAsked(at_once=self._stops > 1, signal=received))
 
     # ---- effects ------------------------------------------------------------------------------------------------
 

@@ -27,15 +27,14 @@ from . import engine_switch, preloading
 from .engine_switch import program as _program
 from .notify import Notifier
 
-STOPS = frozenset({signal.SIGTERM, signal.SIGINT})
 _LOADING_NICE = 10
 WITHOUT_RIGHTS = {"answers": LogForOthers(), "console": LogForOthers(), "etcd": LogForOthers()}  # they are given it
 
 
 class Child(msgspec.Struct):
     """A process that the supervisor starts. `program`: exec'ed if it is a list of arguments, called in a fork if it is a function returning
-    the exit code; one that `listens` is given the sockets that are bound, by the same names. The manager is called with `STOPS` blocked and
-    lets them through once it listens to them: it may be told to leave from its first moment."""
+    the exit code; one that `listens` is given the sockets that are bound, by the same names. The manager is called with `STOPS` blocked, so
+    that they wait until it reads them: it may be told to leave from its first moment."""
 
     name: str
     program: list[str] | Callable[..., int]

@@ -14,9 +14,10 @@ from pathlib import Path
 
 import msgspec
 
+from quorate.host.stop_signals import STOPS
 from quorate.model.python import options
 
-from .children import STOPS, Child
+from .children import Child
 from .listeners import Handed
 
 NAME = "handover"

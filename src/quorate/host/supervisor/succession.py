@@ -272,7 +272,7 @@ class Succession:
 
     def _make_way(self, asked: reloading.ReloadRequest, is_heard: Callable[[], bool]) -> str:
         """Hand over to the installed version. Returns why it was not possible; "": a signal came first."""
-        signal.pthread_sigmask(signal.SIG_BLOCK, HELD)
+        mask = signal.pthread_sigmask(signal.SIG_BLOCK, HELD)
         try:
             if not is_heard():
                 return ""
@@ -287,7 +287,7 @@ class Succession:
         except OSError as error:
             return f"{asked.python}: cannot be started: {error.strerror}"
         finally:
-            signal.pthread_sigmask(signal.SIG_UNBLOCK, HELD)
+            signal.pthread_sigmask(signal.SIG_SETMASK, mask)
         return ""
 
     def _refuse(self, asked: reloading.ReloadRequest, cause: str) -> None:

@@ -34,12 +34,14 @@ from quorate.host import clock, last_exit, memory, places, realtime
 from quorate.host.log import STANDARD_ERROR, Log
 from quorate.host.spare import GO, WAIT
 from quorate.host.stamp import StampReader
+from quorate.host.stop_signals import STOPS, StopSignals, pass_on
 from quorate.host.watchdog.device import ORPHANED
 from quorate.model import settings
+from quorate.model.entries import StopSignal
 from quorate.model.ids import MILLISECOND, SECOND
 
 from . import engine_switch, preloading
-from .children import STOPS, WITHOUT_RIGHTS, Child, holds_settings, send
+from .children import WITHOUT_RIGHTS, Child, holds_settings, send
 from .handover import HELD
 from .listeners import Listeners
 from .notify import Notifier
@@ -99,6 +101,8 @@ class Supervisor:
         self._awake_since = clock.now()
         self._checked_at = clock.now()
         self._signals: list[int] = []
+        self._stop_signals = StopSignals()
+        self._stop_signal: StopSignal | None = None  # the last one
         self._stops = 0
         self._exit: int | None = None
         self._is_emptied = False  # as the manager said last
@@ -139,7 +143,7 @@ class Supervisor:
     # ---- turning ------------------------------------------------------------------------------------------------
 
     def _turn(self) -> None:
-        select.select([self._wakeups], [], [], self._timeout())
+        select.select([self._wakeups, self._stop_signals], [], [], self._timeout())
         try:
             self._wakeups.recv(4096)
         except BlockingIOError:
@@ -149,6 +153,8 @@ class Supervisor:
             self._awake_since = now
         while self._signals:
             self._signalled(self._signals.pop(0))
+        for received in self._stop_signals.read():
+            self._on_stop_signal(received)
         self._reap(now)
         for child in self._children.values():
             if child.start_at is not None and now >= child.start_at:
@@ -180,7 +186,8 @@ class Supervisor:
         signal.set_wakeup_fd(self._waker.fileno(), warn_on_full_buffer=False)
         for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD):
             signal.signal(number, lambda received, _: self._signals.append(received))
-        signal.pthread_sigmask(signal.SIG_UNBLOCK, HELD)  # what came while the former supervisor made way comes now
+        signal.pthread_sigmask(signal.SIG_BLOCK, STOPS)  # They are read with their sender. The handler is for those that came before.
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, HELD - STOPS)  # what came while the former supervisor made way comes now
 
     def _objection(self) -> str:
         """Why this supervisor cannot make way for the next one now."""
@@ -200,17 +207,21 @@ class Supervisor:
                     WITHOUT_RIGHTS[child.name].give(self._log)
                 elif (child.name in _OPENING_THE_LOG or child.name.startswith("disk-")) and not child.waits_for:
                     send(child.process, signal.SIGHUP)
-        elif number in (signal.SIGTERM, signal.SIGINT):
-            self._stops += 1
-            self._log.write("notice", "stopping", {"process": "The node", "cause": signal.Signals(number).name})
-            self._notifier.stops("Leaves the cluster: its services go to other nodes")
-            manager = self._children["manager"]
-            if self._stops < 3 and manager.process:
-                send(manager.process, signal.SIGTERM)
-            elif self._stops == 1 and manager.start_at is not None:
-                manager.start_at = clock.now()  # between two managers: the next one empties the node
-            else:
-                self._exit = EXIT_LEFT
+        elif number in STOPS:
+            self._on_stop_signal(StopSignal(name=signal.Signals(number).name))
+
+    def _on_stop_signal(self, received: StopSignal) -> None:
+        self._stops += 1
+        self._stop_signal = received
+        manager = self._children["manager"]
+        if self._stops < 3 and manager.process:
+            pass_on(received, manager.process)
+        elif self._stops == 1 and manager.start_at is not None:
+            manager.start_at = clock.now()  # between two managers: the next one empties the node
+        else:
+            self._exit = EXIT_LEFT
+        self._log.write("notice", "stopping", {"process": "The node", "cause": received.format()})
+        self._notifier.stops("Leaves the cluster: its services go to other nodes")
 
     def _reap(self, now: int) -> None:
         while True:
@@ -379,14 +390,12 @@ class Supervisor:
         preloading.load_late(child.modules)
         self._listeners.keep(child.listens)
         parent = os.getpid()
-        signal.pthread_sigmask(signal.SIG_BLOCK, STOPS)
         process = os.fork()
         if process == 0:
             self._become(child, parent)
-        signal.pthread_sigmask(signal.SIG_UNBLOCK, STOPS)
         child.process = process
-        if child.name == "manager" and self._stops:
-            send(process, signal.SIGTERM)
+        if child.name == "manager" and self._stop_signal is not None:
+            pass_on(self._stop_signal, process)
 
     def _become(self, child: Child, parent: int) -> None:
         """Run the child's program in the forked process. Never returns."""
@@ -403,6 +412,7 @@ class Supervisor:
                 signal.pthread_sigmask(signal.SIG_UNBLOCK, STOPS)
             self._wakeups.close()
             self._waker.close()
+            self._stop_signals.close()
             self._listeners.close_others(child.listens)
             self._log.use(STANDARD_ERROR)  # each opens its own, and lets go of it when the file is rotated
             if child.name not in ("corosync", "engine", "watchdog") and not child.name.startswith("disk-"):

@@ -374,5 +374,5 @@ class Writes:
         return self._logged.submit(event, request.request, entry, now)
 
     def shut_down(self, event: ev.Asked, request: protocol.Shutdown, now: int) -> list[Output]:
-        entry = entries.ShutdownAsked(node=request.node or self._cluster.node, at=self._cluster.wall)
+        entry = entries.ShutdownAsked(node=request.node or self._cluster.node, at=self._cluster.wall, user=event.user)
         return self._logged.submit(event, request.request, entry, now)

@@ -138,6 +138,7 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True):
     configured: Configured | None = None
     onset: Fact | None = None  # the event with which the failure of a monitor began
     event: entries.ServiceEvent | None = None  # of a REPORTED fact
+    signal: entries.StopSignal | None = None  # that made a node leave
 
     @property
     def reason(self) -> Said:
@@ -177,7 +178,7 @@ def facts_of(at: int, message: entries.Message, names: Mapping[str, str] | None 
         case entries.TakeoverWord():
             yield Fact(at=at, kind=EntryKind.WORD, node=message.node, by=message.user, why=message.word)
         case entries.ShutdownAsked():
-            yield Fact(at=at, kind=EntryKind.LEAVES, node=message.node)
+            yield Fact(at=at, kind=EntryKind.LEAVES, node=message.node, by=message.user or "", signal=message.signal or None)
         case entries.Change() if not message.is_of_status and (message.command or message.user):
             yield from _of_change(at, message, names or {})
         case entries.AttributeUpdate() if not message.name.startswith(_OF_THE_CLUSTER):

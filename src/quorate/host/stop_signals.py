@@ -1,0 +1,71 @@
+"""Receives SIGTERM and SIGINT together with their sender, which Python's signal handlers do not learn.
+
+The signals stay blocked and are read from a descriptor. The supervisor passes one on to the manager with the sender as its value.
+Source: signalfd(2), sigqueue(3).
+"""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import signal
+import struct
+from pathlib import Path
+
+from quorate.model.entries import StopSignal
+
+STOPS = frozenset({signal.SIGTERM, signal.SIGINT})
+_INFO = struct.Struct("=I4xiI28xi80x")  # of signalfd_siginfo: signal, code, sender, value
+_SI_QUEUE = -1
+_NUMBER_BITS = 8  # A value has the signal's number in its low bits, and above them the PID, which needs at most 22.
+
+
+class StopSignals:
+    """The descriptor from which blocked stop signals are read. Raises OSError. `supervisor` is the PID of the process that passes signals
+    on to this one, or 0."""
+
+    def __init__(self, supervisor: int = 0) -> None:
+        self._supervisor = supervisor
+        libc, mask = ctypes.CDLL(None, use_errno=True), ctypes.create_string_buffer(128)
+        for number in STOPS:
+            libc.sigaddset(mask, int(number))
+        self._descriptor: int = libc.signalfd(-1, mask, os.O_CLOEXEC | os.O_NONBLOCK)
+        if self._descriptor < 0:
+            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+
+    def fileno(self) -> int:
+        return self._descriptor
+
+    def read(self) -> list[StopSignal]:
+        """Return the signals that are pending."""
+        try:
+            data = os.read(self._descriptor, _INFO.size * len(STOPS))
+        except BlockingIOError:
+            return []
+        received = []
+        for number, code, sender, value in _INFO.iter_unpack(data):
+            if sender == self._supervisor != 0:  # The supervisor of an earlier release does not say who the sender was.
+                sender, original = divmod(value, 1 << _NUMBER_BITS) if code == _SI_QUEUE else (0, number)
+                number = original if original in STOPS else number
+            received.append(StopSignal(name=signal.Signals(number).name, pid=sender, process=_process_name(sender)))
+        return received
+
+    def close(self) -> None:
+        os.close(self._descriptor)
+
+
+def pass_on(received: StopSignal, manager: int) -> None:
+    """Send SIGTERM to the manager, and name the original signal and its sender. A PID that is another program's by now is left out."""
+    sender = received.pid if _process_name(received.pid) in ("", received.process) else 0
+    value = sender << _NUMBER_BITS | signal.Signals[received.name]
+    if ctypes.CDLL(None).sigqueue(manager, int(signal.SIGTERM), ctypes.c_void_p(value)) != 0:
+        os.kill(manager, signal.SIGTERM)  # The manager exists until it is reaped, and this call needs no room in a queue.
+
+
+def _process_name(pid: int) -> str:
+    """Return the name of a process, made safe for a terminal, or "" if it has exited."""
+    try:
+        name = Path(f"/proc/{pid}/comm").read_bytes().decode(errors="replace").strip()
+    except OSError:
+        return ""
+    return "".join(character if character.isprintable() else "?" for character in name)

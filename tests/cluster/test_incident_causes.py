@@ -1,0 +1,69 @@
+"""`quorate explain --incident` names the true first cause on every node: the kernel's event, or a signal with its sender."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+import pytest
+
+from quorate.lab import Laboratory
+from quorate.lab.stacks import QuorateStack
+from quorate.lab.stacks.configuration import Configuration, power, primitive, properties
+
+pytestmark = pytest.mark.namespaces
+
+NODES = ("n1", "n2")
+# If /run/victim names a process, the stop sends it SIGTERM, as `Filesystem` does to all that use a busy mount.
+SCRIPT = """#!/bin/sh
+case "$1" in
+start) setsid sleep 9999 </dev/null >/dev/null 2>&1 & echo $! >/run/sleeper.pid;;
+status) grep -qs sleep /proc/$(cat /run/sleeper.pid)/cmdline && test -e /run/sleeper.pid || exit 3;;
+stop) if test -e /run/victim; then kill $(cat /run/victim); rm /run/victim; sleep 3; fi
+      kill $(cat /run/sleeper.pid); rm -f /run/sleeper.pid;;
+esac
+"""
+
+
+@pytest.fixture(scope="module")
+def lab() -> Iterator[Laboratory]:
+    stack = QuorateStack()
+    if problem := stack.missing():
+        pytest.skip(problem)
+    with Laboratory(stack.plan(NODES, files={"/etc/init.d/sleeper": (SCRIPT, 0o755)})) as made:
+        made.power_on()
+        stack.all_online(made)
+        service = primitive("service", "lsb:sleeper", {}, [("monitor", "600s", "20s")])
+        stack.configure(made, "n1", Configuration(properties=properties(NODES), resources=(power(NODES), service)))
+        stack.runs(made, "n1", ["service"])
+        yield made
+
+
+def active_and_standby(lab: Laboratory) -> tuple[str, str]:
+    active = lab.run("n1", ["crm_resource", "--locate", "-r", "service", "-Q"]).stdout.split()[0]
+    return active, next(node for node in NODES if node != active)
+
+
+def incident_with(lab: Laboratory, node: str, words: str) -> str:
+    def account() -> str:
+        return lab.run(node, ["quorate", "explain", "--incident"], check=False).stdout
+
+    QuorateStack().until(f"{node} reports {words!r}", lambda: words in account(), timeout=120)
+    return account()
+
+
+def test_the_exit_of_a_process_is_the_first_line_on_every_node(lab: Laboratory) -> None:
+    active, _ = active_and_standby(lab)
+    lab.run(active, ["sh", "-c", "sleep 5; kill -9 $(cat /run/sleeper.pid)"])  # Events in the first seconds after a start are passed over.
+    for node in NODES:
+        account = incident_with(lab, node, "Not served: service for")
+        assert account.splitlines()[2].endswith(f"+0.0 s  a process of service ended on {active}"), account
+        assert re.search(r"Not served: service for [\d.]+ s\n\n", account), account
+
+
+def test_a_stop_action_that_signals_quorate_is_named(lab: Laboratory) -> None:
+    active, standby = active_and_standby(lab)
+    lab.run(active, ["cp", "/run/quorate/supervisor.lock", "/run/victim"])
+    lab.run(standby, ["crm_resource", "--move", "-r", "service", "--node", standby])
+    account = incident_with(lab, standby, f"{active} is to be stopped")
+    assert re.search(r"stopped by a signal, SIGTERM from sleeper \(PID \d+\), during the stop of service", account), account
