@@ -60,6 +60,7 @@ LONG = {
     "contract/test_alerts.py": "test_s9|test_s10_s12",
     "contract/test_corosync_changes.py": ".",
     "contract/test_corosync_engine.py": ".",
+    "contract/test_entries_of_releases.py": "b1b848a|8512d10f",
     "contract/test_real_engines.py": "sixteen",
     "model/test_model.py": "search_finds",
     "simulation/test_cluster.py": "planted_bug",

@@ -11,6 +11,7 @@ from click.testing import CliRunner
 from quorate.analysis.incidents.command import of_incident
 from quorate.analysis.replay.terminal import day
 from quorate.command import quorate
+from quorate.core.events import ServiceNews
 from quorate.model.ids import SECOND
 from quorate.simulation.node import WALL_EPOCH
 from quorate.simulation.random_faults.cluster import PlannedCluster
@@ -103,3 +104,22 @@ def test_a_node_that_ran_on_is_not_called_fenced(tmp_path: Path):
     told = "\n".join(of_incident(tmp_path, day((WALL_EPOCH + 42) * SECOND), None, "n1"))
     assert "SAID THAT n3 IS OFF, AND n3 RAN ON" in told and "said that n3 was off, but it ran on" in told, told
     assert "IS FENCED" not in told and "was fenced" not in told, told
+
+
+def test_every_node_begins_with_the_event_that_was_true(tmp_path: Path):
+    tapes = Tapes(every=200)
+    cluster = PlannedCluster(3, SeedPlan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make)
+    cluster.form()
+    cluster.world.run_until(40 * SECOND)
+    node = next(node for node in cluster.nodes.values() if "service1" in node.machine.services)
+    news = ServiceNews(about="service", name="service1")
+    node.learns(news)  # The service runs on.
+    cluster.world.run_until(43 * SECOND)
+    cluster.dies(node.name, "service1")
+    node.learns(news)
+    cluster.world.run_until(80 * SECOND)
+    tapes.write(tmp_path)
+    for teller in cluster.nodes:
+        lines = list(of_incident(tmp_path, "last", None, teller))
+        assert day((WALL_EPOCH + 43) * SECOND) in lines[0] and lines[2].endswith(f"a process of service1 ended on {node.name}"), lines
+        assert not any("Two times" in line for line in lines), lines

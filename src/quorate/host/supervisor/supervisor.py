@@ -143,7 +143,7 @@ class Supervisor:
     # ---- turning ------------------------------------------------------------------------------------------------
 
     def _turn(self) -> None:
-        select.select([self._wakeups, self._stop_signals], [], [], self._timeout())
+        select.select([self._wakeups.fileno(), self._stop_signals.fileno()], [], [], self._timeout())
         try:
             self._wakeups.recv(4096)
         except BlockingIOError:

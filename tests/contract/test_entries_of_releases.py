@@ -1,0 +1,39 @@
+"""Members of earlier releases read the entries that say why something happened, and this release reads theirs."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from quorate.model import entries
+from quorate.model.ids import ViewId
+
+from .test_late_imports import modules_of, output_of
+
+ECHO = """
+import sys
+sys.path.insert(0, sys.argv[1])
+from quorate.model import entries
+assert entries.__file__.startswith(sys.argv[1])
+for text in sys.argv[2:]:
+    envelope = entries.decode(bytes.fromhex(text))
+    print(entries.encode(envelope.view, envelope.message).hex())
+"""
+RESULT = entries.ActionResult(
+    key="1:1:0:u", node="n1", executor="n1", resource="web", agent_class="lsb", provider=None, agent="web", operation="monitor",
+    interval_ms=10_000, rc=7, status=0, call_id=3, reason="",
+)  # fmt: skip
+REQUEST = entries.ShutdownAsked(node="n1", at=5)
+
+
+@pytest.mark.parametrize("release", ["b1b848a", "8512d10f", "f90bde2e"])
+def test_a_release_ignores_the_event_the_signal_and_the_user(release: str, tmp_path: Path) -> None:
+    sent = (
+        msgspec.structs.replace(RESULT, event=entries.ServiceEvent(kind="process", name="web", age_ms=9, is_confirmed=True)),
+        msgspec.structs.replace(REQUEST, signal=entries.StopSignal(name="SIGTERM", pid=1, process="systemd")),
+        msgspec.structs.replace(REQUEST, user="root"),
+    )
+    echoed = output_of(ECHO, modules_of(release, tmp_path), *(entries.encode(ViewId(1, 1), entry).hex() for entry in sent))
+    assert [entries.decode(bytes.fromhex(line)).message for line in echoed.decode().split()] == [RESULT, REQUEST, REQUEST]
