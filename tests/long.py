@@ -27,7 +27,6 @@ LONG = {
     "cluster/test_full_disk.py": "full_disks",
     "cluster/test_full_run_directory.py": "full_run",
     "cluster/test_history.py": "lost_change",
-    "cluster/test_incident_causes.py": ".",
     "cluster/test_lab_command.py": "have_names",
     "cluster/test_lock_documented.py": "typed_before|power_cut|come_later",
     "cluster/test_lock_service.py": f"takes_the_place|without_the|agents_lock|{AGAIN}",

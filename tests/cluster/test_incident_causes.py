@@ -11,7 +11,7 @@ from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.configuration import Configuration, power, primitive, properties
 
-pytestmark = pytest.mark.namespaces
+pytestmark = [pytest.mark.namespaces, pytest.mark.soak]  # `make soak`
 
 NODES = ("n1", "n2")
 # If /run/victim names a process, the stop sends it SIGTERM, as `Filesystem` does to all that use a busy mount.

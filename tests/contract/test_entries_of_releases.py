@@ -1,4 +1,4 @@
-"""Members of earlier releases read the entries that say why something happened, and this release reads theirs."""
+"""Members of earlier releases read the entries that say why something happened, and replicate the same messages as this release."""
 
 from __future__ import annotations
 
@@ -7,7 +7,9 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
+from quorate.model.cib import Cib
 from quorate.model.ids import ViewId
 
 from .test_late_imports import modules_of, output_of
@@ -20,6 +22,15 @@ assert entries.__file__.startswith(sys.argv[1])
 for text in sys.argv[2:]:
     envelope = entries.decode(bytes.fromhex(text))
     print(entries.encode(envelope.view, envelope.message).hex())
+"""
+REFUSE = """
+import sys
+sys.path.insert(0, sys.argv[1])
+from quorate.core.replication import state
+assert state.__file__.startswith(sys.argv[1])
+replica = state.ReplicatedState(cib=None)
+replica.remember_fate("request", 78, sys.argv[2])
+print(replica.fates["request"][1], end="")
 """
 RESULT = entries.ActionResult(
     key="1:1:0:u", node="n1", executor="n1", resource="web", agent_class="lsb", provider=None, agent="web", operation="monitor",
@@ -37,3 +48,10 @@ def test_a_release_ignores_the_event_the_signal_and_the_user(release: str, tmp_p
     )
     echoed = output_of(ECHO, modules_of(release, tmp_path), *(entries.encode(ViewId(1, 1), entry).hex() for entry in sent))
     assert [entries.decode(bytes.fromhex(line)).message for line in echoed.decode().split()] == [RESULT, REQUEST, REQUEST]
+
+
+def test_the_last_release_keeps_the_same_part_of_a_long_refusal(tmp_path: Path) -> None:
+    message = "<nvpair/> " * 300 + "is invalid " + "<op/> " * 500
+    replica = ReplicatedState(cib=Cib.empty())
+    replica.remember_fate("request", 78, message)
+    assert replica.fates["request"][1] == output_of(REFUSE, modules_of("f90bde2e", tmp_path), message).decode()

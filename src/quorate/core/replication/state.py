@@ -15,7 +15,7 @@ import msgspec
 
 from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
-from quorate.model.agents import shortened
+from quorate.model.agents import without_middle
 from quorate.model.cib import Cib
 from quorate.model.entries import Position
 from quorate.model.sentences import Said
@@ -163,7 +163,7 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
         """Remember how a request has ended. The message is kept in words, so that members of other releases keep the same."""
         if not request:
             return
-        self.fates[request] = (rc, shortened(in_words(message), FATE_CHARACTERS_MAX))
+        self.fates[request] = (rc, without_middle(in_words(message), FATE_CHARACTERS_MAX))
         while len(self.fates) > FATES_MAX:
             self.fates.popitem(last=False)
 

@@ -339,8 +339,16 @@ def _last(said: Sequence[str], room: int, *, may_cut: bool) -> str:
     return found
 
 
+def without_middle(text: str, room: int) -> str:
+    """Cut a text to `room` characters by leaving out its middle. The replicated state holds the result, so all releases must cut alike."""
+    if len(text) <= room:
+        return text
+    kept = room - len(_CUT)
+    return text[: kept - kept // 2] + _CUT + text[-(kept // 2) :]
+
+
 def shortened(text: str, room: int) -> str:
-    """The text cut to `room` characters. As a rule its middle goes: what failed stands at the beginning of a message, why at its end.
+    """Cut a text to `room` characters. As a rule its middle goes: what failed stands at the beginning of a message, why at its end.
 
     But `ocf_run` joins all that a program printed into one line. If an error stands in the middle, that part is kept, and the beginning and
     the end only if they report an error too."""
@@ -351,7 +359,7 @@ def shortened(text: str, room: int) -> str:
     starts = [match.start() for match in _ERROR_WORDS.finditer(text)]
     middle = [start for start in starts if head - min(_CONTEXT, head // 2) < start < len(text) - tail]
     if not middle or room < 2 * _CONTEXT:
-        return text[:head] + _CUT + text[-tail:]
+        return without_middle(text, room)
     return _excerpt(text, room, middle[0], has_head=starts[0] < middle[0], has_tail=starts[-1] > middle[-1])
 
 
