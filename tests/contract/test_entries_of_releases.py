@@ -15,11 +15,11 @@ from quorate.model.ids import ViewId
 from .test_late_imports import modules_of, output_of
 
 ECHO = """
-import sys
+import importlib, sys
 sys.path.insert(0, sys.argv[1])
-from quorate.model import entries
+entries = importlib.import_module(sys.argv[2])
 assert entries.__file__.startswith(sys.argv[1])
-for text in sys.argv[2:]:
+for text in sys.argv[3:]:
     envelope = entries.decode(bytes.fromhex(text))
     print(entries.encode(envelope.view, envelope.message).hex())
 """
@@ -32,6 +32,7 @@ replica = state.ReplicatedState(cib=None)
 replica.remember_fate("request", 78, sys.argv[2])
 print(replica.fates["request"][1], end="")
 """
+MODULES = {"b1b848a": "quorate.model.entries", "8512d10f": "quorate.model.messages.entries", "f90bde2e": "quorate.model.entries"}
 RESULT = entries.ActionResult(
     key="1:1:0:u", node="n1", executor="n1", resource="web", agent_class="lsb", provider=None, agent="web", operation="monitor",
     interval_ms=10_000, rc=7, status=0, call_id=3, reason="",
@@ -39,14 +40,15 @@ RESULT = entries.ActionResult(
 REQUEST = entries.ShutdownAsked(node="n1", at=5)
 
 
-@pytest.mark.parametrize("release", ["b1b848a", "8512d10f", "f90bde2e"])
+@pytest.mark.parametrize("release", MODULES)
 def test_a_release_ignores_the_event_the_signal_and_the_user(release: str, tmp_path: Path) -> None:
     sent = (
         msgspec.structs.replace(RESULT, event=entries.ServiceEvent(kind="process", name="web", age_ms=9, is_confirmed=True)),
         msgspec.structs.replace(REQUEST, signal=entries.StopSignal(name="SIGTERM", pid=1, process="systemd")),
         msgspec.structs.replace(REQUEST, user="root"),
     )
-    echoed = output_of(ECHO, modules_of(release, tmp_path), *(entries.encode(ViewId(1, 1), entry).hex() for entry in sent))
+    encoded = [entries.encode(ViewId(1, 1), entry).hex() for entry in sent]
+    echoed = output_of(ECHO, modules_of(release, tmp_path), MODULES[release], *encoded)
     assert [entries.decode(bytes.fromhex(line)).message for line in echoed.decode().split()] == [RESULT, REQUEST, REQUEST]
 
 
