@@ -38,6 +38,7 @@ help:
 	@echo "make bench-size-live  the same on three live nodes, with their memory; needs root (PRIMITIVES=1000)"
 	@echo "make bench-growth     large changes and long scripts, each at two sizes"
 	@echo "make bench-services   killed services of eight stock agents and a systemd unit, beside Pacemaker (WITH=\"--only nginx --alone\")"
+	@echo "make differential     restarts, crashes and full disks must end no worse with events than with polling (ONLY=nginx,package THRESHOLD=1)"
 	@echo "make bench-idle       processor time of idle nodes, beside those of another checkout (OTHER=DIR)"
 	@echo "make drills      twenty drills, planned and hard, with prediction and measurement; then drills that are stopped in each step"
 	@echo "make defects     plants 28 defects on a standby: quorate drill --check must name each"
@@ -203,10 +204,15 @@ bench-size-live: .venv/.ready packages
 bench-growth: .venv/.ready
 	@$(PYTHON) -m bench.growth $(if $(REPEAT),--repeat $(REPEAT))
 
-.PHONY: bench-services bench-idle drills defects
+.PHONY: bench-services differential bench-idle drills defects
 bench-services: .venv/.ready
 	@sh tests/machines/packages.sh services
 	@$(PYTHON) -m bench.services $(if $(REPEAT),--repeat $(REPEAT)) $(WITH)
+
+differential: .venv/.ready
+	@sh tests/machines/packages.sh services
+	@$(PYTHON) -m bench.differential $(if $(ONLY),--only $(ONLY)) $(if $(THRESHOLD),--threshold $(THRESHOLD)) $(WITH)
+	$(if $(ONLY),,@$(BIN)/pytest -m soak tests/cluster/test_intended_gaps.py)
 
 bench-idle: .venv/.ready packages
 	@$(PYTHON) -m bench.idle $(OTHER)

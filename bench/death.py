@@ -4,6 +4,8 @@
 of those below), `all` (all of them, with those above) and `unit` (the process of a systemd unit); an address for `address`; a place for
 `mount`. SENT and ANSWER: bytes of a client and of the service, in hexadecimal. It prints JSON with seconds after the end: `monitor`, `stop`
 and `start` with their begin and end, and `answer`. What did not happen is left out. It uses the standard library alone.
+
+`python death.py --ask NAME,KIND,WHAT,PORT,SENT,ANSWER ...` kills nothing. It prints the name of each service that answers now.
 """
 
 from __future__ import annotations
@@ -155,10 +157,10 @@ class Client:
 
     def ask_always(self) -> None:
         while True:
-            self.since = (self.since or now()) if self._is_served() else 0.0
+            self.since = (self.since or now()) if self.is_served() else 0.0
             time.sleep(10 * ASK_S if self.since and now() > self.since + 0.5 else ASK_S)
 
-    def _is_served(self) -> bool:
+    def is_served(self) -> bool:
         """What the workers of a dead first process answer does not count."""
         if self._kind == "mount":
             return f" {self._what} ".encode() in read("/proc/self/mounts")
@@ -183,7 +185,16 @@ def is_over(times: Times, since: float) -> bool:
     return bool(since) and not times.keys() & {"stop", "start"} and now() > since + QUIET_S
 
 
+def print_served(questions: list[str]) -> None:
+    for name, kind, what, port, sent, answer in (question.split(",") for question in questions):
+        if Client(kind, what, int(port), bytes.fromhex(sent), bytes.fromhex(answer)).is_served():
+            print(name)
+
+
 def main() -> None:
+    if sys.argv[1] == "--ask":
+        print_served(sys.argv[2:])
+        return
     name, kind, what, port, sent, answer, patience = sys.argv[1:]
     with contextlib.suppress(PermissionError):  # so that a busy machine delays what is measured, and not the clock
         os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(1))
