@@ -10,6 +10,7 @@ import argparse
 import os
 import shutil
 import sys
+import tempfile
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -24,10 +25,10 @@ from quorate.lab.stacks import QuorateStack
 from tests.machines import ROOT
 
 LOGS = Path(ROOT) / "build" / "differential"
-HEAD = ("Disturbance", "Service", "With events", "Polling only", "Verdict")
+HEAD = ("Threshold", "Disturbance", "Service", "With events", "Polling only", "Verdict")
 PASSED = "ok"
 
-Row = tuple[str, str, str, str, str]
+Row = tuple[str, str, str, str, str, str]
 
 
 def select(words: Sequence[str]) -> tuple[list[Service], list[Disturbance]]:
@@ -47,26 +48,31 @@ def select(words: Sequence[str]) -> tuple[list[Service], list[Disturbance]]:
 
 def run_round(services: Sequence[Service], disturbances: Sequence[Disturbance], settings: Settings) -> list[Row]:
     """Run both arms at the same time, so that they meet the same load."""
-    logs = LOGS / "+".join(disturbance.name for disturbance in disturbances)
+    threshold = str(settings.threshold or "unset")
+    logs = LOGS / f"threshold-{threshold}" / "+".join(disturbance.name for disturbance in disturbances)
     shutil.rmtree(logs, ignore_errors=True)
     trials = [Trial(services, disturbances, settings, logs / arm, has_events=arm == "events") for arm in ("events", "polling")]
     with ThreadPoolExecutor(len(trials)) as pool:
         events, polling = pool.map(Trial.run, trials)
+
+    def verdict(disturbance: Disturbance, name: str) -> str:
+        is_harmless, is_fatal = name in disturbance.harmless_to, name in disturbance.fatal_to
+        return "; ".join(violations(events[name], polling[name], is_harmless=is_harmless, is_fatal=is_fatal)) or PASSED
+
     rows = [
-        (disturbance.name, name, format_outcome(events[name]), format_outcome(polling[name]),
-         "; ".join(violations(events[name], polling[name], is_harmless=name in disturbance.harmless_to)) or PASSED)
+        (threshold, disturbance.name, name, format_outcome(events[name]), format_outcome(polling[name]), verdict(disturbance, name))
         for disturbance in disturbances for name in events if disturbance.applies_to(name)
     ]  # fmt: skip
-    failures = [f"\n  {row[0]}, {row[1]}: {row[-1]}" for row in rows if row[-1] != PASSED]
-    print(f"{logs.name}: {len(rows) - len(failures)} of {len(rows)} pass{''.join(failures)}", file=sys.stderr, flush=True)
+    failures = [f"\n  {row[1]}, {row[2]}: {row[-1]}" for row in rows if row[-1] != PASSED]
+    print(f"{logs.relative_to(LOGS)}: {len(rows) - len(failures)} of {len(rows)} pass{''.join(failures)}", file=sys.stderr, flush=True)
     return rows
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="bench.differential", description=__doc__)
     parser.add_argument("--only", default="", help="services and disturbances, such as nginx,mariadb,package,crash")
-    parser.add_argument("--threshold", type=int, default=1, help="migration-threshold of all services; 0 leaves the cluster's default")
-    parser.add_argument("--interval", type=int, default=40, help="seconds between two regular monitors; each restart must fit between them")
+    parser.add_argument("--threshold", type=int, nargs="+", default=[1, 0], help="each migration-threshold to try; 0 leaves it unset")
+    parser.add_argument("--interval", type=int, default=60, help="seconds between two regular monitors; each restart must fit between them")
     parser.add_argument("--jobs", type=int, default=3, help="how many pairs of clusters run side by side")
     options = parser.parse_args()
     try:
@@ -79,9 +85,12 @@ def main() -> int:
     if problem := next(filter(None, problems), "" if rounds else "None of these disturbances applies to these services."):
         print(problem, file=sys.stderr)
         return 1
-    settings, began = Settings(interval_s=options.interval, threshold=options.threshold), now()
-    with ThreadPoolExecutor(options.jobs) as pool:
-        rows = [row for rows in pool.map(lambda members: run_round(services, members, settings), rounds) for row in rows]
+    began = now()
+    LOGS.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=LOGS) as archives, ThreadPoolExecutor(options.jobs) as pool:  # each node has a /tmp of its own
+        variants = [Settings(interval_s=options.interval, threshold=limit, archives=Path(archives)) for limit in options.threshold]
+        results = [pool.submit(run_round, services, members, settings) for settings in variants for members in rounds]
+    rows = [row for result in results for row in result.result()]
     for cells in (HEAD, ("---",) * len(HEAD), *rows):
         print(f"| {' | '.join(cells)} |")
     print()
@@ -89,9 +98,8 @@ def main() -> int:
         if others := [service.name for service in services if not disturbance.applies_to(service.name)]:
             print(f"{disturbance.name} does not apply to {', '.join(others)}.")
     passed = sum(row[-1] == PASSED for row in rows)
-    print(f"\n{passed} of {len(rows)} cases pass, with migration-threshold {options.threshold or 'unset'} and a monitor every "
-          f"{options.interval} s. The run took {(now() - began) / 60:.1f} minutes on {os.cpu_count()} cores, load "
-          f"{os.getloadavg()[2]:.0f}. The logs are in {LOGS}.")  # fmt: skip
+    print(f"\n{passed} of {len(rows)} cases pass, with a monitor every {options.interval} s. The run took {(now() - began) / 60:.1f} "
+          f"minutes on {os.cpu_count()} cores, load {os.getloadavg()[2]:.0f}. The logs are in {LOGS}.")  # fmt: skip
     return 0 if passed == len(rows) else 1
 
 

@@ -5,14 +5,16 @@ Each script prints `MARK` when it has really disturbed its service. The scripts 
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Mapping, Sequence
+from pathlib import Path
 
 import msgspec
 from msgspec.structs import replace
 
 from bench import stock_services
 from bench.ordinary import ORDINARY
-from bench.stock_services import POSTGRES
+from bench.stock_services import POSTGRES, Service
 
 MARK = "DISTURBED"
 GAPS_S = (0.5, 2, 10)
@@ -38,7 +40,7 @@ _PYTHON_DAEMON = "start-stop-daemon --oknodo --pidfile /run/python.pid"
 _SYSTEMCTL = "XDG_RUNTIME_DIR=/run/user/0 /usr/bin/systemctl --user"
 
 # These settings make the scripts of Debian's packages manage the same instance as the agent.
-PACKAGE_SETTINGS = {
+_PACKAGE_SETTINGS = {
     "nginx": "echo 'DAEMON_OPTS=\"-c /etc/nginx/tried.conf\"' >/etc/default/nginx",
     "apache": "echo 'export APACHE_STARTED_BY_SYSTEMD=1' >>/etc/apache2/envvars",  # or apache2ctl would call systemctl
     "redis": f"echo 'DAEMON_ARGS=\"{_REDIS_OPTIONS}\"' >/etc/default/redis-server",
@@ -47,6 +49,8 @@ PACKAGE_SETTINGS = {
     "mariadb": "echo '#!/bin/sh' >/etc/mysql/debian-start",  # it would check all tables in the background
     "haproxy": "echo CONFIG=/etc/haproxy/tried.cfg >/etc/default/haproxy",
 }  # fmt: skip
+# What the installation of each database creates. It costs more CPU time than the rest of a trial, so all nodes copy it from the first.
+_DATABASE_DIRECTORIES = {"pgsql": "var/lib/postgresql run/postgresql", "mariadb": "var/lib/mysql var/log/mysql run/mysqld"}
 
 # The commands that stop and start each service.
 _BY_HAND = {
@@ -100,6 +104,8 @@ class Disturbance(msgspec.Struct, frozen=True, kw_only=True):
     scripts: Mapping[str, str]
     # These services are whole at each regular monitor. A cluster that polls has nothing to notice, so it must end unharmed.
     harmless_to: frozenset[str] = frozenset()
+    # These services crash and cannot recover by themselves. Only a cluster with events notices that before the next regular monitor.
+    fatal_to: frozenset[str] = frozenset()
     # The script lasts beyond the next regular monitor. All others must end before it.
     spans_monitor: bool = False
     # The script moves the service to the other node.
@@ -107,6 +113,18 @@ class Disturbance(msgspec.Struct, frozen=True, kw_only=True):
 
     def applies_to(self, service: str) -> bool:
         return service in self.scripts or WHOLE_NODE in self.scripts
+
+
+def install_script(service: Service, archives: Path) -> str:
+    """Return a script that installs the service on a node. `archives` is a directory that the nodes of all labs share."""
+    script = service.prepare
+    if directories := _DATABASE_DIRECTORIES.get(service.name):
+        archive = shlex.quote(str(archives / f"{service.name}.tar"))
+        script = (
+            f"exec 9>>{archive}.lock; flock 9; if [ -e {archive} ]; then tar -C / -xf {archive}; "
+            f"else {script}; tar -C / -cf {archive}.new {directories}; mv {archive}.new {archive}; fi"
+        )
+    return f"{script}; {_PACKAGE_SETTINGS.get(service.name, 'true')}"
 
 
 def _with_pid(name: str, script: str) -> str:
@@ -149,7 +167,7 @@ DISTURBANCES = (
                 scripts={"disk": f"mount -o remount,bind,ro /run/tried; echo {MARK}; sleep 2; mount -o remount,bind,rw /run/tried"}),
     Disturbance(name="reload", scripts={name: f"{script}; echo {MARK}" for name, script in _RELOADS.items()},
                 harmless_to=frozenset(_RELOADS)),
-    Disturbance(name="crash", harmless_to=frozenset(_SLOW_RECOVERIES),
+    Disturbance(name="crash", harmless_to=frozenset(_SLOW_RECOVERIES), fatal_to=frozenset(_PID_FILES.keys() - _SLOW_RECOVERIES.keys()),
                 scripts={name: _with_pid(name, _SLOW_RECOVERIES.get(name, f"kill -KILL $pid; echo {MARK}")) for name in _PID_FILES}),
     Disturbance(name="lost-pid-file", moves=True,
                 scripts={name: f"rm {path}; crm_resource --move --resource {name} --node n2; echo {MARK}"

@@ -49,6 +49,8 @@ class EndState(msgspec.Struct, frozen=True, kw_only=True):
     # The longest time for which it ran on two nodes while the status did not say so, and whether that is so at the end.
     unreported_s: float = 0.0
     ends_unreported: bool = False
+    # The cluster had counted a failure before the next regular monitor was due.
+    has_failed_early: bool = False
 
     @property
     def harms(self) -> frozenset[Harm]:
@@ -76,11 +78,12 @@ class NotTried(msgspec.Struct, frozen=True):
 Outcome = EndState | NotTried
 
 
-def violations(events: Outcome, polling: Outcome, *, is_harmless: bool) -> list[str]:
+def violations(events: Outcome, polling: Outcome, *, is_harmless: bool, is_fatal: bool = False) -> list[str]:
     """Return why a case fails, or nothing if it passes.
 
     `is_harmless` says that the service was whole at each regular monitor. If polling is harmed even so, the comparison would prove
     nothing: the cluster may have ignored `monitor-on-event=false`, or have failed over its own full disk in both arms.
+    `is_fatal` says that the service crashed for good. If events do not find that sooner than polling, both arms are the same.
     """
     reasons = []
     for arm, outcome in (("events", events), ("polling", polling)):
@@ -98,6 +101,8 @@ def violations(events: Outcome, polling: Outcome, *, is_harmless: bool) -> list[
             reasons.append(f"worse with events: {_format_harms(worse)}")
         if is_harmless and polling.harms:
             reasons.append("polling was harmed, with nothing to notice")
+        if is_fatal and (polling.has_failed_early or not events.has_failed_early):
+            reasons.append("events made no difference")
     return reasons
 
 

@@ -13,7 +13,7 @@ from xml.etree import ElementTree
 import msgspec
 
 from bench.death import now
-from bench.disturbances import MARK, PACKAGE_SETTINGS, VAR_ON_TMPFS, WHOLE_NODE, Disturbance
+from bench.disturbances import MARK, VAR_ON_TMPFS, WHOLE_NODE, Disturbance, install_script
 from bench.inspection import Sample, sample_node, served
 from bench.judge import EndState, NotTried, Outcome, Overlap, reports_twice
 from bench.nodes import TWO
@@ -29,6 +29,7 @@ SAMPLE_S = 0.4
 STATUS_S = 1.0  # between two questions to the cluster while a service runs on both nodes
 QUIET_S = 5.0  # for so long no agent runs and nothing changes before the end state is taken
 SETTLE_LIMIT_S = 120.0
+EARLY_S = 5.0  # so long before the next regular monitor, the cluster is asked which failures it has counted
 INFINITY = 1_000_000
 # An administrator's shell is in a control group of its own. The init scripts must not hand over to the systemd of the unit.
 SHELL = "set -e; mkdir -p /sys/fs/cgroup/admin; echo 0 >/sys/fs/cgroup/admin/cgroup.procs; export SYSTEMCTL_SKIP_REDIRECT=1; "
@@ -40,6 +41,8 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     interval_s: int
     # 0 leaves `migration-threshold` at its default.
     threshold: int
+    # The directory through which the nodes share their installed databases.
+    archives: Path
 
 
 class Trial:
@@ -59,6 +62,7 @@ class Trial:
         self._boot_ids: dict[str, bytes] = {}
         self._query: subprocess.Popen[bytes] | None = None
         self._reported: set[str] = set()
+        self._failed_early: set[str] = set()
         self._began = self._changed_at = self._answered_at = now()
         self._timeline: list[str] = []
 
@@ -87,6 +91,9 @@ class Trial:
         self._boot_ids = {node: sample.boot_id for node, sample in self._samples.items()}
         self._check_start(lab)
         self._start_scripts(lab, latest)
+        if any(disturbance.fatal_to for disturbance in self._disturbances.values()):
+            self._watch_until(lab, earliest - EARLY_S)
+            self._failed_early = {history.attrib["id"] for history in self._status(lab).iterfind(".//resource_history[@fail-count]")}
         self._watch_until(lab, latest)
         self._note("the next regular monitors are due")
         states = self._end_states(lab, is_settled=self._settle(lab))
@@ -99,7 +106,7 @@ class Trial:
         self._note("both nodes are online")
         for node in TWO:
             for service in self._services:
-                lab.run(node, ["sh", "-ec", f"{service.prepare}; {PACKAGE_SETTINGS.get(service.name, 'true')}"], timeout=600)
+                lab.run(node, ["sh", "-ec", install_script(service, self._settings.archives)], timeout=600)
         self._note("the services are installed")
         self._configure(lab, 3600)
 
@@ -233,13 +240,16 @@ class Trial:
     def _viewer(self) -> str:
         return ACTIVE if STANDBY in self._fenced() else STANDBY
 
+    def _status(self, lab: Laboratory) -> ElementTree.Element:
+        xml = lab.run(self._viewer(), ["crm_mon", "--one-shot", "--inactive", "--failcounts", "--output-as=xml"]).stdout
+        (self._logs / "status.xml").write_text(xml)
+        return ElementTree.fromstring(xml)
+
     # ---- the end ------------------------------------------------------------------------------------------------------------------
 
     def _end_states(self, lab: Laboratory, *, is_settled: bool) -> dict[str, EndState]:
         answering = {node: served(lab, node, self._services) for node in TWO if self._samples[node].boot_id}
-        xml = lab.run(self._viewer(), ["crm_mon", "--one-shot", "--inactive", "--failcounts", "--output-as=xml"]).stdout
-        (self._logs / "status.xml").write_text(xml)
-        status = ElementTree.fromstring(xml)
+        status = self._status(lab)
         self._note("the end state is taken")
         return {
             name: EndState(
@@ -253,6 +263,7 @@ class Trial:
                 is_settled=is_settled,
                 unreported_s=self._overlaps[name].longest_s,
                 ends_unreported=self._overlaps[name].is_open,
+                has_failed_early=name in self._failed_early,
             )
             for name, disturbance in self._disturbances.items()
         }

@@ -69,6 +69,13 @@ def test_a_cluster_that_ignores_the_switch_for_events_does_not_pass() -> None:
     assert violations(FAILED_OVER, FAILED_OVER, is_harmless=True) == ["polling was harmed, with nothing to notice"]
 
 
+def test_a_crash_must_be_counted_early_with_events_and_only_there() -> None:
+    early = replace(FAILED_OVER, has_failed_early=True)
+    assert violations(early, FAILED_OVER, is_harmless=False, is_fatal=True) == []
+    for both in (early, FAILED_OVER):
+        assert violations(both, both, is_harmless=False, is_fatal=True) == ["events made no difference"]
+
+
 def test_what_was_not_tried_does_not_pass() -> None:
     assert violations(NotTried("no start"), DOWN, is_harmless=False) == ["not tried with events: no start"]
     assert violations(UNHARMED, NotTried("too slow"), is_harmless=False) == ["not tried with polling: too slow"]
