@@ -62,6 +62,16 @@ def output(cluster: RemoteCluster, node: str, command: str) -> str:
     return cluster.lab.run(node, ["sh", "-c", command], check=False, timeout=120).stdout
 
 
+def test_an_incident_begins_when_the_process_has_exited(cluster: RemoteCluster) -> None:
+    parameters = "binfile=/bin/sleep cmdline_options=9999 pidfile=/run/sleeper.pid"
+    start(cluster, "sleeper", f"primitive sleeper ocf:heartbeat:anything params {parameters} op monitor interval=1h")
+    former = output(cluster, "n1", "sleep 8; cat /run/sleeper.pid; kill -9 $(cat /run/sleeper.pid)").strip()
+    cluster.until("a new process", lambda: output(cluster, "n1", "cat /run/sleeper.pid").strip() not in ("", former))
+    for node in MEMBERS:
+        incident = output(cluster, node, "crm_resource --wait; sleep 3; quorate explain --incident")
+        assert "Not served: sleeper" in incident and "nobody knows when" not in incident, incident
+
+
 @pytest.mark.parametrize(("port", "before", "then"), [
     (8081, "true", "true"),
     (8082, "rm /run/app8082.pid", "true"),
@@ -88,15 +98,6 @@ def test_a_database_in_crash_recovery_does_not_run_twice(cluster: RemoteCluster)
     output(cluster, "n1", "sleep 4; touch /var/lib/slow/crashed; kill -9 $(cat /run/mysqld/db.pid)")
     cluster.until("the database on n2", lambda: cluster.on("db") == {"n2"})
     assert cluster.lab.pids("n1", "mysqld_safe") == cluster.lab.pids("n1", "mariadbd") == []
-
-
-def test_an_incident_begins_when_the_process_has_exited(cluster: RemoteCluster) -> None:
-    parameters = "binfile=/bin/sleep cmdline_options=9999 pidfile=/run/sleeper.pid"
-    start(cluster, "sleeper", f"primitive sleeper ocf:heartbeat:anything params {parameters} op monitor interval=1h")
-    former = output(cluster, "n1", "sleep 8; cat /run/sleeper.pid; kill -9 $(cat /run/sleeper.pid)").strip()
-    cluster.until("a new process", lambda: output(cluster, "n1", "cat /run/sleeper.pid").strip() not in ("", former))
-    cluster.until("the incident", lambda: "Not served: sleeper" in output(cluster, "n2", "crm_resource --wait; quorate explain --incident"))
-    assert "nobody knows when" not in output(cluster, "n2", "quorate explain --incident")
 
 
 @pytest.mark.parametrize("node", ["n1", FAR])
