@@ -88,8 +88,9 @@ _RELOADS = {
 }
 _SLOW_RECOVERIES = {
     # mysqld_safe starts a new server. It waits for this lock before it writes its pid file, as it does during a long crash recovery.
-    "mariadb": f"kill -KILL $pid; echo {MARK}; /usr/bin/python3 -ISc \"import fcntl, time; "
-               f"file = open('/var/lib/mysql/aria_log_control', 'r+'); fcntl.lockf(file, fcntl.LOCK_EX); time.sleep({RECOVERY_S})\"; "
+    # One process kills and locks, or on a busy machine the new server would get the lock first.
+    "mariadb": "/usr/bin/python3 -ISuc \"import fcntl, os, time; file = open('/var/lib/mysql/aria_log_control', 'r+'); "
+               f"os.kill($pid, 9); print('{MARK}'); fcntl.lockf(file, fcntl.LOCK_EX); time.sleep({RECOVERY_S})\"; "
                "until mariadb-admin -s ping; do sleep 0.5; done",
     # After the crash of one worker, PostgreSQL refuses clients until all others have exited. It waits 5 s for the stopped one.
     "pgsql": f"kill -STOP $(pgrep -P $pid -f walwriter); kill -KILL $(pgrep -P $pid -f checkpointer); echo {MARK}; "
