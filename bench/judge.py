@@ -99,7 +99,9 @@ def violations(events: Outcome, polling: Outcome, *, is_harmless: bool, is_fatal
             worse -= MILD
         if worse:
             reasons.append(f"worse with events: {_format_harms(worse)}")
-        if is_harmless and polling.harms:
+        if not polling.is_settled:
+            reasons.append("not tried with polling: it reached no end state")
+        elif is_harmless and polling.harms:
             reasons.append("polling was harmed, with nothing to notice")
         if is_fatal and (polling.has_failed_early or not events.has_failed_early):
             reasons.append("events made no difference")

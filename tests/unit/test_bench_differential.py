@@ -25,19 +25,24 @@ HARMS: dict[Harm, dict[str, Any]] = {
     Harm.BLOCKED: {"is_blocked": True},
     Harm.DOUBLED: {"instances": {"n1": 2, "n2": 0}},
     Harm.MISREPORTED: {"active": NONE},
-    Harm.UNSETTLED: {"is_settled": False},
     Harm.BANNED: {"banned": N2},
     Harm.FAILED_OVER: {"home": "n2"},
 }
 
 
-@pytest.mark.parametrize("harm", Harm)
+@pytest.mark.parametrize("harm", [harm for harm in Harm if harm is not Harm.UNSETTLED])
 def test_a_harm_fails_the_case_only_if_polling_avoids_it(harm: Harm) -> None:
     harmed = replace(UNHARMED, **HARMS[harm])
     assert harmed.harms == {harm}
     assert violations(harmed, UNHARMED, is_harmless=False) == [f"worse with events: {harm.value}"]
     assert violations(harmed, harmed, is_harmless=False) == []
     assert violations(UNHARMED, harmed, is_harmless=False) == []
+
+
+def test_a_cluster_that_does_not_settle_fails_the_case_in_either_arm() -> None:
+    unsettled = replace(UNHARMED, is_settled=False)
+    assert violations(unsettled, UNHARMED, is_harmless=False) == ["worse with events: not settled"]
+    assert violations(unsettled, unsettled, is_harmless=False) == ["not tried with polling: it reached no end state"]
 
 
 def test_a_failover_is_better_than_an_outage() -> None:
