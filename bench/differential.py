@@ -73,7 +73,7 @@ def main() -> int:
     parser.add_argument("--only", default="", help="services and disturbances, such as nginx,mariadb,package,crash")
     parser.add_argument("--threshold", type=int, nargs="+", default=[1, 0], help="each migration-threshold to try; 0 leaves it unset")
     parser.add_argument("--interval", type=int, default=60, help="seconds between two regular monitors; each restart must fit between them")
-    parser.add_argument("--jobs", type=int, default=3, help="how many pairs of clusters run side by side")
+    parser.add_argument("--jobs", type=int, default=4, help="how many pairs of clusters run side by side")
     options = parser.parse_args()
     try:
         services, disturbances = select([word for word in options.only.split(",") if word])
