@@ -23,6 +23,7 @@ TERM_SHARE = 2 / 3  # of the stop's remaining time, between SIGTERM and SIGKILL 
 POLL_S = 0.05
 POLL_S_MAX = 0.5
 LEAST_S = 1.0  # also after an agent that needed all its time, because a failed stop gets the node fenced
+AFTER_SIGKILL_S = 0.3  # the least time between SIGKILL for all and the failure of the stop
 NAMED_MAX = 10
 
 
@@ -60,6 +61,7 @@ class Clearing:
         self._found_at: dict[ProcessKey, float] = {}
         self._terminated: set[Process] = set()
         self._decided_at: float | None = None
+        self._killed_at: float | None = None  # the first round in which all got SIGKILL
 
     def poll(self) -> None:
         """Signal what is left of the service, and poll again until it is gone. Each round also finds what was forked meanwhile."""
@@ -72,7 +74,10 @@ class Clearing:
             self._decided_at = elapsed
         self._classify(living, elapsed)
         own = [entry for entry in living.values() if entry.process.key in self._own]
-        if own and elapsed < max(self._limit, (self._decided_at or 0.0) + LEAST_S - GRACE_S):
+        if self._killed_at is None and elapsed >= self._limit * TERM_SHARE:
+            self._killed_at = elapsed  # after the limit, if the manager was busy
+        deadline = max(self._limit, (self._decided_at or 0.0) + LEAST_S - GRACE_S, (self._killed_at or 0.0) + AFTER_SIGKILL_S)
+        if own and elapsed < deadline:
             parents = {entry.stat.parent for entry in own}
             for entry in own:
                 self._signal(entry, elapsed, has_children=entry.process.pid in parents)
