@@ -34,6 +34,7 @@ class ServiceProcess(msgspec.Struct, frozen=True, kw_only=True):
     is_member: bool = False  # it was seen below a main process that has exited, or this stop has begun to kill it
     was_left: bool = False  # it has already been left running on purpose
     has_pid_file: bool = False  # a pid file still names it
+    has_own_pid_file: bool = False  # that file is named after the agent, or after a file in the resource's parameters
     has_crashed_child: bool = False  # a process below it has crashed, and no monitor has succeeded since
     serves_fuse: bool = False
 
@@ -57,8 +58,9 @@ def _own_mains(mains: Sequence[ServiceProcess], own_programs: Collection[str], *
     evident = [main for main in mains if not main.has_pid_file and (main in named or (main.has_crashed_child and not _is_shared(main)))]
     if evident or has_main_exited:
         return evident
-    # The agent has stopped nothing, so it has lost track of the service.
-    return [main for main in named if not _is_shared(main)] or [main for main in mains if not (main.has_pid_file or _is_shared(main))]
+    # The agent has lost track of the service, or has not waited for its exit.
+    identified = [main for main in mains if (main in named or main.has_own_pid_file) and not _is_shared(main)]
+    return identified or [main for main in mains if not (main.has_pid_file or _is_shared(main))]
 
 
 def _is_orphan_of(orphan: ServiceProcess, mains: Sequence[ServiceProcess]) -> bool:

@@ -84,6 +84,15 @@ def test_the_service_is_stopped_and_its_shared_helper_is_not(rig: AgentRig, trou
         assert is_gone(pid(rig, "main")) and not is_gone(pid(rig, "helper"))
 
 
+@pytest.mark.parametrize(("name", "parameters"), [("x", {}), ("main", {"pidfile": "/run/main.pid"})])
+def test_a_pid_file_that_the_resource_names_marks_the_service_and_no_helper(rig: AgentRig, name: str, parameters: dict[str, str]) -> None:
+    """The agent's stop does not wait for its server, which keeps its pid file until it has exited."""
+    start(rig, f"start) run helper sleep 600; rm helper.pid; run {name} sleep 600;;")
+    stopped = rig.exited(agent("stop", parameters=parameters))
+    assert (stopped.rc, stopped.left) == (0, (f"{pid(rig, 'helper')} (sleep)",))
+    assert is_gone(pid(rig, name))
+
+
 def test_a_daemon_for_the_whole_machine_is_left_running(rig: AgentRig) -> None:
     shutil.copy(shutil.which("sleep") or "", rig.root / "rpcbind")
     start(rig, "start) run helper ./rpcbind 600; rm helper.pid;;")

@@ -88,15 +88,16 @@ class KnownProcesses:
         return survey(self._groups, service, (*self.mains(service), *self._roots.get(service, ()), *self.left.of(service), *more))
 
     def describe(
-        self, service: str, living: Survey, supervisors: Collection[Process], is_mount: Callable[[str], bool]
+        self, service: str, living: Survey, supervisors: Collection[Process], is_mount: Callable[[str], bool], own_names: Collection[str]
     ) -> list[ServiceProcess]:
         """Return the facts about a service's living processes, and about its main processes that have exited.
 
-        `supervisors` are the processes below which one has crashed."""
+        `supervisors` are the processes below which one has crashed. `own_names` are those of `ServiceDefinition.programs`."""
         sessions = self._sessions.get(service, {})
         groups = (self.mains(service), self._orphans(service), self.left.of(service), supervisors)
         mains, orphans, left, above_crash = ({process.key for process in group} for group in groups)
         named = pids_in_pid_files(is_mount) if any(entry.process.key in mains for entry in living.values()) else frozenset()
+        own = pids_in_pid_files(is_mount, own_names) if not named.isdisjoint(living) else frozenset()
         exited = [
             ServiceProcess(pid=main.pid, session=sessions.get(main.pid, 0), program=main.name, is_main=True, has_exited=True)
             for main in self.mains(service)
@@ -106,7 +107,7 @@ class KnownProcesses:
             ServiceProcess(
                 pid=pid, parent=entry.stat.parent, session=entry.stat.session, program=entry.process.name,
                 is_main=entry.process.key in mains, is_member=entry.process.key in orphans, was_left=entry.process.key in left,
-                has_pid_file=pid in named, has_crashed_child=entry.process.key in above_crash,
+                has_pid_file=pid in named, has_own_pid_file=pid in own, has_crashed_child=entry.process.key in above_crash,
                 serves_fuse=entry.stat.parent not in living and serves_fuse(pid),
             )
             for pid, entry in living.items()

@@ -127,7 +127,7 @@ class Services:
             then(remains)
 
         Clearing(
-            self._loop.call_later, partial(self._known.survey, service), partial(self._describe, service),
+            self._loop.call_later, partial(self._known.survey, service), partial(self._describe, service, definition),
             own_programs=definition.programs, worker_programs=self._known.died_before_stop(service), limit_s=limit_s, then=on_cleared,
         ).poll()  # fmt: skip
 
@@ -137,7 +137,7 @@ class Services:
         If there are none, no stop will follow, so all that lives counts as left running. So does what was started by another definition."""
         living = self._known.survey(service)
         if living and self._known.may_be_of(service, definition.checksum):
-            if own := service_pids(self._describe(service, living), definition.programs):
+            if own := service_pids(self._describe(service, definition, living), definition.programs):
                 return tuple(living[pid].process for pid in sorted(own))
         if living or service in self._known.services():
             self._forget(service)
@@ -199,8 +199,8 @@ class Services:
         self._exits.watch(service, self._known.mains(service), self.groups.of(service))
         self._known.note_ancestors(service)
 
-    def _describe(self, service: str, living: Survey) -> list[ServiceProcess]:
-        return self._known.describe(service, living, self._exits.supervisors_of_crashed(service), self._kernel.has)
+    def _describe(self, service: str, definition: ServiceDefinition, living: Survey) -> list[ServiceProcess]:
+        return self._known.describe(service, living, self._exits.supervisors_of_crashed(service), self._kernel.has, definition.programs)
 
     def _forget(self, service: str) -> None:
         self.mounts.pop(service, None)

@@ -8,7 +8,7 @@ from __future__ import annotations
 import contextlib
 import os
 from collections import deque
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from pathlib import Path, PurePath
 
 import msgspec
@@ -71,8 +71,8 @@ def root_of(pid: int, living: Survey) -> Process:
     return living[pid].process
 
 
-def pids_in_pid_files(is_mount: Callable[[str], bool]) -> frozenset[int]:
-    """Return the PIDs that the pid files in /run contain."""
+def pids_in_pid_files(is_mount: Callable[[str], bool], names: Collection[str] | None = None) -> frozenset[int]:
+    """Return the PIDs that the pid files in /run contain. With `names`, only files count that have one of them, with or without `.pid`."""
     pids: set[int] = set()
     directories, count = deque([(PID_DIRECTORY, 1)]), 0
     while directories and count < _ENTRIES_MAX:
@@ -86,7 +86,8 @@ def pids_in_pid_files(is_mount: Callable[[str], bool]) -> frozenset[int]:
                 if entry.is_dir(follow_symlinks=False) and depth < _DEPTH_MAX:
                     directories.append((entry.path, depth + 1))
                 elif "pid" in entry.name.lower() and entry.is_file(follow_symlinks=False):
-                    pids.add(_read_pid(entry.path))
+                    if names is None or entry.name in names or entry.name.removesuffix(".pid") in names:
+                        pids.add(_read_pid(entry.path))
     return frozenset(pids)
 
 
