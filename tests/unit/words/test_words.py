@@ -198,3 +198,7 @@ def test_why_a_text_is_no_value_of_an_option_is_told_in_every_language() -> None
         CLUSTER["stonith-enabled"].parse("perhaps")
     assert str(refused.value) == "stonith-enabled='perhaps': must be true or false"
     assert in_words(refused.value.said, "chinese") == "stonith-enabled='perhaps'：必须是 true 或 false"
+
+
+def test_the_warning_of_a_full_run_directory_has_a_blank_before_its_remedy() -> None:
+    assert "room. Free" in in_words(say("manager.run-directory-full", node="n1", directory="/run/quorate"))

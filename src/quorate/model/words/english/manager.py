@@ -60,7 +60,7 @@ SENTENCES: Mapping[str, str] = {
         "there and run `quorate key reload` (`quorate key status` tells more)"
     ),
     "run-directory-full": (
-        "The run directory {directory} of {node} is full or cannot be written. Services keep running, but their agents may need room.\n"
+        "The run directory {directory} of {node} is full or cannot be written. Services keep running, but their agents may need room. \n"
         "Free some space there (docs/operations.md, a full disk)"
     ),
     "disk-full": (
