@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import shutil
 import signal
+import subprocess
 import sys
 from pathlib import Path
 
@@ -164,6 +165,47 @@ def test_a_helper_is_spared_after_the_service_was_restarted_by_hand(rig: AgentRi
         await come(lambda: node.news)
         assert (await node.does(agent("monitor", interval_ms=1000))).rc == 0  # the new process is in the administrator's session
         assert (await node.does(agent("stop"))).left == (f"{pid(rig, 'helper')} (sleep)",)
+
+    on_node(rig, act)
+
+
+@pytest.mark.parametrize("program", ["sleep", "tail"])
+def test_a_service_that_was_restarted_by_hand_is_known_by_its_pid_file(rig: AgentRig, program: str) -> None:
+    """Another program whose PID has got into the file is not the service."""
+    rig.ocf(f"{FUNCTIONS}case $1 in start) run main sleep 600;; esac")
+    by_hand: list[subprocess.Popen[bytes]] = []
+
+    async def act(node: Node) -> None:
+        await node.starts()
+        node.kill("main")
+        await come(lambda: node.news)
+        by_hand.append(subprocess.Popen(["sleep", "600"] if program == "sleep" else ["tail", "-f", "/dev/null"]))
+        (rig.root / "main.pid").write_text(f"{by_hand[0].pid}\n")
+        await come(lambda: node.runner.services.answered("r") or bool(node.runner.services.first("r")) == (program == "sleep"))
+        assert (await node.does(agent("monitor", interval_ms=1000))).rc == 0
+        (rig.root / "main.pid").unlink()
+        assert (await node.does(agent("stop"))).rc == 0
+        assert (by_hand[0].poll() is not None) == (program == "sleep")
+
+    try:
+        on_node(rig, act)
+    finally:
+        for process in by_hand:
+            process.kill()
+            process.wait()
+
+
+def test_a_side_job_that_has_exited_does_not_pass_for_the_service(rig: AgentRig) -> None:
+    rig.ocf(f"{FUNCTIONS}case $1 in start) run job sleep 600; rm job.pid; run main sleep 600;; esac")
+
+    async def act(node: Node) -> None:
+        await node.starts()
+        node.kill("job")
+        await come(lambda: node.news)
+        for _ in range(2):  # the first may have begun too soon after the exit to count
+            assert (await node.does(agent("monitor", interval_ms=1000))).rc == 0
+        (rig.root / "main.pid").unlink()
+        assert (await node.does(agent("stop"))).left == () and is_gone(pid(rig, "main"))
 
     on_node(rig, act)
 

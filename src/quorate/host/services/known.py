@@ -13,9 +13,18 @@ from quorate.host.timers import Loop
 
 from .groups import Groups
 from .left_running import LeftRunning
-from .processes import Process, read_stat
+from .processes import Process, look, read_stat
 from .records import FORMAT, KeeperRecord, Records
-from .survey import Survey, pids_in_pid_files, root_of, serves_fuse, survey
+from .survey import (
+    Survey,
+    find_pid_files,
+    pids_in_pid_files,
+    read_control_group,
+    read_pid,
+    root_of,
+    serves_fuse,
+    survey,
+)
 
 
 class KnownProcesses:
@@ -28,6 +37,8 @@ class KnownProcesses:
         self._definitions: dict[str, int] = {}
         self._roots: dict[str, dict[Process, Process]] = {}  # for each process at the last survey, its highest ancestor
         self._died_before_stop: dict[str, set[str]] = {}  # the programs of main processes
+        self._pid_files: dict[str, dict[str, Process]] = {}  # the main process that each file has named, by its path
+        self._adopted: dict[str, set[str]] = {}  # the control groups of main processes that were started by hand
         self.left = LeftRunning(loop, left_file, groups, self._mains.__contains__)
 
     def load(self) -> None:
@@ -79,13 +90,38 @@ class KnownProcesses:
     def note_ancestors(self, service: str) -> None:
         self._roots[service] = _roots_of(self.survey(service))
 
+    def note_pid_files(self, service: str, is_mount: Callable[[str], bool]) -> None:
+        """Note which pid files name the main processes that live."""
+        if living := {main.pid: main for main in self.living_mains(service)}:
+            found = {path: living[pid] for path, pid in find_pid_files(is_mount).items() if pid in living}
+            self._pid_files.setdefault(service, {}).update(found)
+
+    def replace_exited(self, service: str) -> None:
+        """Account for the main processes that have exited although the service runs.
+
+        If the pid file of one names a new process of the same program, somebody has restarted it, and the new one takes its place. One
+        that never had a pid file, beside a living one that had, was a side job. Either would pass for the exit of the service itself."""
+        files, former = self._pid_files.get(service, {}), self.mains(service)
+        mains = {main.key: main for main in former}
+        for path, main in files.items():
+            if main.key in mains and not main.lives() and (successor := _find_successor(path, main)) is not None:
+                del mains[main.key]
+                mains[successor.key] = files[path] = successor
+                self._adopted.setdefault(service, set()).add(read_control_group(successor.pid))
+        named = {main.key for main in files.values()}
+        if any(key in named and main.lives() for key, main in mains.items()):
+            mains = {key: main for key, main in mains.items() if key in named or main.lives()}
+        if tuple(mains.values()) != former:
+            self.set_mains(service, tuple(mains.values()))
+
     def forget(self, service: str) -> None:
-        for table in (self._mains, self._sessions, self._definitions, self._roots, self._died_before_stop):
+        for table in (self._mains, self._sessions, self._definitions, self._roots, self._died_before_stop, self._pid_files, self._adopted):
             table.pop(service, None)
         self._records.remove(service)
 
     def survey(self, service: str, more: Collection[Process] = ()) -> Survey:
-        return survey(self._groups, service, (*self.mains(service), *self._roots.get(service, ()), *self.left.of(service), *more))
+        known = (*self.mains(service), *self._roots.get(service, ()), *self.left.of(service), *more)
+        return survey(self._groups, service, known, adopted=self._adopted.get(service, ()))
 
     def describe(
         self, service: str, living: Survey, supervisors: Collection[Process], is_mount: Callable[[str], bool], own_names: Collection[str]
@@ -117,6 +153,12 @@ class KnownProcesses:
         """Return the processes that were seen below a main process that has exited since, each with that main process."""
         exited = {process.key for process in self.mains(service) if not process.lives()}
         return {process: root for process, root in self._roots.get(service, {}).items() if root.key in exited}
+
+
+def _find_successor(pid_file: str, exited: Process) -> Process | None:
+    """Return the process that a pid file names now, if it is a younger one of the same program."""
+    found = look(pid) if (pid := read_pid(pid_file)) > 1 else None
+    return found[0] if found is not None and found[0].name == exited.name and found[0].began >= exited.began else None
 
 
 def _roots_of(living: Survey) -> dict[Process, Process]:

@@ -103,6 +103,7 @@ class Services:
         if service in self._settling or (service not in self._unconfirmed and self._exits.is_current(service)):
             return
         self._exits.on_survived(service)
+        self._known.replace_exited(service)
         former, alive = self._known.mains(service), self._known.living_mains(service)
         if found := tuple(dict.fromkeys((*alive, *topmost(self.groups.processes(service))))):
             if service not in self._unconfirmed and {process.key for process in found} == {process.key for process in alive}:
@@ -198,6 +199,7 @@ class Services:
     def _watch(self, service: str) -> None:
         self._exits.watch(service, self._known.mains(service), self.groups.of(service))
         self._known.note_ancestors(service)
+        self._known.note_pid_files(service, self._kernel.has)
 
     def _describe(self, service: str, definition: ServiceDefinition, living: Survey) -> list[ServiceProcess]:
         return self._known.describe(service, living, self._exits.supervisors_of_crashed(service), self._kernel.has, definition.programs)

@@ -35,17 +35,20 @@ class LivingProcess(msgspec.Struct, frozen=True):
 Survey = Mapping[int, LivingProcess]  # by PID
 
 
-def survey(groups: Groups, service: str, known: Iterable[Process], *, with_group: bool = True) -> Survey:
+def survey(groups: Groups, service: str, known: Iterable[Process], *, with_group: bool = True, adopted: Collection[str] = ()) -> Survey:
     """Return the processes in the service's control group, the known ones that live, and the descendants of both.
 
-    A process that has moved to another unit, container or login is managed by somebody else, and is not included."""
+    A process that has moved to another unit, container or login is managed by somebody else, and is not included. `adopted` are
+    the control groups in which somebody has restarted the service by hand."""
     group = groups.of(service)
     inside = f"/{group.parent.name}/{group.name}/" if group is not None else None
     members = set(groups.processes(service))
-    managers = _control_group("self")
+    managers = read_control_group("self")
 
     def is_at_home(pid: int) -> bool:
-        place = _control_group(pid)
+        place = read_control_group(pid)
+        if place in adopted:
+            return True
         if inside is None:
             return place == managers or _is_login(place)
         return inside in f"{place}/" or (_is_login(place) and place != managers)
@@ -73,7 +76,12 @@ def root_of(pid: int, living: Survey) -> Process:
 
 def pids_in_pid_files(is_mount: Callable[[str], bool], names: Collection[str] | None = None) -> frozenset[int]:
     """Return the PIDs that the pid files in /run contain. With `names`, only files count that have one of them, with or without `.pid`."""
-    pids: set[int] = set()
+    return frozenset(find_pid_files(is_mount, names).values())
+
+
+def find_pid_files(is_mount: Callable[[str], bool], names: Collection[str] | None = None) -> dict[str, int]:
+    """Return the PID in each pid file in /run, by its path. The arguments are those of `pids_in_pid_files`."""
+    pids: dict[str, int] = {}
     directories, count = deque([(PID_DIRECTORY, 1)]), 0
     while directories and count < _ENTRIES_MAX:
         directory, depth = directories.popleft()
@@ -87,8 +95,8 @@ def pids_in_pid_files(is_mount: Callable[[str], bool], names: Collection[str] | 
                     directories.append((entry.path, depth + 1))
                 elif "pid" in entry.name.lower() and entry.is_file(follow_symlinks=False):
                     if names is None or entry.name in names or entry.name.removesuffix(".pid") in names:
-                        pids.add(_read_pid(entry.path))
-    return frozenset(pids)
+                        pids[entry.path] = read_pid(entry.path)
+    return pids
 
 
 def serves_fuse(pid: int) -> bool:
@@ -100,7 +108,7 @@ def serves_fuse(pid: int) -> bool:
     return False
 
 
-def _read_pid(path: str) -> int:
+def read_pid(path: str) -> int:
     """Return the PID in a file, or 0. Anybody can write to /run/lock, so the file must belong to root or to the user of that process."""
     try:
         with open(os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW | os.O_CLOEXEC), "rb", buffering=0) as file:
@@ -112,8 +120,8 @@ def _read_pid(path: str) -> int:
 
 def _follows_parent(child: int, parent: int) -> bool:
     """Return whether a child is part of its parent's service. `su` opens a login session for the service; `sshd` opens one for a user."""
-    place = _control_group(child)
-    if f"{place}/".startswith(f"{_control_group(parent)}/"):
+    place = read_control_group(child)
+    if f"{place}/".startswith(f"{read_control_group(parent)}/"):
         return True
     return _is_login(place) and PurePath(program_of(child)).name in (*USER_SWITCHES, "sudo")
 
@@ -122,7 +130,7 @@ def _is_login(control_group: str) -> bool:
     return PurePath(control_group).match("session-*.scope")
 
 
-def _control_group(process: int | str) -> str:
+def read_control_group(process: int | str) -> str:
     try:
         lines = Path(f"/proc/{process}/cgroup").read_text(errors="replace").splitlines()
     except OSError:
