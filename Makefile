@@ -212,7 +212,7 @@ bench-services: .venv/.ready
 differential: .venv/.ready
 	@sh tests/machines/packages.sh services
 	@$(PYTHON) -m bench.differential $(if $(ONLY),--only $(ONLY)) $(if $(THRESHOLD),--threshold $(THRESHOLD)) $(WITH)
-	$(if $(ONLY),,@$(BIN)/pytest -m soak tests/cluster/test_intended_gaps.py)
+	$(if $(ONLY),,@$(BIN)/pytest -m soak tests/cluster/test_intended_gaps.py tests/cluster/test_surviving_processes.py)
 
 bench-idle: .venv/.ready packages
 	@$(PYTHON) -m bench.idle $(OTHER)

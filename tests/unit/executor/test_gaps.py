@@ -78,7 +78,7 @@ class Node(ExecutorRig):
 
 @pytest.mark.parametrize(("event", "recovery", "rc", "counts_at"), [
     (CRASHED, "restart", 7, 0), (CRASHED, "move", 7, 0), (CRASHED, "lasting", 7, 0), (UNKNOWN, "restart", 7, 0), (UNKNOWN, "move", 7, 61),
-    (STOPPED, "restart", 7, 61), (STOPPED, "lasting", 7, 110), (UNKNOWN, "restart", 6, 110), (CRASHED, "polled", 7, 110),
+    (STOPPED, "restart", 7, 110), (STOPPED, "lasting", 7, 110), (UNKNOWN, "restart", 6, 110), (CRASHED, "polled", 7, 110),
 ])  # fmt: skip
 def test_when_a_failure_counts(event, recovery, rc, counts_at):
     node = Node(recovery, interval_s=120)
@@ -100,7 +100,7 @@ def test_a_service_that_comes_back_has_not_failed_and_is_shown_meanwhile():
 def test_further_events_do_not_prolong_the_wait():
     node = Node("move", interval_s=120)
     for _ in range(18):
-        node.lose_service(STOPPED)
+        node.lose_service(UNKNOWN)
         node.wait(5)
     assert node.results("monitor") == [(61, 7)]
 

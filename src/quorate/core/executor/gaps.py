@@ -31,7 +31,7 @@ from .activity import STARTING
 from .queue import Recurring
 
 GAP_NS = 20 * SECOND  # the longest gap of an address or a mount that is taken for intended
-RESTART_NS = 60 * SECOND  # the same for a process, whose gap includes the rest of its stop and its whole start
+RESTART_NS = 60 * SECOND  # the same for a process that may have been stopped: its gap includes its whole start
 RETRY_NS = SECOND  # between two tries of a stop or a start
 RECOVERY_NS = 3 * SECOND  # what the recovery after a regular monitor may take to get to its start
 LAST_PROBE_MS = 3_000  # the longest that a probe may delay the stop
@@ -119,9 +119,9 @@ class Gaps:
             return gap.due
         if gap.cause == "crash":
             return gap.began
-        if not is_soft or recovery == "lasting" or (recovery == "move" and not self._can_clear):
+        if gap.cause == "stop" or not is_soft or recovery == "lasting" or (recovery == "move" and not self._can_clear):
             return gap.due
-        if recovery == "move" or gap.cause == "stop":
+        if recovery == "move":
             return min(gap.intended_until, gap.due)
         return gap.began
 

@@ -171,7 +171,8 @@ class Play(Observer):
 def compare(plan: Plan, events: Play, polling: Play) -> None:
     """Raise `Violation` if the play with events has ended worse than the one without."""
     short_ns = SHORT_RESTART_NS if plan.act in ("restart", "upgrade") else SHORT_GAP_NS
-    may_move = plan.gap_ns > short_ns and not plan.is_promotable or plan.act == "crash-and-failed-start"
+    is_known_stop = plan.act in ("restart", "upgrade") and plan.knows_exits
+    may_move = plan.gap_ns > short_ns and not (plan.is_promotable or is_known_stop) or plan.act == "crash-and-failed-start"
     allowed = Harm.FENCED if not plan.has_reserve else Harm.MOVED if may_move else Harm.NONE  # a node that cannot store must leave
     if events.harm > max(polling.harm, allowed):
         raise Violation("worse-than-polling", f"with events the end is {events.harm.name}, with polling {polling.harm.name}")
