@@ -130,8 +130,8 @@ def test_an_event_does_not_shorten_a_start_delay():
     assert node.runs == [(20, "monitor")]
 
 
-def recovering(event=UNKNOWN, **codes):
-    node = Node()
+def recovering(event=UNKNOWN, interval_s=60, **codes):
+    node = Node(interval_s=interval_s)
     node.lose_service(event)
     node.wait(0)
     node.codes |= codes
@@ -157,6 +157,13 @@ def test_a_start_that_still_fails_bans_one_node_and_is_forgotten_once(event, fai
     node.ask("start")
     node.wait(200)
     assert node.results("start") == [(fails_at, 1), (100, 1)] and node.clearings() == [(fails_at + 60, "start")]
+
+
+def test_a_ban_is_not_lifted_before_polling_would_have_tried_the_start():
+    node = recovering(interval_s=300, start=6)
+    node.ask("start")
+    node.wait(400)
+    assert node.clearings() == [(290, "start")]
 
 
 def test_a_start_whose_failure_is_to_block_is_not_forgotten():

@@ -202,11 +202,11 @@ class Gaps:
 
     def _limit_ban(self, start: ActionRequest, gap: Gap, outcome: results.Outcome, now: int) -> results.Outcome:
         """Until the service has started here again, "not configured" is taken to be about this node. The ban is lifted only once, or a
-        service would try a broken node for ever."""
+        service would try a broken node for ever. That one try must not come sooner than polling's."""
         resource = start.resource
         if not gap.has_failed_start and self._can_clear and restarts_on_failure(start):
             self._bans[resource] = None
-            self._effects.set_timer(BAN_TIMER + resource, now + BAN_NS)
+            self._effects.set_timer(BAN_TIMER + resource, max(now + BAN_NS, gap.due))
         gap.has_failed_start = True
         rc, status, reason = outcome
         return results.OCF_ERROR if rc == _OCF_NOT_CONFIGURED else rc, status, reason
