@@ -13,6 +13,7 @@ import hashlib
 import os
 import secrets
 import signal
+import sys
 import threading
 import time
 from collections.abc import AsyncIterator
@@ -47,6 +48,8 @@ FORK = "store-fork-"
 REJOIN_SECONDS = 0.3
 LOST_SECONDS = 1.0  # after this, a message was lost without a new view
 HANGS_NS = 3 * SECOND
+WATCH_SECONDS = 0.5
+RECURSION_LIMIT = 2000  # earlier releases logged transactions that were nested as deeply as Python's default of 1000 let them
 AGAIN_SECONDS = 15.0  # between two looks at files that could not be read
 KNOWN_NS = 3 * SECOND  # by then the commands under claims have asked a new process for theirs
 
@@ -128,9 +131,13 @@ class StoreService:
                 os._exit(75)
 
     def _watch(self) -> None:
-        """A process that stands still holds the other node up: the next one begins at once."""
-        while clock.now() - self._ticked_at < HANGS_NS:
-            time.sleep(0.5)
+        """Exit if the process stalls, because it holds the other node up. Applying entries is no stall, however many the journal has: the
+        next process would only begin with the first one again."""
+        applied, applied_at = self._store.log.count, self._ticked_at
+        while clock.now() - max(self._ticked_at, applied_at) < HANGS_NS:
+            time.sleep(WATCH_SECONDS)
+            if applied != self._store.log.count:
+                applied, applied_at = self._store.log.count, clock.now()
         os._exit(75)
 
     # ---- the group --------------------------------------------------------------------------------------------------
@@ -327,6 +334,7 @@ def _post(loop: asyncio.AbstractEventLoop, happens: object, answer: ev.Saved | e
 
 def run(chosen: settings.Settings, config: Path) -> int:
     """The supervisor's child. Ends with its parent."""
+    sys.setrecursionlimit(max(RECURSION_LIMIT, sys.getrecursionlimit()))
     service = StoreService(chosen, config, places.places(chosen), Log(chosen.node, "store", chosen.log_file))
     asyncio.run(service.run())
     return 0

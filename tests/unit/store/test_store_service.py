@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 from pathlib import Path
 
 import pytest
@@ -79,3 +80,20 @@ def test_a_node_whose_disk_is_in_trouble_has_not_left_the_store() -> None:
     service._store = Store("n1", "n2", "b1", "", Image(), None, fresh=1, now=0, broken="disk-full")
     service._store.is_released = True
     assert service._part() == rq.Unavailable("disk-full")
+
+
+def test_a_process_that_applies_a_long_journal_is_not_taken_for_stalled(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Its loop does not tick for 50 s. It exits 3 s after the last entry."""
+    service, now = made(), [0]
+    service._store, service._ticked_at = Store("n1", "n2", "b1", "d1", Image(), None, fresh=1, now=0), 0
+
+    def sleep(seconds: float) -> None:
+        now[0] += int(seconds * 1e9)
+        service._store.log.count = min(100, service._store.log.count + 1)
+
+    monkeypatch.setattr(module.clock, "now", lambda: now[0])
+    monkeypatch.setattr(module.time, "sleep", sleep)
+    monkeypatch.setattr(module.os, "_exit", sys.exit)
+    with pytest.raises(SystemExit):
+        service._watch()
+    assert now[0] == 53 * 10**9

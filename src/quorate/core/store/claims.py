@@ -31,7 +31,11 @@ def value(holder: ClaimHolder) -> bytes:
 
 
 def holder_of(row: KeyValue) -> ClaimHolder:
-    return msgspec.json.decode(row.value, type=ClaimHolder)
+    """Return the holder of a claim. A value that a transaction or a restore has put in its place belongs to no node."""
+    try:
+        return msgspec.json.decode(row.value, type=ClaimHolder)
+    except (msgspec.MsgspecError, ValueError, RecursionError):
+        return ClaimHolder("?", "")
 
 
 def taken(name: str, mine: bytes, lease: int) -> Transaction:

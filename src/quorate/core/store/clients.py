@@ -23,6 +23,7 @@ from quorate.model.store.entries import (
     LeasesEnded,
     Transacted,
     encode,
+    is_too_complex,
 )
 from quorate.model.store.requests import (
     Claim,
@@ -146,7 +147,7 @@ class StoreClients:
             return Found(revision=table.revision, rows=table.found(request.key, request.end))
         start, end = (claims.key(request.name), b"") if request.name else (claims.PREFIX, claims.END)
         rows = table.found(start, end)
-        told = [claims.told(key[len(claims.PREFIX) :].decode(), row, is_mine=self._is_here(row)) for key, row in rows]
+        told = [claims.told(key[len(claims.PREFIX) :].decode(errors="replace"), row, is_mine=self._is_here(row)) for key, row in rows]
         return Held(tuple(told))
 
     def _is_here(self, row: KeyValue) -> bool:
@@ -191,6 +192,8 @@ class StoreClients:
                     return Refused(code="no-lease")
                 self._leases.ends(request.lease)
                 entry: Entry = LeasesEnded((request.lease,))
+            case Do() if is_too_complex(request.do):
+                return Refused(code="too-complex")
             case Do():
                 entry = Transacted(request.do)
             case Restore():

@@ -3,11 +3,16 @@
 Decided here: what an entry does, and what is refused because the store is full or a lease is gone. Source: the semantics of etcd's API,
 version 3 (revisions, transactions, leases). Other than there, a lease is known only while a key has it: who asks again and again for a
 claim that another node has would fill the store with leases. The node of a lease keeps it for as long as it lasts (`Leases`).
+
+The cost of an entry is that of its operations plus the rows that it deletes: no operation visits a row that it leaves as it is. The number
+of operations is limited before the entry is logged (`clients`), and never here. An entry that an earlier release has logged must have the
+same result on every node.
 """
 
 from __future__ import annotations
 
-from collections import Counter
+from bisect import bisect_left, insort
+from collections import defaultdict
 from collections.abc import Container, Iterator
 
 import msgspec
@@ -43,8 +48,13 @@ class KeyTable:
         self.rows = dict(image.rows)
         self.leases = dict(image.leases)
         self._bytes = sum(_size(key, row.value) for key, row in self.rows.items())
-        self._keys_of = Counter(row.lease for row in self.rows.values())
+        self._leased_bytes = sum(_size(key, row.value) for key, row in self.rows.items() if row.lease)
+        self._sorted_keys = sorted(self.rows)
+        self._keys_of = defaultdict[int, set[bytes]](set)  # by lease; 0 has the keys without one
+        for key, row in self.rows.items():
+            self._keys_of[row.lease].add(key)
         self.restore, self.parts, self.coming = image.restore, image.parts, dict(image.coming)
+        self._coming_bytes = sum(_size(*row) for row in self.coming.items())
         self._won = {key for key, row in self.rows.items() if row.is_won}
 
     def image(self, *, cluster: int, crew: Crew, count: int, digest: int, tail: tuple[bytes, ...], accepted: int = 0) -> Image:
@@ -56,7 +66,9 @@ class KeyTable:
     def found(self, key: bytes, end: bytes = b"") -> tuple[tuple[bytes, KeyValue], ...]:
         if not end:
             return ((key, self.rows[key]),) if key in self.rows else ()
-        return tuple(sorted((each, row) for each, row in self.rows.items() if is_within(each, key, end)))
+        keys = self._sorted_keys
+        stop = len(keys) if end == b"\0" else bisect_left(keys, end)
+        return tuple((match, self.rows[match]) for match in keys[bisect_left(keys, key) : stop])
 
     @property
     def size(self) -> int:
@@ -91,7 +103,7 @@ class KeyTable:
             for lease in entry.leases:
                 self.leases[lease.number] = lease
             done = self._do(entry.do, self.revision + 1, events)
-            self.leases = {number: lease for number, lease in self.leases.items() if self._keys_of[number]}
+            self.leases = {number: lease for number, lease in self.leases.items() if number in self._keys_of}
         elif isinstance(entry, Refill):
             if why := self._refill(entry, events):
                 return Refused(code=why), []
@@ -101,43 +113,44 @@ class KeyTable:
             gone |= {lease.number for lease in self.leases.values() if entry.boot and (lease.node, lease.boot) == (entry.node, entry.boot)}
             for number in sorted(gone):
                 del self.leases[number]
-            for key in sorted(key for key, row in self.rows.items() if row.lease in gone):
+            for key in sorted(key for number in gone for key in self._keys_of.get(number, ())):
                 self._delete(key, self.revision + 1, events)
             done = TransactionDone(revision=0, succeeded=True)
         if events:
             self.revision += 1
-            self._keys_of = +self._keys_of  # without those of no key
         return msgspec.structs.replace(done, revision=self.revision), events
 
     def _refill(self, part: Refill, events: list[Event]) -> str:
         """Keys with a lease belong to programs that run: they stay, whatever the backup says. Returns why it was refused."""
         if part.place == 0:
-            self.restore, self.parts, self.coming = part.restore, 0, {}
+            self.restore, self.parts, self.coming, self._coming_bytes = part.restore, 0, {}, 0
         elif (part.restore, part.place) != (self.restore, self.parts):
             return "other-restore"
         self.parts += 1
-        self.coming.update(part.rows)
-        kept = {key: row for key, row in self.rows.items() if row.lease}
-        size = sum(_size(key, row.value) for key, row in kept.items()) + sum(_size(*row) for row in self.coming.items())
-        if len(kept) + len(self.coming) > KEYS_MAX or size > BYTES_MAX:
-            self.restore, self.coming = 0, {}
+        for key, value in part.rows:
+            self._coming_bytes += _size(key, value) - (_size(key, self.coming[key]) if key in self.coming else 0)
+            self.coming[key] = value
+        unleased = self._keys_of.get(0, set())
+        if len(self.rows) - len(unleased) + len(self.coming) > KEYS_MAX or self._leased_bytes + self._coming_bytes > BYTES_MAX:
+            self.restore, self.coming, self._coming_bytes = 0, {}, 0
             return "full"
         if part.is_last:
-            coming, self.restore, self.coming = self.coming, 0, {}
-            new = [Put(key, value) for key, value in sorted(coming.items()) if key not in kept and self._value(key) != value]
-            gone = [Delete(key) for key in sorted(self.rows.keys() - kept.keys() - coming.keys())]
+            coming, self.restore, self.coming, self._coming_bytes = self.coming, 0, {}, 0
+            new = [Put(key, value) for key, value in sorted(coming.items()) if self._is_restorable(key, value)]
+            gone = [Delete(key) for key in sorted(unleased.difference(coming))]
             self._do(Transaction((), (*gone, *new)), self.revision + 1, events)
         return ""
 
-    def _value(self, key: bytes) -> bytes | None:
-        return self.rows[key].value if key in self.rows else None
+    def _is_restorable(self, key: bytes, value: bytes) -> bool:
+        row = self.rows.get(key)
+        return row is None or (not row.lease and row.value != value)
 
     def _objection(self, change: Transacted) -> str:
         known = {*self.leases, *(lease.number for lease in change.leases)}
         puts = list(_puts(change.do))
         if any(put.lease and put.lease not in known for put in puts):
             return "no-lease"
-        keys = {put.key for put in puts} - self.rows.keys()
+        keys = {put.key for put in puts if put.key not in self.rows}
         more = sum(len(put.value) - len(self.rows[put.key].value) if put.key in self.rows else _size(put.key, put.value) for put in puts)
         is_full = keys and len(self.rows) + len(keys) > KEYS_MAX or more > 0 and self._bytes + more > BYTES_MAX
         return "full" if is_full or len(known) > max(LEASES_MAX, len(self.leases)) else ""
@@ -151,13 +164,13 @@ class KeyTable:
                 case Put():
                     former = self.rows.get(step.key)
                     created, version = (former.created, former.version + 1) if former is not None else (at, 1)
-                    self._bytes += _size(step.key, step.value) - (_size(step.key, former.value) if former is not None else 0)
                     is_won = step.lease != 0 and (_is_raced_for(step.key, absent) if former is None else former.is_won)
                     row = self.rows[step.key] = KeyValue(step.value, created, at, version, step.lease, is_won)
-                    (self._won.add if is_won else self._won.discard)(step.key)
-                    self._keys_of[step.lease] += 1
-                    if former is not None:
-                        self._keys_of[former.lease] -= 1
+                    if former is None:
+                        insort(self._sorted_keys, step.key)
+                    else:
+                        self._unindex(step.key, former)
+                    self._index(step.key, row)
                     events.append(Event(at, step.key, row))
                     steps.append(None)
                 case Delete():
@@ -170,11 +183,26 @@ class KeyTable:
         return TransactionDone(revision=at, succeeded=holds, steps=tuple(steps))
 
     def _delete(self, key: bytes, at: int, events: list[Event]) -> None:
-        row = self.rows.pop(key)
-        self._won.discard(key)
-        self._bytes -= _size(key, row.value)
-        self._keys_of[row.lease] -= 1
+        self._unindex(key, self.rows.pop(key))
+        del self._sorted_keys[bisect_left(self._sorted_keys, key)]
         events.append(Event(at, key, None))
+
+    def _index(self, key: bytes, row: KeyValue) -> None:
+        size = _size(key, row.value)
+        self._bytes += size
+        self._leased_bytes += size if row.lease else 0
+        self._keys_of[row.lease].add(key)
+        if row.is_won:
+            self._won.add(key)
+
+    def _unindex(self, key: bytes, row: KeyValue) -> None:
+        size = _size(key, row.value)
+        self._bytes -= size
+        self._leased_bytes -= size if row.lease else 0
+        self._keys_of[row.lease].remove(key)
+        if not self._keys_of[row.lease]:
+            del self._keys_of[row.lease]
+        self._won.discard(key)
 
     def _holds(self, compare: Compare) -> bool:
         row = self.rows.get(compare.key)
@@ -193,11 +221,14 @@ def _is_raced_for(key: bytes, absent: Container[bytes]) -> bool:
 
 
 def _puts(do: Transaction) -> Iterator[Put]:
-    for step in (*do.then, *do.otherwise):
-        if isinstance(step, Put):
-            yield step
-        elif isinstance(step, Transaction):
-            yield from _puts(step)
+    pending = [do]
+    while pending:
+        transaction = pending.pop()
+        for step in (*transaction.then, *transaction.otherwise):
+            if isinstance(step, Put):
+                yield step
+            elif isinstance(step, Transaction):
+                pending.append(step)
 
 
 def leases_of(do: Transaction) -> set[int]:

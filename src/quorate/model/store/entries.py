@@ -17,6 +17,8 @@ RULES = 1  # the newest kind of entries that this release knows
 REQUEST_BYTES_MAX = 60 * 1024  # so that it is one message of the engine
 KEYS_MAX, LEASES_MAX = 10_000, 1_000
 BYTES_MAX = 4 * 1024 * 1024
+OPERATIONS_MAX = 1024  # of a transaction and all that are nested in it
+NESTING_MAX = 8
 
 
 class Lease(msgspec.Struct, frozen=True, array_like=True):
@@ -76,6 +78,16 @@ class Transaction(msgspec.Struct, frozen=True, array_like=True, tag="txn"):
 
 
 Step = Union[Put, Delete, Transaction]
+
+
+def is_too_complex(transaction: Transaction) -> bool:
+    """Return whether a transaction has too many operations or levels. Comparisons, both branches and nested transactions all count."""
+    level, operations = [transaction], 0
+    for _ in range(NESTING_MAX):
+        steps = [step for nested in level for step in (*nested.then, *nested.otherwise)]
+        operations += len(steps) + sum(len(nested.compare) for nested in level)
+        level = [step for step in steps if isinstance(step, Transaction)]
+    return operations > OPERATIONS_MAX or bool(level)
 
 
 class Transacted(msgspec.Struct, frozen=True, array_like=True, tag="change"):

@@ -31,6 +31,7 @@ INVALID, PERMISSION_DENIED, EXHAUSTED, FAILED_PRECONDITION, UNIMPLEMENTED, UNAVA
 _REFUSED = {
     "no-lease": (404, 5, "etcdserver: requested lease not found"),
     "too-large": (413, INVALID, "etcdserver: request is too large"),
+    "too-complex": (400, INVALID, "etcdserver: too many operations in txn request"),
 }
 
 

@@ -40,6 +40,7 @@ SENTENCES: Mapping[str, str] = {
     "no-lease": "没有这个租约",
     "full": "存储已满",
     "too-large": "这对存储来说太大",
+    "too-complex": "一个事务总共最多 1,024 个操作，最多嵌套 8 层。请把它拆成多个事务",
     "other-restore": "在此期间另一次恢复已开始,或缺少一部分;没有更改任何内容",
     "own-keys": "以 {value} 开头的键属于存储自身,备份中没有这样的键:请从中删除 {key}",
     "no-backup": "这不是存储的备份:{why}",

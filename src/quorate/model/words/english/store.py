@@ -43,6 +43,7 @@ SENTENCES: Mapping[str, str] = {
     "no-lease": "there is no such lease",
     "full": "the store is full",
     "too-large": "this is too large for the store",
+    "too-complex": "a transaction may have 1,024 operations in all, on at most 8 levels. Split it into several",
     "other-restore": "another restore has begun meanwhile, or a part is missing; nothing was changed",
     "own-keys": "keys that begin with {value} are the store's own, and no backup has them: delete {key} from it",
     "no-backup": "this is no backup of a store: {why}",
