@@ -24,9 +24,9 @@ with StoreConnection(os.environ) as store:
 """
 CROWD = """
 import os, subprocess
-from quorate.store.programs import PROGRAMS_MAX
+from quorate.model.access.table import CONNECTIONS, STORE
 from quorate.tools.store.client import StoreConnection
-crowd = [StoreConnection(os.environ) for _ in range(PROGRAMS_MAX)]
+crowd = [StoreConnection(os.environ) for _ in range(STORE.limits[CONNECTIONS].root)]
 for each in crowd:
     each.looks()
 exit(subprocess.run(["quorate", "claim", "crowded"]).returncode)

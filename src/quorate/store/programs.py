@@ -1,14 +1,14 @@
 """The programs of this node that ask the store: their connections, questions, answers and watches.
 
 The process that speaks to clients of etcd has a socket of its own. It faces many users and has no rights, so it gets neither claims nor
-anything else of the store's own.
+anything else of the store's own. The authorization table says who may ask for what, and how much each user may hold.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections import deque
-from collections.abc import Callable, Hashable, Iterable
+from collections import Counter, deque
+from collections.abc import Awaitable, Callable, Hashable, Iterable
 from functools import partial
 
 import msgspec
@@ -17,10 +17,17 @@ from quorate import frames
 from quorate.core.store import events as ev
 from quorate.core.store.machine import Store
 from quorate.core.store.table import KeyTable
+from quorate.host import clock
+from quorate.host.sockets import credentials
+from quorate.host.sockets.admission import ConnectionQuota, role_of
+from quorate.model.access.rules import Role, Share
+from quorate.model.access.table import CONNECTIONS, STORE, STORE_FOR_GATEWAY, WATCHES
 from quorate.model.sentences import Sentence
 from quorate.model.store import requests
 from quorate.model.store.entries import REQUEST_BYTES_MAX, Event, is_within
 from quorate.model.store.requests import Refused, Seen, Watch, WatchEnded, Watching, is_under
+
+from .quotas import Quotas
 
 # ---- watches ---------------------------------------------------------------------------------------------------------
 # Who follows the store's changes: each watch gets all of them once, in their order, or is told that some may be missing.
@@ -30,7 +37,6 @@ from quorate.model.store.requests import Refused, Seen, Watch, WatchEnded, Watch
 
 EVENTS_MAX = 10_000
 BYTES_MAX = 8 * 1024 * 1024
-WATCHES_MAX = 200
 PIECE_BYTES = 1024 * 1024  # of what is told at once
 
 Tell = Callable[[Watching | Seen | WatchEnded | Refused], None]
@@ -39,6 +45,7 @@ Tell = Callable[[Watching | Seen | WatchEnded | Refused], None]
 class _Follower(msgspec.Struct, frozen=True):
     wanted: Watch
     tell: Tell
+    uid: int
 
 
 class Changes:
@@ -56,18 +63,21 @@ class Changes:
         )
         self._bytes = sum(map(_size, self._events))
 
-    def watch(self, name: Hashable, wanted: Watch, tell: Tell) -> None:
-        """Begin a watch. `name`: by which it ends."""
-        if len(self._followers) >= WATCHES_MAX:
+    def watch(self, name: Hashable, wanted: Watch, tell: Tell, uid: int = 0) -> bool:
+        """Begin a watch of the user `uid`, and return whether it runs. `name`: by which it ends."""
+        limit, total = STORE.limits[WATCHES], len(self._followers)
+        own = sum(follower.uid == uid for follower in self._followers.values())
+        if not (limit.has_room(own, total) if uid else total < limit.root):
             tell(Refused(code="many-watches"))
-            return
+            return False
         tell(Watching())
         if wanted.since and wanted.since < self._oldest:
             tell(WatchEnded(self._oldest))
-            return
-        self._followers[name] = follower = _Follower(wanted, tell)
+            return False
+        self._followers[name] = follower = _Follower(wanted, tell, uid)
         if wanted.since:
             _tell(follower, self._events)
+        return True
 
     @property
     def are_followed(self) -> bool:
@@ -121,80 +131,142 @@ def _size(event: Event) -> int:
 # ---- connections -----------------------------------------------------------------------------------------------------
 
 
-PROGRAMS_MAX = 256
 TURN_AWAY_SECONDS = 1.0  # for the question of one more
+TURNED_AWAY_MAX = 16  # connections of one user that wait to be told so; further ones are just closed
 UNREAD_BYTES_MAX = 32 * 1024 * 1024  # of answers: who leaves more loses the connection
 _QUESTION_BYTES_MAX = 2 * REQUEST_BYTES_MAX
-_FOR_ETCD = requests.Do | requests.Read | requests.Grant | requests.Renew | requests.Revoke | requests.Watch | requests.Unwatch
 Answer = requests.Reply | requests.StoreState | requests.Watching | requests.Seen | requests.WatchEnded
 Asked = requests.Request | requests.AskState | requests.Accept | requests.Part
 Own = Callable[[Asked, asyncio.StreamWriter], requests.Reply | requests.StoreState | None]  # None: the machine answers
+RoleOfMember = Callable[[int], Awaitable[Role | None]]
+
+
+async def _unknown_role(uid: int) -> None:
+    """Without a manager to ask, no member's role is known."""
 
 
 class StorePrograms:
     """Serves the programs that use the store on this node. `happens`: tells the machine, which answers by `answer`. `own`: what the process
-    itself says to a question. `because`: what the manager waits for."""
+    itself says to a question. `role_of_member`: whether ACLs restrict a member of haclient. `because`: what the manager waits for."""
 
-    def __init__(self, store: Store, other: str, happens: Callable[[ev.Event], None], own: Own) -> None:
+    def __init__(
+        self, store: Store, other: str, happens: Callable[[ev.Event], None], own: Own, role_of_member: RoleOfMember = _unknown_role
+    ) -> None:
         self._store, self._other, self._happens, self._own = store, other, happens, own
+        self._role_of_member = role_of_member
+        self._group = credentials.group_id(credentials.GROUP)
         self._number = 0
         self._asked: dict[int, tuple[asyncio.StreamWriter, int]] = {}
-        self._connected = 0
+        self._connections: ConnectionQuota[asyncio.StreamWriter] = ConnectionQuota(STORE.limits[CONNECTIONS])
+        self._gateways: ConnectionQuota[asyncio.StreamWriter] = ConnectionQuota(STORE_FOR_GATEWAY.limits[CONNECTIONS])
+        self._members_watches: dict[tuple[asyncio.StreamWriter, int], int] = {}  # with the user of each
+        self._turned_away: Counter[int] = Counter()
+        self._quotas = Quotas(store, clock.now())
         self.because: Sentence | None = None
         self._changes = Changes(store.log.table)
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, *, is_etcd: bool = False) -> None:
-        self._connected += not is_etcd
+        """Serve one connection of `store.sock`, or with `is_etcd` of the socket that only the gateway's user can open."""
+        connections = self._gateways if is_etcd else self._connections
         watches: set[int] = set()
         try:
-            if not is_etcd and self._connected > PROGRAMS_MAX:
-                await self._turn_away(reader, writer)
+            connection = writer.get_extra_info("socket")
+            role = role_of(connection, self._group)
+            uid = 0 if role is Role.ROOT else credentials.peer_of(connection)[1]
+            if (evicted := connections.add(writer, uid)) is writer:
+                await self._turn_away(reader, writer, uid)
                 return
+            if evicted is not None:
+                evicted.transport.abort()
             while True:
                 question = requests.decode_question(await frames.read(reader, _QUESTION_BYTES_MAX))
-                if is_etcd and not (isinstance(question.request, _FOR_ETCD) and is_under(question.request, requests.PUBLIC)):
-                    break
-                self._ask(question, writer, watches)
+                if is_etcd:
+                    if not (STORE_FOR_GATEWAY.allows(Role.SERVICE, question.request) and is_under(question.request, requests.PUBLIC)):
+                        break
+                    self._ask(question, uid if question.uid is None else question.uid, writer, watches)
+                elif (denial := await self._denial(role, uid, question.request)) is None:
+                    self._ask(question, uid, writer, watches)
+                    if uid and question.number in watches:
+                        self._members_watches[writer, question.number] = uid
+                else:
+                    self._write(writer, question.number, denial)
                 await writer.drain()  # who does not read is not read from
+                if uid:
+                    await asyncio.sleep(0)  # a user who sends many questions at once does not get the whole turn
         except (OSError, asyncio.IncompleteReadError, msgspec.MsgspecError):
             pass  # it went away, or is of another version; it sees the end of the connection
         finally:
-            self._connected -= not is_etcd
+            connections.remove(writer)
             self._asked = {number: asked for number, asked in self._asked.items() if asked[0] is not writer}
             for number in watches:
-                self._changes.end((writer, number))
+                self._end_watch(writer, number)
             writer.close()
 
-    async def _turn_away(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _turn_away(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, uid: int) -> None:
         """Refuse a connection with a reason: a connection that just ends means that no store runs here."""
-        async with asyncio.timeout(TURN_AWAY_SECONDS):
-            question = requests.decode_question(await frames.read(reader, _QUESTION_BYTES_MAX))
-            self._write(writer, question.number, requests.Unavailable("many-programs"))
-            await writer.drain()
+        if uid and self._turned_away[uid] >= TURNED_AWAY_MAX:
+            return
+        self._turned_away[uid] += 1
+        try:
+            async with asyncio.timeout(TURN_AWAY_SECONDS):
+                question = requests.decode_question(await frames.read(reader, _QUESTION_BYTES_MAX))
+                self._write(writer, question.number, requests.Unavailable("many-programs"))
+                await writer.drain()
+        finally:
+            self._turned_away -= Counter([uid])
 
-    def _ask(self, question: requests.StoreQuestion, writer: asyncio.StreamWriter, watches: set[int]) -> None:
+    async def _denial(self, peer_role: Role, uid: int, request: object) -> Refused | requests.Unavailable | None:
+        """Return why the authorization table denies a request on `store.sock`, or None if it allows it."""
+        role = await self._role_of_member(uid) if peer_role is Role.RESTRICTED else peer_role
+        if role is None or role is Role.RESTRICTED:
+            share = STORE.share(request)
+            if share is Share.ALL or (share is Share.OWN and self._quotas.is_own_command(uid, request)):
+                return None
+            if isinstance(request, requests.Claim) and self._store.closed:  # a guardian must learn that its node leaves
+                return requests.Unavailable(self._store.closed)
+            return requests.Unavailable("acls-unknown") if role is None else Refused(code="not-permitted")
+        if STORE.allows(role, request):
+            return None
+        return Refused(code="not-root" if role is Role.MEMBER else "not-permitted")
+
+    async def end_forbidden_watches(self) -> None:
+        """End the watches of the members whom ACLs have come to restrict. Those of the gateway's users do not depend on ACLs."""
+        for (writer, number), uid in tuple(self._members_watches.items()):
+            if not STORE.allows(await self._role_of_member(uid) or Role.RESTRICTED, "Watch"):
+                self._end_watch(writer, number)
+                self._write(writer, number, Refused(code="not-permitted"))
+
+    def _end_watch(self, writer: asyncio.StreamWriter, number: int) -> None:
+        self._members_watches.pop((writer, number), None)
+        self._changes.end((writer, number))
+
+    def _ask(self, question: requests.StoreQuestion, uid: int, writer: asyncio.StreamWriter, watches: set[int]) -> None:
         tell = partial(self._write, writer, question.number)
         match question.request:
             case requests.Watch() if self._store.closed or not self._store.is_readable:
                 tell(requests.Unavailable(self._store.closed or "starting"))
             case requests.Watch():
-                watches.add(question.number)
-                self._changes.watch((writer, question.number), question.request, tell)
+                if self._changes.watch((writer, question.number), question.request, tell, uid):
+                    watches.add(question.number)
             case requests.Unwatch():
                 watches.discard(question.request.number)
-                self._changes.end((writer, question.request.number))
+                self._end_watch(writer, question.request.number)
             case requests.AskState() | requests.Accept() | requests.Part():
                 tell(self._own(question.request, writer) or requests.Unavailable("starting"))
             case request if (answer := self._own(request, writer)) is not None:
                 tell(answer)
+            case request if not self._store.closed and (refusal := self._quotas.refusal(uid, request, clock.now())) is not None:
+                tell(refusal)
             case _:
                 self._number += 1
                 self._asked[self._number] = writer, question.number
+                self._quotas.on_asked(self._number, uid, question.request, clock.now())
                 self._happens(ev.Asked(self._number, question.request))
 
     # ---- what the machine says --------------------------------------------------------------------------------------
 
     def answer(self, number: int, answer: requests.Reply) -> None:
+        self._quotas.on_answered(number, answer)
         writer, asked = self._asked.pop(number, (None, 0))
         if writer is not None:
             self._write(writer, asked, answer)

@@ -30,7 +30,6 @@ from quorate.core.store.machine import TICK_NS, Store
 from quorate.host import clock, places, run_reserve, unprivileged
 from quorate.host.log import Log
 from quorate.host.sockets import listen, listen_for_group
-from quorate.host.sockets.credentials import peer_of
 from quorate.model import settings
 from quorate.model.ids import SECOND
 from quorate.model.sentences import Said, say
@@ -38,6 +37,7 @@ from quorate.model.store import backup, between, requests
 from quorate.model.store.backup import values_of
 from quorate.model.store.entries import Image, UnbrokenMark
 
+from .acls import AclState
 from .facts import Follower, won_here
 from .files import Files, StoreWriter
 from .programs import Asked, StorePrograms
@@ -94,13 +94,15 @@ class StoreService:
         if broken:
             self._write_mark(None)  # the other may go on as soon as it hears of this
         self._store = Store(self._node, self._other, clock.boot_id(), disk, image, mark, secrets.randbits(40), clock.now(), broken)
-        self._programs = StorePrograms(self._store, self._other, self._happens, self._own)
+        acls = AclState(self._where.manager_socket, self._where.run)
+        self._programs = StorePrograms(self._store, self._other, self._happens, self._own, acls.role_of_member)
         self._disk = StoreWriter(directory, number, lambda answer: _post(loop, self._happens, answer))
         self._ticked_at = clock.now()  # the files may have taken long
         threading.Thread(target=self._watch, name="store-watch", daemon=True).start()
         async with self._listening(), asyncio.TaskGroup() as tasks:
             tasks.create_task(self._tick())
             tasks.create_task(self._follower.run())
+            tasks.create_task(acls.run(self._programs.end_forbidden_watches))
             tasks.create_task(self._take_part())
             if broken:
                 tasks.create_task(self._begin_anew(directory))
@@ -265,7 +267,7 @@ class StoreService:
             case requests.AskState():
                 return self._looks()
             case requests.Accept():
-                return self._accept(request, writer)
+                return self._accept(request)
             case requests.Part():
                 return self._part()
             case requests.Release(holder=None):
@@ -314,10 +316,7 @@ class StoreService:
         state = self._where.state
         return tuple(str(path) for path in sorted((*state.glob(f"{FORK}*.json"), *state.glob("store.damaged-*"))))
 
-    def _accept(self, request: requests.Accept, writer: asyncio.StreamWriter) -> requests.Reply | requests.StoreState:
-        _, user, _ = peer_of(writer.get_extra_info("socket"))
-        if user != 0:
-            return requests.Refused(code="not-root")
+    def _accept(self, request: requests.Accept) -> requests.Reply | requests.StoreState:
         if request.node != self._other:
             return requests.Refused(code="other-name")
         if why := self._store.why_no_loss():

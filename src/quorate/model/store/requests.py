@@ -201,6 +201,7 @@ Reply = Union[TransactionDone, Found, Refused, Granted, Claimed, Held, Unavailab
 class StoreQuestion(msgspec.Struct, frozen=True, array_like=True):
     number: int
     request: Union[Request, AskState, Accept, Part, Watch, Unwatch]
+    uid: int | None = None  # for whom the etcd gateway asks; ignored on `store.sock`
 
 
 class Answered(msgspec.Struct, frozen=True, array_like=True):

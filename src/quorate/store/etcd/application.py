@@ -14,6 +14,8 @@ from quorate.host import accounts, clock
 from quorate.host.sockets.connections import user_at
 from quorate.host.web.entrance import greet
 from quorate.host.web.server import cut
+from quorate.model.access.rules import Role
+from quorate.model.access.table import GATEWAY
 from quorate.model.ids import SECOND
 from quorate.model.store import requests
 from quorate.model.store.requests import PUBLIC, is_under
@@ -40,6 +42,7 @@ class Users:
         self._allow = {ROOT: PUBLIC, **{user: prefix.encode() for user, prefix in allow.items()}}
         self._complain = complain
         self._names: dict[int, tuple[str, int]] = {}
+        self._uids = {ROOT: 0}
         self._refused: set[str] = set()
 
     async def who(self, client: Place, server: Place) -> str:
@@ -56,10 +59,24 @@ class Users:
         """Check a user's right to make a request. Raises EtcdError where the request is about keys of others."""
         prefix = self._allow.get(user)
         if prefix is None or not is_under(request, prefix):
-            if user not in self._refused:
-                self._refused.add(user)
-                self._complain(user)
-            raise denied("not-allowed", user=user)
+            raise self._denial(user)
+
+    def check_path(self, user: str, path: str) -> None:
+        """Check a request against the authorization table. Raises EtcdError."""
+        if path not in GATEWAY.requests:
+            raise missing("no-such-call", path=path[:60])
+        if not GATEWAY.allows(Role.ROOT if user == ROOT else Role.ALLOWED if user in self._allow else Role.OTHER, path):
+            raise self._denial(user)
+
+    def uid_of(self, user: str) -> int | None:
+        """Return the number of a user whom `who` has named. The store counts leases, watches and changes by it."""
+        return self._uids.get(user)
+
+    def _denial(self, user: str) -> EtcdError:
+        if user not in self._refused:
+            self._refused.add(user)
+            self._complain(user)
+        return denied("not-allowed", user=user)
 
     async def _name(self, number: int) -> str:
         name, since = self._names.get(number, ("", 0))
@@ -71,6 +88,7 @@ class Users:
             except accounts.Silent:
                 name = name or f"#{number}"
             self._names[number] = name, clock.now()
+            self._uids[name] = number
         return name
 
 
@@ -117,11 +135,12 @@ class Application:
         ):  # a page that somebody looks at here would ask with his rights
             raise denied("from-browser")
         body = await _body(receive)
-        if (path := scope["path"]) == "/version":
+        if (path := scope["path"]) != "/version" and scope["method"] != "POST":
+            raise missing("no-such-call", path=f"{scope['method']} {path[:60]}")
+        self._users.check_path(user, path)
+        if path == "/version":
             await self._ask(_PROBE, requests.Found)
             await _answer(send, 200, {"etcdserver": requests.ETCD_VERSION, "etcdcluster": requests.ETCD_VERSION})
-        elif scope["method"] != "POST":
-            raise missing("no-such-call", path=f"{scope['method']} {path[:60]}")
         elif path == "/v3/watch":
             await self._watch(user, etcd.watch_request(etcd.parse(body)), receive, send)
         else:
@@ -156,7 +175,7 @@ class Application:
         """Ask the store. Raises EtcdError. Without a user for whom the store has values."""
         if user:
             self._users.check(user, request)
-        answered = await self._link.ask(request)
+        answered = await self._link.ask(request, self._users.uid_of(user))
         answer = answered.answer
         if isinstance(answer, requests.Unavailable | requests.Refused):
             raise refusal_of(answer)
@@ -176,7 +195,7 @@ class Application:
     async def _watch(self, user: str, request: requests.Watch, receive: Receive, send: Send) -> None:
         """Serve a watch until the client leaves, or something may be missing."""
         self._users.check(user, request)
-        telling = asyncio.create_task(self._tell(request, send))
+        telling = asyncio.create_task(self._tell(user, request, send))
         leaving = asyncio.create_task(_left(receive))
         try:
             await asyncio.wait({telling, leaving}, return_when=asyncio.FIRST_COMPLETED)
@@ -187,11 +206,11 @@ class Application:
         if not telling.cancelled():
             telling.result()  # its refusal is the client's
 
-    async def _tell(self, request: requests.Watch, send: Send) -> None:
+    async def _tell(self, user: str, request: requests.Watch, send: Send) -> None:
         """Send a watch's events to the client. Raises EtcdError where the watch cannot begin, TimeoutError where the client does not
         read."""
         has_begun = False
-        async with contextlib.aclosing(self._link.watch(request)) as told:
+        async with contextlib.aclosing(self._link.watch(request, self._users.uid_of(user))) as told:
             async for answered in told:
                 answer = answered.answer
                 if isinstance(answer, requests.Unavailable | requests.Refused):

@@ -79,12 +79,12 @@ class StoreLink:
 
     # ---- questions --------------------------------------------------------------------------------------------------
 
-    async def ask(self, request: requests.Request) -> requests.Answered:
-        """Ask the store, and return its answer. Raises Refusal where the store does not answer."""
+    async def ask(self, request: requests.Request, uid: int | None = None) -> requests.Answered:
+        """Ask the store for the user `uid`, and return its answer. Raises Refusal where the store does not answer."""
         may_repeat = isinstance(request, requests.Read | requests.Grant | requests.Renew)
         for _ in range(2 if may_repeat else 1):
             try:
-                return await self._answer(await self._send(request))
+                return await self._answer(await self._send(request, uid))
             except (_Broken, TimeoutError):
                 continue
         why = say("store.not-now")
@@ -99,9 +99,9 @@ class StoreLink:
         finally:
             self._asked.pop(number, None)
 
-    async def watch(self, request: requests.Watch) -> AsyncGenerator[requests.Answered, None]:
+    async def watch(self, request: requests.Watch, uid: int | None = None) -> AsyncGenerator[requests.Answered, None]:
         """All that the store tells of a watch. It ends where something may be missing, and raises Refusal where it cannot begin."""
-        number = await self._send(request)
+        number = await self._send(request, uid)
         told: asyncio.Queue[requests.Answered | None] = asyncio.Queue()
         self._watches[number] = told
         try:
@@ -116,17 +116,17 @@ class StoreLink:
             watch.put_nowait(None)
             self._write(requests.Unwatch(number))
 
-    async def _send(self, request: Question) -> int:
+    async def _send(self, request: Question, uid: int | None) -> int:
         """The answer cannot come before the caller waits for it: it is read by another task. Raises Refusal."""
         try:
             async with asyncio.timeout(PATIENCE_SECONDS):
                 await self._connected.wait()
         except TimeoutError:
             raise unavailable(say("store.not-now")) from None
-        return self._write(request)
+        return self._write(request, uid)
 
-    def _write(self, request: Question) -> int:
+    def _write(self, request: Question, uid: int | None = None) -> int:
         self._number += 1
         if self._writer is not None:
-            self._writer.write(frames.frame(requests.encode(requests.StoreQuestion(self._number, request))))
+            self._writer.write(frames.frame(requests.encode(requests.StoreQuestion(self._number, request, uid))))
         return self._number

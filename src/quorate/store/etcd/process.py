@@ -12,16 +12,16 @@ from quorate.host import places, unprivileged
 from quorate.host.listening import ETCD
 from quorate.host.log import Log
 from quorate.host.log_for_others import LogForOthers
-from quorate.host.web.server import let_in, make_server
+from quorate.host.web.server import make_server
 from quorate.model.confinement import Need
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.model.store.requests import ETCD_SOCKET_NAME, ETCD_USER
 
 from .application import Application, Users
+from .entrance import UserEntrance
 from .link import StoreLink
 
-CONNECTIONS_MAX = 512
 EXIT_CONFIGURATION = 78
 
 
@@ -52,7 +52,7 @@ async def serve(
     linked = asyncio.create_task(link.run())
     served = None
     if listening is not None:  # else the supervisor starts it again when the port is free
-        served = asyncio.create_task(server.serve([let_in(listening, CONNECTIONS_MAX)]))
+        served = asyncio.create_task(server.serve([UserEntrance(listening)]))
         log.write(
             "notice", "started", {"process": f"The store's interface for Patroni at {address}", "version": __version__}
         )

@@ -77,6 +77,8 @@ class StoreConnection:
                         self.is_claim_in_doubt = False
                     elif not (isinstance(answer, requests.Unavailable) and answer.may_count):
                         self.is_claim_in_doubt = was_in_doubt
+                    if isinstance(answer, requests.Refused) and answer.code == "not-permitted":
+                        raise CommandFailed(Exit.INSUFFICIENT_PRIV, sentence(answer))
                     return answer
         except PermissionError:
             self.close()

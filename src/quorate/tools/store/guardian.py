@@ -93,7 +93,7 @@ class Guardian:
             answer = self._connection.ask(requests.Claim(self._order.name, 0, self._order.holder))
         except CommandFailed:
             return holding.now() - self._confirmed_at < GONE_SECONDS
-        if isinstance(answer, requests.Unavailable) and answer.code == "many-programs":  # nor would it say that the node leaves
+        if isinstance(answer, requests.Unavailable) and answer.code in ("many-programs", "acls-unknown"):  # the store has not looked
             return holding.now() - self._confirmed_at < GONE_SECONDS
         self._confirmed_at = holding.now()
         if isinstance(answer, requests.Claimed):

@@ -27,7 +27,6 @@ from quorate.model import entries
 from quorate.model.alerts import OWN_KINDS
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
-from quorate.model.messages.rights import OPEN_TO_RESTRICTED
 from quorate.model.messages.settings import SettingsChange, SettingsReply
 from quorate.model.node_names import as_known
 from quorate.model.sentences import Sentence, say
@@ -184,7 +183,7 @@ class Requests(ManagerPart):
         event = msgspec.structs.replace(event, request=request)
         if event.remote and (refused := rights.objection(self._cluster.state.cib, event.remote, request, self._attributes.waiting)):
             return [reply(event, rc=RC_PERMISSION, message=refused)]
-        if not isinstance(request, OPEN_TO_RESTRICTED) and restricted.is_restricted(self._cluster, event):
+        if not restricted.is_allowed(self._cluster, event):
             return [reply(event, rc=RC_PERMISSION, message=say("refusals.restricted", user=event.user))]
         if not self._is_in_the_cluster() and not restricted.may_ask_before_joining(event):
             return [reply(event, rc=RC_DISCONNECTED, message=say("refusals.not-in-cluster"))]

@@ -16,6 +16,8 @@ from quorate.core import events as ev
 from quorate.core.access.visible import reduced, resources_of
 from quorate.core.remotes import rights
 from quorate.core.replication.guard import own_sets_aside
+from quorate.model.access.rules import Role
+from quorate.model.access.table import MANAGER
 from quorate.model.cib import Cib, acl, status
 from quorate.model.cib.document import Element
 from quorate.model.messages import protocol
@@ -31,6 +33,15 @@ def is_restricted(cluster: KnownCluster, event: ev.Asked) -> bool:
     if event.uid == 0 and not event.request.user:
         return False
     return acl.is_restricted(cluster.state.cib, event.user, cluster.wall)
+
+
+def is_allowed(cluster: KnownCluster, event: ev.Asked) -> bool:
+    """Return whether the authorization table lets the sender make this request."""
+    if event.uid == 0 and not event.request.user:
+        return MANAGER.allows(Role.ROOT, event.request)
+    if MANAGER.allows(Role.RESTRICTED, event.request):
+        return True
+    return not is_restricted(cluster, event) and MANAGER.allows(Role.MEMBER, event.request)
 
 
 def may_ask_before_joining(event: ev.Asked) -> bool:

@@ -1,0 +1,65 @@
+"""Applies the authorization table to connections: which role the peer has, and whether there is room for it."""
+
+from __future__ import annotations
+
+import os
+import socket
+from collections import Counter
+from collections.abc import Callable, Hashable
+from typing import Generic, TypeVar
+
+from quorate.model.access.rules import Limit, Listener, Role
+
+from . import credentials
+
+_Connection = TypeVar("_Connection", bound=Hashable)
+
+
+def is_root(uid: int) -> bool:
+    """Return whether a user has root's role: root, or the user who runs this process."""
+    return uid in (0, os.geteuid())
+
+
+def role_of(connection: socket.socket, group: int | None = None) -> Role:
+    """Return the role of a Unix socket's peer. `group` is the id of haclient; its members are restricted until more is known."""
+    _, uid, gid = credentials.peer_of(connection)
+    if is_root(uid):
+        return Role.ROOT
+    return Role.RESTRICTED if credentials.is_in_group(connection, gid, group) else Role.OTHER
+
+
+def is_allowed(listener: Listener, connection: socket.socket, request: object) -> bool:
+    """Return whether the peer of a Unix socket that is not open to haclient may send a request."""
+    return listener.allows(role_of(connection), request)
+
+
+class ConnectionQuota(Generic[_Connection]):
+    """Counts the connections of a socket by user. Root has a pool of its own, and the other users share one.
+
+    When the shared pool is full, the user who has most loses the newest connection, so that no user keeps another out."""
+
+    def __init__(self, limit: Limit) -> None:
+        self._limit = limit
+        self._users: dict[_Connection, int] = {}  # the oldest first; root's role is 0
+
+    def add(self, connection: _Connection, uid: int) -> _Connection | None:
+        """Count a new connection. Return the one that must be closed for it, which may be itself, or None if there is room."""
+        counts = Counter(self._users.values())
+        if counts[uid] >= (self._limit.each if uid else self._limit.root):
+            return connection
+        del counts[0]
+        evicted = None
+        if uid and counts.total() >= self._limit.others:
+            busiest, count = counts.most_common(1)[0]
+            if count <= counts[uid] + 1:
+                return connection
+            evicted = next(other for other, user in reversed(self._users.items()) if user == busiest)
+            del self._users[evicted]
+        self._users[connection] = uid
+        return evicted
+
+    def remove(self, connection: _Connection) -> None:
+        self._users.pop(connection, None)
+
+    def remove_closed(self, is_closed: Callable[[_Connection], bool]) -> None:
+        self._users = {connection: uid for connection, uid in self._users.items() if not is_closed(connection)}

@@ -1,0 +1,117 @@
+"""Whether ACLs restrict a member of haclient. Only the manager knows, so the store asks it.
+
+The manager is asked for each request of a member, so a change of `enable-acl` counts at once. While it does not answer, its last answer
+of this boot holds: claims keep working while the manager or the store is restarted. That answer is kept current by a subscription.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Awaitable, Callable
+from pathlib import Path
+
+import msgspec
+
+from quorate import frames
+from quorate.host import clock, manager_client, run_reserve
+from quorate.host.ipc import Callers
+from quorate.model.access.rules import Role
+from quorate.model.cib.acl import UNRESTRICTED
+from quorate.model.ids import MILLISECOND
+from quorate.model.messages import protocol
+from quorate.model.reports import ExitCode
+
+FILE_NAME = "store.acls"  # in the run directory
+ANSWER_SECONDS = 1.0
+POLL_SECONDS = 5.0  # a rule with dates can switch ACLs on without any change of the CIB
+RETRY_SECONDS = 0.5
+DENIAL_NS = 500 * MILLISECOND  # for so long a denial is repeated without asking, so that restricted users cannot keep the manager busy
+_ON, _OFF = b"on", b"off"
+# The manager refuses this request exactly when ACLs restrict the user, and does not answer it before the node has joined the cluster.
+_PROBE = protocol.FenceDevices(serial=1, user="quorate-store", client="store")
+_NO_ANSWER = (OSError, EOFError, ValueError, msgspec.MsgspecError)
+
+
+class AclState:
+    """Follows `enable-acl`. `is_enabled` is None until a manager has answered in this boot."""
+
+    def __init__(self, manager: Path, run: Path) -> None:
+        self._manager, self._file = manager, run / FILE_NAME
+        self._callers = Callers(asyncio.get_running_loop())
+        self._lock = asyncio.Lock()
+        self._switched_on = asyncio.Event()
+        self._asked_at = 0
+        self.is_enabled: bool | None = None
+        with contextlib.suppress(OSError):
+            self.is_enabled = {_ON: True, _OFF: False}.get(self._file.read_bytes())
+
+    async def role_of_member(self, uid: int) -> Role | None:
+        """Return the role of a member of haclient, or None if it is not known."""
+        if not (self.is_enabled and clock.now() - self._asked_at < DENIAL_NS):
+            await self._refresh()
+        if self.is_enabled is False or await self._name_of(uid) in UNRESTRICTED:
+            return Role.MEMBER
+        return None if self.is_enabled is None else Role.RESTRICTED
+
+    async def run(self, on_enabled: Callable[[], Awaitable[None]]) -> None:
+        """Keep the state current until cancelled. `on_enabled` is called each time that ACLs have been switched on."""
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._report(on_enabled))
+            tasks.create_task(self._follow_changes())
+            while True:
+                await self._refresh()
+                await asyncio.sleep(RETRY_SECONDS if self.is_enabled is None else POLL_SECONDS)
+
+    async def _report(self, on_enabled: Callable[[], Awaitable[None]]) -> None:
+        while True:
+            await self._switched_on.wait()
+            self._switched_on.clear()
+            await on_enabled()
+
+    async def _follow_changes(self) -> None:
+        while True:
+            with contextlib.suppress(*_NO_ANSWER):  # the manager is being restarted
+                async with manager_client.answers_to(self._manager, protocol.Subscribe(serial=1, user="", client="store")) as reader:
+                    known = None
+                    while True:
+                        notice = protocol.decode_answer(await frames.read(reader, protocol.FRAME_BYTES_MAX))
+                        if isinstance(notice, protocol.Changed) and notice.version[:2] != known:
+                            known = notice.version[:2]
+                            await self._refresh()
+            await asyncio.sleep(RETRY_SECONDS)
+
+    async def _refresh(self) -> None:
+        """Ask the manager, unless a question that began after this call has been answered meanwhile."""
+        called_at = clock.now()
+        async with self._lock:
+            if self._asked_at > called_at:
+                return
+            self._asked_at = clock.now()
+            try:
+                async with asyncio.timeout(ANSWER_SECONDS):
+                    reply = await manager_client.ask_async(self._manager, _PROBE)
+            except _NO_ANSWER:
+                return
+            if isinstance(reply, protocol.Reply) and reply.rc in (0, ExitCode.INSUFFICIENT_PRIV):
+                self._remember(is_enabled=reply.rc != 0)
+
+    def _remember(self, *, is_enabled: bool) -> None:
+        if is_enabled == self.is_enabled:
+            return
+        self.is_enabled = is_enabled
+        if is_enabled:
+            self._switched_on.set()
+        with contextlib.suppress(OSError):  # without the file, the next process denies until the manager has answered
+            self._file.unlink(missing_ok=True)
+            run_reserve.write(self._file, _ON if is_enabled else _OFF, 0o600)
+
+    async def _name_of(self, uid: int) -> str:
+        """Return a user's name, or "" if the directory service does not answer in time."""
+        names: asyncio.Queue[str] = asyncio.Queue()
+        self._callers.find(uid, frozenset(), lambda caller: names.put_nowait(caller.user))
+        try:
+            async with asyncio.timeout(ANSWER_SECONDS):
+                return await names.get()
+        except TimeoutError:
+            return ""

@@ -1,0 +1,169 @@
+"""The limits of the authorization table for each user of the store, checked before a request reaches the replicated log.
+
+Root is bound only by the limits of the whole store, and the other users together cannot reach those. A new process of the store does not
+know who took the leases and claims that it finds: they count towards the total only.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import msgspec
+
+from quorate.core.store import claims
+from quorate.core.store.machine import Store
+from quorate.model.access import table as access
+from quorate.model.ids import SECOND
+from quorate.model.store import requests
+from quorate.model.store.entries import Put, Transaction
+from quorate.model.store.requests import Refused, Unavailable
+
+_LIMITS = access.STORE.limits
+_ROW_BYTES = 64  # what the table counts for a row beside its key and value
+_CLAIM_BYTES = 512  # more than the row of a claim takes beside its name and holder
+_CHANGES = requests.Do | requests.Claim | requests.Release | requests.Revoke | requests.Restore
+
+
+class _Budget:
+    """A token bucket that holds one second's worth."""
+
+    def __init__(self, per_second: int, now: int) -> None:
+        self._per_second, self._filled_at = per_second, now
+        self.tokens = float(per_second)
+
+    def refill(self, now: int) -> float:
+        self.tokens = min(self._per_second, self.tokens + (now - self._filled_at) * self._per_second / SECOND)
+        self._filled_at = now
+        return self.tokens
+
+
+class _Growth(msgspec.Struct, frozen=True):
+    """What a change adds to the store at most."""
+
+    keys: int = 0
+    bytes: int = 0
+    leases: int = 0
+    claims: int = 0
+
+
+class Quotas:
+    """Counts what the users other than root hold in the store. A request is known by its number until it is answered."""
+
+    def __init__(self, store: Store, now: int) -> None:
+        self._store = store
+        self._shared_budget = _Budget(_LIMITS[access.CHANGES].others, now)
+        self._budgets: dict[int, _Budget] = {}
+        self._open: dict[int, tuple[int, requests.Request, _Growth]] = {}
+        self._lease_owners: dict[int, int] = {}
+        self._claim_owners: dict[str, tuple[int, str]] = {}  # by name: the user and the holder
+
+    def refusal(self, uid: int, request: requests.Request, now: int) -> Refused | Unavailable | None:
+        """Return why a user has no room for a request, or None."""
+        if not uid or self._is_renewal(request):
+            return None
+        takes_lease = isinstance(request, requests.Grant) or (isinstance(request, requests.Claim) and request.ttl_ms)
+        if takes_lease and not self._has_room_for_lease(uid):
+            return Refused(code="many-leases")
+        if not isinstance(request, _CHANGES):
+            return None
+        self._budgets = {user: budget for user, budget in self._budgets.items() if budget.refill(now) < _LIMITS[access.CHANGES].each}
+        budget = self._budgets.setdefault(uid, _Budget(_LIMITS[access.CHANGES].each, now))
+        users = [user for user, other, _ in self._open.values() if isinstance(other, _CHANGES)]
+        if min(budget.tokens, self._shared_budget.refill(now)) < 1:
+            return Unavailable("too-many")
+        if not _LIMITS[access.OPEN_CHANGES].has_room(users.count(uid), len(users)):
+            return Unavailable("too-many")
+        return self._refusal_of_growth(uid, self._growth(request))
+
+    def on_asked(self, number: int, uid: int, request: requests.Request, now: int) -> None:
+        """Count a request that goes to the store's machine."""
+        if not uid or not isinstance(request, _CHANGES | requests.Grant):
+            return
+        if isinstance(request, _CHANGES) and not self._is_renewal(request) and not self._store.closed:
+            self._budgets.setdefault(uid, _Budget(_LIMITS[access.CHANGES].each, now)).tokens -= 1
+            self._shared_budget.tokens -= 1
+        self._open[number] = uid, request, self._growth(request)
+
+    def on_answered(self, number: int, answer: requests.Reply) -> None:
+        if number not in self._open:
+            return
+        uid, request, growth = self._open.pop(number)
+        if isinstance(request, requests.Grant) and isinstance(answer, requests.Granted):
+            self._lease_owners[answer.lease] = uid
+        elif isinstance(request, requests.Claim) and (row := self._store.log.table.rows.get(claims.key(request.name))) is not None:
+            if isinstance(answer, requests.Claimed) and answer.is_mine:
+                if growth.claims or request.holder:
+                    self._claim_owners[request.name] = uid, request.holder
+                if request.ttl_ms:
+                    self._lease_owners[row.lease] = uid
+
+    def is_own_command(self, uid: int, request: object) -> bool:
+        """Return whether a request renews or releases a claim under which a command of this user runs."""
+        if not isinstance(request, requests.Claim | requests.Release) or not request.holder:
+            return False
+        return self._claim_owners.get(request.name) == (uid, request.holder) and self._holder_of(request.name) == request.holder
+
+    def _holder_of(self, name: str) -> str | None:
+        """Return who has a claim on this node, or None if this node does not have it."""
+        table = self._store.log.table
+        row = table.rows.get(claims.key(name))
+        return claims.holder_of(row).name if row is not None and row.lease in self._store.leases.counted else None
+
+    def _is_renewal(self, request: requests.Request) -> bool:
+        """The guardian of each command asks for its claim once a second, which changes nothing."""
+        if not isinstance(request, requests.Claim) or request.ttl_ms:
+            return False
+        open_names = (other.name for _, other, _ in self._open.values() if isinstance(other, requests.Claim | requests.Release))
+        if request.name in open_names or self._holder_of(request.name) != request.holder:
+            return False
+        return self._store.leases.counted[self._store.log.table.rows[claims.key(request.name)].lease].lease.ttl_ms == 0
+
+    def _has_room_for_lease(self, uid: int) -> bool:
+        counted = self._store.leases.counted
+        self._lease_owners = {lease: user for lease, user in self._lease_owners.items() if lease in counted}
+        own = sum(user == uid for user in self._lease_owners.values())
+        return _LIMITS[access.LEASES].has_room(own, len(counted))
+
+    def _growth(self, request: requests.Request) -> _Growth:
+        table = self._store.log.table
+        if isinstance(request, requests.Claim):
+            is_new = claims.key(request.name) not in table.rows
+            size = _CLAIM_BYTES + len(request.name.encode()) + len(request.holder.encode())
+            return _Growth(keys=int(is_new), bytes=size * is_new, leases=int(bool(request.ttl_ms)), claims=int(is_new))
+        puts = list(_puts(request.do)) if isinstance(request, requests.Do) else []
+        rows = table.rows
+        sizes = (len(put.value) + (-len(rows[put.key].value) if put.key in rows else _ROW_BYTES + len(put.key)) for put in puts)
+        return _Growth(
+            keys=len({put.key for put in puts if put.key not in table.rows}),
+            bytes=sum(max(0, size) for size in sizes),
+            leases=len({put.lease for put in puts if put.lease and put.lease not in table.leases}),
+        )
+
+    def _refusal_of_growth(self, uid: int, growth: _Growth) -> Refused | None:
+        table = self._store.log.table
+        coming = [growth, *(other for _, _, other in self._open.values())]
+        if growth.keys and len(table.rows) + sum(other.keys for other in coming) > _LIMITS[access.KEYS].others:
+            return Refused(code="full")
+        if growth.bytes and table.size + sum(other.bytes for other in coming) > _LIMITS[access.BYTES].others:
+            return Refused(code="full")
+        if growth.leases and len(table.leases) + sum(other.leases for other in coming) > _LIMITS[access.LEASES].others:
+            return Refused(code="many-leases")
+        if growth.claims:
+            self._claim_owners = {name: owner for name, owner in self._claim_owners.items() if claims.key(name) in table.rows}
+            own = sum(user == uid for user, _ in self._claim_owners.values())
+            own += sum(other.claims for user, _, other in self._open.values() if user == uid)
+            if not _LIMITS[access.CLAIMS].has_room(own, self._store.clients.claims + sum(other.claims for other in coming) - 1):
+                return Refused(code="many-claims")
+        return None
+
+
+def _puts(transaction: Transaction) -> Iterator[Put]:
+    """Yield the puts of all branches, without recursion: the depth has not been checked yet."""
+    pending = [transaction]
+    while pending:
+        current = pending.pop()
+        for step in (*current.then, *current.otherwise):
+            if isinstance(step, Transaction):
+                pending.append(step)
+            elif isinstance(step, Put):
+                yield step
