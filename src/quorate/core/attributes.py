@@ -45,6 +45,10 @@ class Attributes(ManagerPart):
         updates = (*self._delayed.values(), *self._on_way.values())
         return sum(len(each.name) + len(each.value or "") for each in updates if each.node == node)
 
+    def delayed_count(self, node: str) -> int:
+        """Return how many attributes of a node wait for the end of their delay."""
+        return sum(update.node == node for update in self._delayed.values())
+
     def set(self, update: entries.AttributeUpdate, delay_ms: int, now: int) -> Sequence[fx.Effect]:
         """Log it now, or after its delay."""
         key = _key_of(update)

@@ -60,7 +60,9 @@ UPDATES = 8  # an update of the nodes stands in a set of the cluster's own, and 
 BUNDLES = 8  # the containers of bundles are guest nodes, and run what is inside
 FORMER_NAMES = 9  # a node that joins under the name that it had before it was renamed brings no history
 PROMISES = 10  # nodes state self-fencing promises, and an absent node is settled for one holder of an arbiter's grant only
-RULES = max(PROMISES, *(key.rules for key in SHARED_KEYS.values()))  # the newest that this release knows; a shared setting is one, too
+MEMBERS_PRIVACY = 11  # only members decide which attributes are private on members; a remote node decides that for itself alone
+# The newest that this release knows. A shared setting is one, too.
+RULES = max(MEMBERS_PRIVACY, *(key.rules for key in SHARED_KEYS.values()))
 
 
 class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):

@@ -28,7 +28,7 @@ from quorate.core.replication.state import ReplicatedState
 from quorate.model import alerts as model
 from quorate.model import entries
 from quorate.model.cib import Cib, status
-from quorate.model.cib.private import is_private
+from quorate.model.cib.private import is_private_on
 from quorate.model.engine import group
 from quorate.model.messages import protocol
 from quorate.model.zones import UTC, LocalTime
@@ -379,7 +379,7 @@ class Alerts(ManagerPart):
                 self._tell(f"fence:{result.id}", "told")
 
     def _attribute(self, update: entries.AttributeUpdate, mine: bool, state: ReplicatedState) -> None:
-        if not update.pattern and not is_private(state.cib, update.name):
+        if not update.pattern and not is_private_on(state.cib, update.node, update.name):
             self._attribute_set(update.node, update.name, update.set_type, mine, state)
 
     def _failed(self, result: entries.ActionResult, mine: bool, state: ReplicatedState) -> None:

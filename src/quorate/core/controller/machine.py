@@ -32,7 +32,7 @@ from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import options_at, status
 from quorate.model.cib.copies import cleaned, copies, found_twice, written
-from quorate.model.cib.private import is_private
+from quorate.model.cib.private import is_private_on
 from quorate.model.cib.start_rights import has_lower_requirement
 from quorate.model.cib.status_marks import ENDS_DOUBT
 from quorate.model.graph import Action, Graph
@@ -246,7 +246,7 @@ class Controller(ManagerPart):
                 if event.rc == 0 and event.changed:  # agents write the same attribute at each monitor
                     self._want(f"{entry.kind} by {entry.client or entry.user or entry.origin}", AWAIT, calm=True)
             case entries.AttributeUpdate():
-                if not self._confirm_key(entry.request) and event.changed and not is_private(state.cib, entry.name):
+                if not self._confirm_key(entry.request) and event.changed and not is_private_on(state.cib, entry.node, entry.name):
                     self._want(f"attribute {entry.name} of {entry.node}", AWAIT)
             case entries.ActionRequest():
                 self._firing.in_transit.discard(entry.key)

@@ -7,6 +7,9 @@ attribute `remote-trusted` of the connection the machine may ask for all that is
 Agents also write for other nodes: galera chooses who begins, pgsql says whose data is old. So the attributes of a service that runs on
 the remote node are open to it on all nodes. Their names begin with the service's, as resource-agents names them.
 
+What it may ask for has no side effect on other nodes (`confined`): its request ids are apart from all others, and neither its delays nor
+`--private` hold for their attributes.
+
 What it says of itself is believed only so far that it cannot become another kind of node, and that it is not given what it never needs: the
 parameters of fence devices, and secrets of services that the cluster has never looked for there.
 """
@@ -16,6 +19,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
 
+import msgspec
 from lxml import etree
 
 from quorate.model import entries
@@ -26,9 +30,12 @@ from quorate.model.cib.edit import quoted
 from quorate.model.cib.handovers import active_on
 from quorate.model.cib.holdings import number_in
 from quorate.model.cib.nvpairs import ordered_sets, pair_value
-from quorate.model.cib.remotes import GUEST, is_connection_element
+from quorate.model.cib.remotes import GUEST, is_connection, is_connection_element
 from quorate.model.messages import protocol
+from quorate.model.posix import PatternError, compiled
 from quorate.model.sentences import Said, say
+from quorate.model.state import left_running
+from quorate.model.update import WORD
 from quorate.model.values import boolean
 
 TRUSTED = "remote-trusted"
@@ -38,6 +45,12 @@ _PAIR_BYTES = 100  # of an attribute, beside what is said in it
 PERMANENT_BYTES_MAX = 1024 * 1024  # of the sections that hold the others
 SERVICE_NAMES_MAX = 20  # in one change: each is searched for; agents write one
 NUMBER_MAX = 1 << 37  # in a result: times in seconds that every clock can show, and more milliseconds than any action takes
+NAME_CHARACTERS_MAX = 512  # of an attribute's name or pattern
+DELAYED_MAX = 50  # attributes of one remote node that wait at once; further ones are not delayed, so that members keep their places
+_REPORTED = (left_running.ATTRIBUTE, WORD)  # the private attributes that quorate itself sets on a remote node
+_OPEN_BUILT_INS = ("#health", left_running.ATTRIBUTE)  # how the only names with "#" begin that it may set; the others are the cluster's
+# How the names begin that the cluster itself reads. They belong to no service, even if one is called `fail` or `site`.
+_CLUSTER_NAMES = ("#", "fail-count-", "last-failure-", "probe_complete", "resource-discovery-enabled", "site-name", "quorate-")
 KINDS = ("create", "modify", "delete")
 _PLAIN = frozenset(  # what a change consists of that sets attributes: no rules, and no references to what others have written
     ("cib", "configuration", "nodes", "node", "instance_attributes", "utilization", "crm_config", "cluster_property_set", "nvpair")
@@ -85,11 +98,35 @@ def objection(cib: Cib, node: str, request: protocol.Request, waiting: Callable[
     """Why a remote node that is not trusted does not get what was asked for there; "" when it may. `waiting`: how much of a node's
     attributes is not in the CIB yet."""
     if isinstance(request, READS) or (isinstance(request, WRITES) and _is_own(cib, node, request)):
-        is_full = isinstance(request, protocol.AttributeSet) and not _has_room(cib, request, waiting)
-        return say("refusals.remote-full", most=TRANSIENT_BYTES_MAX // 1024) if is_full else ""
+        if not isinstance(request, protocol.AttributeSet):
+            return ""
+        most = TRANSIENT_BYTES_MAX if request.node == node else TRANSIENT_BYTES_MAX // 2  # another remote node keeps room of its own
+        return "" if _has_room(cib, request, waiting, most) else say("refusals.remote-full", most=most // 1024)
     resource = _connecting(cib, node)
     connection = node if resource is None else resource.get("id", node)
     return say("refusals.remote-own", node=node, resource=connection, option=TRUSTED)
+
+
+def confined(node: str, request: protocol.Request, *, delayed_count: int, has_own_privacy: bool) -> protocol.Request:
+    """Return a request of an untrusted remote node without what would affect other nodes. `delayed_count`: its attributes that wait
+    already. `has_own_privacy`: all members know the rule `MEMBERS_PRIVACY`."""
+    if isinstance(request, protocol.AttributeSet):
+        is_own = request.node == node
+        request = msgspec.structs.replace(
+            request,
+            private=request.private and is_own and (has_own_privacy or request.name in _REPORTED),
+            delay_ms=request.delay_ms if is_own and delayed_count < DELAYED_MAX else 0,
+            wait=request.wait and request.delay_ms <= 0,
+            set_id=request.set_id if is_own else None,
+        )
+    if isinstance(request, (*WRITES, protocol.Fate)) and request.request:  # the log takes a known id for a repetition, and skips the entry
+        request = msgspec.structs.replace(request, request=f"from:{node}:{request.request}")
+    return request
+
+
+def _is_reserved(name: str) -> bool:
+    """Return whether only the cluster may set an attribute. With `#uname` or `#kind`, rules would take the node for another one."""
+    return name.startswith("#") and not name.startswith(_OPEN_BUILT_INS)
 
 
 def _is_own(
@@ -98,11 +135,28 @@ def _is_own(
     match request:
         case protocol.CibChange():
             return _changes_own(cib, node, request)
+        case protocol.AttributeSet() if len(request.name) > NAME_CHARACTERS_MAX or len(request.set_id or "") > BYTES_MAX:
+            return False
         case protocol.AttributeSet() if request.node != node:
             is_plain = not request.pattern and request.set_type == "instance_attributes"
-            return is_plain and bool(_of_services(cib, node, (request.name,)))
+            is_known = status.find_node_state(cib, request.node or "") is not None
+            return is_plain and is_known and bool(_of_services(cib, node, (request.name,)))
+        case protocol.AttributeSet():
+            return request.set_type in status.SET_TYPES and not _is_reserved(request.name) and not _matches_reserved(cib, request)
         case _:
             return request.node == node
+
+
+def _matches_reserved(cib: Cib, request: protocol.AttributeSet) -> bool:
+    """Return whether a pattern would delete one of the cluster's own attributes of the node."""
+    state = status.find_node_state(cib, request.node or "")
+    if not request.pattern or state is None:
+        return False
+    try:
+        expression = compiled(request.name)
+    except PatternError:
+        return False  # the caller is told what is wrong with it
+    return any(_is_reserved(name := pair.get("name", "")) and expression.search(name) for pair in state.iter("nvpair"))
 
 
 def _of_services(cib: Cib, node: str, attributes: Collection[str]) -> list[str]:
@@ -129,17 +183,19 @@ def _served(cib: Cib, node: str) -> Iterator[str]:
 
 def _owners(known: Collection[str], attribute: str) -> list[str]:
     """The resources with whose name that of the attribute begins."""
+    if attribute.startswith(_CLUSTER_NAMES):
+        return []
     name = attribute.removeprefix("master-").partition(":")[0] + "-" if attribute.startswith("master-") else attribute
     return [name[:place] for place, sign in enumerate(name) if sign in "-_" and name[:place] in known]
 
 
-def _has_room(cib: Cib, request: protocol.AttributeSet, waiting: Callable[[str], int]) -> bool:
+def _has_room(cib: Cib, request: protocol.AttributeSet, waiting: Callable[[str], int], most: int) -> bool:
     """Whoever deletes or shortens something always has."""
     state = status.find_node_state(cib, request.node or "")
     pairs = state.iter("nvpair") if state is not None else ()
     held = sum(_PAIR_BYTES + sum(map(len, pair.attrib.values())) for pair in pairs if pair.get("name") != request.name)
     named = len(request.set_id or "") + 2 * len(request.name)  # both are in its id
-    return not request.value or held + waiting(request.node or "") + named + len(request.value) <= TRANSIENT_BYTES_MAX
+    return request.value is None or held + waiting(request.node or "") + named + len(request.value) <= most
 
 
 def _changes_own(cib: Cib, node: str, request: protocol.CibChange) -> bool:
@@ -149,7 +205,7 @@ def _changes_own(cib: Cib, node: str, request: protocol.CibChange) -> bool:
         brought = list(parse_fragment(request.xml or b"").iter(etree.Element))
     except CibError:
         return True  # who applies it says what is wrong with it
-    if any(each.tag not in _PLAIN or "id-ref" in each.attrib for each in brought):
+    if any(each.tag not in _PLAIN or "id-ref" in each.attrib or _is_reserved(each.get("name", "")) for each in brought):
         return False
     places = [f"nodes/node[@uname={quoted(node)}]"]
     services = _of_services(cib, node, {each.get("name", "") for each in brought if each.tag == "nvpair"})
@@ -192,8 +248,8 @@ def counts(cib: Cib, pending: Mapping[str, entries.ActionRequest], node: str, re
     """Whether a remote node may say so: not of an action that another node was asked for, or a service could be taken for stopped that runs
     there; and only of what the cluster has looked for on this node, since it stops a stray service with its parameters and secrets.
     `pending`: actions without a result, by transition key."""
-    if result.agent_class == "stonith" or not _is_sound(result):
-        return False
+    if result.agent_class == "stonith" or is_connection(result) or not _is_sound(result):
+        return False  # the result of a connection would say that another remote node has come or gone
     if (request := pending.get(result.key)) is not None:
         return (request.node, request.resource) == (node, result.resource)
     return _has_history(cib, node, result.resource)
@@ -211,7 +267,9 @@ def _is_sound(result: entries.ActionResult) -> bool:
     parts = (result, result.event) if result.event else (result,)
     values = [getattr(part, name) for part in parts for name in part.__struct_fields__]
     numbers = (value for value in values if isinstance(value, int))
-    return sum(len(value) for value in values if isinstance(value, str)) <= BYTES_MAX and all(-1 <= each < NUMBER_MAX for each in numbers)
+    characters = sum(len(value) for value in values if isinstance(value, str))
+    is_small = characters <= BYTES_MAX and len(msgspec.msgpack.encode(result.said or "")) <= BYTES_MAX
+    return is_small and all(-1 <= each < NUMBER_MAX for each in numbers)
 
 
 @contextmanager

@@ -27,7 +27,14 @@ from quorate.model.cib.holdings import (
     mark_holding,
 )
 from quorate.model.cib.migrations import doubt_arrivals, is_outdated, note_departure, note_result, take_for_arrived
-from quorate.model.cib.private import becomes_private, delete_private, is_private, known_attribute, set_private
+from quorate.model.cib.private import (
+    becomes_private,
+    delete_private,
+    is_private,
+    known_attribute,
+    set_attribute,
+    set_private,
+)
 from quorate.model.cib.remotes import mark_away, remote_names
 from quorate.model.entries import Position
 from quorate.model.sentences import Said, say
@@ -86,7 +93,7 @@ def _applied(state: ReplicatedState, entry: entries.Entry, rules: Rules) -> Appl
         case entries.Change():
             return _change(state, entry, rules)
         case entries.AttributeUpdate():
-            return _attribute(state, entry)
+            return _attribute(state, entry, rules)
         case entries.ActionRequest():
             return _action(state, entry, rules)
         case entries.ActionCancel():
@@ -219,7 +226,7 @@ def next_value(current: str | None, name: str, value: str) -> str:
     return expand_score(current, name, name + value if is_short else value)
 
 
-def _attribute(state: ReplicatedState, entry: entries.AttributeUpdate) -> Applied:
+def _attribute(state: ReplicatedState, entry: entries.AttributeUpdate, rules: Rules) -> Applied:
     cib = state.cib
     known = state.fates.get(entry.request) if entry.request else None
     if known is not None:  # the same request came twice: a step counts once
@@ -229,6 +236,8 @@ def _attribute(state: ReplicatedState, entry: entries.AttributeUpdate) -> Applie
         value = next_value(known_attribute(cib, entry.node, entry.name, entry.set_type), entry.name, value)
     if entry.pattern:
         changed = status.delete_attributes(cib, entry.node, entry.name) | delete_private(cib, entry.node, entry.name)
+    elif rules.later >= entries.MEMBERS_PRIVACY:
+        changed = set_attribute(cib, entry.node, entry.name, value, entry.set_type, entry.set_id, asks_private=entry.private)
     elif is_private(cib, entry.name) or (entry.private and becomes_private(cib, entry.name)):
         changed = set_private(cib, entry.node, entry.name, value)
     else:

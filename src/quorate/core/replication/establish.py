@@ -18,6 +18,7 @@ from quorate.model.cib.handovers import hand_over, is_replaced
 from quorate.model.cib.holdings import forget_what_is_probed
 from quorate.model.cib.migrations import doubt_arrivals
 from quorate.model.cib.options import option_texts
+from quorate.model.cib.private import publish_hidden_by_remotes
 from quorate.model.engine.group import View
 from quorate.model.entries import MAJORITY_STEP, REMOTE_NODES, RULES, Hello
 from quorate.model.sentences import Said, say
@@ -196,6 +197,8 @@ def establish(
     if any(here is Presence.LOST and before[name] is not here for name, here in state.presences.items() if name in before):
         _doubt_the_rebooted(state)
     doubt_arrivals(state.cib)
+    if plan.rules >= entries.MEMBERS_PRIVACY:
+        publish_hidden_by_remotes(state.cib)
     bump_status(state)
 
 

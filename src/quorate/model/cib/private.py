@@ -1,7 +1,9 @@
 """Private attributes of nodes (`attrd_updater --private`): all members hold them with the node's state, and nobody sees them there.
 
 They live and end like transient attributes. Whoever reads or changes the configuration or the status gets the document without them
-(`private_aside`), and so does the scheduler. An attribute is private on all nodes or on none: who sets it first decides.
+(`private_aside`), and so does the scheduler. An attribute is private on all members or on none: the member that sets it first decides. A
+remote node follows the members, and decides about other names for itself alone (`set_attribute`). Before the rule `MEMBERS_PRIVACY`, the
+first node of any kind decided for all (`is_private`, `becomes_private`).
 """
 
 from __future__ import annotations
@@ -15,6 +17,14 @@ from quorate.model.posix import PatternError, compiled
 
 from . import status
 from .document import Cib, Element, detach
+from .remotes import remote_names
+
+# What quorate itself keeps in private attributes.
+OWN_NAMES = frozenset((
+    "#faulty-links", "#left-running", "#link-faults", "#reload", "#scheduler-fails", "#signs-of-life", "#store", "#usage", "quorate-update",
+))  # fmt: skip
+_CHOSEN = "chosen"  # marks a member's pair that is private because a member asked for it; earlier releases did not note who had asked
+_PUBLIC = tuple(f"transient_attributes/{kind}" for kind in status.SET_TYPES)
 
 
 def known_attribute(cib: Cib, node: str, name: str, set_type: str = "instance_attributes") -> str | None:
@@ -31,12 +41,69 @@ def is_private(cib: Cib, name: str) -> bool:
 
 def becomes_private(cib: Cib, name: str) -> bool:
     """Whether `--private` counts for this attribute: it does for a new one."""
-    return not any(_is_in(cib, f"transient_attributes/{kind}", name) for kind in status.SET_TYPES)
+    return not any(_is_in(cib, part, name) for part in _PUBLIC)
 
 
 def _is_in(cib: Cib, part: str, name: str) -> bool:
     text = status.xml_text(name)
     return any(pair.get("name") == text for pair in cib.status.iterfind(f"node_state/{part}/nvpair"))
+
+
+def is_private_on(cib: Cib, node: str, name: str) -> bool:
+    """Return whether an attribute is private on this node."""
+    return _pair(cib, node, name) is not None or bool(_pairs_of_members(cib, (status.PRIVATE,), name))
+
+
+def set_attribute(cib: Cib, node: str, name: str, value: str | None, set_type: str, set_id: str | None, *, asks_private: bool) -> bool:
+    """Set or delete (None) an attribute, in private or in public, by the rule `MEMBERS_PRIVACY`. Return whether anything changed."""
+    is_remote = _is_remote(cib, status.find_node_state(cib, node), node)
+    hidden = _pairs_of_members(cib, (status.PRIVATE,), name)
+    changed = False
+    if hidden and not (is_remote or asks_private or name in OWN_NAMES or any(pair.get(_CHOSEN) for pair in hidden)):
+        changed, hidden = _publish(cib, hidden), []  # an earlier release may have hidden it on a remote node's request
+    stays_private = bool(hidden) or (is_remote and _pair(cib, node, name) is not None)
+    if not stays_private and not (asks_private and (name in OWN_NAMES or not _pairs_of_members(cib, _PUBLIC, name))):
+        return status.set_attribute(cib, node, name, value, set_type, set_id) or changed
+    changed = set_private(cib, node, name, value) | status.set_attribute(cib, node, name, None, set_type)
+    if asks_private and not is_remote and (pair := _pair(cib, node, name)) is not None and not pair.get(_CHOSEN):
+        pair.set(_CHOSEN, "true")
+        changed = True
+    return changed
+
+
+def publish_hidden_by_remotes(cib: Cib) -> None:
+    """Make the members' attributes public again that an earlier release may have hidden on a remote node's request."""
+    remotes = [state for state in cib.status.iterchildren("node_state") if _is_remote(cib, state, state.get("uname", ""))]
+    names = {pair.get("name", "") for state in remotes for pair in state.iterfind(f"{status.PRIVATE}/nvpair")} - OWN_NAMES
+    hidden: dict[str, list[Element]] = {}
+    for state in _states_of_members(cib) if names else ():
+        for pair in state.iterfind(f"{status.PRIVATE}/nvpair"):
+            hidden.setdefault(pair.get("name", ""), []).append(pair)
+    for name in sorted(names & hidden.keys()):
+        if not any(pair.get(_CHOSEN) for pair in hidden[name]):
+            _publish(cib, hidden[name])
+
+
+def _publish(cib: Cib, pairs: list[Element]) -> bool:
+    for pair in pairs:
+        node = next(pair.iterancestors("node_state")).get("uname", "")
+        detach(pair)
+        status.set_attribute(cib, node, pair.get("name", ""), pair.get("value"))
+    return bool(pairs)
+
+
+def _is_remote(cib: Cib, state: Element | None, node: str) -> bool:
+    return (state is not None and state.get("remote_node") == "true") or node in remote_names(cib)
+
+
+def _states_of_members(cib: Cib) -> list[Element]:
+    return [state for state in cib.status.iterchildren("node_state") if not _is_remote(cib, state, state.get("uname", ""))]
+
+
+def _pairs_of_members(cib: Cib, parts: tuple[str, ...], name: str) -> list[Element]:
+    text = status.xml_text(name)
+    pairs = (pair for state in _states_of_members(cib) for part in parts for pair in state.iterfind(f"{part}/nvpair"))
+    return [pair for pair in pairs if pair.get("name") == text]
 
 
 def set_private(cib: Cib, node: str, name: str, value: str | None) -> bool:

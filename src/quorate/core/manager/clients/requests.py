@@ -25,6 +25,7 @@ from quorate.core.remotes import rights
 from quorate.core.replication.outbox import NO_ROOM
 from quorate.model import entries
 from quorate.model.alerts import OWN_KINDS
+from quorate.model.entries import MEMBERS_PRIVACY
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.model.messages.settings import SettingsChange, SettingsReply
@@ -166,6 +167,14 @@ class Requests(ManagerPart):
         changed = {field: value for field, value in meant.items() if getattr(request, field, value) != value}
         return msgspec.structs.replace(request, **changed) if changed else request
 
+    def _confined(self, remote: str, request: protocol.Request) -> protocol.Request:
+        """Return the request of an untrusted remote node without what would affect other nodes, and any other request as it is."""
+        if not remote:
+            return request
+        replica = self._cluster.replica
+        is_known = replica is not None and not replica.older_than(MEMBERS_PRIVACY)
+        return rights.confined(remote, request, delayed_count=self._attributes.delayed_count(remote), has_own_privacy=is_known)
+
     # ---- what clients say -------------------------------------------------------------------------------------------
 
     def _asked(self, event: ev.Asked, now: int) -> list[Output]:
@@ -179,7 +188,7 @@ class Requests(ManagerPart):
                 return [reply(event, rc=RC_USAGE, message=message)]
         if (count := len(getattr(request, "request", ""))) > ID_CHARACTERS_MAX:
             return [reply(event, rc=RC_USAGE, message=say("refusals.long-id", most=ID_CHARACTERS_MAX, count=count))]
-        request = self._as_meant(request)
+        request = self._confined(event.remote, self._as_meant(request))
         event = msgspec.structs.replace(event, request=request)
         if event.remote and (refused := rights.objection(self._cluster.state.cib, event.remote, request, self._attributes.waiting)):
             return [reply(event, rc=RC_PERMISSION, message=refused)]
