@@ -11,6 +11,7 @@ import functools
 import os
 import time
 
+from quorate import kernel
 from quorate.model.zones import LOCAL_FILE, Zone, find_zone
 
 _BOOT_ID = "/proc/sys/kernel/random/boot_id"
@@ -51,15 +52,13 @@ def boot_id() -> str:
     named = os.environ.get("QUORATE_BOOT_ID", "")
     if named:
         return named
-    with open(_BOOT_ID) as file:
-        kernel = file.read().strip()
+    machine = kernel.read_text(_BOOT_ID).strip()
     if not in_own_pid_namespace() or _has_id_of_its_own():
-        return kernel
-    with open("/proc/1/stat") as file:
-        started = file.read().rpartition(")")[2].split()[19]  # field 22, starttime
+        return machine
+    started = kernel.read_text("/proc/1/stat").rpartition(")")[2].split()[19]  # field 22, starttime
     import hashlib
 
-    digest = hashlib.sha256(f"{kernel} {_pid_namespace()} {started}".encode()).hexdigest()
+    digest = hashlib.sha256(f"{machine} {_pid_namespace()} {started}".encode()).hexdigest()
     return f"{digest[:8]}-{digest[8:12]}-{digest[12:16]}-{digest[16:20]}-{digest[20:32]}"
 
 
@@ -70,8 +69,7 @@ def in_own_pid_namespace() -> bool:
 
 def _has_id_of_its_own() -> bool:
     """Whether whoever made the namespace has mounted a boot id over the kernel's."""
-    with open("/proc/self/mountinfo") as file:
-        return any(line.split()[4] == _BOOT_ID for line in file)
+    return any(line.split(" ")[4] == _BOOT_ID for line in kernel.read_lines("/proc/self/mountinfo"))
 
 
 def _pid_namespace() -> int:

@@ -20,9 +20,10 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import atomic_file
+from quorate import atomic_file, kernel
 from quorate.model import confinement
 from quorate.model.confinement import APPARMOR, SELINUX, Need, Unconfined
+from quorate.model.decoding import decode_json
 from quorate.model.ids import SECOND
 
 from . import clock, realtime
@@ -135,7 +136,7 @@ def _trial(module: str, role: str, needs: tuple[Need, ...]) -> Unconfined | None
                 return Unconfined("failed", error=f"the trial of the policy has not ended in {TRIAL_SECONDS:.0f} s")
             answer = ours.recv(_ANSWER_BYTES)
         os.waitpid(process, 0)
-        found: Unconfined | None = msgspec.json.decode(answer, type=Unconfined | None)
+        found: Unconfined | None = decode_json(answer, Unconfined | None)
     except (OSError, msgspec.DecodeError) as error:
         return Unconfined("failed", error=f"the trial of the policy has failed ({error})")
     return found
@@ -214,7 +215,7 @@ def _real(path: str) -> str:
 
 def _path_of(descriptor: int) -> str:
     try:
-        return os.readlink(f"/proc/self/fd/{descriptor}")
+        return kernel.decode_name(os.readlink(f"/proc/self/fd/{descriptor}"))
     except OSError:
         return f"descriptor {descriptor}"
 

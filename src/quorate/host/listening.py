@@ -64,7 +64,7 @@ def is_divided(made: socket.socket) -> bool:
     is_new = made.family == socket.AF_INET6
     words = struct.unpack("@4I" if is_new else "@I", socket.inet_pton(made.family, address))
     place = f"{''.join(f'{word:08X}' for word in words)}:{port:04X}"
-    with open("/proc/self/net/udp6" if is_new else "/proc/self/net/udp") as table:
+    with open("/proc/self/net/udp6" if is_new else "/proc/self/net/udp", errors="replace") as table:
         found = [line.split()[1:4:2] for line in table]
     return found.count([place, _UNCONNECTED]) > 1
 

@@ -48,7 +48,7 @@ def _look() -> None:
 
 def _own_bytes() -> int:
     """The resident memory of this process, without what is in files."""
-    with open("/proc/self/statm") as file:
+    with open("/proc/self/statm", errors="replace") as file:
         _, resident, of_files, *_ = map(int, file.read().split())
     return (resident - of_files) * os.sysconf("SC_PAGE_SIZE")
 

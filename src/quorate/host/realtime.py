@@ -14,6 +14,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from quorate import kernel
+
 from . import memory
 
 # ---- locked memory ---------------------------------------------------------------------------------------------------
@@ -59,9 +61,7 @@ def _is_large(path: str) -> bool:
 
 def _files() -> Iterator[tuple[int, int, str, str]]:
     """The files that this process has mapped: where each is in memory, its size there, what is allowed, its path."""
-    with open("/proc/self/maps") as maps:
-        lines = maps.readlines()
-    for line in lines:
+    for line in kernel.read_lines("/proc/self/maps"):
         fields = line.split(maxsplit=5)
         if len(fields) == 6 and fields[5].startswith("/"):
             begin, end = (int(each, 16) for each in fields[0].split("-"))
@@ -140,7 +140,7 @@ def set_oom_score(score: int) -> None:
 @contextmanager
 def with_ordinary_oom_score() -> Iterator[None]:
     """What is started meanwhile inherits none of this process's protection, which may come from its unit. Without the right to, it does."""
-    own = Path("/proc/self/oom_score_adj").read_text().strip()
+    own = Path("/proc/self/oom_score_adj").read_text(errors="replace").strip()
     if own == "0":
         yield
         return
@@ -157,7 +157,7 @@ def name_process(name: str, *arguments: str) -> None:
     ctypes.CDLL(None).prctl(_PR_SET_NAME, name.encode()[:15] + b"\0", 0, 0, 0)
     if not arguments:
         return
-    with open("/proc/self/stat") as file:
+    with open("/proc/self/stat", errors="replace") as file:
         fields = file.read().rpartition(")")[2].split()
     begin, end = int(fields[45]), int(fields[46])
     if 0 < begin < end:

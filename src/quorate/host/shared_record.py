@@ -17,6 +17,7 @@ from typing import Generic, TypeVar
 import msgspec
 
 from quorate.host import run_reserve
+from quorate.model.decoding import decoded
 
 SLOT_BYTES = 8192  # the terms of 32 nodes and 8 arbiters need less than 3,000
 _HEADER = struct.Struct("=IQI")  # checksum of all that follows, sequence number, length
@@ -83,7 +84,7 @@ class RecordReader(Generic[Value]):
         for _ in range(_READS_MAX):
             sequence, payload = _latest(self._memory)
             if sequence > self._sequence:
-                self._sequence, self._value = sequence, self._decoder.decode(payload)
+                self._sequence, self._value = sequence, decoded(self._decoder, payload)
             if sequence == self._sequence:
                 break
         return self._value

@@ -18,7 +18,7 @@ _READY = "quorate-ready"  # its name in the list of processes meanwhile
 
 @contextmanager
 def shown_ready() -> Iterator[None]:
-    with open("/proc/self/comm") as file:
+    with open("/proc/self/comm", errors="replace") as file:
         name = file.read().strip()
     realtime.name_process(_READY)
     try:
@@ -35,7 +35,7 @@ def wait_for_go() -> None:
 
 def is_ready(process: int) -> bool:
     try:
-        with open(f"/proc/{process}/comm") as file:
+        with open(f"/proc/{process}/comm", errors="replace") as file:
             return file.read().strip() == _READY
     except OSError:
         return False

@@ -68,7 +68,7 @@ class _Line(NamedTuple):
 
 
 def _lines(mountinfo: str) -> Iterator[_Line]:
-    for line in mountinfo.splitlines():
+    for line in mountinfo.split("\n"):  # a mount point may contain other line ends
         before, _, behind = line.partition(" - ")
         fields, last = before.split(" "), behind.split(" ")
         if len(fields) < 6 or len(last) < 3 or not last[1].startswith("/dev/"):

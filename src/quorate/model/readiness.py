@@ -10,6 +10,7 @@ from typing import Final
 
 import msgspec
 
+from quorate.model.decoding import decoded
 from quorate.model.sentences import Said
 
 FACTS_MAX: Final = 20_000  # of one service on one node
@@ -60,7 +61,7 @@ _decoder = msgspec.msgpack.Decoder(Readiness)
 
 def decode_readiness(data: bytes) -> Readiness:
     """Decode a node's answer. Raises msgspec.MsgspecError."""
-    return _decoder.decode(data)
+    return decoded(_decoder, data)
 
 
 # ---- between a node's courier and the program that looks -------------------------------------------------------------

@@ -10,6 +10,8 @@ from typing import TypeVar
 
 import msgspec
 
+from quorate.model.decoding import decode_json
+
 CHARACTERS_MAX = 2048
 Kind = TypeVar("Kind", bound=msgspec.Struct)
 
@@ -27,7 +29,7 @@ def read(text: str, kind: type[Kind], key: str, purpose: str) -> Kind | None:
     if not hmac.compare_digest(given, signature(body, key, purpose)):
         return None
     try:
-        return msgspec.json.decode(base64.urlsafe_b64decode(body + "=" * (-len(body) % 4)), type=kind)
+        return decode_json(base64.urlsafe_b64decode(body + "=" * (-len(body) % 4)), kind)
     except (binascii.Error, msgspec.MsgspecError):
         return None
 

@@ -11,6 +11,7 @@ from typing import Final, Literal
 
 import msgspec
 
+from quorate.model.decoding import decode_attribute
 from quorate.model.sentences import Said
 
 WORD: Final = "quorate-update"  # the attribute
@@ -19,6 +20,8 @@ EARLIER_MAX = 12  # runs that are remembered
 STOPS_MAX = 5  # of one run
 LISTED_MAX = 300  # packages that a word names
 TEXT_MAX = 600  # characters of a problem or a note
+_NAME_MAX = 128  # characters of the name or version of a package
+_COUNT_MAX = 1_000_000  # packages of one update
 DAY_MINUTES = 24 * 60
 
 Reboot = Literal["never", "when-needed", "always"]
@@ -196,11 +199,21 @@ class OrderResult(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
 
 
 def read_word(text: str | None) -> OrderResult | None:
-    """The word in a text; None for what is none."""
-    try:
-        return msgspec.json.decode(text, type=OrderResult) if text else None
-    except msgspec.MsgspecError:
+    """Return the result that a node reports in its attribute, or None if it is not sound. A remote node may be untrusted, and parts of the
+    result go into the configuration, so each part is cut to its bound."""
+    word = decode_attribute(text, OrderResult)
+    if word is None or max(len(word.boot_id), len(word.key)) > TEXT_MAX or (word.survey and not 0 <= word.survey.count <= _COUNT_MAX):
         return None
+    notes = tuple(note[:TEXT_MAX] for note in word.notes[:LISTED_MAX])
+    return msgspec.structs.replace(word, problem=word.problem[:TEXT_MAX], notes=notes, survey=word.survey and _bounded(word.survey))
+
+
+def _bounded(survey: Survey) -> Survey:
+    packages = (Package(*(text[:_NAME_MAX] for text in (each.name, each.version, each.former))) for each in survey.packages[:LISTED_MAX])
+    return Survey(
+        manager=survey.manager[:_NAME_MAX], count=survey.count, packages=tuple(packages), reboot=survey.reboot[:TEXT_MAX],
+        kept_back=tuple(name[:_NAME_MAX] for name in survey.kept_back[:LISTED_MAX]),
+    )  # fmt: skip
 
 
 def has_work(survey: Survey, options: Options) -> bool:

@@ -6,7 +6,6 @@ They are judged by the rules that the kernel has, whoever has written them. Only
 from __future__ import annotations
 
 import ipaddress
-import json
 import os
 import shlex
 import shutil
@@ -18,6 +17,7 @@ from typing import Any, Literal
 import msgspec
 
 from quorate.core.doctor import Card, MachineProblem
+from quorate.model.decoding import decode_json
 from quorate.model.sentences import Said, say, with_remedy
 from quorate.model.settings import SerialLink, Settings
 
@@ -335,7 +335,7 @@ def _opening(packet: Packet, ask: Ask) -> tuple[Said, tuple[str, ...]] | None:
     program = "iptables" if packet.version == 4 else "ip6tables"
     saved = ask(f"{program}-save", "-t", "filter")
     by_iptables = _is_closed_by_iptables(saved, packet)
-    chain = _closing_nftables(json.loads(ask("nft", "--json", "list", "ruleset") or "{}").get("nftables", ()), packet)
+    chain = _closing_nftables(decode_json(ask("nft", "--json", "list", "ruleset") or "{}").get("nftables", ()), packet)
     port, service = f"{packet.port}/{packet.protocol}", SERVICES.get((packet.port, packet.protocol))
     if by_iptables and ":ufw" in saved:
         return say("confinement.open-port"), (f"ufw allow {service if service and os.path.exists(_FILES['ufw']) else port}",)

@@ -102,7 +102,7 @@ def hand_over(call: Invocation, watches: bool = False) -> int:
     if watches and call.interactive:
         os.execve(real, [real, *call.args], environ)
     try:
-        done = subprocess.run([real, *call.args], capture_output=True, text=True, env=environ, timeout=REAL_SECONDS)
+        done = subprocess.run([real, *call.args], capture_output=True, text=True, errors="replace", env=environ, timeout=REAL_SECONDS)
     except subprocess.TimeoutExpired:
         call.error(f"{call.name}: {real} did not end within {REAL_SECONDS} s")
         return 1

@@ -17,6 +17,7 @@ import msgspec
 from lxml import etree
 
 from quorate.model.cib import Cib
+from quorate.model.decoding import decoded
 from quorate.model.sentences import Sentence
 from quorate.simulation.node import WALL_EPOCH
 from quorate.tools.cli import crm
@@ -177,7 +178,7 @@ def _played(inputs: Inputs, candidate: Candidate, keys: Collection[str], jobs: i
         costs = {each.key: cost_of(each) for each in again.verdicts}
         return _encoder.encode({NO_FAULT: Cost(Word.SURVIVES, 0, 0, 0, 0)} | costs)
 
-    return next(_decoder.decode(data) for _, data in carried_out([work], 1))
+    return next(decoded(_decoder, data) for _, data in carried_out([work], 1))
 
 
 def carried_out_on(inputs: Inputs, candidate: Candidate) -> Inputs | None:

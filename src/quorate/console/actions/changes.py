@@ -18,6 +18,7 @@ from lxml import etree
 from quorate.core.access.changes import crowded
 from quorate.core.replication.stored import carry_out
 from quorate.model.cib import Cib, CibError, parse_fragment
+from quorate.model.decoding import decode_json
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
 from quorate.tools.failure import CommandFailed
@@ -130,7 +131,7 @@ def _read(path: Path) -> dict[str, StagedChange]:
     found: dict[str, StagedChange] = {}
     for text in filter(None, lines):
         try:
-            line = msgspec.json.decode(text, type=_Line)
+            line = decode_json(text, _Line)
         except msgspec.MsgspecError:
             continue
         if line.staged is not None:

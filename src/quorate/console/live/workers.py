@@ -23,6 +23,7 @@ from quorate import frames
 from quorate.console.proving.task import ProofResult, Task, failed
 from quorate.host import realtime
 from quorate.model import python
+from quorate.model.decoding import decode_json
 from quorate.model.sentences import say
 from quorate.model.words import said_by
 from quorate.tools.failure import CommandFailed
@@ -221,7 +222,7 @@ async def _computed(task: Task) -> ProofResult:
         told, _ = await process.communicate(pickle.dumps(task))
         if process.returncode:
             raise OSError(f"the process ended with {process.returncode}")
-        return msgspec.json.decode(told, type=ProofResult)
+        return decode_json(told, ProofResult)
     finally:
         try:
             os.killpg(process.pid, signal.SIGKILL)

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import msgspec
 
+from quorate.model.decoding import decode_json
 from quorate.model.patterns import lazy_pattern
 
 from .sheet import Family, Sheet
@@ -63,7 +64,7 @@ class Drbd(msgspec.Struct, frozen=True, kw_only=True):
 def resources_of(output: bytes) -> tuple[DrbdResource, ...] | None:
     """The resources in the status that DRBD prints. None for what is not the expected JSON."""
     try:
-        return msgspec.json.decode(output, type=tuple[DrbdResource, ...])
+        return decode_json(output, tuple[DrbdResource, ...])
     except msgspec.DecodeError:
         return None
 
@@ -200,7 +201,7 @@ def _peer_device(volume: int, state: str, told: Mapping[str, str], size: int) ->
 
 def _kib(root: Path, minor: int) -> int:
     try:
-        return int((root / f"sys/class/block/drbd{minor}/size").read_text()) // 2
+        return int((root / f"sys/class/block/drbd{minor}/size").read_text(errors="replace")) // 2
     except (OSError, ValueError):
         return 0
 

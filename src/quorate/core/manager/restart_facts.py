@@ -20,6 +20,7 @@ from quorate.core.replication.stored import replayed
 from quorate.model import entries
 from quorate.model.cib import CibError
 from quorate.model.cib.handovers import active_on, is_replaced, last_call
+from quorate.model.decoding import decode_msgpack
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages.protocol import Loss
@@ -140,7 +141,7 @@ class RestartFacts(ManagerPart):
         if not event.facts:
             return
         try:
-            facts = msgspec.msgpack.decode(event.facts, type=_Facts)
+            facts = decode_msgpack(event.facts, _Facts)
         except msgspec.MsgspecError as error:
             self._out.report("warning", "facts-unreadable", text=str(error))
             return

@@ -24,6 +24,7 @@ from quorate.core.manager.restart_facts import RestartFacts
 from quorate.core.replication.outbox import Envelopes
 from quorate.model import entries
 from quorate.model.cib import Cib
+from quorate.model.decoding import decode_msgpack
 from quorate.model.engine import group
 from quorate.model.sentences import say
 from quorate.model.words import SaidError
@@ -65,7 +66,7 @@ class _Hider:
 
     def encoded(self, data: bytes | msgspec.Raw) -> bytes:
         """The same bytes where nothing is hidden."""
-        before = msgspec.msgpack.decode(data)
+        before = decode_msgpack(data)
         after = self.value(before)
         return bytes(data) if after == before else msgspec.msgpack.encode(after)
 
@@ -155,7 +156,7 @@ def _instead(value: object, hider: _Hider) -> Any:
     except (TypeError, NotImplementedError):  # it holds objects: they come by themselves
         return None
     after = hider.encoded(before)
-    return None if after == before else checkpoint.reduce_struct(msgspec.msgpack.decode(after, type=type(value)))
+    return None if after == before else checkpoint.reduce_struct(decode_msgpack(after, type(value)))
 
 
 def _with(value: object, **changed: object) -> Any:
@@ -223,7 +224,7 @@ def _learn_messages(told: Sequence[fx.Effect], without: Sequence[fx.Effect], hid
         if not isinstance(one, fx.ToEngine) or not isinstance(other, fx.ToEngine):
             continue
         if isinstance(one.request, group.Submit) and isinstance(other.request, group.Submit) and one.request != other.request:
-            open_, hidden = (msgspec.msgpack.decode(each.payload)[1] for each in (one.request, other.request))
+            open_, hidden = (decode_msgpack(each.payload)[1] for each in (one.request, other.request))
             for name, value in open_.items():
                 found = hidden.get(name)
                 if isinstance(value, str) and isinstance(found, str) and len(value) in _DIGEST_LENGTHS and value != found:

@@ -15,6 +15,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.model.cib import Cib
+from quorate.model.decoding import decoded
 from quorate.model.sentences import say
 from quorate.model.words import SaidError
 
@@ -95,6 +96,6 @@ def event_of(moment: RecordedEvent) -> ev.Outer:
     if decoder is None:
         raise MomentError(say("recordings.unknown-event", kind=moment.kind[:80]))
     try:
-        return decoder.decode(moment.event)
+        return decoded(decoder, moment.event)
     except msgspec.MsgspecError as error:
         raise MomentError(say("recordings.bad-event", kind=moment.kind, error=str(error))) from None

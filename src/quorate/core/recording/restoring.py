@@ -11,6 +11,7 @@ from quorate.core import events as ev
 from quorate.core.manager import Manager
 from quorate.model.cib import Cib, CibError
 from quorate.model.cib.document import parse_fragment
+from quorate.model.decoding import decoded
 from quorate.model.entries import Position
 from quorate.model.node_names import ByNodeName
 from quorate.model.sentences import say
@@ -108,7 +109,7 @@ def _bind_method(name: object, owner: object) -> object:
 def restore(data: bytes) -> Manager:
     """The manager as it was. Raises CheckpointError for whatever is no checkpoint of this release."""
     try:
-        checkpoint = _decoder.decode(data)
+        checkpoint = decoded(_decoder, data)
         documents = [_document(text) for text in checkpoint.documents]
     except (msgspec.MsgspecError, CibError, ValueError) as error:
         raise CheckpointError(say("recordings.no-configuration", error=str(error))) from None

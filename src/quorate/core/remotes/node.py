@@ -19,6 +19,7 @@ from quorate.core.executor import Executor
 from quorate.core.parts import Moment
 from quorate.model import entries
 from quorate.model.cib.recovery import read_recovery
+from quorate.model.decoding import decode_msgpack
 from quorate.model.messages import remote
 
 STOP_MS = 60_000  # for stops that no graph asks for; there are none here
@@ -75,7 +76,7 @@ class RemoteNode:
         if not data:
             return []
         try:
-            facts = msgspec.msgpack.decode(data, type=_Facts)
+            facts = decode_msgpack(data, _Facts)
         except msgspec.MsgspecError as error:
             return [fx.Report(severity="warning", code="facts-unreadable", fields={"text": str(error)})]
         if facts.boot_id == self._here.boot_id:

@@ -17,6 +17,7 @@ from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
 from quorate.model.agents import without_middle
 from quorate.model.cib import Cib
+from quorate.model.decoding import decoded
 from quorate.model.entries import Position
 from quorate.model.sentences import Said
 from quorate.model.state.history import Reaches
@@ -218,7 +219,7 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
     @classmethod
     def decode(cls, data: bytes, position: Position) -> ReplicatedState:
         """The state that a snapshot holds. Raises msgspec.MsgspecError, ValueError, or CibError for what is not a state."""
-        row = _decoder.decode(data)
+        row = decoded(_decoder, data)
         state = cls(cib=Cib.parse(row.cib), position=position, forked=row.forked, lineages=row.lineages)
         for node in row.nodes:
             state.nodes[node.name] = NodeRecord(

@@ -19,7 +19,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import directories
+from quorate import directories, kernel
 from quorate.host.services.processes import read_user
 
 from .process import acts, kill_group
@@ -109,14 +109,14 @@ class Ledger:
                 command = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
             except OSError:
                 continue  # it has exited, or belongs to another user
-            fields = next((os.fsdecode(variable).split("\t")[1:] for variable in environment if variable.startswith(wanted)), [])
+            fields = next((kernel.decode_name(entry).split("\t")[1:] for entry in environment if entry.startswith(wanted)), [])
             if len(fields) == 3 and not fields[0].startswith(self._prefix) and os.fsencode(fields[2].rpartition(" ")[0]) in command:
                 yield fields[1], fields[2], pid, start_time(pid) or 0
 
     def _running(self, path: Path) -> tuple[str, str, int, int] | None:
         """Read an entry as (key, what, pid, start time); None for one of an earlier boot or without meaning."""
         try:
-            lines = path.read_text(encoding="utf-8").splitlines()
+            lines = path.read_text(encoding="utf-8", errors="strict").splitlines()
         except (OSError, UnicodeDecodeError):
             return None
         fields = lines[0].split("\t") if lines else []
@@ -164,7 +164,7 @@ def _plain(text: str) -> str:
 
 
 def boot_id() -> str:
-    return Path("/proc/sys/kernel/random/boot_id").read_text(encoding="ascii").strip()
+    return kernel.read_text("/proc/sys/kernel/random/boot_id").strip()
 
 
 def start_time(pid: int) -> int | None:

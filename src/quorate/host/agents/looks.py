@@ -19,6 +19,7 @@ import quorate
 from quorate.host.timers import Loop, Timer
 from quorate.model import python
 from quorate.model.agents.waits import WaitSample
+from quorate.model.decoding import decoded
 
 from .process import SpawnError, spawn
 
@@ -57,7 +58,7 @@ def command(subject: Subject, window_s: float) -> list[str]:
 def read(output: bytes) -> WaitSample | None:
     """Decode what the program has seen. None: it came to no end, or another release has written it."""
     try:
-        return _LOOK.decode(output)
+        return decoded(_LOOK, output)
     except msgspec.MsgspecError:
         return None
 

@@ -17,6 +17,7 @@ import msgspec
 
 from quorate.host.timers import Loop
 from quorate.model import python
+from quorate.model.decoding import decoded
 
 from . import resident_program
 from .process import STDIN_BYTES_MAX, Exit, RunningProcess, SpawnError, spawn
@@ -109,7 +110,7 @@ class ResidentRun(RunningProcess):
     def _readable(self, pipe: int) -> bool:
         is_more = super()._readable(pipe)
         if self._output.data.endswith(b"\n") and not (self._has_ended or self._timed_out or self._killed or self._told):
-            self._answered(_ANSWER.decode(self._output.data))
+            self._answered(decoded(_ANSWER, self._output.data))
         return is_more
 
     def _let_go(self) -> None:

@@ -16,6 +16,7 @@ import msgspec
 from quorate.host import keys
 from quorate.model import alerts
 from quorate.model.alerts import AlertEvent, answers
+from quorate.model.decoding import decode_json
 from quorate.model.files import authkey
 from quorate.model.sentences import say
 from quorate.model.signed import sign, signature
@@ -28,7 +29,7 @@ INCIDENT_KINDS = ("node", "fencing", "fencing-owed", "takeover", "resource")
 def book_at(path: Path) -> Book:
     """An empty one where there is no console."""
     try:
-        return msgspec.json.decode(path.read_bytes(), type=Book)
+        return decode_json(path.read_bytes(), Book)
     except (OSError, msgspec.MsgspecError):
         return Book()
 

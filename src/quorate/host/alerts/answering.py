@@ -8,7 +8,6 @@ for it.
 from __future__ import annotations
 
 import asyncio
-import json
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from urllib.parse import parse_qs
@@ -18,6 +17,7 @@ import msgspec
 from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning
 from quorate.model.alerts import answers
+from quorate.model.decoding import decode_json
 from quorate.model.messages import protocol
 from quorate.model.sentences import Said, say
 from quorate.model.words import in_words
@@ -76,7 +76,7 @@ class HttpRequest(msgspec.Struct, frozen=True, kw_only=True):
         kind = self.headers.get("content-type", "").partition(";")[0].strip().lower()
         if self.body and kind == "application/json":
             try:
-                found = json.loads(self.body)
+                found = decode_json(self.body)
             except (ValueError, RecursionError):
                 raise Refused(400, "The body is not JSON.") from None
             token = str(found.get("token", "")) if isinstance(found, dict) else ""

@@ -17,6 +17,7 @@ from quorate.host.arbiters import Surroundings
 from quorate.host.disk import coming
 from quorate.host.disk.service import FRAME_BYTES_MAX, socket_of
 from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Question, Verdict
+from quorate.model.decoding import decode_msgpack
 
 _AGAIN_SECONDS = 0.1
 _NORMAL_SECONDS = 0.5  # a change of the settings is over by then, if no node is lost
@@ -86,7 +87,7 @@ class Driver:
         try:
             while data := await reader.read(FRAME_BYTES_MAX):
                 for one in parts.feed(data):
-                    self._take(msgspec.msgpack.decode(one, type=ArbiterAnswer))
+                    self._take(decode_msgpack(one, ArbiterAnswer))
         except (OSError, frames.FrameTooLong, msgspec.MsgspecError) as error:
             cause = f"the disk process cannot be understood: {error}"
         self._let_go(cause)

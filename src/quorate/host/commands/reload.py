@@ -119,7 +119,7 @@ def _lives(process: int) -> bool:
 def _holder(run: Path) -> int:
     """The supervisor that runs there, of whatever version; 0: none."""
     try:
-        holder = int((run / "supervisor.lock").read_text())
+        holder = int((run / "supervisor.lock").read_text(errors="replace"))
     except (OSError, ValueError):
         return 0
     return holder if _lives(holder) else 0

@@ -14,6 +14,7 @@ import msgspec
 
 from quorate.host import run_reserve
 from quorate.model.arbiters import Arbiter
+from quorate.model.decoding import decoded
 
 _DECODER = msgspec.msgpack.Decoder(tuple[Arbiter, ...])
 
@@ -25,7 +26,7 @@ def place_of(run_dir: Path) -> Path:
 def noted(run_dir: Path) -> tuple[Arbiter, ...]:
     """The quorum disks that are being added, under the names by which they are asked until then (`COMING`)."""
     try:
-        return _DECODER.decode(place_of(run_dir).read_bytes())
+        return decoded(_DECODER, place_of(run_dir).read_bytes())
     except (OSError, msgspec.MsgspecError):
         return ()  # there are none, or they are noted anew with the next question
 

@@ -128,7 +128,7 @@ def _reload() -> str:
     if program is None:
         return "corosync-cfgtool is not installed"
     try:
-        done = subprocess.run([program, "-R"], capture_output=True, text=True, timeout=_RELOAD_SECONDS, check=False)
+        done = subprocess.run([program, "-R"], capture_output=True, text=True, errors="replace", timeout=_RELOAD_SECONDS, check=False)
     except subprocess.TimeoutExpired:
         return f"no answer within {_RELOAD_SECONDS} s"
     lines = (done.stdout + done.stderr).strip().splitlines() or [""]

@@ -18,6 +18,7 @@ from pathlib import Path
 
 import msgspec
 
+from quorate import kernel
 from quorate.core import events
 from quorate.host import clock
 from quorate.host.timers import Loop
@@ -54,7 +55,7 @@ class Disks:
     def look(self, served: Iterable[str], now: int) -> list[DiskTrouble]:
         """The troubles of this machine's disks. `served`: places where services of this node have their data."""
         try:
-            text = (self._root / "proc/self/mountinfo").read_text(errors="surrogateescape")
+            text = kernel.read_text(self._root / "proc/self/mountinfo")
         except OSError:
             return []
         self._mounts = mounts = list(on_disks(text, self._mounts))
@@ -77,7 +78,7 @@ class Disks:
         device = self._device(mount)
         place = self._root / "sys/dev/block" / device
         try:
-            fields = [int(text) for text in (place / "stat").read_text().split()]
+            fields = [int(text) for text in kernel.read_text(place / "stat").split()]
         except (OSError, ValueError):
             return ""
         is_suspended = _read(place / "dm/suspended") == "1"
@@ -111,7 +112,7 @@ def _is_shut_down(place: str) -> bool:
 
 def _read(path: Path) -> str:
     try:
-        return path.read_text().strip()
+        return kernel.read_text(path).strip()
     except OSError:
         return ""
 

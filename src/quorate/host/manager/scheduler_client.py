@@ -26,6 +26,7 @@ from quorate.host.sockets import connect
 from quorate.host.sockets.credentials import peer_of
 from quorate.model.cib import options_at
 from quorate.model.cib.private import private_aside
+from quorate.model.decoding import decode_msgpack
 from quorate.model.messages import protocol
 
 LIMIT_SECONDS = 120.0
@@ -123,9 +124,9 @@ class SchedulerClient:
 
     def _hear(self, data: bytes) -> None:
         if self._process:
-            self._done(msgspec.msgpack.decode(data, type=SchedulerResult))
+            self._done(decode_msgpack(data, SchedulerResult))
         else:
-            self._process = msgspec.msgpack.decode(data, type=WorkerHello).process
+            self._process = decode_msgpack(data, WorkerHello).process
             self._begin()
 
     def _flush(self) -> None:

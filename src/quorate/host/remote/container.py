@@ -22,7 +22,7 @@ _PASSED_ON = (signal.SIGTERM, signal.SIGINT)
 
 def boot_id() -> str:
     """The boot id of this start of the container. The kernel's is the same for all of them, but nothing of a former one runs any more."""
-    began = Path("/proc/1/stat").read_text().rpartition(")")[2].split()[19]
+    began = Path("/proc/1/stat").read_text(errors="replace").rpartition(")")[2].split()[19]
     return hashlib.sha256(f"{clock.boot_id()} {os.readlink('/proc/self/ns/pid')} {began}".encode()).hexdigest()[:32]
 
 

@@ -31,6 +31,7 @@ from quorate.host.log import Log
 from quorate.host.sockets import listen
 from quorate.host.sockets.half_sent import PATIENCE_NS
 from quorate.model import settings
+from quorate.model.decoding import decode_msgpack
 from quorate.model.graph import Graph
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
@@ -157,7 +158,7 @@ def _converse(connection: socket.socket, schedule: Schedule, inputs: Inputs) -> 
     reader = frames.FrameReader(protocol.FRAME_BYTES_MAX)
     while data := connection.recv(_READ_BYTES):
         for one in reader.feed(data):
-            _answer(connection, msgspec.msgpack.decode(one, type=SchedulerJob), schedule, inputs)
+            _answer(connection, decode_msgpack(one, SchedulerJob), schedule, inputs)
             gc.collect()  # what a decision leaves behind; never in the middle of one, where it takes a tenth of the time
             if len(one) >= memory.LARGE:
                 memory.give_back()

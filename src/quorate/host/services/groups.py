@@ -11,7 +11,7 @@ import os
 import zlib
 from pathlib import Path
 
-from quorate import directories
+from quorate import directories, kernel
 
 RUN_DIRECTORY = Path("/run/quorate")  # unless the settings name another
 FOLDER = "services"
@@ -27,7 +27,7 @@ class NoGroups(Exception):
 def own_group(process: str = "self") -> Path:
     """The control group of a process. Raises NoGroups."""
     try:
-        lines = Path("/proc", process, "cgroup").read_text().splitlines()
+        lines = kernel.read_lines(f"/proc/{process}/cgroup")
     except OSError as error:
         raise NoGroups(f"{error.filename} cannot be read: {error.strerror}") from None
     path = next((line[3:] for line in lines if line.startswith("0::")), None)
@@ -39,7 +39,7 @@ def own_group(process: str = "self") -> Path:
 def place_of(path: str) -> Path:
     """Where a group is that the kernel or systemd names. Raises NoGroups."""
     try:
-        mounts = Path("/proc/self/mountinfo").read_text().splitlines()
+        mounts = kernel.read_lines("/proc/self/mountinfo")
     except OSError as error:
         raise NoGroups(f"{error.filename} cannot be read: {error.strerror}") from None
     for mount in mounts:
@@ -129,7 +129,7 @@ class Groups:
 
     def names(self) -> tuple[str, ...]:
         """The names of the services that have a group."""
-        return tuple(place.name for place in self._services())
+        return tuple(place.name for place in self._services() if kernel.is_text(place.name))
 
     def _services(self) -> list[Path]:
         try:

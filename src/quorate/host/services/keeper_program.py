@@ -65,7 +65,7 @@ def children(pid: int) -> list[int]:
     found: list[int] = []
     try:
         for thread in os.listdir(f"/proc/{pid}/task"):
-            with open(f"/proc/{pid}/task/{thread}/children") as file:
+            with open(f"/proc/{pid}/task/{thread}/children", errors="replace") as file:
                 found += map(int, file.read().split())
     except OSError:
         pass  # it has ended, or this kernel does not tell: then the manager looks into the group
@@ -83,7 +83,7 @@ def descendants(first: list[int]) -> Iterator[int]:
 def group_of(process: int | str) -> str:
     """Return the control group of a process as the kernel names it, or "" if the process has exited."""
     try:
-        with open(f"/proc/{process}/cgroup") as file:
+        with open(f"/proc/{process}/cgroup", errors="backslashreplace", newline="\n") as file:
             return next((line.strip()[3:] for line in file if line.startswith("0::")), "")
     except OSError:
         return ""
@@ -170,7 +170,7 @@ def find_holders(user_slice: str, events: str) -> list[int]:
     pids: list[int] = []
     try:
         for session in filter(is_session, os.listdir(user_slice)):
-            with open(f"{user_slice}/{session}/cgroup.procs") as file:
+            with open(f"{user_slice}/{session}/cgroup.procs", errors="replace") as file:
                 pids += map(int, file.read().split())
     except OSError:
         pass  # a session has just closed; a holder too many does no harm
@@ -218,7 +218,7 @@ def hold_session() -> None:
 
 def has_processes(group: str) -> bool:
     """Return whether a process is in the group itself, as opposed to the groups below it. Raises OSError."""
-    with open(f"{group}/cgroup.procs") as file:
+    with open(f"{group}/cgroup.procs", errors="replace") as file:
         return bool(file.read(1))
 
 

@@ -13,6 +13,7 @@ import msgspec
 
 from quorate.host import run_reserve
 from quorate.host.timers import Loop
+from quorate.model.decoding import decoded
 from quorate.model.state.left_running import format_attribute
 
 from .clearing import format_processes
@@ -38,7 +39,7 @@ class LeftRunning:
 
     def load(self) -> None:
         with contextlib.suppress(OSError, msgspec.MsgspecError):
-            self._stored = _STORED.decode(self._file.read_bytes())
+            self._stored = decoded(_STORED, self._file.read_bytes())
         self._processes = dict(self._stored)
         self._refresh()
 

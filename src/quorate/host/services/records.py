@@ -14,6 +14,7 @@ import msgspec
 
 from quorate import atomic_file
 from quorate.host import run_reserve
+from quorate.model.decoding import decoded
 
 from .processes import Process
 
@@ -59,7 +60,7 @@ class Records:
         """Return a service's record, or None if it is missing, damaged or of a later format."""
         if (file := self.file(service)) is not None:
             with contextlib.suppress(OSError, msgspec.MsgspecError):
-                record = _DECODER.decode(file.read_bytes())
+                record = decoded(_DECODER, file.read_bytes())
                 return record if record.format <= FORMAT else None
         return None
 

@@ -9,9 +9,11 @@ import contextlib
 import os
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping
-from pathlib import Path, PurePath
+from pathlib import PurePath
 
 import msgspec
+
+from quorate import kernel
 
 from .groups import PROCESSES_MAX, Groups
 from .processes import Process, ProcessStat, children, program_of, read_stat, read_user
@@ -89,7 +91,7 @@ def find_pid_files(is_mount: Callable[[str], bool], names: Collection[str] | Non
             for entry in entries:
                 if (count := count + 1) > _ENTRIES_MAX:
                     break
-                if entry.name in _SKIPPED or is_mount(entry.path):
+                if entry.name in _SKIPPED or not kernel.is_text(entry.name) or is_mount(entry.path):
                     continue
                 if entry.is_dir(follow_symlinks=False) and depth < _DEPTH_MAX:
                     directories.append((entry.path, depth + 1))
@@ -132,7 +134,7 @@ def _is_login(control_group: str) -> bool:
 
 def read_control_group(process: int | str) -> str:
     try:
-        lines = Path(f"/proc/{process}/cgroup").read_text(errors="replace").splitlines()
+        lines = kernel.read_lines(f"/proc/{process}/cgroup")
     except OSError:
         return ""
     return next((line[3:] for line in lines if line.startswith("0::")), "")

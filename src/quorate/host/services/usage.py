@@ -14,6 +14,8 @@ from pathlib import Path
 
 import msgspec
 
+from quorate import kernel
+
 from .groups import PROCESSES_MAX
 from .processes import children
 
@@ -56,7 +58,7 @@ def usage_of(place: ServicePlace) -> Usage | None:
 
 def room(meminfo: Path = Path("/proc/meminfo")) -> tuple[int, int]:
     """MiB of the machine, and how many of them are needed by all that runs. Huge pages that nobody uses are free: services may use them."""
-    found = {name: int(rest.split()[0]) for name, _, rest in (line.partition(":") for line in meminfo.read_text().splitlines()) if rest}
+    found = {name: int(rest.split()[0]) for name, _, rest in (line.partition(":") for line in kernel.read_lines(meminfo)) if rest}
     pages = max(0, found.get("HugePages_Free", 0) - found.get("HugePages_Rsvd", 0)) * found.get("Hugepagesize", 0)
     total = found["MemTotal"]
     return total // 1024, max(0, total - found.get("MemAvailable", found.get("MemFree", 0)) - pages) // 1024

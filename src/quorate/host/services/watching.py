@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from pathlib import Path
 
+from quorate import kernel
 from quorate.host.timers import Loop
 
 from .exit_status import wait_status
@@ -152,7 +153,7 @@ class KernelWatch:
     def _hear_mounts(self) -> None:
         before, self._mounts = self._mounts, _places(self._table)
         for place in sorted(before - self._mounts):
-            self._unmounted(os.fsdecode(place))
+            self._unmounted(kernel.decode_name(place))
 
     def _add(self, descriptor: int, events: int, call: Callable[[], None]) -> None:
         self._poll.register(descriptor, events)
@@ -220,7 +221,7 @@ def _places(table: int) -> frozenset[bytes]:
     text = b""
     while len(text) < _MOUNTS_BYTES_MAX and (more := os.read(table, 65536)):
         text += more
-    fields = (line.split(b" ", 5) for line in text.splitlines())
+    fields = (line.split(b" ", 5) for line in text.split(b"\n"))
     return frozenset(_plain(each[4]) for each in fields if len(each) > 5)
 
 

@@ -14,6 +14,8 @@ import sys
 import time
 from typing import Any
 
+from quorate import kernel
+
 from . import places, sockets, tasks
 from .tasks import DESCRIPTOR, POLLS
 
@@ -200,7 +202,7 @@ class WaitSampler:
             told["is_frozen"] = _is_frozen(seen.pid)
             told["has_waiting_title"] = _has_waiting_title(seen)
         if last.state == "t":
-            lines = tasks.text(f"/proc/{seen.pid}/status").splitlines()
+            lines = kernel.split_lines(tasks.text(f"/proc/{seen.pid}/status"))
             tracer = next((line.split()[1] for line in lines if line.startswith("TracerPid")), "0")
             told["tracer"] = [int(tracer), tasks.name(int(tracer))] if tracer != "0" else None
         return told
@@ -227,7 +229,7 @@ def _is_writable(pid: int, number: int) -> bool:
 
 def _is_frozen(pid: int) -> bool:
     """Whether a process's control group is frozen, in version 2 or 1."""
-    for line in tasks.text(f"/proc/{pid}/cgroup").splitlines():
+    for line in kernel.split_lines(tasks.text(f"/proc/{pid}/cgroup")):
         _, controllers, path = line.split(":", 2)
         if not controllers and "frozen 1" in tasks.text(f"{_unified()}{path}/cgroup.events"):
             return True

@@ -8,6 +8,8 @@ from __future__ import annotations
 import os
 from typing import Any, NamedTuple
 
+from quorate import kernel
+
 from . import tasks
 from .tasks import DESCRIPTOR, PATH_FIRST, PATH_SECOND
 
@@ -29,7 +31,7 @@ class Mount(NamedTuple):
 def mounts(pid: int) -> list[Mount]:
     """The mounts as a process sees them."""
     found = []
-    for line in tasks.text(f"/proc/{pid}/mountinfo", 1024 * 1024).splitlines()[:MOUNTS_MAX]:
+    for line in kernel.split_lines(tasks.text(f"/proc/{pid}/mountinfo", 1024 * 1024))[:MOUNTS_MAX]:
         before, _, behind = line.partition(" - ")
         fields, more = before.split(" "), behind.split(" ")
         if len(fields) > 4 and len(more) > 1:
@@ -69,7 +71,7 @@ class Walk:
                 continue
             self.reached = os.path.join(here, part)
             try:
-                to = os.readlink(self.reached)
+                to = kernel.decode_name(os.readlink(self.reached))
             except OSError:
                 here = self.reached
                 continue

@@ -15,6 +15,7 @@ from quorate.host import kept_settings, places, run_reserve
 from quorate.host.engine import corosync_process
 from quorate.host.log import Log
 from quorate.model import python, settings
+from quorate.model.decoding import decode_json
 from quorate.model.ids import MILLISECOND, SECOND
 
 NAME = "engine"
@@ -121,7 +122,7 @@ class EngineSwitch:
 
     def _read(self) -> None:
         try:
-            self._wanted = msgspec.json.decode(self._path.read_bytes(), type=Wanted)
+            self._wanted = decode_json(self._path.read_bytes(), Wanted)
         except FileNotFoundError:
             self._wanted = None
         except (OSError, msgspec.MsgspecError) as error:

@@ -15,6 +15,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.host.stop_signals import STOPS
+from quorate.model.decoding import decode_json
 from quorate.model.python import options
 
 from .children import Child
@@ -93,4 +94,4 @@ def hand_over(run: Path, python: str, handover: Handover) -> None:
 
 def read(path: Path) -> Handover:
     """Read what the former supervisor has handed over. Raises OSError, msgspec.MsgspecError."""
-    return msgspec.json.decode(path.read_bytes(), type=Handover)
+    return decode_json(path.read_bytes(), Handover)

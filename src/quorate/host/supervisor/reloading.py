@@ -14,6 +14,7 @@ import msgspec
 from quorate import __version__, atomic_file
 from quorate.host import run_reserve
 from quorate.host.places import change_mark
+from quorate.model.decoding import decode_json
 
 FORMAT = 1  # of what one supervisor hands to the next (`handover`); one that does not know it cannot take over
 _ASKED, _TOLD = "reload", "supervisor"
@@ -87,6 +88,6 @@ def told(run: Path) -> SupervisorStatus | None:
 
 def _read(path: Path, kind: type[_T]) -> _T | None:
     try:
-        return msgspec.json.decode(path.read_bytes(), type=kind)
+        return decode_json(path.read_bytes(), kind)
     except (OSError, msgspec.MsgspecError):
         return None

@@ -89,7 +89,7 @@ def _check_keys(path: Path) -> None:
             os._exit(0)
     os.close(writer)
     with os.fdopen(reader, "rb") as answer:
-        problem = answer.read().decode()
+        problem = answer.read().decode(errors="replace")
     os.waitpid(process, 0)
     if problem:
         raise authkey.AuthKeyError("", problem)

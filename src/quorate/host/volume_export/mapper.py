@@ -9,6 +9,8 @@ import fcntl
 import os
 import struct
 
+from quorate import kernel
+
 CONTROL = "/dev/mapper/control"
 _HEADER = struct.Struct("=IIIIIIiIIIQ128s129s7x")  # dm_ioctl: version, data_size, data_start, targets, opens, flags, event, pad, device
 _TARGET = struct.Struct("=QQiI16s")  # dm_target_spec: start, length, status, next, type
@@ -73,4 +75,4 @@ def _target_in(buffer: bytearray) -> str:
         return ""
     start, length, _, _, kind = _TARGET.unpack_from(buffer, begin)
     text = bytes(buffer[begin + _TARGET.size :]).partition(b"\0")[0]
-    return f"{start} {length} {kind.rstrip(bytes(1)).decode()} {text.decode()}"
+    return f"{start} {length} {kernel.decode_name(kind.rstrip(bytes(1)))} {kernel.decode_name(text)}"

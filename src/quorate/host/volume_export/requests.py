@@ -6,6 +6,7 @@ from typing import Any
 
 import msgspec
 
+from quorate.model.decoding import decoded
 from quorate.model.storage_sets import strict_name
 
 LINE_BYTES_MAX = 262_144
@@ -103,7 +104,7 @@ _ENCODER = msgspec.json.Encoder()
 
 def decode(line: bytes) -> Request:
     """Read a request. Raises msgspec.MsgspecError."""
-    return _REQUEST.decode(line)
+    return decoded(_REQUEST, line)
 
 
 def encode(value: Any) -> bytes:

@@ -6,6 +6,8 @@ import os
 import subprocess
 from pathlib import Path
 
+from quorate import kernel
+
 from . import discovery, mapper
 
 COMMAND_SECONDS = 20.0  # a busy controller needs seconds to start a program
@@ -91,7 +93,7 @@ class System:
     def list(self, name: str) -> list[str]:
         """The names in a folder, sorted; empty where there is no such folder."""
         try:
-            return sorted(os.listdir(self.path(name)))
+            return sorted(map(kernel.decode_name, os.listdir(self.path(name))))
         except OSError:
             return []
 

@@ -32,6 +32,7 @@ from quorate import softdog
 from quorate.host import ioctl, sockets
 from quorate.host.spare import GO, shown_ready
 from quorate.model import watchdog_driver
+from quorate.model.decoding import decode_json
 from quorate.model.words import in_words
 
 _IDENTITY = struct.Struct("=II32s")
@@ -268,7 +269,7 @@ def _received(connection: socket.socket) -> tuple[Watchdog, int] | None:
         taken = None
         if descriptors:
             os.set_inheritable(descriptors[0], False)
-            said = msgspec.json.decode(data, type=Handed)
+            said = decode_json(data, Handed)
             kind = SimulatedWatchdog if said.is_simulated else KernelWatchdog
             taken = kind.taken(descriptors[0], said), said.fed_at
         connection.sendall(_TAKEN)

@@ -17,6 +17,7 @@ from .holdings import ACTIVE_CODES, RC_NOT_RUNNING, number_in
 from .status import COMPLETE, PENDING, find_history, transition_target
 
 _PREFIX = "#found-twice-"
+_TIME_DIGITS_MAX = 11  # of a time in seconds that every clock can show; anybody who sets attributes may have written it
 _MANIFOLD = frozenset({"clone", "master", "bundle"})
 
 
@@ -69,7 +70,7 @@ def copies(root: Element) -> tuple[Copies, ...]:
     for state in root.iterfind("status/node_state"):
         for pair in state.iterfind("transient_attributes/instance_attributes/nvpair"):
             name, (at, *nodes) = pair.get("name") or "", (pair.get("value") or "").split() or [""]
-            if name.startswith(_PREFIX) and at.isdecimal():
+            if name.startswith(_PREFIX) and at.isdecimal() and len(at) <= _TIME_DIGITS_MAX:
                 resource, holder = name.removeprefix(_PREFIX), state.get("uname") or ""
                 seen = Copies(resource=resource, nodes=tuple(nodes), at=int(at))
                 last = max(found.get(resource, seen), seen, key=lambda each: each.at)

@@ -13,6 +13,7 @@ from contextlib import contextmanager
 import msgspec
 from lxml import etree
 
+from quorate.model.decoding import decode_json
 from quorate.model.update import Updates
 
 from .document import Cib, Element
@@ -40,7 +41,7 @@ def proposed(xml: bytes | None) -> Updates | None:
     if not xml or SET.encode() not in xml:
         return None
     text = _value(etree.fromstring(xml), SET)
-    return msgspec.json.decode(text, type=Updates) if text else None
+    return decode_json(text, Updates) if text else None
 
 
 def updates_in(cib: Cib) -> Updates | None:
@@ -54,7 +55,7 @@ def updates_in(cib: Cib) -> Updates | None:
 
 def _read(text: str) -> Updates | None:
     try:
-        return msgspec.json.decode(text, type=Updates) if text else _NOTHING
+        return decode_json(text, Updates) if text else _NOTHING
     except msgspec.MsgspecError:
         return None
 

@@ -11,7 +11,7 @@ from typing import Any, Union
 
 import msgspec
 
-from quorate.model.decoding import decoded
+from quorate.model.decoding import decode_bounded, decoded
 from quorate.model.promises import Promise
 from quorate.model.sentences import Said, Sentence
 from quorate.model.state.usage import NodeUsage
@@ -477,7 +477,7 @@ def encode(value: Request | Answer) -> bytes:
 
 def decode_request(data: bytes) -> Request:
     """Decode a client's request. Raises msgspec.ValidationError or msgspec.DecodeError."""
-    return decoded(_request_decoder, data)
+    return decode_bounded(_request_decoder, data)
 
 
 def decode_answer(data: bytes) -> Answer:

@@ -11,7 +11,7 @@ from typing import Union
 
 import msgspec
 
-from quorate.model.decoding import decoded
+from quorate.model.decoding import decode_bounded, decoded
 from quorate.model.entries import ActionCancel, ActionRequest, ActionResult, HistoryCleared
 from quorate.model.secrets import Secret
 
@@ -154,4 +154,4 @@ def decode_to_remote(data: bytes) -> ToRemote:
 
 def decode_from_remote(data: bytes) -> FromRemote:
     """Decode a message from a remote node. Raises msgspec.MsgspecError."""
-    return decoded(_from_remote, data)
+    return decode_bounded(_from_remote, data)

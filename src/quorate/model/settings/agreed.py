@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from quorate.model.arbiters import Arbiter
+from quorate.model.decoding import decode_json
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
 from quorate.model.shared_settings import SHARED_KEYS, SharedSettings, longer_or_off
@@ -63,7 +64,7 @@ class Agreed(SharedSettings, frozen=True, omit_defaults=True):
     def parse(cls, text: str) -> Agreed:
         """Read the settings from their stored text. Raises AgreedError."""
         try:
-            return msgspec.json.decode(text, type=cls)
+            return decode_json(text, cls)
         except msgspec.MsgspecError as error:
             raise AgreedError(str(error)) from None
 

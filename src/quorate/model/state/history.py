@@ -15,7 +15,7 @@ from typing import Union
 
 import msgspec
 
-from quorate.model.decoding import decoded
+from quorate.model.decoding import decode_json, decoded
 from quorate.model.entries import Position
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
@@ -239,6 +239,6 @@ def note_text(note: LossNote) -> bytes:
 def parse_note(data: bytes) -> LossNote:
     """Read a note. What cannot be read counts as not looked at."""
     try:
-        return msgspec.json.decode(data, type=LossNote)
+        return decode_json(data, LossNote)
     except msgspec.MsgspecError:
         return LossNote(at=0)

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec
 
+from quorate.model.decoding import decode_attribute
 from quorate.model.harmless import one_line
 from quorate.model.sentences import Sentence, say
 
@@ -18,7 +19,6 @@ RESOURCES_MAX = 20
 PROCESSES_MAX = 5  # of each resource
 _NAME_CHARACTERS_MAX = 48
 _RESOURCE_CHARACTERS_MAX = 255
-_VALUE = msgspec.json.Decoder(dict[str, list[str]])
 
 
 def format_attribute(processes: Mapping[str, Sequence[str]]) -> str | None:
@@ -28,10 +28,7 @@ def format_attribute(processes: Mapping[str, Sequence[str]]) -> str | None:
 
 def sentences(node: str, value: str | None) -> list[Sentence]:
     """Return a sentence for each resource in a node's attribute. A value that this release cannot read gives none."""
-    try:
-        processes = _bounded(_VALUE.decode(value or "{}"))
-    except msgspec.MsgspecError:
-        return []
+    processes = _bounded(decode_attribute(value, dict[str, list[str]]) or {})
     return [say(CODE, resource=resource, node=node, processes=tuple(names)) for resource, names in processes.items()]
 
 

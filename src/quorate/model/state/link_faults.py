@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 
 import msgspec
 
+from quorate.model.decoding import decode_attribute
 from quorate.model.sentences import Sentence, say
 
 ATTRIBUTE = "#link-faults"
@@ -14,6 +15,8 @@ LARGE_LOST = "large-lost"  # the peer's large heartbeats do not reach the node
 NOT_OPEN = "not-open"  # the node cannot open its end of the link
 CODES = (SMALL_MTU, LARGE_LOST, NOT_OPEN)  # as the engine's diagnoses have them
 PATHS_SHOWN_MAX = 6
+FAULTS_MAX = 1_000  # of one node: more than it has paths to its peers
+_PACKET_BYTES_MAX = 1 << 20
 
 
 class KnownLinkFault(msgspec.Struct, frozen=True, array_like=True, order=True):
@@ -39,10 +42,8 @@ def encode(faults: Iterable[KnownLinkFault]) -> str | None:
 
 def decode(value: str | None) -> tuple[KnownLinkFault, ...]:
     """Return the faults in a value of the attribute. A value that somebody has set by hand has none."""
-    try:
-        return msgspec.json.decode(value or "[]", type=tuple[KnownLinkFault, ...])
-    except msgspec.DecodeError:
-        return ()
+    faults = decode_attribute(value, tuple[KnownLinkFault, ...]) or ()
+    return tuple(fault for fault in faults[:FAULTS_MAX] if 0 <= fault.limit_bytes <= _PACKET_BYTES_MAX)
 
 
 def format_mtu_faults(faults: Mapping[str, Iterable[KnownLinkFault]], of_node: str = "") -> Iterator[Sentence]:

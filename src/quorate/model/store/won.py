@@ -11,6 +11,7 @@ import msgspec
 
 ATTRIBUTE = "#store"
 PART_MAX = 1000
+_NAME_CHARACTERS_MAX = 255
 LASTING = (  # until somebody does something
     "may-be-old", "missing-disk", "new-disk", "other-store", "held-for-off", "disk", "disk-full", "disk-slow",
 )  # fmt: skip
@@ -36,4 +37,4 @@ def read(text: str | None) -> Won:
     if len(parts) != 4 or not all(part.isascii() and part.isdecimal() and len(part) < 6 for part in parts[:2]):
         return Won()
     keys, claims = (min(int(part), PART_MAX) for part in parts[:2])
-    return Won(keys, claims, parts[2] if parts[2] in LASTING else "", parts[3])
+    return Won(keys, claims, parts[2] if parts[2] in LASTING else "", parts[3][:_NAME_CHARACTERS_MAX])

@@ -19,6 +19,7 @@ from quorate.host.listening import place_of
 from quorate.host.places import Places
 from quorate.host.web.access import token_hash
 from quorate.model import signed
+from quorate.model.decoding import decoded
 from quorate.model.ids import SECOND
 from quorate.model.messages.visits import SESSION, SESSION_SECONDS, TOKEN, Entered, Guest, Judged
 from quorate.model.sentences import Said, say
@@ -270,7 +271,7 @@ class Authenticator:
         try:
             facts = os.stat(path)
             if (mark := (facts.st_ino, facts.st_mtime_ns)) != self._mark:
-                former, self._book = self._book, _BOOK.decode(Path(path).read_bytes())
+                former, self._book = self._book, decoded(_BOOK, Path(path).read_bytes())
                 self._mark = mark
                 for user in self._book.closed.keys() - {user for user, at in former.closed.items() if at == self._book.closed.get(user)}:
                     self._codes.close(user)  # links that were printed before

@@ -23,6 +23,7 @@ from quorate.host.listening import place_of
 from quorate.host.places import Places
 from quorate.host.sockets.credentials import GROUP, group_id, is_in_group, peer_of
 from quorate.host.web.names import address_of, names_of
+from quorate.model.decoding import decode_json
 from quorate.model.messages.visits import Open, Opened
 from quorate.model.settings import Settings
 from quorate.model.state.console import AUTHORITY_FILE, CERTIFICATE
@@ -47,7 +48,7 @@ class LoginSocket:
         try:
             if self._open[uid] <= CONNECTIONS_MAX:
                 async with asyncio.timeout(QUESTION_SECONDS):
-                    question = msgspec.json.decode(await read(reader, QUESTION_BYTES_MAX), type=Open)
+                    question = decode_json(await read(reader, QUESTION_BYTES_MAX), Open)
                 answer = msgspec.json.encode(await self._answer(question, connection))
                 writer.write(frame(answer))
                 await writer.drain()

@@ -10,6 +10,7 @@ import click
 import msgspec
 
 from quorate.locations import config_path
+from quorate.model.decoding import decode_msgpack
 from quorate.model.messages import courier, protocol
 from quorate.model.messages import settings as settings_protocol
 from quorate.model.messages.courier import Fit, Fitness, Follow
@@ -76,7 +77,7 @@ class ChangedCluster:
         outcome = ask_all(environment_of(self.settings), Fit(agreed=agreed), self.here)
         problems = {name: answer.problem for name, answer in outcome.answers.items() if answer.problem}
         found = {
-            name: msgspec.msgpack.decode(answer.data, type=Fitness)
+            name: decode_msgpack(answer.data, Fitness)
             for name, answer in outcome.answers.items()
             if name not in problems
         }

@@ -102,9 +102,9 @@ def _engine(present: Settings, agreed: Agreed) -> Iterator[str]:
 def _runs_corosync(present: Settings) -> bool:
     """Whether this node's supervisor does."""
     try:
-        supervisor = Path(present.run_dir, "supervisor.lock").read_text().strip()
-        children = Path(f"/proc/{supervisor}/task/{supervisor}/children").read_text().split()
-        return any(Path(f"/proc/{child}/comm").read_text().strip() == "corosync" for child in children)
+        supervisor = Path(present.run_dir, "supervisor.lock").read_text(errors="replace").strip()
+        children = Path(f"/proc/{supervisor}/task/{supervisor}/children").read_text(errors="replace").split()
+        return any(Path(f"/proc/{child}/comm").read_text(errors="replace").strip() == "corosync" for child in children)
     except OSError:
         return False
 

@@ -16,6 +16,7 @@ import msgspec
 from quorate.core.doctor import cost_of_leaving
 from quorate.model.cib import Cib
 from quorate.model.cib.node_names import mentions
+from quorate.model.decoding import decode_msgpack
 from quorate.model.messages import courier
 from quorate.model.messages.courier import SeeOut
 from quorate.model.settings import SettingsError
@@ -84,7 +85,7 @@ def _be_seen_out(cluster: ChangedCluster, work: SeeOut, other: str) -> None:
             raise
     else:
         answer = outcome.answers.get(other, courier.NodeAnswer())
-        against = msgspec.msgpack.decode(answer.data, type=str) if answer.data else ""
+        against = decode_msgpack(answer.data, str) if answer.data else ""
         if answer.reason == courier.NOT_UP.code:
             against = answer.problem
         if against:

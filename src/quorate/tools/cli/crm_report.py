@@ -15,9 +15,8 @@ import time
 from collections import Counter
 from collections.abc import Mapping, Sequence
 
-import msgspec
-
 from quorate.locations import config_file
+from quorate.model.decoding import decode_msgpack
 from quorate.model.files import is_below
 from quorate.model.messages import courier
 
@@ -254,7 +253,7 @@ def _gather(
         if answer.problem:
             problems[node] = answer.problem
             continue
-        parts = msgspec.msgpack.decode(answer.data, type=dict[str, bytes])
+        parts = decode_msgpack(answer.data, dict[str, bytes])
         if (astray := next((name for name in parts if not is_below(name)), None)) is not None:
             problems[node] = f"it sent {astray!r}, which would not lie in the report"
         else:

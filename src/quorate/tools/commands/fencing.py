@@ -127,7 +127,7 @@ def run_agent(agent: str, action: str, parameters: Mapping[str, str], seconds: f
             [path],
             input=fence_input({**for_agent(parameters), "action": action}).decode(),
             capture_output=True,
-            text=True,
+            text=True, errors="replace",
             env=environment,
             timeout=seconds,
             check=False,

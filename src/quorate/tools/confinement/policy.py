@@ -122,7 +122,7 @@ def _relabel() -> None:
 def _run(program: str, *words: str, given: str = "") -> str:
     """Run a program, and return its output. Raises PolicyError."""
     argv = [shutil.which(program, path=PROGRAMS) or program, *words]
-    done = subprocess.run(argv, input=given, capture_output=True, text=True, check=False)
+    done = subprocess.run(argv, input=given, capture_output=True, text=True, errors="replace", check=False)
     if done.returncode:
         raise PolicyError(f"{program} has failed: {' '.join((done.stderr or done.stdout).split())}")
     return done.stdout

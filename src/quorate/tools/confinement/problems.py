@@ -12,9 +12,11 @@ from pathlib import Path
 
 import msgspec
 
+from quorate import kernel
 from quorate.core.doctor import MachineProblem
 from quorate.model import confinement
 from quorate.model.confinement import APPARMOR, Need, Unconfined
+from quorate.model.decoding import decode_json
 from quorate.model.sentences import Said, say, with_remedy
 
 # ---- processes -------------------------------------------------------------------------------------------------------
@@ -65,7 +67,8 @@ def _process(active: str, number: int, root: Path) -> ConfinedProcess | None:
     words = text_of(f"/proc/{number}/cmdline", root).split("\0")
     if "quorate.host.engine.corosync" in words or (role in ("arbiter", "witness") and "run" not in words):
         return None  # Corosync has the network; a command such as `check`
-    numbers = next((line.split()[1:] for line in text_of(f"/proc/{number}/status", root).splitlines() if line.startswith("NSpid:")), [])
+    status = kernel.split_lines(text_of(f"/proc/{number}/status", root))
+    numbers = next((line.split()[1:] for line in status if line.startswith("NSpid:")), [])
     fields = text_of(f"/proc/{number}/stat", root).rpartition(")")[2].split()
     if len(numbers) > 1 or len(fields) < 20 or fields[0] == "Z":
         return None
@@ -90,7 +93,7 @@ def _note(descriptors: Path) -> Unconfined | None:
         try:
             if os.path.basename(os.readlink(each)).startswith(f"memfd:{confinement.NOTE_NAME}"):
                 with open(os.open(each, os.O_RDONLY | os.O_NONBLOCK), "rb") as file:
-                    return msgspec.json.decode(file.read(_NOTE_BYTES_MAX) or b"", type=Unconfined)
+                    return decode_json(file.read(_NOTE_BYTES_MAX) or b"", Unconfined)
         except (OSError, msgspec.DecodeError):
             continue  # it was closed meanwhile, or is of another release
     return None

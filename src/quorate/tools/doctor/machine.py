@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import ipaddress
-import json
 import os
 import subprocess
 import time
@@ -11,8 +10,10 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, TypedDict
 
+from quorate import kernel
 from quorate.core.doctor import Card
 from quorate.model import watchdog_driver
+from quorate.model.decoding import decode_json
 from quorate.model.messages.courier import MachineProblem
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Said, say, with_remedy
@@ -43,7 +44,7 @@ def own_cards() -> dict[str, Card]:
             check=True,
             stdin=subprocess.DEVNULL,
         )
-        return parse_cards(json.loads(done.stdout))
+        return parse_cards(decode_json(done.stdout))
     except (OSError, subprocess.SubprocessError, ValueError):
         return {}
 
@@ -136,7 +137,7 @@ _MOUNTS = Path("/proc/self/mountinfo")
 def cgroup_problems(mounts: Path = _MOUNTS) -> Iterator[MachineProblem]:
     """The problem of a running node that has no cgroups to write to. What cannot be read says nothing."""
     try:
-        lines = mounts.read_text(errors="replace").splitlines()
+        lines = kernel.read_lines(mounts)
     except OSError:
         return
     found = [line.partition(" - ") for line in lines if " - cgroup2 " in line]

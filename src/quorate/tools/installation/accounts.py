@@ -58,7 +58,8 @@ def make(account: Account, root: Path = Path("/")) -> str:
     """Why it could not be made; "" when it was."""
     program, *words = account.command
     try:
-        done = subprocess.run([program, *(("--prefix", str(root)) if root != Path("/") else ()), *words], capture_output=True, text=True)
+        prefix = ("--prefix", str(root)) if root != Path("/") else ()
+        done = subprocess.run([program, *prefix, *words], capture_output=True, text=True, errors="replace")
     except OSError as error:
         return f"{program}: {error.strerror}"
     return "" if done.returncode == 0 else done.stderr.strip() or f"{program} ended with exit code {done.returncode}"

@@ -193,7 +193,7 @@ def _owners(places: list[Path], root: Path) -> dict[Path, str]:
     database = root / "var/lib/dpkg"
     if places and database.is_dir() and shutil.which("dpkg-query"):
         asked = ["dpkg-query", f"--admindir={database}", "-S", *map(str, places)]
-        for line in subprocess.run(asked, capture_output=True, text=True, check=False).stdout.splitlines():
+        for line in subprocess.run(asked, capture_output=True, text=True, errors="replace", check=False).stdout.splitlines():
             package, _, path = line.partition(": ")
             known[Path(path)] = f"the package {package.partition(':')[0]}"
     elif places and any((root / each).is_dir() for each in RPM_DATABASES) and shutil.which("rpm"):  # it would make one
@@ -206,7 +206,7 @@ def _owners_by_rpm(places: list[Path], root: Path) -> dict[Path, str]:
     its database may be locked."""
     asked = ["rpm", f"--root={root.absolute()}", "--query", "--queryformat", "%{NAME}\\n", "--file", *map(str, places)]
     try:
-        lines = subprocess.run(asked, capture_output=True, text=True, check=False, timeout=10).stdout.splitlines()
+        lines = subprocess.run(asked, capture_output=True, text=True, errors="replace", check=False, timeout=10).stdout.splitlines()
     except subprocess.TimeoutExpired:
         return {}
     if len(lines) != len(places):

@@ -99,7 +99,9 @@ def ask(name: str, *arguments: str, seconds: int = COMMAND_SECONDS) -> str:
 def run(command: Sequence[str], seconds: int) -> str:
     """Run a command, and return its output. Raises CommandFailed."""
     try:
-        done = subprocess.run(command, capture_output=True, text=True, timeout=seconds, check=False, stdin=subprocess.DEVNULL)
+        done = subprocess.run(
+            command, capture_output=True, text=True, errors="replace", timeout=seconds, check=False, stdin=subprocess.DEVNULL
+        )
     except (OSError, subprocess.TimeoutExpired) as error:
         raise CommandFailed(Exit.OSERR, f"{' '.join(command)}: {error}") from None
     if done.returncode:
@@ -113,7 +115,7 @@ def is_running(program: str) -> bool:
     for entry in os.scandir("/proc"):
         if entry.name.isdecimal():
             try:
-                if Path(entry.path, "comm").read_text().strip() == program[:15]:
+                if Path(entry.path, "comm").read_text(errors="replace").strip() == program[:15]:
                     return True
             except OSError:
                 continue  # it has ended meanwhile

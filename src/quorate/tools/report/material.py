@@ -23,6 +23,7 @@ import msgspec
 
 from quorate import __version__
 from quorate.model import python
+from quorate.model.decoding import decode_msgpack
 from quorate.model.files.saved_text import text_of
 from quorate.model.files.toml import values_of
 from quorate.model.messages import courier
@@ -169,7 +170,7 @@ def _program(argv: tuple[str, ...]) -> str:
 
 
 def _system(node: _Node) -> str:
-    with open("/proc/uptime", encoding="ascii") as file:
+    with open("/proc/uptime", encoding="ascii", errors="replace") as file:
         uptime = file.read().split()[0]
     now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
     release = "\n".join(f"{key}={value}" for key, value in platform.freedesktop_os_release().items() if "NAME" in key)
@@ -216,7 +217,7 @@ def _recordings(node: _Node, asked: courier.Collect, masks: Masks) -> dict[str, 
             python.module("quorate.tools.report.recordings"), input=wanted, capture_output=True, timeout=RECORDINGS_SECONDS,
             check=True,
         )  # fmt: skip
-        found, counts = msgspec.msgpack.decode(done.stdout, type=tuple[dict[str, bytes], dict[str, int]])
+        found, counts = decode_msgpack(done.stdout, tuple[dict[str, bytes], dict[str, int]])
     except subprocess.TimeoutExpired:
         return {"recording/LEFT_OUT": f"It took more than {RECORDINGS_SECONDS:g} s; make a report of a shorter time.\n".encode()}
     except (OSError, subprocess.CalledProcessError, msgspec.MsgspecError) as error:

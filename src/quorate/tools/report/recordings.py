@@ -18,6 +18,7 @@ from lxml import etree
 from quorate.core.recording.masked import Unmaskable, masked
 from quorate.core.recording.moments import MomentError, RecordedEvent, decode
 from quorate.core.recording.reading import CheckpointError
+from quorate.model.decoding import decode_json, decode_msgpack
 from quorate.model.ids import SECOND
 from quorate.model.patterns import lazy_pattern
 from quorate.model.secrets import MARK
@@ -88,7 +89,7 @@ class Marks(Masks):
             element.set("value", _PROGRAM.sub(self._program, value))
 
     def _program(self, found: re.Match[str]) -> str:
-        return found[1] + msgspec.json.encode(self.text(msgspec.json.decode(found[2], type=str))).decode()
+        return found[1] + msgspec.json.encode(self.text(decode_json(found[2], str))).decode()
 
     def leaks(self, data: bytes) -> bool:
         """Whether a value stands there all the same. One that could be any word is not looked for."""
@@ -162,7 +163,7 @@ def _heard(data: bytes) -> tuple[list[RecordedEvent], bytes]:
 
 def main() -> None:
     os.nice(19)
-    state, since, until, names = msgspec.msgpack.decode(sys.stdin.buffer.read(), type=tuple[str, int, int, tuple[str, ...]])
+    state, since, until, names = decode_msgpack(sys.stdin.buffer.read(), tuple[str, int, int, tuple[str, ...]])
     marks = Marks(names)
     found = dict(recordings(Path(state), since, until, marks))
     sys.stdout.buffer.write(msgspec.msgpack.encode((found, marks.counts)))

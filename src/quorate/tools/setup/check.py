@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import errno
 import grp
-import json
 import os
 import pwd
 import shlex
@@ -24,6 +23,7 @@ from quorate.locations import config_path
 from quorate.model import python, watchdog_driver
 from quorate.model.alerts.answers import USER as ANSWERS
 from quorate.model.arbiters import Nature
+from quorate.model.decoding import decode_json
 from quorate.model.files import authkey
 from quorate.model.messages.courier import MachineProblem
 from quorate.model.sentences import Said, halves, say, with_remedy
@@ -353,7 +353,7 @@ def faulty_arbiters(settings: Settings) -> dict[str, Said]:
         done = subprocess.run(
             [*command, os.path.abspath(settings.source)], capture_output=True, timeout=patience_s, stdin=subprocess.DEVNULL
         )
-        return {str(name): str(problem) for name, problem in json.loads(done.stdout).items()}
+        return {str(name): str(problem) for name, problem in decode_json(done.stdout).items()}
     except (OSError, subprocess.TimeoutExpired, ValueError) as error:
         untried = with_remedy(say("machine.arbiter-untried", error=type(error).__name__), say("machine.try-arbiters"))
         return {arbiter.name: untried for arbiter in asked}

@@ -8,9 +8,9 @@ import time
 from collections.abc import Callable, Sequence
 
 import click
-import msgspec
 
 from quorate.model.cib.nvpairs import written_parameters
+from quorate.model.decoding import decode_msgpack
 from quorate.model.files.saved_text import NotText, secret_in
 from quorate.model.messages import courier
 from quorate.model.patterns import lazy_pattern
@@ -150,7 +150,7 @@ def copy_password(call: Invocation, staged: StagedCib, front: str, new: str) -> 
     answer = ask_peers(call.environ, courier.ReadSecret(resource=front, parameter="password"), (node,)).answers[node]
     if answer.problem:
         raise CommandFailed(Exit.NOSUCH, f"{answer.problem}; set it anew: quorate storage password NAME")
-    value = msgspec.msgpack.decode(answer.data, type=str)
+    value = decode_msgpack(answer.data, str)
     _keep(call, Secret(resource=new, parameter="password", value=value, changed_at=time.time_ns()))
 
 

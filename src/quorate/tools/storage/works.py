@@ -10,6 +10,7 @@ from pathlib import Path
 
 import msgspec
 
+from quorate import kernel
 from quorate.tools.monitor.storage_sets import SetState, Whereabouts, states
 
 from ..backends import Backend
@@ -129,21 +130,21 @@ class Devices:
     def size(self, device: str) -> int | None:
         """The size of a disk in bytes; None where the kernel does not tell."""
         try:
-            return int(self._path(f"sys/class/block/{self.kernel_name(device)}/size").read_text()) * 512  # its unit, whatever the disk has
+            return int(kernel.read_text(self._path(f"sys/class/block/{self.kernel_name(device)}/size"))) * 512  # its unit on every disk
         except (OSError, ValueError):
             return None
 
     def sector(self, device: str) -> int | None:
         """The size of a disk's smallest request in bytes; None where the kernel does not tell."""
         try:
-            return int(self._path(f"sys/class/block/{self.kernel_name(device)}/queue/logical_block_size").read_text())
+            return int(self._path(f"sys/class/block/{self.kernel_name(device)}/queue/logical_block_size").read_text(errors="replace"))
         except (OSError, ValueError):
             return None
 
     def array(self, name: str, about: str) -> str:
         """What md says of an array that runs here; "" where it does not."""
         try:
-            return self._path(f"sys/block/{name}/md/{about}").read_text().strip()
+            return self._path(f"sys/block/{name}/md/{about}").read_text(errors="replace").strip()
         except OSError:
             return ""
 
@@ -158,7 +159,7 @@ class Devices:
     def mounted_at(self, device: str) -> str:
         """The mount point of a device; "" for one that is not mounted."""
         try:
-            mounts = self._path("proc/self/mounts").read_text(errors="replace").splitlines()
+            mounts = kernel.read_lines(self._path("proc/self/mounts"))
         except OSError:
             return ""
         name = self.kernel_name(device)
@@ -167,6 +168,6 @@ class Devices:
     def interfaces(self) -> list[str]:
         """The names of the network interfaces. Nothing where there is no way to know."""
         try:
-            return sorted(os.listdir(self._path("sys/class/net")))
+            return sorted(map(kernel.decode_name, os.listdir(self._path("sys/class/net"))))
         except OSError:
             return []

@@ -106,7 +106,7 @@ class SharedLink(UdpLink):
     def _interface_6(self) -> int:
         """The index of the interface with this node's own IPv6 address. Raises OSError."""
         wanted = socket.inet_pton(socket.AF_INET6, self._own).hex()
-        with open(_INTERFACES_6) as table:
+        with open(_INTERFACES_6, errors="replace") as table:
             for line in table:
                 words = line.split()
                 if words and words[0] == wanted:

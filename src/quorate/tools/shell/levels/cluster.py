@@ -118,7 +118,7 @@ def _start(session: Session, words: list[str]) -> int:
 def _start_here(session: Session) -> int:
     if not has_systemd():
         return session.error("systemd does not run here: start this node with `quorate run` under what supervises its services")
-    done = subprocess.run(["systemctl", "start", UNIT], capture_output=True, text=True, check=False)
+    done = subprocess.run(["systemctl", "start", UNIT], capture_output=True, text=True, errors="replace", check=False)
     if done.returncode:
         return session.error(f"systemctl start {UNIT}: {done.stderr.strip()}")
     session.info("started")
@@ -258,7 +258,7 @@ def _take_out(session: Session, name: str, forced: bool) -> int:
     """Remove a node by `quorate node remove`, and say what that says as this shell says it."""
     session.info(f"removing {name}")
     words = ["remove", name, "--stop", "--yes", *(["--force"] if forced else [])]
-    done = subprocess.run(_program("node", words), cwd=session.call.cwd, text=True, capture_output=True, check=False,
+    done = subprocess.run(_program("node", words), cwd=session.call.cwd, text=True, errors="replace", capture_output=True, check=False,
                           env={**os.environ, **session.call.environ})  # fmt: skip
     for line in done.stdout.splitlines():
         session.say(line)
@@ -295,7 +295,7 @@ def _quorate(session: Session, subcommand: str, words: list[str]) -> int:
     has_screen = session.call.interactive
     if has_screen:
         sys.stdout.flush()
-    done = subprocess.run(_program(subcommand, words), cwd=session.call.cwd, text=True,
+    done = subprocess.run(_program(subcommand, words), cwd=session.call.cwd, text=True, errors="replace",
                           capture_output=not has_screen, check=False, env={**os.environ, **session.call.environ})  # fmt: skip
     if not has_screen:
         session.call.out.write(done.stdout)

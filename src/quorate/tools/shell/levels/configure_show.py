@@ -265,7 +265,7 @@ def _filter(session: Session, words: list[str]) -> int:
     _require_all(session.staged, selection)
     before = _text_to_change(session, selection, single_line=True)
     done = subprocess.run(
-        words[0], shell=True, input=before, capture_output=True, text=True, cwd=session.call.cwd, check=False,
+        words[0], shell=True, input=before, capture_output=True, text=True, errors="strict", cwd=session.call.cwd, check=False,
         env={**os.environ, **session.call.environ},
     )  # fmt: skip
     if done.stderr:

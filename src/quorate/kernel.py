@@ -1,0 +1,38 @@
+"""Turns names that come from the kernel into text.
+
+Mount points, file names and process names are bytes, and any user can choose them. Strict decoding raises for those that are not UTF-8.
+Python's own way, surrogates, raises later, when the name is written to a socket or the recording. So such bytes are written out here, as
+`\\xe9`. The result is for comparing and showing: it no longer opens a file with such a name.
+
+`tests/unit/test_guarded_input.py` finds code that reads the kernel's files in another way.
+"""
+
+from __future__ import annotations
+
+import os
+
+
+def decode_name(name: bytes | str) -> str:
+    """Return a name as text that can be encoded. A `str` is one from `os.listdir`, `os.readlink` or the like."""
+    return os.fsencode(name).decode(errors="backslashreplace")
+
+
+def is_text(name: str) -> bool:
+    """Return whether a name from a directory listing is valid UTF-8."""
+    return decode_name(name) == name
+
+
+def read_text(path: str | os.PathLike[str]) -> str:
+    """Return the content of a file in /proc or /sys. Raises OSError."""
+    with open(path, "rb") as file:
+        return decode_name(file.read())
+
+
+def read_lines(path: str | os.PathLike[str]) -> list[str]:
+    """Return the lines of a file in /proc or /sys. Raises OSError."""
+    return split_lines(read_text(path))
+
+
+def split_lines(text: str) -> list[str]:
+    """Split at line feeds only. `str.splitlines` also splits at carriage returns and form feeds, which the kernel leaves in names."""
+    return [line for line in text.split("\n") if line]

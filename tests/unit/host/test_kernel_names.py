@@ -1,0 +1,47 @@
+"""Any user can choose the names of mounts, files and processes. None of them makes a reader raise or yields text that cannot be sent."""
+
+from __future__ import annotations
+
+import builtins
+import io
+import os
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from quorate.host import clock
+from quorate.host.services import groups, survey
+from quorate.model.mounts import on_disks
+
+NAMES = [b"caf\xe9", b"a\rb", b"a\x0cb", "a\u2028b".encode()]
+
+
+def mountinfo(name: bytes) -> bytes:
+    return b"40 1 8:1 / /tmp/" + name + b" rw - ext4 /dev/sda1 rw\n41 1 0:30 / /sys/fs/cgroup rw - cgroup2 cgroup2 rw\n"
+
+
+@pytest.mark.parametrize("name", NAMES)
+def test_a_mount_point_does_not_keep_a_manager_from_starting(name: bytes, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    table, real_open = tmp_path / "mountinfo", io.open
+    table.write_bytes(mountinfo(name))
+
+    def open_table(path: Any, *arguments: Any, **options: Any) -> Any:
+        return real_open(table if str(path) == "/proc/self/mountinfo" else path, *arguments, **options)
+
+    monkeypatch.setattr(io, "open", open_table)
+    monkeypatch.setattr(builtins, "open", open_table)
+    monkeypatch.setattr(clock, "in_own_pid_namespace", lambda: True)
+    assert groups.place_of("/quorate") == Path("/sys/fs/cgroup/quorate")
+    assert not clock._has_id_of_its_own()
+
+
+def test_a_line_end_in_a_mount_point_does_not_hide_a_disk() -> None:
+    assert [mount.place for mount in on_disks(mountinfo(b"a\rb").decode())] == ["/tmp/a\rb"]
+
+
+def test_a_pid_file_whose_name_is_no_text_is_passed_over(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in (b"caf\xe9.pid", b"web.pid"):
+        (tmp_path / os.fsdecode(name)).write_text(f"{os.getpid()}\n")
+    monkeypatch.setattr(survey, "PID_DIRECTORY", str(tmp_path))
+    assert list(survey.find_pid_files(lambda path: False)) == [str(tmp_path / "web.pid")]

@@ -1,0 +1,42 @@
+"""Whatever is wrong with JSON or msgpack is a DecodeError, and names from the kernel become text that can be sent."""
+
+from __future__ import annotations
+
+import json
+import os
+
+import msgspec
+import pytest
+
+from quorate import kernel
+from quorate.model.decoding import ATTRIBUTE_CHARACTERS_MAX, DEPTH_MAX, decode_attribute, decode_bounded, decode_json
+
+
+def nested(depth: int) -> str:
+    return "[" * depth + "]" * depth
+
+
+@pytest.mark.parametrize("data", [nested(DEPTH_MAX + 1), "[" * 100_000, b'"\xe9"', '"\udce9"', '"\\ud800"', "9" * 5000, '["\\\\",' * 99])
+def test_bad_json_is_a_decode_error(data: str | bytes) -> None:
+    with pytest.raises(msgspec.DecodeError):
+        decode_json(data)
+
+
+@pytest.mark.parametrize("text", [nested(DEPTH_MAX), json.dumps(['\\"' + "[" * 200, "\\", "{" * 200]), json.dumps([[]] * 200)])
+def test_only_real_nesting_counts(text: str) -> None:
+    assert decode_json(text) == json.loads(text)
+
+
+@pytest.mark.parametrize("data", [b"\x91" * 100 + b"\x00", b"\x91" * 100_000, b"\xa1\xe9", b"\x81\x80\x00", b"\xdc\xff\xff"])
+def test_bad_msgpack_is_a_decode_error(data: bytes) -> None:
+    with pytest.raises(msgspec.DecodeError):
+        decode_bounded(msgspec.msgpack.Decoder(), data)
+
+
+def test_an_attribute_is_bounded_and_has_only_characters() -> None:
+    assert decode_attribute(json.dumps("x" * ATTRIBUTE_CHARACTERS_MAX), str) is None
+    assert decode_attribute('["\\uffff\\u00e9"]', list[str]) == ["\ufffd\u00e9"]
+
+
+def test_bytes_of_a_name_that_are_no_text_are_written_out() -> None:
+    assert kernel.decode_name(b"caf\xe9") == kernel.decode_name(os.fsdecode(b"caf\xe9")) == "caf\\xe9"
