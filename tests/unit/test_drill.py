@@ -310,7 +310,7 @@ def test_the_record_keeps_the_last_word() -> None:
     begun = DrillRecord(drills=(DRILL,), checks=(ServiceCheck(service="server", at=5, nodes=("n1",)),))
     later = DrillRecord(drills=(Drill(id="d", service="web", at=T, by="root", is_hard=False, version="1", outcome="done"),))
     joined = begun.with_news(later).with_news(DrillRecord(checks=(ServiceCheck(service="server", at=4, nodes=()),)))
-    assert [drill.outcome for drill in joined.drills] == ["done"] and [check.at for check in joined.checks] == [5]
+    assert [drill.outcome for drill in joined.drills] == ["done"] and [check.at for check in joined.checks] == [4]
     assert parse(render(joined)) == joined and parse(b"{") is None
 
 

@@ -1,18 +1,21 @@
 """Secrets of resources on this node's disk: one file for each value, directories 0700, files 0600.
 
 `STATE_DIR/secrets/RESOURCE/PARAMETER` holds the value, `PARAMETER.sign` its digest, `PARAMETER.gone` says that it was deleted.
-When a value was changed is its file's time. A file is there whole or not at all.
+The version of a value is stored as its file's time. A file is there whole or not at all.
 """
 
 from __future__ import annotations
 
 import os
+import threading
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
+import msgspec
+
 from quorate import atomic_file, directories
 from quorate.host import run_reserve
-from quorate.model.secrets import ALTERED, MARK, SECRETS_MAX, VALUE_BYTES_MAX, Secret, digest, problem_of
+from quorate.model.secrets import ALTERED, MARK, SECRETS_MAX, VALUE_BYTES_MAX, Secret, digest, next_version, problem_of
 from quorate.model.sentences import say, with_remedy
 from quorate.model.words import SaidError
 
@@ -27,6 +30,7 @@ class SecretError(SaidError):
 class SecretStore:
     def __init__(self, directory: Path) -> None:
         self.directory = directory
+        self._lock = threading.RLock()  # the comparison of versions and the write are one step
 
     def get(self, resource: str, parameter: str) -> str:
         """The value. Raises SecretError when there is none, or it is not what was set."""
@@ -47,14 +51,28 @@ class SecretStore:
 
     def keep(self, secrets: Iterable[Secret]) -> int:
         """What is newer than what is here. Returns how many changed. Raises SecretError; what was kept stays kept."""
-        return sum(self._keep(secret) for secret in secrets)
+        with self._lock:
+            return sum(self._keep(secret) for secret in secrets)
+
+    def overwrite(self, secrets: Iterable[Secret]) -> tuple[Secret, ...]:
+        """Store secrets as the successors of what is here, and return them with their versions. Raises SecretError."""
+        stored = []
+        with self._lock:
+            for secret in secrets:
+                self._check(secret)
+                version = next_version([self._version(secret)], secret.changed_at)
+                stored.append(msgspec.structs.replace(secret, changed_at=version))
+                self._keep(stored[-1])
+        return tuple(stored)
 
     def all(self) -> list[Secret]:
         """Everything that is known, deletions too, sorted. What is damaged is left out."""
-        return self._found("*")
+        with self._lock:
+            return self._found("*")
 
     def of(self, resource: str) -> list[Secret]:
-        return self._found(resource)
+        with self._lock:
+            return self._found(resource)
 
     def _found(self, resource: str) -> list[Secret]:
         found: list[Secret] = []
@@ -80,12 +98,26 @@ class SecretStore:
         if is_taken:  # what is known of another parameter is called so
             raise SecretError(say("configuration.secret-parameter", name=secret.parameter))
 
+    def _version(self, secret: Secret) -> int:
+        """Return the version that is stored here, or -1. A damaged value has none: no other node learns of it, so none could outbid it."""
+        path = self.directory / secret.resource / secret.parameter
+        try:
+            deleted = _time(path.with_name(secret.parameter + _GONE))
+            written = _time(path)
+        except OSError as error:
+            raise SecretError(say("secrets.unkept", parameter=secret.parameter, resource=secret.resource, error=str(error))) from None
+        try:
+            self.get(secret.resource, secret.parameter)
+        except SecretError:
+            return deleted
+        return max(written, deleted)
+
     def _keep(self, secret: Secret) -> bool:
         self._check(secret)
         path = self.directory / secret.resource / secret.parameter
         gone = path.with_name(secret.parameter + _GONE)
         try:
-            if max(_time(path), _time(gone)) >= secret.changed_at:
+            if self._version(secret) >= secret.changed_at:
                 return False
             run_reserve.with_room(path, lambda: directories.own(self.directory, 0o700))  # a remote node has them in its run directory
             run_reserve.with_room(path, lambda: directories.own(path.parent, 0o700))

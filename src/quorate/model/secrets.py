@@ -2,7 +2,7 @@
 
 The CIB holds `lrm://` for such a parameter. Each node keeps the value in a file that only root reads, named by resource and
 parameter, and beside it the MD5 digest by which `cibsecret check` and the executor see damage (it is no protection).
-Of two values the one that was set later counts; a deletion is a change too, and is remembered as one.
+Of two values the one with the higher version counts (`next_version`); a deletion is a change too, and is remembered as one.
 """
 
 from __future__ import annotations
@@ -10,15 +10,18 @@ from __future__ import annotations
 import fnmatch
 import hashlib
 import re
+from collections.abc import Iterable
 
 import msgspec
 
+from quorate.model.ids import SECOND
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
 from quorate.model.shared_settings import SHARED_KEYS
 
 MARK = "lrm://"
 ALTERED = "secrets.altered"  # the value on a node is not what was set
+SUPERSEDED = "secrets.superseded"  # a node has not taken a change
 VALUE_BYTES_MAX = 16 * 1024
 SECRETS_MAX = 10_000
 _NAME = lazy_pattern(r"[A-Za-z0-9_][A-Za-z0-9_.:@+-]{0,127}")
@@ -64,8 +67,8 @@ def permission_xpath() -> str:
 
 
 class Secret(msgspec.Struct, frozen=True, kw_only=True):
-    """A secret parameter of a resource. `value` None: it was deleted. `changed_at`: wall nanoseconds of the node on which it was
-    changed."""
+    """A secret parameter of a resource. `value` None: it was deleted. `changed_at` is its version (`next_version`). Whoever
+    stores a change assigns it."""
 
     resource: str
     parameter: str
@@ -75,6 +78,16 @@ class Secret(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def key(self) -> tuple[str, str]:
         return self.resource, self.parameter
+
+
+def next_version(known: Iterable[int], wall_ns: int) -> int:
+    """Return the version of a change that follows the `known` versions of a secret, whatever the clock says.
+
+    This is a hybrid logical clock. The wall time is only a floor: it orders changes that could not know of each other, and earlier releases
+    use it as the version. The step is at least a second, because a version is stored as a file's time, which some file systems round. The
+    clock's fraction of a second keeps two simultaneous changes from getting the same version.
+    """
+    return max([wall_ns, *(version + SECOND + wall_ns % SECOND for version in known)])
 
 
 def problem_of(secret: Secret) -> Sentence | None:

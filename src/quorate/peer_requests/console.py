@@ -75,9 +75,7 @@ class ConsoleFiles:
         made = make(f"{self._chosen.cluster} cluster console", AUTHORITY_DAYS, clock.wall(), signs_others=True)
         values = {AUTHORITY: made.certificate + made.key, SESSIONS: os.urandom(32).hex()}
         now = time.time_ns()
-        keys = tuple(Secret(resource=KEYS, parameter=name, value=value, changed_at=now) for name, value in values.items())
-        self._store.keep(keys)
-        return keys
+        return self._store.overwrite(Secret(resource=KEYS, parameter=name, value=value, changed_at=now) for name, value in values.items())
 
     def _own(self, authority: KeyPair) -> str:
         path = self._where.state / KEPT

@@ -5,13 +5,15 @@ from __future__ import annotations
 import os
 import socket
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 
 import msgspec
 
 from quorate import frames
+from quorate.model.decoding import decode_msgpack
 from quorate.model.messages import courier
-from quorate.model.secrets import Secret
+from quorate.model.secrets import SUPERSEDED, Secret, next_version
+from quorate.model.sentences import say
 
 from .client import run_dir
 from .failure import CommandFailed, Exit
@@ -21,17 +23,67 @@ _PAUSE_SECONDS = 0.5
 _LOST = (courier.WENT_AWAY.code, "errands.late")
 _LOST_HERE = (Exit.TIMEOUT, Exit.PROTOCOL)
 _MARGIN_SECONDS = 10.0  # the courier answers in time or says who did not
+_UNCHANGED = courier.encode(0)  # the answer of a node that has not stored a secret
+
+Ask = Callable[..., courier.PeerAnswers]
 
 
 def _boottime_s() -> float:
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
-def keep_secret(environ: Mapping[str, str], secret: Secret, ask: Callable[..., courier.PeerAnswers] | None = None) -> courier.PeerAnswers:
-    """Store a secret on all nodes that are up. A change of the view can lose answers of what was done: those nodes are asked again, and
-    keep the same secret once."""
-    errand, work = ask or ask_peers, courier.KeepSecrets(secrets=(secret,))
-    nodes: tuple[str, ...] | None = None
+def keep_secret(environ: Mapping[str, str], secret: Secret, ask: Ask | None = None) -> courier.PeerAnswers:
+    """Change one secret on all nodes that are up, as `keep_secrets` does."""
+    return keep_secrets(environ, [secret], ask)[0]
+
+
+def keep_secrets(environ: Mapping[str, str], secrets: Sequence[Secret], ask: Ask | None = None) -> list[courier.PeerAnswers]:
+    """Change secrets on all nodes that are up, and return the answers for each secret.
+
+    Each gets a version above all that these nodes have of it, so the change counts whatever the clocks say. The answer of a node that
+    keeps another value all the same has a problem.
+    """
+    versions: dict[tuple[str, str], list[int]] = {}
+    for known in stored_secrets(environ, ask):
+        versions.setdefault(known.key, []).append(known.changed_at)
+    outcomes = []
+    for secret in secrets:
+        change = msgspec.structs.replace(secret, changed_at=next_version(versions.get(secret.key, ()), time.time_ns()))
+        outcome = ask_until_answered(environ, courier.KeepSecrets(secrets=(change,)), None, ask)
+        refusals = _find_refusals(environ, change, outcome, ask)
+        outcomes.append(msgspec.structs.replace(outcome, answers={**outcome.answers, **refusals}))
+    return outcomes
+
+
+def stored_secrets(environ: Mapping[str, str], ask: Ask | None = None) -> list[Secret]:
+    """Return the secrets of all nodes that answer, with deletions, once for each node."""
+    answers = ask_until_answered(environ, courier.AllSecrets(), None, ask).answers
+    return [secret for answer in answers.values() if not answer.problem for secret in _secrets_in(answer)]
+
+
+def _secrets_in(answer: courier.NodeAnswer) -> list[Secret]:
+    return decode_msgpack(answer.data, list[Secret])
+
+
+def _find_refusals(
+    environ: Mapping[str, str], change: Secret, outcome: courier.PeerAnswers, ask: Ask | None
+) -> dict[str, courier.NodeAnswer]:
+    """Check the nodes that changed nothing. Such a node has the value already, as after a lost answer, or it has dropped the change."""
+    nodes = tuple(node for node, answer in outcome.answers.items() if not answer.problem and answer.data == _UNCHANGED)
+    if not nodes:
+        return {}
+    refusals = {}
+    for node, answer in ask_until_answered(environ, courier.AllSecrets(), nodes, ask).answers.items():
+        if answer.problem or [secret.value for secret in _secrets_in(answer) if secret.key == change.key] != [change.value]:
+            refusals[node] = courier.refusal(say(SUPERSEDED, parameter=change.parameter, resource=change.resource))
+    return refusals
+
+
+def ask_until_answered(
+    environ: Mapping[str, str], work: courier.Work, nodes: tuple[str, ...] | None, ask: Ask | None = None
+) -> courier.PeerAnswers:
+    """Ask for work that is safe to repeat. A change of the view can lose answers of what was done: those nodes are asked again."""
+    errand = ask or ask_peers
     answers: dict[str, courier.NodeAnswer] = {}
     deadline = _boottime_s() + AGAIN_SECONDS
     while True:

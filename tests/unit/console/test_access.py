@@ -228,3 +228,11 @@ def test_what_there_is_not_and_what_fails_is_said(house: House) -> None:
     with pytest.raises(ZeroDivisionError):  # starlette gives it to the server, too, which prints where it was
         house.look(cookie, "/broken")
     assert "ZeroDivisionError" in (house.directory / "log").read_text()
+
+
+def test_closing_ends_a_session_that_began_while_the_clock_was_fast(house: House) -> None:
+    house.now += 600
+    cookie = house.enter(house.invite("anna", "read")).headers["set-cookie"]
+    house.now -= 600
+    house.say(Book(key="k" * 64, closed={"anna": house.now + 60}))
+    assert house.look(cookie).status == 401

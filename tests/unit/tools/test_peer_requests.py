@@ -13,6 +13,7 @@ from quorate.tools import peer_requests
 from quorate.tools.failure import CommandFailed, Exit
 
 SECRET = Secret(resource="tokens", parameter="t", value="x", changed_at=1)
+WORK = courier.KeepSecrets(secrets=(SECRET,))
 KEPT = NodeAnswer(data=b"")
 
 
@@ -29,7 +30,7 @@ def test_a_node_whose_answer_was_lost_is_asked_again_for_the_same() -> None:
         asked.append((work, nodes))
         return PeerAnswers(answers={"n1": KEPT, "n2": refusal(courier.WENT_AWAY)} if nodes is None else {"n2": KEPT})
 
-    assert peer_requests.keep_secret({}, SECRET, ask).answers == {"n1": KEPT, "n2": KEPT}
+    assert peer_requests.ask_until_answered({}, WORK, None, ask).answers == {"n1": KEPT, "n2": KEPT}
     assert asked == [(courier.KeepSecrets(secrets=(SECRET,)), None), (courier.KeepSecrets(secrets=(SECRET,)), ("n2",))]
 
 
@@ -42,7 +43,7 @@ def test_the_answer_of_this_node_can_be_lost_too() -> None:
             raise answer
         return answer
 
-    assert peer_requests.keep_secret({}, SECRET, ask).answers == {"n1": KEPT}
+    assert peer_requests.ask_until_answered({}, WORK, None, ask).answers == {"n1": KEPT}
 
 
 @pytest.mark.parametrize("reason", [refusal(courier.NOT_UP), NodeAnswer(problem="the disk is full")])
@@ -53,4 +54,4 @@ def test_what_will_not_change_is_told_at_once(reason: NodeAnswer) -> None:
         asked.append(words)
         return PeerAnswers(answers={"n1": reason})
 
-    assert peer_requests.keep_secret({}, SECRET, ask).answers == {"n1": reason} and len(asked) == 1
+    assert peer_requests.ask_until_answered({}, WORK, None, ask).answers == {"n1": reason} and len(asked) == 1

@@ -22,10 +22,10 @@ from quorate.model.messages import courier
 from quorate.model.messages.visits import CODE_SECONDS, Open, Opened
 from quorate.model.secrets import Secret
 from quorate.model.settings import SettingsError
-from quorate.model.state.console import DAY, TOKEN_NAME, TOKENS, Closed, Scope, Token, tokens_of
+from quorate.model.state.console import DAY, TOKEN_NAME, TOKENS, Closed, Scope, Token, book_of, tokens_of
 from quorate.tools.client import run_dir
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.peer_requests import ask_peers, keep_secret
+from quorate.tools.peer_requests import ask_peers, keep_secret, stored_secrets
 
 TOKEN_PREFIX = "qc_"
 DAYS_MAX = 3650
@@ -125,8 +125,8 @@ def close(user: str) -> int:
     """End all sessions of USER, on all nodes.
 
     Links that USER has not opened yet are void too. Tokens stay: `quorate token revoke` ends them."""
-    now = time.time_ns()
-    _spread(Closed(user=user, at=now // 10**9 + CLOCKS_SECONDS).secret(now))
+    former = max((book_of([secret]).closed.get(user, 0) for secret in stored_secrets(os.environ)), default=0)
+    _spread(Closed(user=user, at=max(time.time_ns() // 10**9 + CLOCKS_SECONDS, former + 1)).secret(0))
     click.echo(f"The sessions of {user} have ended", err=True)
     return 0
 
@@ -157,7 +157,7 @@ def create(name: str, user: str, scope: Scope, days: int) -> int:
         name=name, user=user, scope=scope, sha256=token_hash(text), created_at=now // 10**9, ends_at=now // 10**9 + days * DAY
     )  # fmt: skip
     try:
-        _spread(made.secret(now))
+        _spread(made.secret(0))
     except CommandFailed as failure:
         if not _is_kept(made):
             raise
@@ -187,7 +187,7 @@ def revoke(name: str) -> int:
     known = [each.name for each in _tokens()]
     if name not in known:
         raise CommandFailed(Exit.NOSUCH, f"There is no token {name}" + (f"; there are {', '.join(known)}" if known else ""))
-    _spread(Secret(resource=TOKENS, parameter=name, value=None, changed_at=time.time_ns()))
+    _spread(Secret(resource=TOKENS, parameter=name, value=None, changed_at=0))
     click.echo(f"The token {name} is revoked", err=True)
     return 0
 
@@ -210,6 +210,8 @@ def _is_kept(made: Token) -> bool:
 def _spread(secret: Secret) -> None:
     """Send a secret to all nodes that are up. A node that is not up is named, and gets it when it comes back."""
     outcome = keep_secret(os.environ, secret)
+    if outcome.problem:
+        raise CommandFailed(Exit.ERROR, outcome.problem)
     problems = {node: answer.problem for node, answer in outcome.answers.items() if answer.problem}
     away = sorted(node for node, answer in outcome.answers.items() if answer.reason == courier.NOT_UP.code)
     if away:

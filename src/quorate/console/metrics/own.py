@@ -103,7 +103,7 @@ def fill(sheet: Sheet, reply: StatusReply, status: ClusterStatus | None) -> None
     for question in reply.questions:
         sheet.put(QUESTION_OPEN, 1, cluster=cluster, question=question.id.partition(":")[0], node=question.node)
     _fill_usage(sheet, reply)
-    last = {record.target: record for record in sorted(reply.fences, key=lambda each: each.began_at)}
+    last = {record.target: record for record in reply.fences}  # in the order of the log
     for target, record in last.items():
         for state in FENCING_STATES:
             sheet.put(FENCING, record.state == state, cluster=cluster, target=target, state=state)

@@ -75,7 +75,7 @@ def digest(value: object) -> str:
 
 def fencing(reply: StatusReply) -> tuple[Fencing, ...]:
     """The newest first."""
-    found = sorted(reply.fences, key=lambda fence: (-fence.began_at, fence.id))
+    found = reply.fences[::-1]  # the latest in the log first
     return tuple(
         Fencing(
             id=each.id,

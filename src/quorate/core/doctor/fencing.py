@@ -315,7 +315,7 @@ def _has_booted_since(facts: Facts, node: str) -> bool:
     reply = facts.running.status if facts.running is not None else None
     failed = [fence for fence in reply.fences if fence.target == node and fence.state == "failed"] if reply is not None else []
     boots = {each.name: each.boot_id for each in reply.nodes} if reply is not None else {}
-    return bool(failed) and max(failed, key=lambda fence: fence.began_at).boot_id != boots.get(node)
+    return bool(failed) and failed[-1].boot_id != boots.get(node)
 
 
 def _questions(facts: Facts, node: str) -> tuple[str, ...]:

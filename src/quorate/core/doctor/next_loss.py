@@ -185,7 +185,7 @@ def unfenceable(cib: Cib, ws: WorkingSet, reply: StatusReply) -> Iterator[Unfenc
     works = {device.id for device in devices if running_on(cib, device.id) or is_starting(cib, device.id)}
     self_fencing = {entry.node for entry in reply.promises if entry.promise.off_ms and entry.promise.has_watchdog}
     boots = {facts.name: facts.boot_id for facts in reply.nodes}
-    last = {fence.target: fence for fence in sorted(reply.fences, key=lambda fence: fence.began_at) if fence.action != "on"}
+    last = {fence.target: fence for fence in reply.fences if fence.action != "on"}  # in the order of the log
     for node in ws.ordered_nodes:
         if not node.online or node.is_remote_or_guest or all(rsc.is_fencing_device for rsc in node.running):
             continue

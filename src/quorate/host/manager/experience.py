@@ -22,7 +22,7 @@ from quorate.core.replication.refuted import RAN_ON
 from quorate.host import clock
 from quorate.host.timers import Loop
 from quorate.model.state import durations
-from quorate.model.state.fencings import MANUAL, NAME, Tried, merged, parse, render
+from quorate.model.state.fencings import MANUAL, NAME, Tried, parse, render, with_outcome
 
 FIRST_S, EVERY_S, LAST_S = 300.0, 3600.0, 1.0
 GOOD = (0, 8)  # exit codes of an agent that has done what it was asked for: 8 of a monitor, it runs promoted
@@ -111,7 +111,7 @@ class FencingRecord:
         """Note the result of a fencing. Called with every report. Raises OSError when it cannot be kept."""
         if code == "fencing-refuted":
             reason = f"{fields.get('device', '')}: {RAN_ON}"
-            self._write(render(merged(self._read(), fields.get("target", ""), Tried(failed_at=wall, reason=reason))))
+            self._write(render(with_outcome(self._read(), fields.get("target", ""), Tried(failed_at=wall, reason=reason))))
             return
         if code not in ("fenced", "fencing-failed") or fields.get("action") not in ("off", "reboot"):
             return
@@ -122,7 +122,7 @@ class FencingRecord:
             later = Tried(worked_at=wall, device=fields.get("device", ""), took_s=int(took) if took.isdecimal() else 0)
         else:
             later = Tried(failed_at=wall, reason=fields.get("reason", ""))
-        self._write(render(merged(self._read(), fields.get("target", ""), later)))
+        self._write(render(with_outcome(self._read(), fields.get("target", ""), later)))
 
     def _read(self) -> dict[str, Tried]:
         try:

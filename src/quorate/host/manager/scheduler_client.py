@@ -256,7 +256,7 @@ class KilledInputs:
         try:
             directories.own(self._directory, 0o750)
             atomic_file.write(path, bz2.compress(cib, 6), 0o640, durable=False, is_masked=True)  # passwords are in it
-            kept = sorted(self._directory.glob("pe-error-*.bz2"), key=lambda each: each.stat().st_mtime_ns)
+            kept = sorted(self._directory.glob("pe-error-*.bz2"), key=lambda each: (each == path, each.stat().st_mtime_ns))
             for old in kept[:-KILLED_INPUTS_MAX]:
                 old.unlink()
         except OSError as error:

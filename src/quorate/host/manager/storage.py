@@ -209,8 +209,8 @@ class Storage:
         self._write_whole(f"{FORKS}/{path.name}", xml)
         if note:
             self._write_whole(f"{FORKS}/{path.stem}{NOTE_SUFFIX}", note)
-        _keep_newest(forks, "*.xml", FORKS_MAX)
-        _keep_newest(forks, f"*{NOTE_SUFFIX}", FORKS_MAX)
+        _keep_newest(forks, "*.xml", FORKS_MAX, path.name)
+        _keep_newest(forks, f"*{NOTE_SUFFIX}", FORKS_MAX, f"{path.stem}{NOTE_SUFFIX}")
         return path
 
     @property
@@ -353,7 +353,7 @@ class Storage:
             atomic_file.sync_directory(self.directory)
         except OSError as error:
             raise _failed("rename", self.directory / name, error) from error
-        _keep_newest(self.directory, "damaged-*", DAMAGED_MAX)
+        _keep_newest(self.directory, "damaged-*", DAMAGED_MAX, kept)
         return kept
 
     def _truncate(self, name: str, size: int) -> None:
@@ -438,10 +438,11 @@ def _write_all(descriptor: int, data: bytes, offset: int) -> None:
         offset += written
 
 
-def _keep_newest(directory: Path, pattern: str, count: int) -> None:
+def _keep_newest(directory: Path, pattern: str, count: int, latest: str) -> None:
+    """Delete all but `count` files. The file `latest` was just written, and stays even if the clock was set back."""
     try:
-        aged = sorted(((path.stat().st_mtime_ns, path.name, path) for path in directory.glob(pattern)), reverse=True)
-        for _, _, path in aged[count:]:
+        aged = sorted(directory.glob(pattern), key=lambda path: (path.name == latest, path.stat().st_mtime_ns, path.name), reverse=True)
+        for path in aged[count:]:
             path.unlink(missing_ok=True)
     except OSError:
         return  # what is kept too long does no harm

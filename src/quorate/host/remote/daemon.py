@@ -291,7 +291,7 @@ class Daemon:
                 self._ipc.answer(message.client, message.answer)
             case remote.Secrets():
                 try:
-                    self._secrets.keep(message.secrets)
+                    self._secrets.overwrite(message.secrets)  # the connection orders them, not the clocks of its nodes
                 except SecretError as error:
                     self._log.write("error", "remote-values", {"error": str(error)})
             case remote.Keys():

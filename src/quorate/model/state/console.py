@@ -1,6 +1,6 @@
 """Who may use the console: tokens, ended sessions and keys, as the courier carries them with the secrets of resources.
 
-No resource of the CIB can have a name with ":", so none gets at these. Of two values the one that was written later counts.
+No resource of the CIB can have a name with ":", so none gets at these. Of two values the one with the higher version counts.
 `Book` is what a node's console is given of them: hashes of tokens, and a key to sign sessions with; never the authority's.
 """
 
@@ -40,20 +40,23 @@ class Token(msgspec.Struct, frozen=True, kw_only=True):
     created_at: int
     ends_at: int
 
-    def secret(self, now_ns: int) -> Secret:
-        return Secret(resource=TOKENS, parameter=self.name, value=msgspec.json.encode(self).decode(), changed_at=now_ns)
+    def secret(self, version: int) -> Secret:
+        return Secret(resource=TOKENS, parameter=self.name, value=msgspec.json.encode(self).decode(), changed_at=version)
 
 
 class Closed(msgspec.Struct, frozen=True, kw_only=True):
-    """Sessions of `user` that began until `at` have ended."""
+    """The sessions of `user` were closed. `at` grows with each closing, and ends the sessions that began under another value.
+
+    Sessions of earlier releases do not record that value. They end if they began until `at`, read as wall seconds.
+    """
 
     user: str
     at: int
 
-    def secret(self, now_ns: int) -> Secret:
+    def secret(self, version: int) -> Secret:
         """Named by a digest: names of users may have signs that a file's name has not."""
         name = hashlib.sha256(self.user.encode()).hexdigest()[:32]
-        return Secret(resource=CLOSED, parameter=name, value=msgspec.json.encode(self).decode(), changed_at=now_ns)
+        return Secret(resource=CLOSED, parameter=name, value=msgspec.json.encode(self).decode(), changed_at=version)
 
 
 class Duty(msgspec.Struct, frozen=True, kw_only=True):

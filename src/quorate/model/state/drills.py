@@ -72,8 +72,9 @@ class DrillRecord(msgspec.Struct, frozen=True, kw_only=True):
     drills: tuple[Drill, ...] = ()
 
     def with_news(self, news: DrillRecord) -> DrillRecord:
-        """The later check of each service; each drill once, as it was told last."""
-        checks = {check.service: check for check in sorted((*self.checks, *news.checks), key=lambda check: check.at)}
+        """Add news. It replaces the check of the same service and the drill with the same id, whatever times they carry."""
+        checked = {check.service for check in news.checks}
+        checks = {check.service: check for check in (*(check for check in self.checks if check.service not in checked), *news.checks)}
         drills = {drill.id: drill for drill in (*self.drills, *news.drills)}
         return DrillRecord(
             checks=_newest(checks.values(), CHECKS_MAX),  # type: ignore[arg-type]
@@ -91,7 +92,7 @@ _decoder = msgspec.json.Decoder(DrillRecord)
 
 
 def _newest(found: Iterable[ServiceCheck | Drill], most: int) -> tuple[ServiceCheck | Drill, ...]:
-    return tuple(sorted(found, key=lambda each: each.at)[-most:])
+    return tuple(found)[-most:]
 
 
 def render(record: DrillRecord) -> bytes:

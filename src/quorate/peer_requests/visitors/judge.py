@@ -180,7 +180,8 @@ class Authenticator:
 
     def _is_open(self, session: Session) -> bool:
         closed_at = self.book().closed.get(session.user, 0)
-        return closed_at < session.began_at and self.now() < session.ends_at and session.id not in self._left
+        is_current = closed_at < session.began_at if session.closed_at is None else closed_at == session.closed_at
+        return is_current and self.now() < session.ends_at and session.id not in self._left
 
     def guest(self, asked: Guest) -> str:
         """Who has come with something that the cluster has made; "" for a stranger."""
@@ -250,6 +251,7 @@ class Authenticator:
         place = self._place()
         if place is None:
             raise Refused("no-socket", say("entry.no-socket"), RC_UNAVAILABLE)
+        session = msgspec.structs.replace(session, closed_at=self.book().closed.get(session.user, 0))
         return Entered(cookie=sessions.signed(session, self.key, place), seconds=session.ends_at - self.now())
 
     def _place(self) -> str | None:

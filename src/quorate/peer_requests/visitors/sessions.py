@@ -1,7 +1,7 @@
 """Sessions of browsers: signed texts that a cookie carries, so that who judges them knows them after a restart. Also the codes that begin
 sessions, and the list of those that were left.
 
-A session ends by its time, or because everything that began before some moment was ended for its user (`quorate console close`), or
+A session ends by its time, or because all sessions of its user were closed since it began (`quorate console close`), or
 because somebody has left it in this browser. It belongs to one node: the key that signs it is that node's alone, and only root can read
 it. Without TLS it belongs to the listening socket, too (`host/listening`): while nobody has the port, another program can take it, and
 would be sent the cookie.
@@ -38,6 +38,7 @@ class Session(msgspec.Struct, frozen=True, kw_only=True):
     ends_at: int
     incident: str = ""
     node: str = ""
+    closed_at: int | None = None  # the user's `Closed.at` when the session began, or 0; None in a session of an earlier release
 
 
 def signed(session: Session, key: str, place: str) -> str:

@@ -7,8 +7,6 @@ says that it is one, and it is taken away after the CIB has the plain value agai
 
 from __future__ import annotations
 
-import time
-
 import msgspec
 
 from quorate.model.files.saved_text import NotText, secret_in
@@ -21,7 +19,7 @@ from ..commands import parameters, resources
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..options import APPLICATION_OPTIONS, OptionTable, Parsed, opt, with_options
-from ..peer_requests import ask_peers, keep_secret
+from ..peer_requests import ask_peers, keep_secrets
 
 TABLE = OptionTable(
     "cibsecret",
@@ -124,7 +122,7 @@ class _Session:
         return msgspec.msgpack.decode(answer.data, type=str)
 
     def spread(self, value: str | None) -> int:
-        secret = Secret(resource=self.resource, parameter=self.parameter, value=value, changed_at=time.time_ns())
+        secret = Secret(resource=self.resource, parameter=self.parameter, value=value, changed_at=0)
         if (problem := problem_of(secret)) is not None:
             raise CommandFailed(Exit.DATAERR, in_words(problem))
         return _spread(self.call, [secret])
@@ -178,9 +176,8 @@ def _sync(call: Invocation) -> int:
     if answer.problem:
         raise CommandFailed(Exit.ERROR, answer.problem)
     mine = msgspec.msgpack.decode(answer.data, type=list[Secret])
-    now = time.time_ns()
     of_resources = [secret for secret in mine if ":" not in secret.resource]  # the cluster's own have a rule of their own
-    return _spread(call, [msgspec.structs.replace(secret, changed_at=now) for secret in of_resources])
+    return _spread(call, of_resources)
 
 
 def _ask(call: Invocation, work: courier.Work, nodes: tuple[str, ...] | None) -> courier.PeerAnswers:
@@ -202,8 +199,7 @@ def _spread(call: Invocation, secrets: list[Secret]) -> int:
     """Send secrets to all nodes that are up. A node that is not up is named, and gets them later."""
     away: set[str] = set()
     failed: dict[str, str] = {}
-    for secret in secrets:
-        outcome = keep_secret(call.environ, secret, lambda _, work, nodes: _ask(call, work, nodes))
+    for outcome in keep_secrets(call.environ, secrets, lambda _, work, nodes: _ask(call, work, nodes)):
         if outcome.problem:
             raise CommandFailed(Exit.ERROR, outcome.problem)
         for node, answer in outcome.answers.items():

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import ipaddress
 import sys
-import time
 from collections.abc import Callable, Sequence
 
 import click
@@ -14,7 +13,7 @@ from quorate.model.decoding import decode_msgpack
 from quorate.model.files.saved_text import NotText, secret_in
 from quorate.model.messages import courier
 from quorate.model.patterns import lazy_pattern
-from quorate.model.secrets import MARK, Secret
+from quorate.model.secrets import MARK, SUPERSEDED, Secret
 from quorate.tools.monitor.storage_sets import SetState
 
 from ..failure import CommandFailed, Exit
@@ -110,7 +109,7 @@ def ask_for_password(call: Invocation, state: SetState, user: str, *, dry_run: b
 
     def keep() -> None:
         for front in fronts:
-            _keep(call, Secret(resource=front, parameter="password", value=value, changed_at=time.time_ns()))
+            _keep(call, Secret(resource=front, parameter="password", value=value, changed_at=0))
 
     after = [f"Now {'give each client the password' if user else 'take the password from each client'}, and let it log in anew by one "
              "controller after the other. Until then, it cannot connect again if it loses a connection."]  # fmt: skip
@@ -133,6 +132,8 @@ def _typed(call: Invocation) -> str:
 def _keep(call: Invocation, secret: Secret) -> None:
     outcome = keep_secret(call.environ, secret)
     failed = {node: answer.problem for node, answer in outcome.answers.items() if answer.problem}
+    if dropped := [f"{node}: {answer.problem}" for node, answer in outcome.answers.items() if answer.reason == SUPERSEDED]:
+        raise CommandFailed(Exit.ERROR, f"the password could not be stored: {'; '.join(dropped)}")
     if outcome.problem or len(failed) == len(outcome.answers):
         raise CommandFailed(
             Exit.ERROR, f"the password could not be stored: {outcome.problem or next(iter(failed.values()))}"
@@ -151,7 +152,7 @@ def copy_password(call: Invocation, staged: StagedCib, front: str, new: str) -> 
     if answer.problem:
         raise CommandFailed(Exit.NOSUCH, f"{answer.problem}; set it anew: quorate storage password NAME")
     value = decode_msgpack(answer.data, str)
-    _keep(call, Secret(resource=new, parameter="password", value=value, changed_at=time.time_ns()))
+    _keep(call, Secret(resource=new, parameter="password", value=value, changed_at=0))
 
 
 def _change(

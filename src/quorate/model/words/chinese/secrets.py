@@ -10,6 +10,7 @@ SENTENCES: Mapping[str, str] = {
     "unread": "无法读取 {resource} 的机密参数 {parameter}：{error}",
     "altered": "此节点上 {resource} 的机密参数 {parameter} 不是所设置的值（摘要不同）",
     "set-again": "请重新设置，或在有该值的节点上运行 `cibsecret sync`",
+    "superseded": "对 {resource} 的 {parameter} 的更改未生效，因为该节点上有更新的更改；请重新运行该命令",
     "too-many": "已有 {most} 个机密参数",
     "delete-some": "请删除 {directory} 中的一部分",
     "unkept": "无法保存 {resource} 的机密参数 {parameter}：{error}",

@@ -10,6 +10,7 @@ SENTENCES: Mapping[str, str] = {
     "unread": "the secret {parameter} of {resource} cannot be read: {error}",
     "altered": "the secret {parameter} of {resource} on this node is not what was set (its digest differs)",
     "set-again": "set it again, or run `cibsecret sync` on a node that has it",
+    "superseded": "the change of {parameter} of {resource} did not take effect, because the node has a later one; run the command again",
     "too-many": "there are {most} secrets already",
     "delete-some": "delete some in {directory}",
     "unkept": "the secret {parameter} of {resource} cannot be kept: {error}",

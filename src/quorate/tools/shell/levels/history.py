@@ -112,7 +112,7 @@ def _takeovers(session: Session, words: list[str]) -> int:
         raise session.usage("history takeovers [NODE]")
     if not session.live:
         return session.error("a file knows nothing of fencing; ask a live cluster")
-    records = sorted(session.backend.status(cib=False).fences, key=lambda record: record.began_at)
+    records = session.backend.status(cib=False).fences
     told = [r for r in records if r.state == "success" and r.action != "on" and (not words or r.target == words[0])]
     if not told:
         session.info("nothing was taken over" + (f" from {words[0]}" if words else ""))
