@@ -16,6 +16,7 @@ import select
 import time
 from collections.abc import Mapping
 
+from quorate.model.secrets import mask_urls
 from quorate.model.sentences import Said
 from quorate.model.words.reports import sentence
 
@@ -72,7 +73,7 @@ class Log:
         priority = _PRIORITY.get(severity, 4)
         if priority > self._threshold:
             return
-        text = sentence(code, fields)
+        text = mask_urls(sentence(code, fields))
         if self._journal:
             line = f"<{priority}>{self._speaker} {code}: {text}\n"
         else:

@@ -1,4 +1,4 @@
-"""Values that no report shows: those whose names look like a secret's, in XML, in settings and in logs alike.
+"""Values that no report shows: those whose names look like a secret's, and passwords in URLs, in XML, in settings and in logs alike.
 
 Which names these are, `quorate.model.secrets` says. Here is how a value is found beside its name. Where its end is not certain, more
 is hidden rather than less. What was hidden is counted by name.
@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from lxml import etree
 
 from quorate.model.patterns import lazy_pattern
-from quorate.model.secrets import MARK, MASKED, VALUE_BYTES_MAX, names_a_secret
+from quorate.model.secrets import MARK, MASKED, VALUE_BYTES_MAX, mask_urls, names_a_secret
 
 HIDDEN = MASKED
 PATTERN_CHARACTERS_MAX = 200
@@ -37,6 +37,7 @@ _QUOTED = {
     "'": lazy_pattern(r"(?:[^'\\]|\\[\s\S])*'|[^']*'"),
 }
 _BARE = lazy_pattern(r"\[[^\]\n]*(?:\]|$)|(?:Bearer|Basic|Digest)[ ]+\S+|\S+", re.IGNORECASE | re.MULTILINE)
+_MASKED_IN_URL = (f"{HIDDEN}@", f"{HIDDEN}&")  # the rest of the URL stays readable
 _QUOTES = "\"'\\"
 _BEHIND = "\"',;:)]}>"  # belongs to the sentence, not to a value without quotes
 _TAG = lazy_pattern(r"<[A-Za-z][^<]*")  # no value of an attribute holds a "<"
@@ -100,17 +101,17 @@ class Masks:
             named = name if attribute == "value" and self.hides(name) else attribute.rpartition("}")[2]
             if self.hides(named):
                 element.set(attribute, self._instead(named, value))
-            elif "=" in value or " " in value:  # no id or reference, but perhaps options in one string
+            elif "=" in value or " " in value or "://" in value:  # no id or reference, but perhaps a URL or options in one string
                 element.set(attribute, self.text(value))
 
     def text(self, text: str) -> str:
-        text = _TAG.sub(self._tag, text)
+        text = mask_urls(_TAG.sub(self._tag, text), self.hides, self._instead)
         text = _CHANGED.sub(lambda found: found[1] + self._instead(found[2], found[3]) if self.hides(found[2]) else found[0], text)
         pieces: list[str] = []
         done = 0
         for head in _HEAD.finditer(text):  # a name that is not hidden may stand before one that is: "failed: passwd=x"
             name = head[1] or head[2]
-            if head.start() >= done and self.hides(name):
+            if head.start() >= done and self.hides(name) and not text.startswith(_MASKED_IN_URL, head.end()):
                 end = _end_of_value(text, head.end())
                 pieces += [text[done : head.end()], self._instead(name, text[head.end() : end])]
                 done = end

@@ -167,3 +167,17 @@ def test_the_failover_time_of_a_new_cluster_is_neither_pruned_nor_exported(web: 
     assert "failover-time" not in web.run(None, "--export").stdout
     web.applied(document(WEB + "property failover-time=20s\n"))
     assert "failover-time=20s" in web.run(None, "--export").stdout
+
+
+def test_a_secret_in_a_url_is_not_shown_and_its_mask_is_never_stored(web: Desk) -> None:
+    recipients = 'to "https://anna:tiger@example.org/" to "https://example.org/?token=tiger1" to "https://example.org/?token=tiger2"'
+    crm = WEB.replace("state=/run/one", 'state=/run/one fake="db://anna:tiger@example.org/"') + f"\nalert hook /bin/true {recipients}\n"
+    done = web.run(document(crm), "--yes", "--force")
+    assert done.return_value == 0 and "https://anna:******@example.org/" in done.stdout and "tiger" not in done.output
+    exported = web.run(None, "--export").stdout
+    assert "tiger" not in exported
+    web.unchanged(exported)
+    for url in ("https://anna:******@example.", "db://anna:******@example."):
+        moved = web.run(exported.replace(f"{url}org", f"{url}net"), "--yes", "--force")
+        assert moved.return_value != 0 and "give the whole URL" in moved.stderr
+    web.unchanged(document(crm))

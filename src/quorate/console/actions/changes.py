@@ -23,6 +23,7 @@ from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
 from quorate.tools.failure import CommandFailed
 from quorate.tools.masks import HIDDEN, Masks
+from quorate.tools.shell.obscured import refuse_masked_urls
 from quorate.tools.shell.obscured import reveal as reveal_pairs
 
 from ..cluster import CommandRefused
@@ -236,6 +237,7 @@ def wanted(present: Cib, given: bytes) -> Cib:
         target.root.set("validate-with", schema)
     target.root.replace(target.configuration, configuration)
     _reveal(configuration, present)
+    refuse_masked_urls(configuration, present)
     target.touch()
     return target
 

@@ -96,7 +96,7 @@ class _Hider:
     def _parameter(self, name: str, value: str) -> str:
         if self._masks.hides(name):
             return self._masks.instead(name, value)
-        return self._masks.text(value) if "=" in value or " " in value else value
+        return self._masks.text(value) if "=" in value or " " in value or "://" in value else value
 
     def _bytes(self, value: bytes, name: str) -> bytes:
         if value.startswith(b"<"):

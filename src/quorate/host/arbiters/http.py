@@ -14,6 +14,8 @@ from urllib.parse import SplitResult, urlsplit
 import h11
 import msgspec
 
+from quorate.model.secrets import mask_urls
+
 ANSWER_BYTES_MAX = 65_536
 IDLE_MAX = 2
 _READ_BYTES = 16_384
@@ -30,15 +32,16 @@ class HttpAnswer(msgspec.Struct, frozen=True, kw_only=True):
 
 def split(url: str) -> SplitResult:
     """Check an HTTP address, and split it into its parts. Raises `ValueError` with one sentence."""
+    shown = mask_urls(url)
     try:
         parts = urlsplit(url)
         port = parts.port
     except ValueError as error:
-        raise ValueError(f"{url!r} is no address: {error}") from None
+        raise ValueError(f"{shown!r} is no address: {error}") from None
     if parts.scheme not in ("http", "https") or not parts.hostname or port == 0:
-        raise ValueError(f"{url!r} is no address: write https://HOST:PORT")
+        raise ValueError(f"{shown!r} is no address: write https://HOST:PORT")
     if parts.query or parts.fragment or parts.username:
-        raise ValueError(f"{url!r}: leave out what is before the host or behind the path")
+        raise ValueError(f"{shown!r}: leave out what is before the host or behind the path")
     return parts
 
 

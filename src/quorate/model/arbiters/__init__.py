@@ -16,6 +16,7 @@ from collections.abc import Iterator, Mapping
 
 import msgspec
 
+from quorate.model.secrets import mask_urls
 from quorate.model.sentences import Sentence, say
 
 ARBITERS_MAX = 8
@@ -215,7 +216,7 @@ _REMEDIES = {
 
 
 def _wrong_form(option: KindOption, value: str) -> Sentence | None:
-    shown = f"{value!r}"[:60]
+    shown = f"{mask_urls(value)!r}"[:60]
     if option.values and value not in option.values:
         return say("mistakes.not-one-of", value=shown, values=option.values)
     match option.form:

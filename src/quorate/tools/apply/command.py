@@ -12,6 +12,7 @@ import tomlkit
 
 from quorate.model.cib import Cib
 from quorate.model.harmless import one_line
+from quorate.model.secrets import mask_urls
 from quorate.model.settings import SettingsError
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.text import text_of
@@ -178,7 +179,8 @@ class _Run:
             self._done = applying.done
             plan = applying.plan()
             report.differs, report.settings, report.difference = plan.changes, plan.settings, plan.change.lines
-            report.outage, report.kept, report.ended, report.warnings = plan.outage, plan.kept, plan.ended, plan.warnings
+            report.outage, report.kept, report.ended = plan.outage, plan.kept, plan.ended
+            report.warnings = tuple(map(mask_urls, plan.warnings))
             report.summary = _outage_words(plan.outage) if plan.changes else "Nothing to change: the cluster matches the document."
             self._show()
             applying.check_outage(plan)
@@ -200,14 +202,14 @@ class _Run:
 
     def fail(self, code: int, reasons: list[str]) -> None:
         report = self._report
-        report.exit_code, report.errors = int(code), tuple(reasons)
+        report.exit_code, report.errors = int(code), tuple(map(mask_urls, reasons))
         if self._done:
             report.summary = f"Changed before this error: {' and '.join(self._done)}."
         elif code in (Exit.INDETERMINATE, Exit.TIMEOUT) and report.differs:
             report.summary = "It is not known whether the change was made: --check tells."
         else:
             report.summary = "Nothing was changed."
-        for line in () if self._is_json else (*(f"error: {reason}" for reason in reasons), report.summary):
+        for line in () if self._is_json else (*(f"error: {reason}" for reason in report.errors), report.summary):
             click.echo(one_line(line), err=True)
 
     def end(self) -> int:
@@ -261,6 +263,7 @@ def _document_of(agreed: Agreed | None, cib: Cib) -> str:
             detached(pair)
     how = Rendering(
         hidden=lambda name: is_hidden(name, HIDDEN_DEFAULT),
+        masks_urls=True,
         referenced={each.get("id-ref") or "" for each in configuration.iterfind(".//*[@id-ref]")},
         nodes=[node.get("uname") or "" for node in configuration.iterfind("nodes/node")],
     )
@@ -269,5 +272,5 @@ def _document_of(agreed: Agreed | None, cib: Cib) -> str:
     whole = {element for element, text in texts if is_xml(text)}  # with the resources in it
     crm = "".join(f"{text}\n" for element, text in texts if whole.isdisjoint(element.iterancestors())).replace("\\\n\t", "\\\n    ")
     value = f"'''\n{crm}'''" if "'''" not in crm else tomlkit.string(crm).as_string()
-    settings = "" if agreed is None else f"{text_of(agreed)}\n"
+    settings = "" if agreed is None else f"{mask_urls(text_of(agreed))}\n"
     return f"{settings}[resources]\ncrm = {value}\n"

@@ -18,6 +18,7 @@ from quorate.locations import config_path
 from quorate.model.cib import Cib
 from quorate.model.files.toml import values_of
 from quorate.model.messages import enrolment
+from quorate.model.secrets import MASKED, has_masked_url, mask_urls
 from quorate.model.settings import Settings, text_of_file
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.options import SHARED
@@ -39,6 +40,7 @@ def following(present: Agreed, wanted: Settings, here: Collection[str]) -> Agree
     """The next settings of the cluster. None: the cluster has these settings. `here`: the nodes that run. Raises CommandFailed with what a
     document cannot change."""
     agreed = msgspec.structs.replace(Agreed.of(wanted), epoch=present.epoch, identity=present.identity)
+    agreed = _reveal_urls(agreed, present)
     if not wanted.watchdog.device:  # each machine may name its own
         agreed = msgspec.structs.replace(agreed, watchdog_ms=present.watchdog_ms)
     if sorted(agreed.links, key=lambda link: link.number) == sorted(present.links, key=lambda link: link.number):
@@ -51,6 +53,22 @@ def following(present: Agreed, wanted: Settings, here: Collection[str]) -> Agree
         remedy = f"add it there, or stop it first so that it can be removed: quorate stop --node {running[0]}"
         raise CommandFailed(Exit.UNSAFE, f"{running[0]} runs and is not in the document; {remedy}")
     return agreed
+
+
+def _reveal_urls(wanted: Agreed, present: Agreed) -> Agreed:
+    """Give the arbiters' URLs that `--export` has masked their present secrets. Raises CommandFailed for one that has none."""
+    stored = {arbiter.name: arbiter.options for arbiter in present.arbiters}
+    arbiters = []
+    for arbiter in wanted.arbiters:
+        options = dict(arbiter.options)
+        for name, value in arbiter.options.items():
+            if has_masked_url(value):
+                options[name] = stored.get(arbiter.name, {}).get(name, "")
+                if mask_urls(options[name]) != value:
+                    problem = f"{name} of the arbiter {arbiter.name} has {MASKED} in place of a secret that is not known for this URL"
+                    raise CommandFailed(Exit.CONFIG, f"{problem}; give the whole URL")
+        arbiters.append(msgspec.structs.replace(arbiter, options=options))
+    return msgspec.structs.replace(wanted, arbiters=tuple(arbiters))
 
 
 def _other_watchdog(present_ms: int, wanted_ms: int) -> Iterator[str]:
@@ -128,6 +146,8 @@ def plan_file(call: Invocation, document: Document, node: str | None, *, force: 
     else:
         text = _with_values(old, {"node": _this_node(document.settings, node, present), **document.values}, gone=_OF_CLUSTER)
         warnings = list(_fitting(call, document, Settings.parse(text, str(path)), force))
+    if has_masked_url(text) and not has_masked_url(old):
+        raise CommandFailed(Exit.CONFIG, f"a URL in {document.source} has {MASKED} in place of a secret; give the whole URL")
     settings = Settings.parse(text, str(path))
     if present is not None and _has_run(present) and (settings.state_dir, settings.key_file) != (present.state_dir, present.key_file):
         raise CommandFailed(Exit.CONFIG, f"state_dir or key_file is not as in {path}; stop the node, move the files, and edit it there")

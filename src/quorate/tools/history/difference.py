@@ -28,7 +28,7 @@ def difference(old: Cib, new: Cib) -> list[str]:
     lines = [] if schemas[0] == schemas[1] else [f"- schema {schemas[0]}", f"+ schema {schemas[1]}"]
     lines += [f"+ settings: {each}" for each in _of_settings(old, new)]
     nodes = sorted({node.get("uname") or "" for cib in (old, new) for node in cib.configuration.iterfind("nodes/node")})
-    how = Rendering(hidden=Masks().hides, nodes=nodes, checked=False)
+    how = Rendering(hidden=Masks().hides, nodes=nodes, checked=False, masks_urls=True)
     before, after = (_by_name(part) for part in _without_what_is_equal(old.configuration, new.configuration))
     for name in sorted({**before, **after}, key=lambda name: (after.get(name) or before[name]).kind.rank):
         lines += _changed(before.get(name), after.get(name), how)

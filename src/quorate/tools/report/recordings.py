@@ -31,7 +31,7 @@ BYTES_MAX = 4 * 1024 * 1024  # of all files in a report, packed
 EVENTS_MAX = 30_000  # of files with secrets: to take these out takes about a millisecond for each event
 _MORE = b"There are more of that time than fit into a report. Make one of a shorter time (--from, --to); they are on the node.\n"
 _FRAME_EVENTS = 5_000
-_PROGRAM = lazy_pattern(r'''("command":)("(?:[^"\\]|\\.)*")''')  # in JSON
+_PROGRAM = lazy_pattern(r'''("(?:command|url)":)("(?:[^"\\]|\\.)*")''')  # in JSON
 _IN_ATTRIBUTES = {'"': "&quot;", "\n": "&#10;", "\r": "&#13;", "\t": "&#9;"}  # beside what is escaped everywhere
 _TELLING_CHARACTERS = 8  # a value as long as this is looked for in what leaves the node
 
@@ -68,8 +68,8 @@ class Marks(Masks):
         return data if etree.tostring(root) == before else after
 
     def _element(self, element: etree._Element) -> None:
-        """Nodes compare the cluster's own settings: of these only the programs of arbiters are looked at, which may get a password. A patch
-        names an attribute beside its change."""
+        """Nodes compare the cluster's own settings: of these only the programs and URLs of arbiters are looked at, which may hold a
+        password. A patch names an attribute beside its change."""
         if element.get("name") == SET:
             self._settings(element)
             return

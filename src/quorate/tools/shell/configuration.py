@@ -31,7 +31,7 @@ from .language.parse import keyword_of, kind_for, parse
 from .language.render import is_xml, render
 from .language.render_sets import Rendering, style_for
 from .language.sets import Context
-from .obscured import reveal
+from .obscured import refuse_masked_urls, reveal
 from .putting import existing, insert, merge, other_name, replace
 from .structure import MERGED
 
@@ -151,12 +151,13 @@ class StagedCib:
         self._in_step = True
         try:
             yield
+            reveal(self.configuration, self.original)
+            refuse_masked_urls(self.configuration, self.original)
         except BaseException:
             self._restore(before)
             raise
         finally:
             self._in_step = False
-        reveal(self.configuration, self.original)
         self.cib.touch()
 
     def _restore(self, before: Element) -> None:
@@ -186,6 +187,7 @@ class StagedCib:
     def _changed(self, change: Change, element: Element) -> tuple[Object, list[str]]:
         found, notes = change(self.cib, element)
         reveal(found.element, self.original)
+        refuse_masked_urls(found.element, self.original)
         self.cib.note_configuration_change()
         return found, notes
 
@@ -235,12 +237,13 @@ class StagedCib:
             nodes=self.node_names(),
             style=style_for(self._session.options.display),
             checked=checked,
+            masks_urls=bool(hide),
         )
 
     def text(self, chosen: list[Object], *, hide: tuple[str, ...] = (), plain: bool = False) -> str:
         how = self.rendering(hide=hide)
         if plain:
-            how = Rendering(hidden=how.hidden, referenced=how.referenced, nodes=how.nodes)
+            how = Rendering(hidden=how.hidden, referenced=how.referenced, nodes=how.nodes, masks_urls=how.masks_urls)
         texts = [(each.element, render(each, how)) for each in chosen]
         whole = {element for element, text in texts if is_xml(text)}  # with the resources in it, which would be made twice
         return "\n".join(text for element, text in texts if whole.isdisjoint(element.iterancestors()))

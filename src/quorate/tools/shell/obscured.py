@@ -1,6 +1,7 @@
 """Secrets that `show` has obscured and that come back in a text, as with `show > FILE` and `load replace FILE`.
 
 The value that the configuration has for the parameter stays. Without one the obscured value is what was given: `checks` warns of it.
+A URL with a mask in it gets its secrets back only if the rest of it is unchanged. Otherwise it is refused.
 """
 
 from __future__ import annotations
@@ -8,7 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from quorate.model.cib import Cib
+from quorate.model.secrets import has_masked_url, mask_urls
 
+from ..failure import CommandFailed, Exit
 from .language.kinds import Element
 from .language.render import HIDDEN_VALUE
 
@@ -24,6 +27,41 @@ def reveal(configuration: Element, original: Cib) -> None:
         known = next((each.get("value") for each in _same(pair, original) if each.get("name") == pair.get("name")), None)
         if known is not None:
             pair.set("value", known)
+    for element in _with_masked_urls(configuration):
+        if element.tag == "recipient":
+            _reveal_recipients(element, original)
+            continue
+        values = (pair.get("value") or "" for pair in _same(element, original) if pair.get("name") == element.get("name"))
+        if known := next((value for value in values if mask_urls(value) == element.get("value")), None):
+            element.set("value", known)
+
+
+def refuse_masked_urls(configuration: Element, original: Cib) -> None:
+    """Raise CommandFailed if a URL would be stored with a mask in place of its secret. One that is stored so already blocks nothing."""
+    for element in _with_masked_urls(configuration):
+        value = element.get("value") or ""
+        if all(stored.get("value") != value for stored in _with_masked_urls(original.configuration)):
+            problem = f"{mask_urls(value)} has {HIDDEN_VALUE} in place of a secret that is not known for this URL"
+            raise CommandFailed(Exit.DATAERR, f"{problem}; give the whole URL")
+
+
+def _with_masked_urls(root: Element) -> list[Element]:
+    return [element for element in root.iter("nvpair", "recipient") if has_masked_url(element.get("value") or "")]
+
+
+def _reveal_recipients(recipient: Element, original: Cib) -> None:
+    """Restore the recipients of an alert that look like this one. Their ids follow their order, so several are matched by position, and
+    only if none was added or removed."""
+    alert, shown = recipient.getparent(), recipient.get("value") or ""
+    former = None if alert is None else original.configured(alert.get("id") or "")
+    if alert is None or former is None:
+        return
+    given = [element for element in alert.iterfind("recipient") if mask_urls(element.get("value") or "") == shown]
+    stored = [value for element in former.iterfind("recipient") if mask_urls(value := element.get("value") or "") == shown]
+    if len(given) == len(stored):
+        for element, value in zip(given, stored, strict=True):
+            if element.get("value") == shown:
+                element.set("value", value)
 
 
 def _same(pair: Element, original: Cib) -> Iterator[Element]:

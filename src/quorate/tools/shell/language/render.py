@@ -45,11 +45,17 @@ def is_xml(rendered: str) -> bool:
     return any(line.startswith("xml ") for line in rendered.split("\n"))
 
 
+def obscure(root: Element, how: Rendering) -> None:
+    """Replace the secrets below an element by masks."""
+    for element in root.iter("nvpair", "recipient"):
+        if (value := element.get("value")) is not None:
+            is_hidden = element.tag == "nvpair" and how.hidden(element.get("name") or "")
+            element.set("value", HIDDEN_VALUE if is_hidden else how.shown(value))
+
+
 def _xml_line(element: Element, how: Rendering) -> str:
     copied = etree.fromstring(etree.tostring(element, with_tail=False))
-    for pair in copied.iter("nvpair"):
-        if pair.get("value") is not None and how.hidden(pair.get("name") or ""):
-            pair.set("value", HIDDEN_VALUE)
+    obscure(copied, how)
     if copied.tag == "meta_attributes":  # which defaults they are is told by what is around them
         holder = etree.Element(str(getattr(element.getparent(), "tag", "rsc_defaults")))
         holder.append(copied)
@@ -249,7 +255,7 @@ def _alert(element: Element, how: Rendering) -> tuple[str, list[str]]:
             body.append(" ".join(["select", *(_selected(each) for each in child.iterchildren(etree.Element))]))
         elif child.tag == "recipient":
             sets = [render_sets.attribute_set(each, how, params="attributes") for each in child.iterchildren(etree.Element)]
-            words = [_path(child.get("value") or ""), *_described(child), *sets]
+            words = [_path(how.shown(child.get("value") or "")), *_described(child), *sets]
             body.append(f"to {' '.join(words)}")
         else:
             body.append(render_sets.attribute_set(child, how, params="attributes"))

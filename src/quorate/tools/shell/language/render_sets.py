@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection, Sequence
 
 import msgspec
 
+from quorate.model.secrets import mask_urls
 from quorate.model.values import is_true
 
 from .kinds import Element, is_made
@@ -45,6 +46,11 @@ class Rendering(msgspec.Struct, frozen=True, kw_only=True):
     nodes: Sequence[str] = ()
     style: Style = msgspec.field(default=PLAIN)
     checked: bool = True  # parse again and compare; off where the text is only looked at
+    masks_urls: bool = False  # whether the secrets inside URLs are obscured
+
+    def shown(self, value: str) -> str:
+        """Return a value as it is shown when its name does not hide it."""
+        return mask_urls(value) if self.masks_urls else value
 
 
 def attribute_set(element: Element, how: Rendering, *, params: str = "params") -> str:
@@ -75,7 +81,7 @@ def nvpair(element: Element, how: Rendering) -> str:
 
 
 def pair_text(name: str, value: str, how: Rendering) -> str:
-    shown = _HIDDEN if how.hidden(name) else quoted(value)
+    shown = _HIDDEN if how.hidden(name) else quoted(how.shown(value))
     return f"{how.style.dress('name', word(name))}={how.style.dress('value', shown)}"
 
 

@@ -97,7 +97,7 @@ def _diff(session: Session, words: list[str]) -> int:
 
 def staged_difference(session: Session) -> str:
     staged = session.staged
-    how = Rendering(hidden=staged.rendering(hide=HIDDEN_DEFAULT).hidden, nodes=staged.node_names(), checked=False)
+    how = Rendering(hidden=staged.rendering(hide=HIDDEN_DEFAULT).hidden, nodes=staged.node_names(), checked=False, masks_urls=True)
     before = [line for each in listed(objects(staged.original.configuration)) for line in render(each, how).splitlines()]
     after = [line for each in staged.objects() for line in render(each, how).splitlines()]
     lines = difflib.unified_diff(before, after, "in the cluster", "staged", lineterm="", n=1)

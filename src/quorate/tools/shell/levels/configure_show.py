@@ -12,10 +12,10 @@ import msgspec
 from lxml import etree
 
 from .. import completions
-from ..configuration import HIDDEN_DEFAULT, StagedCib, is_hidden
+from ..configuration import HIDDEN_DEFAULT, StagedCib
 from ..language.kinds import CONTAINERS, RESOURCE_TAGS, Object, members
 from ..language.lexer import LanguageError, split
-from ..language.render import HIDDEN_VALUE, agent_name
+from ..language.render import agent_name, obscure
 from ..session import Session
 from ..structure import delete, refers_to, require, suggestion
 from . import Command, configure_load
@@ -179,10 +179,7 @@ def _xml_text(session: Session, selection: Selection) -> str:
         root.append(copy.deepcopy(source))
     else:
         root.append(_extract(source, selection.objects))
-    for pair in root.iter("nvpair"):
-        name = pair.get("name") or ""
-        if pair.get("value") is not None and is_hidden(name, selection.hide):
-            pair.set("value", HIDDEN_VALUE)
+    obscure(root, session.staged.rendering(hide=selection.hide))
     return '<?xml version="1.0" ?>\n' + etree.tostring(root, pretty_print=True, encoding="unicode")
 
 

@@ -1,0 +1,67 @@
+"""Secrets inside URLs are masked, and the rest of a URL stays readable."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from quorate.host.log import Log
+from quorate.model.settings import Settings
+from quorate.model.settings.agreed import Agreed
+from quorate.tools.apply.settings import following
+from quorate.tools.failure import CommandFailed
+from quorate.tools.masks import Masks, typed
+
+
+@pytest.mark.parametrize(
+    ("form", "secret"),
+    [
+        ("https://anna:{}@example.org/hook", "tiger"),
+        ("https://anna:{}@example.org/hook", "ti@g:er"),
+        ("https://anna:{}@example.org/hook", "ti/g#er"),
+        ("https://anna:{}@[::1]:8443/", "12345"),
+        ("redis://:{}@example.org", "tiger"),
+        ("smtps://anna@example.org:{}@example.org:465", "tiger"),
+        ("https://token:{}@example.org/", "tiger"),
+        ("http://a:2379,http://anna:{}@b:2379", "tiger"),
+        ("https://example.org/?room=1&token={}&lang=en", "tiger"),
+        ("https://example.org/?sig={}", "tiger"),
+    ],
+)
+def test_a_secret_in_a_url_is_masked(form: str, secret: str) -> None:
+    url, shown = form.format(secret), form.format("******")
+    assert Masks().text(f'to "{url}" now') == f'to "{shown}" now'
+    assert Masks().text(shown) == shown
+    assert shown.replace("&", "&amp;").encode() in Masks().xml(f'<recipient value="{url.replace("&", "&amp;")}"/>'.encode())
+    assert secret not in typed("crm", ["configure", "alert", "a", "/bin/true", "to", url])
+
+
+@pytest.mark.parametrize("text", ["https://example.org:8443/a?to=anna@example.org", "ssh://anna@[::1]:22/", "lrm://", "anna@example.org"])
+def test_a_url_without_a_secret_stays(text: str) -> None:
+    assert Masks().text(text) == text
+
+
+def test_the_log_has_no_password_of_a_url(tmp_path: Path) -> None:
+    log = Log("n1", "manager", str(tmp_path / "log"))
+    log.write("error", "cannot-start", {"error": "https://anna:tiger@example.org/ does not answer"})
+    log.use(2)
+    assert "https://anna:******@example.org/ does not answer" in (tmp_path / "log").read_text()
+
+
+def settings_with(url: str) -> Settings:
+    text = f"""
+        cluster = "c"
+        node = "n1"
+        nodes = [{{name = "n1", id = 1}}, {{name = "n2", id = 2}}]
+        links = [{{name = "a", kind = "udp", addresses = {{n1 = "192.0.2.1", n2 = "192.0.2.2"}}}}]
+        arbiters = [{{name = "office", kind = "lock", options = {{url = "{url}", token_file = "/etc/token"}}}}]
+    """
+    return Settings.parse(text, "quorate.toml")
+
+
+def test_the_masked_url_of_an_arbiter_keeps_its_secret_or_is_refused() -> None:
+    present = Agreed.of(settings_with("https://anna:tiger@example.org"))
+    assert following(present, settings_with("https://anna:******@example.org"), ()) is None
+    with pytest.raises(CommandFailed, match="give the whole URL"):
+        following(present, settings_with("https://anna:******@example.net"), ())
