@@ -7,8 +7,9 @@ from pathlib import Path
 import pytest
 
 from quorate.host.log import Log
-from quorate.model.settings import Settings
+from quorate.model.settings import Settings, effect
 from quorate.model.settings.agreed import Agreed
+from quorate.model.words import in_words
 from quorate.tools.apply.settings import following
 from quorate.tools.failure import CommandFailed
 from quorate.tools.masks import Masks, typed
@@ -65,3 +66,9 @@ def test_the_masked_url_of_an_arbiter_keeps_its_secret_or_is_refused() -> None:
     assert following(present, settings_with("https://anna:******@example.org"), ()) is None
     with pytest.raises(CommandFailed, match="give the whole URL"):
         following(present, settings_with("https://anna:******@example.net"), ())
+
+
+def test_the_plan_of_an_arbiter_has_no_password() -> None:
+    before, after = (Agreed.of(settings_with(f"https://anna:tiger@{host}")) for host in ("example.org", "example.net"))
+    plan = " ".join(map(in_words, effect._arbiters(before, after)))
+    assert "https://anna:******@example.net" in plan and "tiger" not in plan

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Mapping
 
 import msgspec
 
+from quorate.model.secrets import mask_urls
 from quorate.model.sentences import Said, Sentence, say
 
 from . import Link, SerialLink
@@ -123,7 +124,7 @@ def _arbiters(former: Agreed, agreed: Agreed) -> Iterator[Sentence]:
         elif before[name] != arbiter:
             old, new = ({**msgspec.structs.asdict(each), **each.options} for each in (before[name], arbiter))
             keys = [key for key in {**old, **new} if key != "options" and old.get(key) != new.get(key)]
-            values = tuple(f"{key} {_plain(old.get(key))} -> {_plain(new.get(key))}" for key in keys)
+            values = tuple(mask_urls(f"{key} {_plain(old.get(key))} -> {_plain(new.get(key))}") for key in keys)
             yield say("changes.arbiter-values", arbiter=name, values=values)
     yield from (say("changes.arbiter-removed", arbiter=name) for name in before if name not in after)
 

@@ -10,6 +10,7 @@ import click
 from quorate.core.doctor import CODES, examine, meaning
 from quorate.locations import config_path
 from quorate.model.cib import Cib, CibError
+from quorate.model.secrets import mask_urls
 from quorate.model.settings import SettingsError
 from quorate.model.words import in_words
 
@@ -55,7 +56,7 @@ def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, cod
         return text.UNSEEN
     diagnosis = examine(gathered.facts)
     if as_json:
-        click.echo(text.as_json(diagnosis, gathered))
+        click.echo(mask_urls(text.as_json(diagnosis, gathered)))
     elif brief:
         codes_found = " ".join(dict.fromkeys(finding.code for finding in diagnosis.findings))
         click.echo(text.verdict(diagnosis, gathered) + (f" ({codes_found})" if codes_found else ""))
@@ -63,6 +64,7 @@ def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, cod
         call = from_process("quorate", [])
         width = min(140, shutil.get_terminal_size((text.WIDTH, 24)).columns) if call.out_is_tty else text.WIDTH
         told = text.text(diagnosis, gathered, width)
+        told = mask_urls(told)
         click.echo(paint(told, text.COLOURS) if call.wants_colours else told)
     return text.exit_code(diagnosis, gathered)
 
