@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import json
 import os
+from pathlib import Path
 
 import msgspec
 import pytest
 
 from quorate import kernel
+from quorate.host.services import survey
 from quorate.model.decoding import ATTRIBUTE_CHARACTERS_MAX, DEPTH_MAX, decode_attribute, decode_bounded, decode_json
+from quorate.model.state import link_faults
 
 
 def nested(depth: int) -> str:
@@ -40,3 +43,15 @@ def test_an_attribute_is_bounded_and_has_only_characters() -> None:
 
 def test_bytes_of_a_name_that_are_no_text_are_written_out() -> None:
     assert kernel.decode_name(b"caf\xe9") == kernel.decode_name(os.fsdecode(b"caf\xe9")) == "caf\\xe9"
+
+
+def test_a_pid_file_whose_name_is_no_text_is_passed_over(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in (b"caf\xe9.pid", b"web.pid"):
+        (tmp_path / os.fsdecode(name)).write_text(f"{os.getpid()}\n")
+    monkeypatch.setattr(survey, "PID_DIRECTORY", str(tmp_path))
+    assert list(survey.find_pid_files(lambda path: False)) == [str(tmp_path / "web.pid")]
+
+
+def test_link_faults_that_are_not_sound_count_as_none() -> None:
+    assert link_faults.decode('[["small-mtu","a","n2",0,"",' + "[" * 3000) == ()
+    assert link_faults.decode(f'[["small-mtu","a","n2",{10**30}]]') == ()

@@ -31,7 +31,7 @@ from quorate.core.scheduler.constraints import locations
 from quorate.core.scheduler.placement import doubts
 from quorate.core.scheduler.working_set import WorkingSet
 from quorate.core.update import sight, steps, updater
-from quorate.model.cib import status
+from quorate.model.cib import private, status
 from quorate.model.cib.detour import detour
 from quorate.model.cib.remotes import remote_names
 from quorate.model.entries import ActionResult, HistoryCleared
@@ -412,6 +412,11 @@ def guests_do_not_count() -> list[Any]:
 @bug("when quorate remote was started again, nobody looks what runs there", "remote-restart-and-death", "remote")
 def remote_not_looked_into() -> list[Any]:
     return [mock.patch.object(Hosts, "_begun_anew", lambda self, found, here, now: found.open.clear())]
+
+
+@bug("a remote node decides which attributes are private on members", "remote-private", "remote")
+def remote_decides_privacy() -> list[Any]:
+    return [mock.patch.object(private, "_is_remote", lambda cib, state, node: False)]
 
 
 @bug("nobody calls a remote node that was rebooted", "remote-reboot", "remote")

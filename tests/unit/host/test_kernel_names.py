@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import builtins
 import io
-import os
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from quorate.host import clock
-from quorate.host.services import groups, survey
+from quorate.host.services import groups
 from quorate.model.mounts import on_disks
 
 NAMES = [b"caf\xe9", b"a\rb", b"a\x0cb", "a\u2028b".encode()]
@@ -38,10 +37,3 @@ def test_a_mount_point_does_not_keep_a_manager_from_starting(name: bytes, tmp_pa
 
 def test_a_line_end_in_a_mount_point_does_not_hide_a_disk() -> None:
     assert [mount.place for mount in on_disks(mountinfo(b"a\rb").decode())] == ["/tmp/a\rb"]
-
-
-def test_a_pid_file_whose_name_is_no_text_is_passed_over(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    for name in (b"caf\xe9.pid", b"web.pid"):
-        (tmp_path / os.fsdecode(name)).write_text(f"{os.getpid()}\n")
-    monkeypatch.setattr(survey, "PID_DIRECTORY", str(tmp_path))
-    assert list(survey.find_pid_files(lambda path: False)) == [str(tmp_path / "web.pid")]

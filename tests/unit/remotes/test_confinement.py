@@ -16,7 +16,6 @@ from quorate.model.cib.private import known_attribute
 from quorate.model.cib.update_marks import holder
 from quorate.model.messages import protocol, remote
 from quorate.model.sentences import Said, say
-from quorate.model.state import left_running, link_faults
 from quorate.model.update import WORD, Updates, read_word
 from tests.unit.manager.rig import ManagerRig
 from tests.unit.manager.test_requests import change
@@ -127,11 +126,11 @@ def test_it_reports_no_result_of_a_connection(node: ManagerRig) -> None:
 
 
 def test_nested_json_in_its_attributes_counts_as_no_value(node: ManagerRig) -> None:
-    for name in (WORD, left_running.ATTRIBUTE):
+    for name in (WORD, "#left-running"):
         assert ask(node, protocol.AttributeSet(serial=1, request=name, node="far", name=name, value=NESTED)).rc == 0
     node.give(ev.WallClock(wall=2_000_000_000))
     assert isinstance(node.ask(protocol.StatusQuery(serial=1)), protocol.StatusReply)
-    assert read_word(NESTED) is None and link_faults.decode('[["a","b","c",0,"",' + "[" * 3000) == ()
+    assert read_word(NESTED) is None
 
 
 def test_its_update_result_fits_into_the_configuration() -> None:

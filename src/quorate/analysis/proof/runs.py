@@ -13,6 +13,7 @@ from quorate.core.scheduler.outcome import primitives
 from quorate.model.arbiters import Nature
 from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
+from quorate.model.decoding import decode_msgpack
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.values import INFINITY
 from quorate.model.words.reports import sentence
@@ -121,7 +122,10 @@ class CaseRun(msgspec.Struct, kw_only=True):
 
 
 encoded = msgspec.msgpack.Encoder().encode
-decoded = msgspec.msgpack.Decoder(CaseRun).decode
+
+
+def decoded(data: bytes) -> CaseRun:
+    return decode_msgpack(data, CaseRun)
 
 
 def play(cluster: ProvedCluster, fault: Case, seed: int, traced: bool = False, known: Known | None = None) -> CaseRun:

@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+from quorate.core import events as ev
+from quorate.model.cib import status
 from quorate.model.cib.holdings import host_of
+from quorate.model.cib.private import known_attribute
 from quorate.model.ids import SECOND
+from quorate.model.messages import protocol
 from quorate.simulation.faults.nodes import KillRemoteDaemon, ServiceDies
 from quorate.simulation.faults.surroundings import RemoteCut
 from quorate.simulation.remotes import SimulatedRemote
@@ -161,6 +165,27 @@ def remote_decides(day: Day) -> str:
     for resource in ("site", rival) if rival else ("site",):
         day.crm(f"resource meta {resource} delete priority")
     return f"{host} and {other} lose each other, and {far.name} decides"
+
+
+@remote
+@act
+def remote_private(day: Day) -> str:
+    """Root of a remote node sets a private attribute. When a member sets one of that name, the scheduler must still see it."""
+    far, member = _one(day), day.pick(joined=True)
+    if far is None or far.daemon is None or member is None or not day.is_well():
+        return ""
+    serial, request = day.cluster.new_request("private")
+    name = f"pingd-{serial}"
+    private = protocol.AttributeSet(serial=serial, request=request, node=far.name, name=name, value="1", private=True)
+    day.cluster.nodes[far.daemon.host].learns(ev.Asked(client=serial, uid=0, user="root", request=private, remote=far.name))
+    day.wait(500, 2_000)
+    serial, request = day.cluster.new_request("public")
+    day.cluster.ask(member, protocol.AttributeSet(serial=serial, request=request, name=name, value="1000"))
+    day.wait(500, 2_000)
+    manager = day.cluster.nodes[member].manager
+    if manager is not None and known_attribute(manager.state.cib, member, name) != status.get_attribute(manager.state.cib, member, name):
+        day.must(f"{far.name} has set {name} as private", f"the scheduler does not see {name} of {member}", "remote-hides-attribute")
+    return f"{far.name} sets {name} as private, and {member} sets it, too"
 
 
 def _must_be_connected(day: Day, far: SimulatedRemote, what: str) -> None:
