@@ -67,7 +67,8 @@ help:
 	@echo "make planted     puts each known bug into the code in turn: within 60 seeds the simulator must find it"
 	@echo "make pairs       two simulated nodes: every single fault and ordered pair of faults over every defence"
 	@echo "make model       Spin searches the models of self-fencing, with the large cases that CI leaves out"
-	@echo "make fuzz        the property tests with many more examples"
+	@echo "make fuzz        hostile input for every decoder, the manager and the store: one round, or MINUTES=60 (SEED=1 JOBS=2 ONLY=store REPLAY=FILE)"
+	@echo "make properties  the property tests with many more examples"
 	@echo "make matrix      states of a cluster, and what each place says of them first: to be read and judged"
 	@echo "make pictures    the manual's pictures of the console, taken with Chromium"
 	@echo "make docs        the reference pages, man pages and completions that are generated from the tables"
@@ -281,7 +282,13 @@ model: .venv/.ready
 	@sh tests/machines/packages.sh --optional
 	@$(BIN)/pytest -s -rs -m "soak or not soak" tests/model
 
+# With a fixed order of sets, a seed always gives the same cases.
 fuzz: .venv/.ready
+	@PYTHONHASHSEED=0 $(PYTHON) -m tests.fuzz $(if $(MINUTES),--minutes $(MINUTES)) $(if $(SEED),--seed $(SEED)) $(if $(JOBS),--jobs $(JOBS)) \
+		$(if $(ONLY),--only $(ONLY)) $(if $(REPLAY),--replay $(REPLAY))
+
+.PHONY: properties
+properties: .venv/.ready
 	@$(BIN)/pytest -n $(PARALLEL) --hypothesis-profile fuzz tests/property
 
 matrix: .venv/.ready

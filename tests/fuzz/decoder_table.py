@@ -1,0 +1,159 @@
+"""What the fuzzer cannot learn about a decoder from the source. The keys are "module:function"."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from quorate.core.arbitration.disk_format import Header
+from quorate.model.entries import Position
+from quorate.tools.shell.language import lexer
+from quorate.tools.shell.language.sets import Context
+
+from .values import as_bytes, as_text
+
+KEY = b"k" * 32
+HEADER = Header(disk=b"d" * 16, key=KEY, block_bytes=512, cluster="c", created=1, base_term=1, nodes=(1, 2))
+CONTEXT = Context(find=lambda id: None, agent=lambda spec: ("ocf", "heartbeat", spec))
+# Parameters beside the input, by name.
+ARGUMENTS: dict[str, Any] = {
+    "source": "fuzz", "agent": "fence_x", "node": "n1", "now": 1_700_000_000, "wall": 1_700_000_000, "cluster": "c", "keys": (KEY,),
+    "key": "k", "place": "n1", "generation": 1, "version": 4, "hop_limit": 255, "address": "127.0.0.1", "size": 1 << 20,
+    "position": Position(1, 1), "known": HEADER, "header": HEADER, "slot": 0,
+}  # fmt: skip
+
+
+def _words(case: Any) -> list[str]:
+    return as_text(case).split(" ")
+
+
+def _options(module: Any, case: Any) -> None:
+    for kind in module.ValueKind:
+        try:
+            module.Option(name="a", kind=kind, default=None, short="", values=("b",)).parse(as_text(case))
+        except module.OptionError:
+            continue
+
+
+# Decoders that take more than bytes or a text, and parsers with other names. Each call gets the module and the case.
+CALLS: dict[str, Callable[[Any, Any], object]] = {
+    "frames:FrameReader.feed": lambda module, case: module.FrameReader(4096).feed(as_bytes(case)),
+    "host.engine.adapters.serial:CobsDecoder.feed": lambda module, case: module.CobsDecoder(4096).feed(as_bytes(case) + b"\0"),
+    "model.mounts:on_disks": lambda module, case: module.on_disks(as_text(case)),
+    "model.options.option:Option.parse": _options,
+    "model.posix.syntax:Parser": lambda module, case: module.Parser(as_text(case)).tree(),
+    "model.signed:read": lambda module, case: module.read(as_text(case), dict, "k", "fuzz"),
+    "tools.confinement.problems:parse_denials": lambda module, case: module.parse_denials(as_text(case).splitlines()),
+    "tools.shell.language.lexer:split": lambda module, case: module.split(as_text(case)),
+    "tools.shell.language.lexer:lines_of": lambda module, case: module.lines_of(as_text(case)),
+    "tools.shell.language.parse:parse": lambda module, case: module.parse(lexer.split(as_text(case)) or ["a"], CONTEXT),
+    "tools.shell.main:parse_line": lambda module, case: module.parse_line(_words(case)),
+}
+
+# Exceptions by which a decoder refuses its input, where its docstring does not name them.
+REFUSALS: dict[str, str] = {
+    "host.probes.interface:_parse_route": "ProbeError",
+    "model.agents:parse_metadata": "AgentError",
+    "model.cib.document:Cib.parse": "CibError",
+    "model.cib.document:parse_fragment": "CibError",
+    "model.fencing.devices:parse_agent": "AgentError",
+    "model.files.authkey:parse": "AuthKeyError",
+    "model.messages.courier:decode_errand": "DecodeError",
+    "model.messages.courier:decode_examined": "DecodeError",
+    "model.messages.courier:decode_outcome": "DecodeError",
+    "model.posix.syntax:Parser": "PatternError",
+    "model.settings:Settings.parse_bytes": "SettingsError",
+    "model.time:_parse_day": "ValueError",
+    "model.time:_parse_time": "ValueError",
+    "model.time:parse_zoned": "ValueError",
+    "tools.setup.init:_parse_node": "ValueError",
+    "tools.setup.init:_parse_serial": "ValueError",
+    "tools.shell.language.lexer:lines_of": "LanguageError",
+    "tools.shell.language.lexer:split": "LanguageError",
+    "tools.shell.language.parse:parse": "LanguageError",
+    "tools.shell.language.parse:parse_xml": "LanguageError",
+    "tools.shell.main:parse_line": "UsageError",
+    "tools.simulate.injection:parse_failure": "CommandFailed",
+}
+
+_SCHEDULER = "It reads a parsed CIB. The target `manager` runs the scheduler."
+_ARGUMENTS = "It reads the command line of whoever runs it."
+# What looks like a decoder and has no target of its own, with the reason.
+EXEMPT: dict[str, str] = {
+    "console.pages.acts:read_act": "It gets the fields of a form that Starlette has parsed, from a user who has logged in.",
+    "core.scheduler.facts.history_entries:parse_operation": _SCHEDULER,
+    "core.scheduler.facts.options:decode": _SCHEDULER,
+    "core.scheduler.facts.resource_options:decode": _SCHEDULER,
+    "core.scheduler.facts.resource_options:_decode_requires": _SCHEDULER,
+    "host.agents.runner:AgentRunner._read_metadata": "It runs an agent. `parse_metadata` and `read_facts` get the output.",
+    "host.alerts.alert_links:Links.read": "It hands the token to `model.alerts.answers:read`.",
+    "host.engine.adapters.corosync:MapHandle.read": "It calls Corosync's library.",
+    "host.services.records:Records.read": "It opens a file that only root can write.",
+    "host.sockets.connections:_read": "It unpacks a struct of fixed layout that the kernel has filled, without any name in it.",
+    "model.decoding:Decoder.decode": "It is a protocol, without code.",
+    "model.files.authkey:_parse_line": "`parse` of its module calls it.",
+    "model.files.remote_key:_parse_line": "`parse` of its module calls it.",
+    "model.files.toml:read": "The parsers of the detector, the witness and the lock service call it.",
+    "tools.backends.offline:OfflineBackend._parse": "It hands the bytes to `Cib.parse`.",
+    "tools.doctor.machine:parse_cards": "It gets the parsed output of `ip -json`, in a command of the administrator.",
+    "tools.options:OptionTable.parse": _ARGUMENTS,
+    "tools.store.claim:_ClaimCommand.parse_args": _ARGUMENTS,
+}
+
+OF_ATTRIBUTES = (
+    "model.update:read_word", "model.state.usage:read", "model.state.link_faults:decode", "model.store.won:read", "core.manager.signs:read",
+)  # fmt: skip
+
+SETTINGS = """cluster = "c"
+node = "n1"
+[quorum]
+two_node = true
+[[nodes]]
+name = "n1"
+id = 1
+[[nodes]]
+name = "n2"
+id = 2
+[[links]]
+name = "net0"
+kind = "udp"
+addresses = { n1 = "127.0.0.1", n2 = "127.0.0.2" }
+"""
+_CIB = '<cib epoch="1" admin_epoch="0"><configuration><nodes><node id="1" uname="n1"/></nodes></configuration><status/></cib>'
+_METADATA = (
+    '<resource-agent name="a"><version>1.1</version><parameters><parameter name="port" unique="1" required="1"><content type="string"'
+    ' default="1"/></parameter></parameters><actions><action name="monitor" timeout="20s" interval="10s"/></actions></resource-agent>'
+)
+_MOMENTS = ("2024-02-29 12:30:59 +01:00", "2024-W09-4T12:30:59Z", "2024-060")
+_SHELL = (
+    "primitive p ocf:heartbeat:Dummy params a=1 meta target-role=Started op monitor interval=10s",
+    "location l p rule 100: #uname eq n1 and date lt 2030-01-01",
+    "colocation c inf: ( a b ) c:Promoted",
+)
+# Good inputs, in which the fuzzer replaces a few words.
+SAMPLES: dict[str, tuple[str, ...]] = {
+    "core.executor.results:read_facts": (_METADATA,),
+    "core.scheduler.facts.history_entries:parse_transition_key": ("1:2:0:8d0e5c5a-0000-4000-8000-000000000000",),
+    "model.agents:parse_metadata": (_METADATA,),
+    "model.cib.document:Cib.parse": (_CIB,),
+    "model.cib.document:parse_fragment": (_CIB,),
+    "model.fencing.devices:parse_agent": (_METADATA,),
+    "model.files.keepalived:parse": ("vrrp_instance a {\n virtual_router_id 1\n virtual_ipaddress {\n 10.0.0.1/24\n }\n}\n",),
+    "model.mounts:on_disks": ("36 35 8:1 / /mnt\\040a rw,noatime master:1 - ext4 /dev/sda1 rw,errors=remount-ro\n",),
+    "model.posix.syntax:Parser": ("^(a|b[[:digit:]x-z]){1,3}c*$",),
+    "model.rules.date_spec:parse_range": ("1-5",),
+    "model.settings.corosync:parse": ("totem {\n version: 2\n}\nnodelist {\n node {\n nodeid: 1\n }\n}\n",),
+    "model.settings:Settings.parse": (SETTINGS,),
+    "model.settings:Settings.parse_bytes": (SETTINGS,),
+    "model.time:parse_duration": ("P1Y2M3DT4H5M6S", "P2W"),
+    "model.time:parse_interval_ms": ("10s", "1.5 min", "PT10S"),
+    "model.time:parse_moment": _MOMENTS,
+    "model.time:parse_zoned": _MOMENTS,
+    "store.etcd.messages:parse": ('{"key":"L2E=","compare":[{"key":"L2E=","target":"MOD","mod_revision":"1"}],"success":[]}',),
+    "tools.apply.document:read": (SETTINGS,),
+    "tools.shell.language.lexer:split": _SHELL,
+    "tools.shell.language.parse:parse": _SHELL,
+    "tools.shell.language.parse:parse_xml": ('<primitive id="p" class="ocf" type="Dummy"/>',),
+    "tools.simulate.injection:parse_failure": ("web_monitor_10000@n1=7",),
+    "tools.when:parse_time": (*_MOMENTS, "10 minutes ago", "12:30"),
+}

@@ -1,0 +1,164 @@
+"""Fuzzes every decoder and parser. They are found in the source, so a new one is fuzzed without a change here.
+
+A decoder may raise what its docstring names after "Raises", or what `REFUSALS` lists for it. Its input is made from its result type, from
+the string constants of its module, and from `SAMPLES`. One that takes more than bytes or a text needs an entry in `CALLS` or `EXEMPT`.
+"""
+
+from __future__ import annotations
+
+import ast
+import functools
+import importlib
+import inspect
+import re
+import typing
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import msgspec
+from hypothesis import strategies as st
+
+import quorate
+
+from .decoder_table import ARGUMENTS, CALLS, EXEMPT, OF_ATTRIBUTES, REFUSALS, SAMPLES
+from .target import Target, timed
+from .values import Joined, Json, Packed, Source, as_bytes, as_text, cases, type_info
+
+SOURCE = Path(quorate.__file__).parent
+_TEST_TOOLS = ("simulation", "lab")
+_PATHS = ("path", "name", "file", "state_dir", "config")  # a function with such a parameter opens a file
+_BYTES = st.binary(max_size=200)
+_WIRE_DECODERS = (msgspec.msgpack.Decoder, msgspec.json.Decoder)
+
+
+def _is_decoder(function: ast.FunctionDef) -> bool:
+    if re.match(r"_?(decode|parse)(_|$)", function.name):
+        return True
+    first = next((each for each in function.args.args if each.arg not in ("self", "cls")), None)
+    if first is None or first.annotation is None or first.arg in _PATHS:
+        return False
+    return bool(re.match(r"(bytes|str)\b", ast.unparse(first.annotation)) and re.match(r"_?(read|feed|unpack)(_|$)", function.name))
+
+
+@functools.cache
+def in_source() -> tuple[str, ...]:
+    """Return all decoders of the source as "module:function"."""
+    found = []
+    for path in sorted(SOURCE.rglob("*.py")):
+        module = ".".join(path.relative_to(SOURCE).with_suffix("").parts).removesuffix(".__init__")
+        text = path.read_text()
+        if module.partition(".")[0] in _TEST_TOOLS or not re.search(r"def _?(decode|parse|read|feed|unpack)", text):
+            continue
+        for node in ast.parse(text).body:
+            prefix, members = (f"{node.name}.", node.body) if isinstance(node, ast.ClassDef) else ("", [node])
+            found += [f"{module}:{prefix}{each.name}" for each in members if isinstance(each, ast.FunctionDef) and _is_decoder(each)]
+    return tuple(found)
+
+
+@dataclass(frozen=True)
+class Decoder:
+    """`call` takes the input as a recipe. `kinds`: types of what it decodes. `words`: the string constants of its module."""
+
+    name: str
+    call: Callable[[Any], object]
+    refusals: frozenset[str]
+    kinds: tuple[Any, ...]
+    words: tuple[str, ...]
+
+    def run(self, case: Any) -> int:
+        with timed(self.name):
+            try:
+                result = self.call(case)
+                result = list(result) if isinstance(result, Iterator) else result
+            except Exception as error:
+                if not self.refusals & {kind.__name__ for kind in type(error).__mro__}:
+                    raise
+                str(error)
+                return 0
+        return int(result is not None)
+
+
+def _call_of(function: Any) -> Callable[[Any], object]:
+    """Return how to call a function whose first parameter of bytes or text is the input. Raises LookupError if there is no way."""
+    required = [each for each in inspect.signature(function).parameters.values() if each.default is each.empty]
+    unknown = [each for each in required if each.name not in ARGUMENTS]
+    if len(unknown) != 1 or not re.match(r"(bytes|str)\b", str(unknown[0].annotation)):
+        raise LookupError(f"it takes {', '.join(each.name for each in required)}")
+    convert = as_bytes if str(unknown[0].annotation).startswith("bytes") else as_text
+    return lambda case: function(*(ARGUMENTS[each.name] if each.name in ARGUMENTS else convert(case) for each in required))
+
+
+def _kinds_of(module: Any, function: Any) -> Iterator[Any]:
+    kinds = [each.type for each in vars(module).values() if isinstance(each, _WIRE_DECODERS)]
+    try:
+        kinds += [typing.get_type_hints(function)["return"]] * max(1, len(kinds))
+    except (NameError, KeyError):  # its annotations name what is imported only for the type checker
+        pass
+    kinds += [each for each in vars(module).values() if isinstance(each, type(msgspec.Struct)) and each.__module__ == module.__name__][:2]
+    for kind in kinds:
+        try:
+            type_info(kind)
+        except (TypeError, NameError):  # msgspec does not decode this type
+            continue
+        yield kind
+
+
+@functools.cache
+def _words_of(module: Any) -> tuple[str, ...]:
+    constants = (node.value for node in ast.walk(ast.parse(inspect.getsource(module))) if isinstance(node, ast.Constant))
+    texts = (as_text(each) for each in constants if isinstance(each, str | bytes) and len(each) < 30)
+    return ("1", "0", "n1", "10", "a", *sorted(set(texts)))
+
+
+@functools.cache
+def load_decoder(name: str) -> Decoder:
+    """Return the decoder of a name. Raises LookupError if it cannot be called."""
+    module_name, _, path = name.partition(":")
+    module = importlib.import_module(f"quorate.{module_name}")
+    function = functools.reduce(getattr, path.split("."), module)
+    call = functools.partial(CALLS[name], module) if name in CALLS else _call_of(function)
+    documented = re.findall(r"\b[A-Z]\w+", (function.__doc__ or "").partition("Raises")[2])
+    refusals = {*documented, *REFUSALS.get(name, "").split()}
+    return Decoder(name, call, frozenset(refusals), tuple(_kinds_of(module, function)), _words_of(module))
+
+
+def of_attributes() -> tuple[Decoder, ...]:
+    """Return the decoders that read the values of node attributes."""
+    return tuple(map(load_decoder, OF_ATTRIBUTES))
+
+
+def name_from_kernel(name: bytes) -> str:
+    """Return a name of the kernel as the driver hands it to the manager."""
+    return name.decode(errors="replace")
+
+
+def _mutated(source: Source, sample: str) -> Joined:
+    parts: list[Any] = re.findall(r"\w+|\W", sample)
+    for _ in range(source.pick((1, 1, 2, 4))):
+        parts[source.pick(range(len(parts)))] = "" if source.one_in(6) else source.text()
+    return Joined(tuple(parts))
+
+
+def draw_input(source: Source, decoder: Decoder) -> Any:
+    """Draw an input for a decoder."""
+    samples = SAMPLES.get(decoder.name, ())
+    match source.pick(("sample",) * 6 * bool(samples) + ("typed",) * 4 * bool(decoder.kinds) + ("words", "hostile", "bytes")):
+        case "sample":
+            return _mutated(source, source.pick(samples))
+        case "typed":
+            return source.pick((Packed, Json))(source.message(source.pick(decoder.kinds)))
+        case "words":
+            words = [source.hostile_text() if source.one_in(5) else source.pick(decoder.words) for _ in range(source.pick(range(1, 9)))]
+            return Joined(tuple(part for word in words for part in (word, source.pick(("", "", " ", " ", "\n", "=", ":", ",", "-")))))
+        case "hostile":
+            return source.hostile_text()
+    return source.draw(_BYTES)
+
+
+def targets() -> list[Target]:
+    decoders = [load_decoder(name) for name in dict.fromkeys((*in_source(), *CALLS)) if name not in EXEMPT]
+    return [
+        Target(each.name, cases(functools.partial(draw_input, decoder=each), {"": each.words}), each.run, examples=40) for each in decoders
+    ]
