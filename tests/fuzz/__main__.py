@@ -9,6 +9,7 @@ import argparse
 import gc
 import multiprocessing
 import pickle
+import resource
 import sys
 import time
 import traceback
@@ -24,6 +25,7 @@ from . import decoders, manager, store
 from .target import HANG_SECONDS, Finding, Hang, Target, interrupted_after
 
 FINDINGS = Path("build/fuzz")
+MEMORY_BYTES_MAX = 2 << 30  # an input that needs more is a finding, and no danger for the machine
 
 
 @dataclass
@@ -114,6 +116,7 @@ def main() -> int:
     parser.add_argument("--only", default="", help="only the targets with this in their name")
     parser.add_argument("--replay", type=Path, help="run the case of a finding")
     arguments = parser.parse_args()
+    resource.setrlimit(resource.RLIMIT_AS, (MEMORY_BYTES_MAX, MEMORY_BYTES_MAX))
     if arguments.replay:
         replay(arguments.replay)
         return 0

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+import msgspec
+
 from quorate.core.arbitration.disk_format import Header
 from quorate.model.entries import Position
 from quorate.tools.shell.language import lexer
@@ -39,6 +41,8 @@ def _options(module: Any, case: Any) -> None:
 CALLS: dict[str, Callable[[Any, Any], object]] = {
     "frames:FrameReader.feed": lambda module, case: module.FrameReader(4096).feed(as_bytes(case)),
     "host.engine.adapters.serial:CobsDecoder.feed": lambda module, case: module.CobsDecoder(4096).feed(as_bytes(case) + b"\0"),
+    "model.decoding:decode_attribute": lambda module, case: module.decode_attribute(as_text(case), dict),
+    "model.decoding:decode_bounded": lambda module, case: module.decode_bounded(msgspec.msgpack.Decoder(), as_bytes(case)),
     "model.mounts:on_disks": lambda module, case: module.on_disks(as_text(case)),
     "model.options.option:Option.parse": _options,
     "model.posix.syntax:Parser": lambda module, case: module.Parser(as_text(case)).tree(),

@@ -129,11 +129,6 @@ def of_attributes() -> tuple[Decoder, ...]:
     return tuple(map(load_decoder, OF_ATTRIBUTES))
 
 
-def name_from_kernel(name: bytes) -> str:
-    """Return a name of the kernel as the driver hands it to the manager."""
-    return name.decode(errors="replace")
-
-
 def _mutated(source: Source, sample: str) -> Joined:
     parts: list[Any] = re.findall(r"\w+|\W", sample)
     for _ in range(source.pick((1, 1, 2, 4))):

@@ -17,6 +17,7 @@ import msgspec
 from lxml import etree
 
 import quorate
+from quorate import kernel
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import Manager, ManagerConfiguration
@@ -26,6 +27,7 @@ from quorate.host.log import sentence
 from quorate.host.remote.calls import Calls
 from quorate.model import entries, update
 from quorate.model.cib import Cib
+from quorate.model.decoding import decode_msgpack
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol, remote
 from quorate.model.settings import Settings
@@ -324,7 +326,7 @@ class FuzzedCluster:
 
     def kernel_tells(self, member: str, tree: Any, name: Any) -> None:
         if (news := self._decoded(_event_decoder(ev.ServiceNews), tree)) is not None:
-            self.cluster.nodes[member].learns(msgspec.structs.replace(news, name=decoders.name_from_kernel(as_bytes(name))))
+            self.cluster.nodes[member].learns(msgspec.structs.replace(news, name=kernel.decode_name(as_bytes(name))))
 
     def wait(self, seconds: float) -> None:
         end = self.world.now + int(seconds * SECOND)
@@ -412,14 +414,7 @@ def _tree(message: msgspec.Struct) -> dict[str, Any]:
 
 def _event_decoder(kind: type) -> Callable[[bytes], Any]:
     """Return what makes an event of the driver. The driver hands on only text that is UTF-8."""
-
-    def decode(data: bytes) -> Any:
-        try:
-            return msgspec.msgpack.decode(data, type=kind)
-        except (UnicodeDecodeError, RecursionError) as error:
-            raise msgspec.DecodeError(str(error)) from None
-
-    return decode
+    return functools.partial(decode_msgpack, kind=kind)
 
 
 @functools.cache
