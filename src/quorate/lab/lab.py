@@ -75,7 +75,7 @@ def make_named(name: str) -> str:
     up = left_up()  # removes what one that died has left
     directory = f"{PLACE}/{NAMED}{name}"
     try:
-        os.mkdir(directory)
+        os.mkdir(directory, 0o700)
     except FileExistsError:
         if name not in up:
             raise LaboratoryError(
@@ -89,7 +89,10 @@ def make_named(name: str) -> str:
 
 def _is_own(directory: str) -> bool:
     """Whether a directory is this user's alone. Every user may make files beside it."""
-    found = os.lstat(directory)
+    try:
+        found = os.lstat(directory)
+    except FileNotFoundError:
+        return False  # it has just been removed
     return stat.S_ISDIR(found.st_mode) and found.st_uid == os.geteuid() and not found.st_mode & 0o022
 
 
@@ -104,7 +107,7 @@ class Laboratory:
             raise LaboratoryError(problem)
         self.plan = plan
         self.directory = directory or (make_named(name) if name else tempfile.mkdtemp(prefix=f"q-{os.getpid()}-", dir=PLACE))
-        os.chmod(self.directory, 0o755)
+        os.chmod(self.directory, 0o700)  # the nodes reach their disks through bind mounts
         self._detached = detached
         self._control: socket.socket | None = None
         self._file: Any = None

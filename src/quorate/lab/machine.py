@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 import json
 import os
-import shutil
 import signal
 import uuid
 from collections.abc import Callable, Sequence
@@ -14,6 +13,7 @@ from collections.abc import Callable, Sequence
 from quorate.model import python
 
 from . import kernel, own_root
+from .copying import copy_directories, copy_settings
 from .plan import Plan
 from .watchdog import Watchdog
 
@@ -157,6 +157,8 @@ class Machine:
                 break
         else:
             raise LaboratoryError(f"a node's disk holds /etc, /var/lib and /var/log only, not {path}")
+        if not os.path.realpath(os.path.dirname(target)).startswith(os.path.realpath(self.directory) + "/"):
+            raise LaboratoryError(f"{path} is behind a symbolic link that leads out of the node's disk")
         os.makedirs(os.path.dirname(target), exist_ok=True)
         if os.path.lexists(target):
             os.unlink(target)
@@ -270,27 +272,3 @@ class Machine:
             (self.cut.discard if up else self.cut.add)(number)
             if self.is_on:
                 await ip(f"link set v{self.number}-{number} {'up' if up else 'down'}", may_be_gone=True)
-
-
-def copy_settings(source: str, target: str) -> None:
-    """Copy a folder of settings, without files that end meanwhile, as when a package is being installed, and those that the user may not
-    read. Raises shutil.Error."""
-    try:
-        shutil.copytree(source, target, symlinks=True, ignore_dangling_symlinks=True)
-    except shutil.Error as error:
-        if any(os.path.lexists(path) and os.access(path, os.R_OK, follow_symlinks=False) for path, _, _ in error.args[0]):
-            raise
-
-
-def copy_directories(source: str, target: str, depth: int) -> None:
-    """Directories with owner and mode, without files, `depth` levels down."""
-    status = os.stat(source)
-    os.makedirs(target, exist_ok=True)
-    os.chmod(target, status.st_mode & 0o7777)
-    os.chown(target, *own_root.owners().get(source, (status.st_uid, status.st_gid)))
-    if depth == 0:
-        return
-    for name in sorted(os.listdir(source)):
-        path = os.path.join(source, name)
-        if os.path.isdir(path) and not os.path.islink(path) and os.access(path, os.R_OK | os.X_OK):
-            copy_directories(path, os.path.join(target, name), depth - 1)

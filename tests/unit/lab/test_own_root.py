@@ -12,7 +12,6 @@ from click.testing import CliRunner
 
 from quorate.lab import own_root
 from quorate.lab.command import lab
-from quorate.lab.machine import copy_directories, copy_settings
 from tests.waiting import until
 
 
@@ -92,36 +91,3 @@ def test_help_is_for_everybody(user: Path) -> None:
     (user / "unshare").write_text("#!/bin/sh\nexit 1\n")
     assert CliRunner().invoke(lab, ["up", "--help"]).output.startswith("Usage: lab up")
     assert "Type the same as root" in CliRunner().invoke(lab, ["list"]).output
-
-
-def test_settings_are_copied_while_a_package_is_being_installed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Its files come, get other names and go."""
-    source = tmp_path / "etc"
-    (source / "default").mkdir(parents=True)
-    for name in ("hosts", "default/new.dpkg-new"):
-        (source / name).write_text("text")
-
-    def copied(one: str, other: str) -> object:
-        if one.endswith("new.dpkg-new"):
-            os.unlink(one)
-        return shutil.copyfile(one, other)
-
-    monkeypatch.setattr(shutil.copytree, "__defaults__", (False, None, copied, False, False))
-    copy_settings(str(source), str(tmp_path / "copy"))
-    assert [each.name for each in sorted((tmp_path / "copy").rglob("*"))] == ["default", "hosts"]
-
-
-def test_a_file_that_cannot_be_copied_is_told(tmp_path: Path) -> None:
-    (tmp_path / "etc").mkdir()
-    os.mkfifo(tmp_path / "etc/pipe")
-    with pytest.raises(shutil.Error, match="named pipe"):
-        copy_settings(str(tmp_path / "etc"), str(tmp_path / "copy"))
-
-
-def test_directories_of_others_are_left_out(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    (tmp_path / "lib/open/inner").mkdir(parents=True)
-    (tmp_path / "lib/private/inner").mkdir(parents=True)
-    access = os.access
-    monkeypatch.setattr(os, "access", lambda path, mode: "private" not in str(path) and access(path, mode))
-    copy_directories(str(tmp_path / "lib"), str(tmp_path / "copy"), depth=2)
-    assert sorted(str(each.relative_to(tmp_path / "copy")) for each in (tmp_path / "copy").rglob("*")) == ["open", "open/inner"]

@@ -1,0 +1,88 @@
+"""Copies directories of this machine to a node's disk. Other users can write parts of the source, also while it is copied.
+
+So each entry is opened once, relative to its open directory and without following a link, and is judged by what was opened. No copy has
+more rights than its source: it keeps its owner, and loses setuid, setgid and file capabilities. Devices, pipes and sockets are left out.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+import shutil
+import stat
+from collections.abc import Iterator
+
+from . import own_root
+
+_DEPTH_MAX = 64  # no settings are nested so deeply; what is below is left out
+_GONE_OR_CLOSED = (errno.ENOENT, errno.EACCES, errno.ESTALE)  # as while a package is being installed, or without root
+_ACLS = ("system.posix_acl_access", "system.posix_acl_default")
+
+
+def copy_settings(source: str, target: str) -> None:
+    """Copy a directory with its files and links, without what vanishes meanwhile or may not be read. Raises OSError."""
+    with _opened(source, os.O_PATH | os.O_DIRECTORY) as handle:
+        _copy(handle, source, target, _DEPTH_MAX, with_files=True)
+
+
+def copy_directories(source: str, target: str, depth: int) -> None:
+    """Copy directories with owner and mode, without files, `depth` levels down. Raises OSError."""
+    with _opened(source, os.O_PATH | os.O_DIRECTORY) as handle:
+        _copy(handle, source, target, depth, with_files=False)
+
+
+@contextlib.contextmanager
+def _opened(name: str, flags: int, directory: int | None = None) -> Iterator[int]:
+    descriptor = os.open(name, flags, dir_fd=directory)
+    try:
+        yield descriptor
+    finally:
+        os.close(descriptor)
+
+
+def _copy(handle: int, source: str, target: str, depth: int, *, with_files: bool) -> None:
+    """Copy what `handle` refers to. `source` is its name, which is never opened again."""
+    status, pinned = os.fstat(handle), f"/proc/self/fd/{handle}"
+    mode = stat.S_IMODE(status.st_mode)
+    if stat.S_ISDIR(status.st_mode):
+        names = sorted(os.listdir(pinned))
+        os.mkdir(target, 0o700)
+        for name in names if depth else ():
+            try:
+                with _opened(name, os.O_PATH | os.O_NOFOLLOW, handle) as entry:
+                    _copy(entry, os.path.join(source, name), os.path.join(target, name), depth - 1, with_files=with_files)
+            except OSError as error:
+                if error.errno not in _GONE_OR_CLOSED:
+                    raise
+    elif with_files and stat.S_ISREG(status.st_mode):
+        with open(pinned, "rb") as original, open(target, "xb") as copy:
+            shutil.copyfileobj(original, copy)
+        mode &= ~(stat.S_ISUID | stat.S_ISGID)
+    elif with_files and stat.S_ISLNK(status.st_mode):
+        os.symlink(os.readlink("", dir_fd=handle), target)
+    else:
+        return
+    _set_owner(target, source, status)
+    if not stat.S_ISLNK(status.st_mode):
+        os.chmod(target, mode)
+        _copy_acls(pinned, target)
+        os.utime(target, ns=(status.st_atime_ns, status.st_mtime_ns))
+
+
+def _set_owner(target: str, source: str, status: os.stat_result) -> None:
+    """Give the copy the owner of its source. A user namespace shows the machine's users as nobody: then only handed-in owners count."""
+    if own_root.OWNERS not in os.environ:
+        if os.geteuid() == 0:
+            os.lchown(target, status.st_uid, status.st_gid)
+    elif stat.S_ISDIR(status.st_mode) and (owner := own_root.owners().get(source)):
+        os.lchown(target, *owner)
+
+
+def _copy_acls(source: str, target: str) -> None:
+    for name in _ACLS:
+        try:
+            os.setxattr(target, name, os.getxattr(source, name))
+        except OSError as error:
+            if error.errno not in (errno.ENODATA, errno.ENOTSUP, errno.EINVAL):  # it has none, or names users of another namespace
+                raise
