@@ -31,7 +31,7 @@ LATE = {
 }
 STARTED = (  # in a new process, by the name of the module or by its path; the updater watches its own file
     "command.py", "console/proving/worker.py", "host/agents/resident_program.py", "host/alerts/launch.py", "host/disk/service.py",
-    "host/engine/corosync.py", "host/engine/heartbeat.py", "host/readiness/look.py", "host/readiness/stage_program.py",
+    "host/engine/corosync.py", "host/engine/heartbeat.py", "host/readiness/look.py", "checks/sandbox_init.py",
     "host/slowness/look.py", "host/supervisor/resumed.py", "host/supervisor/trial.py", "host/update/service.py",
     "host/watchdog/feeder.py", "tools/cli/__main__.py", "tools/report/recordings.py",
 )  # fmt: skip

@@ -18,7 +18,7 @@ SOURCE = Path(__file__).resolve().parents[2] / "src/quorate"
 OTHERS = {  # what these make is not the product's own
     "host/agents/systemd.py": "systemd's directory for a unit",
     "host/volume_export/system.py": "objects of the kernel",
-    "host/readiness/stage_program.py": "covers of the system's folders, in a mount namespace of their own",
+    "checks/sandbox_init.py": "covers of the system's folders, in a mount namespace of their own",
     "lab": "the disks of its nodes, in a directory of its own",
     "tools/cli/crm_shadow.py": "shadow configurations of who types: in the home, or where Pacemaker has root's",
     "tools/installation/command.py": "directories of the system",

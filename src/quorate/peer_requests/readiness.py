@@ -5,12 +5,12 @@ from __future__ import annotations
 import os
 import shutil
 import socket
-import subprocess
 import time
 from pathlib import Path
 
 import msgspec
 
+from quorate.checks import programs
 from quorate.core import effects as fx
 from quorate.core.scheduler import WorkingSet, unpack
 from quorate.core.scheduler.facts.resource_options import parameters
@@ -160,15 +160,15 @@ def _marks(settings: Settings, cib: str) -> tuple[str, ...]:
 
 def _looked(look: Look) -> Readiness:
     last = ["ionice", "-c", "2", "-n", "7"] if shutil.which("ionice") else []  # of those that wait for the disk
+    argv = [*last, *python.module("quorate.host.readiness.look")]
     try:
-        done = subprocess.run(
-            [*last, *python.module("quorate.host.readiness.look")], input=msgspec.msgpack.encode(look), capture_output=True,
-            check=False, timeout=LOOK_SECONDS,
-        )  # fmt: skip
-    except subprocess.TimeoutExpired:
-        raise CommandFailed(Exit.TIMEOUT, f"the look at {look.node} did not end within {LOOK_SECONDS:g} s") from None
+        result = programs.run(argv, environ=os.environ, stdin=msgspec.msgpack.encode(look), seconds=LOOK_SECONDS, bytes_max=None)
+    except programs.NotChecked as refusal:
+        raise CommandFailed(Exit.ERROR, str(refusal)) from None
+    if result.code is None:
+        raise CommandFailed(Exit.TIMEOUT, f"the look at {look.node} did not end within {LOOK_SECONDS:g} s")
     try:
-        return decode_readiness(done.stdout)
+        return decode_readiness(result.data)
     except msgspec.MsgspecError:
-        last = done.stderr.decode(errors="replace").strip().splitlines()[-1:] or ["it ended without an answer"]
+        last = result.errors.strip().splitlines()[-1:] or ["it ended without an answer"]
         raise CommandFailed(Exit.ERROR, f"the look at {look.node} failed: {last[0]}") from None

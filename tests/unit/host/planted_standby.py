@@ -18,7 +18,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from quorate.host.readiness import stage_program
+from quorate.checks import sandbox_init
 from quorate.host.readiness.look import gathered
 from quorate.model.readiness import Candidate, Look
 
@@ -118,9 +118,8 @@ def spoil() -> None:
 
 
 def main(node: str, also: str = "{}") -> None:
-    stage_program.ROOM = "/tmp/.planted"  # noqa: S108 - on a memory disk of its own
-    stage_program.cover()
-    stage_program.open_network()
+    sandbox_init.cover()
+    sandbox_init.open_network()
     furnish(node)
     if node == "n2":
         spoil()

@@ -31,7 +31,7 @@ PARTS = {
     "devices": ("model/fencing",),
     "disk": ("core/arbitration",),
     "doctor": ("core/doctor", "tools/doctor/gathering.py"),
-    "drill": ("core/readiness", "host/readiness"),
+    "drill": ("checks", "core/readiness", "host/readiness"),
     "entry": ("console/access", "console/web", "console/process.py", "peer_requests/visitors", "host/alerts/answering.py"),
     "enrolment": ("model/messages/enrolment.py",),
     "errands": ("peer_requests", "model/messages/courier.py"),

@@ -14,17 +14,16 @@ from collections.abc import Iterable, Iterator
 
 import msgspec
 
+from quorate.checks.trusted_paths import printable
 from quorate.model.readiness import FACTS_MAX, Candidate, Fact, Look, PrimitiveReport, Readiness
 from quorate.model.sentences import Sentence, say
 from quorate.model.values import boolean
 
 from . import machine, network, packages, permissions, stage
 from .paths import Contents, Reach, all_facts, facts, folders_above, is_below, kind_of, text_of
-from .programs import output
 
 _PROGRAMS_MAX = 20
 _ASKED_FOR = re.compile(r"\b(?:check_binary|have_binary)\s+[\"']?(\$?\{?[\w./-]+\}?)")
-_LIBRARY = re.compile(r"^\s*(\S+) => not found", re.MULTILINE)
 _SET = re.compile(r"""^\s*(?::\s*\$\{)?(\w+)(?::?=)["']?([\w./-]+)["']?\}?\s*$""", re.MULTILINE)
 _PID = re.compile(r"\s*(\d+)\s*")
 _FOLDERS_OF_PROGRAMS = ("/usr/sbin", "/usr/bin", "/sbin", "/bin", "/usr/local/sbin", "/usr/local/bin")
@@ -35,7 +34,7 @@ def gathered(look: Look) -> Readiness:
     began = time.clock_gettime(time.CLOCK_BOOTTIME)
     contents = Contents(look.salt, look.marks)
     if look.also:
-        told = {name: PrimitiveReport(facts=tuple(_named(paths, contents))) for name, paths in look.also.items()}
+        told = {name: PrimitiveReport(facts=_encodable(_named(paths, contents))) for name, paths in look.also.items()}
         return Readiness(node=look.node, services=told)
     around = _Around()
     services = {candidate.id: _of_one(look, candidate, contents, around) for candidate in look.candidates}
@@ -93,7 +92,8 @@ def _of_one(look: Look, candidate: Candidate, contents: Contents, around: _Aroun
     found += _binaries(candidate)
     here = [path for path in reach.found if kind_of(path) == "file" and not is_below(path, disks)]
     found += packages.facts(around.packages, here, [*programs, *((candidate.program,) if candidate.program else ())])
-    found += _libraries(programs)
+    libraries: list[str] = []
+    results = list(stage.library_facts(candidate, programs, libraries))
     texts = [*reach.texts.values()]
     owners = dict.fromkeys(fact.value for fact in found if fact.kind == "owner")
     users = permissions.named_users(given, texts)
@@ -113,8 +113,9 @@ def _of_one(look: Look, candidate: Candidate, contents: Contents, around: _Aroun
     if candidate.standard in ("systemd", "service"):
         found += machine.unit(candidate.agent)
     elif look.with_agents and candidate.standard == "ocf" and candidate.program:
-        for each in stage.facts(look, candidate, reach.found):
-            (found if isinstance(each, Fact) else unseen).append(each)  # type: ignore[arg-type]
+        results += stage.facts(look, candidate, reach, (*programs, *libraries))
+    found += (result for result in results if isinstance(result, Fact))
+    unseen += (result for result in results if not isinstance(result, Fact))
     found += (
         Fact("on-disk", disk, "present")
         for disk in disks
@@ -123,7 +124,12 @@ def _of_one(look: Look, candidate: Candidate, contents: Contents, around: _Aroun
     away = [place for place, is_mounted in look.disks.items() if not is_mounted]
     if any(is_below(path, away) and path not in away for path in reach.found):
         unseen.append(say("drill.on-other-node", places=tuple(away)))
-    return PrimitiveReport(facts=tuple(dict.fromkeys(found))[:FACTS_MAX], is_active=candidate.is_active, unseen=tuple(unseen))
+    return PrimitiveReport(facts=_encodable(found), is_active=candidate.is_active, unseen=tuple(dict.fromkeys(unseen)))
+
+
+def _encodable(found: Iterable[Fact]) -> tuple[Fact, ...]:
+    """Return each fact once, and at most `FACTS_MAX`. Names of files need not be UTF-8."""
+    return tuple(Fact(fact.kind, *map(printable, (fact.name, fact.value, fact.by))) for fact in dict.fromkeys(found))[:FACTS_MAX]
 
 
 def _processes(candidate: Candidate) -> set[int]:
@@ -176,12 +182,6 @@ def _binaries(candidate: Candidate) -> Iterator[Fact]:
                 "present" if any(os.access(place, os.X_OK) for place in places) else "",
                 candidate.agent,
             )
-
-
-def _libraries(programs: Iterable[str]) -> Iterator[Fact]:
-    for program in programs:
-        for name in _LIBRARY.findall(output(["ldd", program])):
-            yield Fact("library", name, "missing", program)
 
 
 def _network(

@@ -7,9 +7,8 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
+from quorate.checks.programs import output, run
 from quorate.model.readiness import Fact
-
-from .programs import output, run
 
 # Of the kernel's many settings these few stop services or change how they work
 SETTINGS = (

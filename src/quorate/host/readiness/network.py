@@ -11,9 +11,8 @@ from pathlib import Path
 
 import msgspec
 
+from quorate.checks.programs import output
 from quorate.model.readiness import Fact
-
-from .programs import output
 
 _HOLDER = re.compile(r'\("([^"]+)",pid=(\d+)')
 _INTERPRETERS = re.compile(r"/(?:python|perl|ruby|php|node|java|bash|dash|sh)[\d.]*$")  # their other programs have ports, too

@@ -9,9 +9,8 @@ from collections.abc import Iterable, Iterator, Mapping
 
 import msgspec
 
+from quorate.checks.programs import output
 from quorate.model.readiness import Fact
-
-from .programs import output
 
 _ASKED_MAX = 1000  # paths in one call
 _CHECKED_MAX = 12

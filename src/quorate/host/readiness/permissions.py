@@ -11,11 +11,10 @@ import time
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
+from quorate.checks.programs import output
 from quorate.host.accounts import group_name
 from quorate.host.sockets.credentials import group_id
 from quorate.model.readiness import Fact
-
-from .programs import output
 
 PROFILES = Path("/sys/kernel/security/apparmor/profiles")
 SELINUX = Path("/sys/fs/selinux/enforce")

@@ -1,33 +1,27 @@
-"""Runs an agent's `validate-all` and the service's own test on the stage (`stage_program`): never on the machine itself."""
+"""Decides which of a service's programs a check runs, and as whom: `ldd`, the agent's `validate-all` and the service's own test.
+
+All of them run in a sandbox, never on the machine itself.
+"""
 
 from __future__ import annotations
 
-import json
 import os
 import re
 import shutil
-import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 
 import msgspec
 
+from quorate.checks.programs import NotChecked, Sandbox, run
 from quorate.model.readiness import Candidate, Fact, Look
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import Said
 
-from . import stage_program
-from .programs import run
+from .loaded import is_program, loaded_paths, parameter_paths
+from .paths import Reach
 
 # ---- the services' own tests -----------------------------------------------------------------------------------------
 # What services say themselves of their settings: `nginx -t` and its like. They find what the agents do not look at.
-
-
-class OwnTest(msgspec.Struct, frozen=True, kw_only=True):
-    """A command by which a service checks its own configuration. `user`: as whom it is run; "": root."""
-
-    argv: tuple[str, ...]
-    user: str = ""
-
 
 _Maker = Callable[[Mapping[str, str]], "tuple[str, ...] | None"]
 
@@ -89,22 +83,82 @@ _TESTS: Mapping[str, _Maker] = {
 }  # fmt: skip
 
 
-def _own_test(candidate: Candidate) -> OwnTest | None:
+def _own_test(candidate: Candidate) -> tuple[str, ...] | None:
     """The test that a service has for its own configuration. None: there is no such test, or its program is missing, which is seen
     elsewhere."""
     maker = _TESTS.get(candidate.agent)
     given = candidate.all_parameters
     argv = maker(given) if maker is not None else None
-    if not argv or not os.path.exists(argv[0]):
-        return None
-    return OwnTest(argv=argv, user=given.get("pgdba", "postgres") if candidate.agent == "pgsql" else "")
+    return argv if argv and os.path.exists(argv[0]) else None
 
 
-# ---- the stage -------------------------------------------------------------------------------------------------------
+# ---- the service's user ----------------------------------------------------------------------------------------------
+
+
+_USER_PARAMETERS = ("user", "runas", "run_as", "run_as_user", "username")
+_USER_DEFAULTS = {"pgsql": "postgres", "mysql": "mysql", "mariadb": "mysql"}
+_START_AS_ROOT = ("nginx", "apache", "haproxy")  # they read their configuration before they change their user
+# The `validate-all` of these agents of resource-agents needs root, and does not load the service's configuration as root.
+_LOAD_NO_CONFIGURATION = ("anything", "pgsql", "mysql", "mariadb", "galera", "redis")
+_DEFAULT_CONFIGURATION = {
+    "nginx": ("/etc/nginx/nginx.conf",),
+    "apache": ("/etc/apache2/envvars", "/etc/apache2/apache2.conf", "/etc/httpd/conf/httpd.conf", "/etc/sysconfig/httpd"),
+}
+
+
+def service_user(candidate: Candidate) -> str:
+    """Return the user as whom the agent starts the service, or "" for root."""
+    if candidate.agent in _START_AS_ROOT:
+        return ""
+    parameters = candidate.all_parameters
+    names = ("pgdba",) if candidate.agent == "pgsql" else (f"{candidate.agent}_user", *_USER_PARAMETERS)
+    user = next(filter(None, map(parameters.get, names)), _USER_DEFAULTS.get(candidate.agent, "")).partition(":")[0]
+    return "" if user == "root" else user
+
+
+# ---- libraries -------------------------------------------------------------------------------------------------------
+
+
+_MISSING_LIBRARY = re.compile(r"^\s*(\S+) => not found", re.MULTILINE)
+_FOUND_LIBRARY = re.compile(r"(/\S+) \(0x")
+_ELF = b"\x7fELF"
+
+
+def library_facts(candidate: Candidate, programs: Iterable[str], libraries: list[str]) -> Iterator[Fact | Said]:
+    """Yield the libraries that the programs lack, and add those that they load to `libraries`. Sentences say what was not checked.
+
+    ldd(1) may execute code of the file, and loads its libraries, so it runs without root's rights wherever that gives the answer.
+    """
+    for program in filter(_is_elf, programs):
+        try:
+            text = run(["ldd", program], loads=(program,), sandbox=Sandbox(user=service_user(candidate) or "nobody")).out
+            if _MISSING_LIBRARY.search(text) or not _FOUND_LIBRARY.search(text):  # perhaps only root can read it
+                text = _ldd_as_root(candidate, program, text)
+        except NotChecked as refusal:
+            yield refusal.reason
+            continue
+        libraries += _FOUND_LIBRARY.findall(text)
+        yield from (Fact("library", name, "missing", program) for name in _MISSING_LIBRARY.findall(text))
+
+
+def _ldd_as_root(candidate: Candidate, program: str, text: str) -> str:
+    if service_user(candidate):
+        return text
+    return run(["ldd", program], loads=(program, *_FOUND_LIBRARY.findall(text)), sandbox=Sandbox()).out
+
+
+def _is_elf(program: str) -> bool:
+    try:
+        with open(os.open(program, os.O_RDONLY | os.O_NONBLOCK), "rb", buffering=0) as file:
+            return file.read(len(_ELF)) == _ELF
+    except OSError:
+        return False  # the facts of its path report it
+
+
+# ---- the agent and the test ------------------------------------------------------------------------------------------
 
 
 CHECK_SECONDS = 20
-_SET_UP_SECONDS = 60  # on a very busy node
 # Agents that look at the machine's own cards, or at another machine
 _NEED_THE_NETWORK = (
     "IPaddr2", "IPaddr", "IPsrcaddr", "IPv6addr", "SharedAddress", "Route", "ethmonitor", "ping", "pingd", "SendArp", "iface-vlan",
@@ -115,50 +169,55 @@ _STAMP = re.compile(r"^\S*\d{4}[-/]\d\d[-/]\d\d\S*\s+(?:[\d:.]+\s+)?|\[\w+\]\s+\
 _WORDS_MAX = 300
 
 
-def facts(look: Look, candidate: Candidate, paths: Iterable[str]) -> Iterator[Fact | Said]:
-    """Run the agent's `validate-all` and the service's own test, and give their results as facts. Sentences say what could not be
-    checked."""
-    away = [place for place, is_mounted in look.disks.items() if not is_mounted]
+def facts(look: Look, candidate: Candidate, reach: Reach, libraries: Iterable[str]) -> Iterator[Fact | Said]:
+    """Run the agent's `validate-all` and the service's own test, and yield their results. Sentences say what was not checked."""
     test = _own_test(candidate)
-    runs = [
-        {
-            "argv": [candidate.program, "validate-all"],
-            "environ": candidate.environment,
-            "user": "",
-            "seconds": CHECK_SECONDS,
-        }
-    ]
-    if test is not None:
-        plain = {"PATH": candidate.environment.get("PATH", ""), "LC_ALL": "C"}
-        runs.append({"argv": list(test.argv), "environ": plain, "user": test.user, "seconds": CHECK_SECONDS})
-    has_own_net = candidate.agent not in _NEED_THE_NETWORK
-    folders = [path if not os.path.splitext(path)[1] else os.path.dirname(path) for path in paths]
-    task = {"disks": away, "folders": folders, "runs": runs, "net": has_own_net}
-    argv = [
-        "unshare",
-        "--mount",
-        *(("--net",) if has_own_net else ()),
-        "--propagation",
-        "private",
-        "--",
-        sys.executable,
-        "-IBS",
-        stage_program.__file__,
-    ]
-    done = run(argv, stdin=json.dumps(task).encode(), seconds=_SET_UP_SECONDS + CHECK_SECONDS * len(runs))
+    sandbox = Sandbox(
+        user=service_user(candidate),
+        has_own_network=candidate.agent not in _NEED_THE_NETWORK,
+        disks=tuple(place for place, is_mounted in look.disks.items() if not is_mounted),
+        directories=tuple(path if not os.path.splitext(path)[1] else os.path.dirname(path) for path in reach.found),
+    )
+    defaults = (*_DEFAULT_CONFIGURATION.get(candidate.agent, ()), *(word for word in test or () if word.startswith("/")))
     try:
-        told = json.loads(done.out)
-    except ValueError:
-        yield say("drill.no-stage", why=" ".join((done.errors or "it did not end in time").split())[:_WORDS_MAX])
+        loads = (*loaded_paths(candidate.all_parameters, reach, defaults), *libraries)
+    except NotChecked as refusal:
+        yield refusal.reason
         return
-    if "refused" in told:
-        yield say("drill.no-stage", why=told["refused"])
+    try:
+        yield from _validate(candidate, sandbox, loads)
+    except NotChecked as refusal:
+        yield refusal.reason
+    if test is None:
         return
-    for kind, (code, text) in zip(("agent-says", "test-says"), told["runs"], strict=False):
-        yield Fact(kind, candidate.agent if kind == "agent-says" else " ".join(runs[1]["argv"]), _verdict(code, text))  # type: ignore[arg-type]
-    if candidate.program and "mkdir" not in (Path(candidate.program).read_text(errors="replace")):
-        for path in told["made"]:
-            yield Fact("made", path, "made")
+    try:
+        environ = {"PATH": candidate.environment.get("PATH", ""), "LC_ALL": "C"}
+        result = run(test, loads=loads, sandbox=sandbox, environ=environ, seconds=CHECK_SECONDS)
+        yield Fact("test-says", " ".join(test), _verdict(result.code, result.out))
+    except NotChecked as refusal:
+        yield refusal.reason
+
+
+def _validate(candidate: Candidate, sandbox: Sandbox, loads: tuple[str, ...]) -> Iterator[Fact]:
+    """Run `validate-all` as root, like every action of an agent, unless the agent may load what another user can write.
+
+    Then it runs as the service's user, where only success counts: a failure may come from the missing rights. Raises NotChecked.
+    """
+    argv, environ = (candidate.program, "validate-all"), candidate.environment
+    as_root = loads
+    if sandbox.user and candidate.agent in _LOAD_NO_CONFIGURATION and Path(candidate.program).parent.name == "heartbeat":
+        as_root = () if candidate.agent == "anything" else tuple(filter(is_program, parameter_paths(candidate.all_parameters)))
+    try:
+        result = run(argv, loads=as_root, sandbox=msgspec.structs.replace(sandbox, user=""), environ=environ, seconds=CHECK_SECONDS)
+    except NotChecked:
+        if not sandbox.user:
+            raise
+        result = run(argv, loads=loads, sandbox=sandbox, environ=environ, seconds=CHECK_SECONDS)
+        if result.code != 0:
+            raise
+    yield Fact("agent-says", candidate.agent, _verdict(result.code, result.out))
+    if "mkdir" not in Path(candidate.program).read_text(errors="replace"):
+        yield from (Fact("made", path, "made") for path in result.created)
 
 
 def _verdict(code: int | None, text: str) -> str:

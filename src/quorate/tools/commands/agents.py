@@ -7,11 +7,11 @@ as fence_* beside the system's commands. Metadata comes from the agent itself (L
 from __future__ import annotations
 
 import os
-import subprocess
 from collections.abc import Mapping
 from html import escape
 from pathlib import Path
 
+from quorate.checks.programs import NotChecked, run
 from quorate.locations import prefixes
 from quorate.model.agents import programs
 from quorate.model.agents.programs import INIT_DIRECTORY, OCF_ROOT, Folders, NoSuchAgent, folders_of, is_name, program
@@ -138,17 +138,17 @@ def _run(argv: list[str], environ: Mapping[str, str], stdin: bytes) -> str:
         "HA_LOGFACILITY": "none",
     }
     try:
-        result = subprocess.run(
-            argv, input=stdin, capture_output=True, env=clean, timeout=METADATA_SECONDS, check=False
-        )
-    except subprocess.TimeoutExpired:
-        raise CommandFailed(Exit.TIMEOUT, f"{argv[0]} did not give its metadata within {METADATA_SECONDS} s") from None
-    except OSError as error:
-        raise CommandFailed(Exit.NOSUCH, f"{argv[0]} cannot be run: {error.strerror}") from None
-    if result.returncode != 0 or not result.stdout.strip():
-        reason = result.stderr.decode(errors="replace").strip().splitlines()[-1:] or [f"exit code {result.returncode}"]
+        result = run(argv, environ=clean, stdin=stdin, seconds=METADATA_SECONDS, bytes_max=METADATA_BYTES_MAX)
+    except NotChecked as refusal:
+        raise CommandFailed(Exit.INSUFFICIENT_PRIV, str(refusal)) from None
+    if result.code is None:
+        raise CommandFailed(Exit.TIMEOUT, f"{argv[0]} did not give its metadata within {METADATA_SECONDS} s")
+    if result.code == -1 and result.errors:
+        raise CommandFailed(Exit.NOSUCH, f"{argv[0]} cannot be run: {result.errors}")
+    if result.code != 0 or not result.data.strip():
+        reason = result.errors.strip().splitlines()[-1:] or [f"exit code {result.code}"]
         raise CommandFailed(Exit.ERROR, f"{argv[0]} gave no metadata: {reason[0]}")
-    return result.stdout[:METADATA_BYTES_MAX].decode(errors="replace")
+    return result.out
 
 
 def _lsb_metadata(path: str, name: str) -> str:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import ipaddress
 import os
-import subprocess
 import time
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, TypedDict
 
 from quorate import kernel
+from quorate.checks.programs import NotChecked, run
 from quorate.core.doctor import Card
 from quorate.model import watchdog_driver
 from quorate.model.decoding import decode_json
@@ -37,15 +37,8 @@ _SEVERAL = ("bond", "team")  # interfaces that are several cables
 def own_cards() -> dict[str, Card]:
     """This machine's network cards, by address."""
     try:
-        done = subprocess.run(
-            ["ip", "-details", "-json", "address"],
-            capture_output=True,
-            timeout=_SECONDS,
-            check=True,
-            stdin=subprocess.DEVNULL,
-        )
-        return parse_cards(decode_json(done.stdout))
-    except (OSError, subprocess.SubprocessError, ValueError):
+        return parse_cards(decode_json(run(["ip", "-details", "-json", "address"], seconds=_SECONDS).data))
+    except (NotChecked, ValueError):
         return {}
 
 

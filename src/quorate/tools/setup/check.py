@@ -11,7 +11,6 @@ import shlex
 import shutil
 import socket
 import stat
-import subprocess
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 
@@ -19,6 +18,7 @@ import click
 from msgspec.structs import replace
 
 from quorate import locations, softdog
+from quorate.checks.programs import NotChecked, run
 from quorate.locations import config_path
 from quorate.model import python, watchdog_driver
 from quorate.model.alerts.answers import USER as ANSWERS
@@ -350,11 +350,11 @@ def faulty_arbiters(settings: Settings) -> dict[str, Said]:
     command = python.module("quorate.command", "arbiters", "--try", "--json", "--config")
     patience_s = TRIAL_SECONDS + max(arbiter.timeout_ms for arbiter in asked) / 1000
     try:
-        done = subprocess.run(
-            [*command, os.path.abspath(settings.source)], capture_output=True, timeout=patience_s, stdin=subprocess.DEVNULL
-        )
-        return {str(name): str(problem) for name, problem in decode_json(done.stdout).items()}
-    except (OSError, subprocess.TimeoutExpired, ValueError) as error:
+        result = run([*command, os.path.abspath(settings.source)], environ=os.environ, seconds=patience_s)
+        if result.code is None:
+            raise TimeoutError
+        return {str(name): str(problem) for name, problem in decode_json(result.data).items()}
+    except (NotChecked, TimeoutError, ValueError) as error:
         untried = with_remedy(say("machine.arbiter-untried", error=type(error).__name__), say("machine.try-arbiters"))
         return {arbiter.name: untried for arbiter in asked}
 

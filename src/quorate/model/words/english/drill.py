@@ -74,6 +74,14 @@ SENTENCES: Mapping[str, str] = {
     "exit-code": "exit code {code}",
     # ---- what could not be looked at
     "no-stage": "the agent's own check was not run, because it could not be kept apart from the machine: {why}",
+    "not-run": "{program} was not run as {user}, because {why}",
+    "no-test-user": "{program} was not run, because there is no user {user}",
+    "owned-by": "{path} belongs to the user {user}",
+    "group-writable": "the group {group} can write {path}",
+    "world-writable": "every user can write {path}",
+    "acl-writable": "an ACL lets other users write {path}",
+    "rights-unknown": "it is unknown who can write {path}: {error}",
+    "too-many-includes": "the service's programs were not run, because its configuration includes more than {most} files",
     "too-many-paths": "only the first {most} files that the service names were compared",
     "on-other-node": "what lies on {places:listed} was not compared: it is mounted on another node",
 }

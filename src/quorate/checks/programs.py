@@ -1,0 +1,131 @@
+"""Runs the programs of a check. `run` is the only function that does so (tests/unit/test_check_programs.py).
+
+It guarantees that a program runs only with the rights of those who can change it: root executes nothing that another user can write, and a
+service's user nothing that a third user can write. There is no shell, and time and output are bounded.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import pwd
+import shutil
+import signal
+import subprocess
+import sys
+from collections.abc import Iterable, Mapping, Sequence
+
+import msgspec
+
+from quorate.checks.trusted_paths import foreign_writer, printable, with_interpreter
+from quorate.model.sentences import Sentence, say
+from quorate.model.words import in_words
+
+from . import sandbox_init
+
+SECONDS = 20.0
+BYTES_MAX = 8 * 1024 * 1024
+PATH = "/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/sbin:/usr/local/bin"
+_SET_UP_SECONDS = 60  # for a sandbox on a very busy node
+_DRAIN_SECONDS = 1  # for the output of a killed program, whose children may hold the pipes open
+_REASON_MAX = 300
+
+
+class NotChecked(Exception):
+    """The program was not run. The caller must report `reason`: an unknown result is never a good one."""
+
+    def __init__(self, reason: Sentence) -> None:
+        super().__init__(in_words(reason))
+        self.reason = reason
+
+
+class Sandbox(msgspec.Struct, frozen=True, kw_only=True):
+    """Namespaces in which everything that a program writes vanishes (`sandbox_init`)."""
+
+    user: str = ""  # the service's user, or "" for root
+    has_own_network: bool = True
+    disks: tuple[str, ...] = ()  # mount points of disks that another node has mounted; they are empty here
+    directories: tuple[str, ...] = ()  # what the service expects on these disks
+
+
+class ProgramResult(msgspec.Struct, frozen=True, kw_only=True):
+    """The result of a program. In a sandbox, `data` has both output streams."""
+
+    code: int | None  # None if it timed out, -1 if it could not be started
+    data: bytes = b""
+    errors: str = ""
+    created: tuple[str, ...] = ()  # the directories that it created in its sandbox
+
+    @property
+    def out(self) -> str:
+        return self.data.decode(errors="replace")
+
+
+def run(
+    argv: Sequence[str], *, loads: Iterable[str] = (), sandbox: Sandbox | None = None, environ: Mapping[str, str] | None = None,
+    stdin: bytes = b"", seconds: float = SECONDS, bytes_max: int | None = BYTES_MAX,
+) -> ProgramResult:  # fmt: skip
+    """Run a program for a check. Raises NotChecked.
+
+    `loads` names the configuration files, libraries and other programs that it may load or execute. Whatever belongs to a service needs a
+    `sandbox`, where it has no input. Only queries of the system and quorate's own programs run without one.
+    """
+    variables = dict(environ) if environ is not None else {"PATH": os.environ.get("PATH", PATH), "LC_ALL": "C"}
+    program = argv[0] if "/" in argv[0] else shutil.which(argv[0], path=variables.get("PATH", PATH))
+    if program is None:
+        return ProgramResult(code=-1, errors="No such file or directory")
+    user = sandbox.user if sandbox is not None else ""
+    try:
+        uid = pwd.getpwnam(user).pw_uid if user else 0
+    except (KeyError, ValueError):
+        raise NotChecked(say("drill.no-test-user", program=printable(program), user=user)) from None
+    executed = () if program == sys.executable else with_interpreter(program)  # this interpreter runs already
+    if os.geteuid() == 0 and (writer := foreign_writer((*executed, *loads), uid)) is not None:
+        raise NotChecked(say("drill.not-run", program=printable(program), user=user or "root", why=writer))
+    if sandbox is None:
+        return _execute([program, *argv[1:]], variables, stdin, seconds, bytes_max)
+    task = {"argv": [program, *argv[1:]], "environ": variables, "seconds": seconds, **msgspec.structs.asdict(sandbox)}
+    namespaces = ["--mount", "--ipc", "--pid", "--fork", "--kill-child", "--mount-proc", *(("--net",) if sandbox.has_own_network else ())]
+    command = ["unshare", *namespaces, "--propagation", "private", "--", sys.executable, "-IBS", sandbox_init.__file__]
+    return _parse_answer(run(command, stdin=json.dumps(task).encode(), seconds=_SET_UP_SECONDS + seconds))
+
+
+def output(argv: Sequence[str]) -> str:
+    """Return what a query of the system prints, whatever its exit code, or "" if it is not installed. Raises NotChecked."""
+    return run(argv).out
+
+
+def _parse_answer(result: ProgramResult) -> ProgramResult:
+    try:
+        answer = json.loads(result.data)
+    except ValueError:
+        answer = {"refused": result.errors or "it did not end in time"}
+    if "refused" in answer:
+        raise NotChecked(say("drill.no-stage", why=printable(" ".join(answer["refused"].split())[:_REASON_MAX])))
+    data = answer["output"].encode(errors="surrogateescape")
+    return ProgramResult(code=answer["code"], data=data, created=tuple(map(printable, answer["created"])))
+
+
+def _execute(argv: list[str], environ: Mapping[str, str], stdin: bytes, seconds: float, bytes_max: int | None) -> ProgramResult:
+    try:
+        child = subprocess.Popen(
+            argv, stdin=subprocess.PIPE if stdin else subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=environ,
+            start_new_session=True,
+        )  # fmt: skip
+    except OSError as error:
+        return ProgramResult(code=-1, errors=str(error.strerror))
+    code: int | None = None
+    data = errors = b""
+    with child:
+        try:
+            data, errors = child.communicate(stdin or None, timeout=seconds)
+            code = child.returncode
+        except KeyboardInterrupt:  # the terminal's signal does not reach the program's own session
+            os.killpg(child.pid, signal.SIGKILL)
+            raise
+        except subprocess.TimeoutExpired:
+            os.killpg(child.pid, signal.SIGKILL)
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                data, errors = child.communicate(timeout=_DRAIN_SECONDS)
+    return ProgramResult(code=code, data=data[:bytes_max], errors=errors[:BYTES_MAX].decode(errors="replace"))

@@ -1,0 +1,216 @@
+"""The sandbox of a check: runs one program where whatever it writes vanishes.
+
+`programs.run` starts this file as process 1 of new mount, PID and IPC namespaces. Standard input has the task as JSON: `argv`, `environ`,
+`seconds` and the fields of `programs.Sandbox`. The answer is `{"code": CODE or null, "output": TEXT, "created": [...]}`. If the sandbox
+cannot be set up, nothing runs and the answer is `{"refused": WHY}`.
+
+1. Every mount becomes read-only. Then each top-level directory, and each file system below it, gets an overlay in memory. What cannot have
+   an overlay stays read-only.
+2. Mount points of disks that are mounted on another node get an empty disk, with the directories that the service expects there.
+3. In a network of its own, every address can be bound.
+4. When this process exits, the kernel kills whatever the program has left running.
+
+It runs apart from the rest of the program, so it uses the standard library alone.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import ctypes
+import fcntl
+import json
+import os
+import pwd
+import re
+import socket
+import stat
+import struct
+import subprocess
+import sys
+import tempfile
+from typing import Any
+
+REQUIRED = ("/etc", "/var", "/run")  # without an overlay on these, healthy services would fail their checks
+KERNEL = ("/proc", "/sys", "/dev")
+TEMPORARY = "/tmp"  # noqa: S108 - only in this mount namespace
+TEXT_MAX = 64 * 1024
+CREATED_MAX = 50
+MOUNTS_MAX = 900  # each takes a file descriptor
+HIDDEN_KINDS = ("proc", "sysfs", "cgroup", "cgroup2", "nsfs", "autofs", "mqueue", "devpts", "rpc_pipefs", "nfsd", "fuse.lxcfs")
+SIOCGIFFLAGS, SIOCSIFFLAGS, IFF_UP = 0x8913, 0x8914, 1
+MS_BIND, MS_REC = 4096, 16384
+KEPT_FLAGS = os.ST_NOSUID | os.ST_NODEV | os.ST_NOEXEC  # mount(2) has the same numbers for them
+MOUNT_SETATTR, MOUNT_ATTR_RDONLY, AT_RECURSIVE = 442, 1, 0x8000  # Linux 5.12; the number is the same on all architectures
+
+_libc = ctypes.CDLL(None, use_errno=True)
+
+
+class RefusedError(Exception):
+    """The sandbox cannot be set up; one sentence."""
+
+
+def _check(result: int, what: str) -> None:
+    if result != 0:
+        number = ctypes.get_errno()
+        raise OSError(number, f"{what}: {os.strerror(number)}")
+
+
+def mount(source: str, target: str, kind: str = "", flags: int = 0, options: str = "") -> None:
+    arguments = (os.fsencode(source), os.fsencode(target), kind.encode() or None, ctypes.c_ulong(flags), options.encode() or None)
+    _check(_libc.mount(*arguments), f"mount on {target}")
+
+
+def mount_memory(target: str, size: str) -> None:
+    mount("quorate-stage", target, "tmpfs", options=f"mode=1777,size={size}")
+
+
+def set_read_only(path: str, is_read_only: bool = True) -> None:
+    """Change a mount and all mounts below it, in this namespace only."""
+    attributes = (ctypes.c_uint64 * 4)(*((MOUNT_ATTR_RDONLY, 0) if is_read_only else (0, MOUNT_ATTR_RDONLY)), 0, 0)
+    flags, size = ctypes.c_uint(AT_RECURSIVE if is_read_only else 0), ctypes.c_size_t(ctypes.sizeof(attributes))
+    _check(_libc.syscall(ctypes.c_long(MOUNT_SETATTR), ctypes.c_int(-1), os.fsencode(path), flags, attributes, size), f"remount {path}")
+
+
+def parse_mounts(table: bytes) -> dict[str, str]:
+    """Return the kind of file system at each mount point of a mountinfo table. Names are bytes, with octal escapes (proc(5))."""
+    rows = (line.split(b" ") for line in table.split(b"\n") if line)
+    return {
+        os.fsdecode(re.sub(rb"\\([0-7]{3})", lambda match: bytes([int(match[1], 8)]), row[4])): os.fsdecode(row[row.index(b"-", 6) + 1])
+        for row in rows
+    }
+
+
+def _places() -> dict[str, str]:
+    """Return the top-level directories and the mount points below them, upper ones first, with the kind of each mount."""
+    with open("/proc/self/mountinfo", "rb") as file:
+        mounts = parse_mounts(file.read())
+    kinds = {entry.path: "" for entry in os.scandir("/") if entry.is_dir(follow_symlinks=False)} | mounts
+    places = [place for place, kind in kinds.items() if "/" + place.split("/")[1] not in ("/", *KERNEL) and kind not in HIDDEN_KINDS]
+    if len(places) > MOUNTS_MAX:
+        raise RefusedError(f"{len(places)} file systems are mounted")
+    return {place: kinds[place] for place in sorted(places, key=lambda place: place.count("/"))}
+
+
+def cover() -> list[tuple[str, str, str]]:
+    """Make all writes vanish or fail. Return the mount point, the lower and the upper directory of each overlay."""
+    sources = []
+    for place, kind in _places().items():
+        try:
+            source = f"/proc/self/fd/{os.open(place, os.O_PATH | os.O_NOFOLLOW)}"  # it stays valid when the place is covered
+            flags = os.ST_RDONLY if kind.startswith("fuse") else os.statvfs(source).f_flag  # a user's FUSE server may never answer
+        except OSError:
+            continue  # it is gone or closed to root; the overlay above hides it, or it stays read-only
+        sources.append((place, source, flags))
+    set_read_only("/")
+    set_read_only("/proc", False)
+    mount_memory(TEMPORARY, "64m")
+    room = f"/proc/self/fd/{os.open(TEMPORARY, os.O_PATH)}"
+    mount_memory(TEMPORARY, "64m")  # it hides the upper directories
+    layers = []
+    for number, (place, source, flags) in enumerate(sources):
+        try:
+            if not flags & os.ST_RDONLY and os.path.isdir(source):
+                layers.append((place, source, _mount_overlay(place, source, f"{room}/{number}", flags & KEPT_FLAGS)))
+                continue
+        except OSError:
+            if place in REQUIRED:
+                raise
+        if place != TEMPORARY:
+            with contextlib.suppress(OSError):  # then the program sees the directory below the mount point
+                if flags & os.ST_RDONLY or not stat.S_ISSOCK(os.stat(source).st_mode):
+                    mount(source, place, flags=MS_BIND | MS_REC)  # read-only, like its source
+    if os.path.isdir("/dev/shm"):  # noqa: S108
+        mount_memory("/dev/shm", "64m")  # noqa: S108
+    return layers
+
+
+def _mount_overlay(place: str, source: str, base: str, flags: int) -> str:
+    for part in ("upper", "work"):
+        os.makedirs(f"{base}/{part}")
+    status = os.stat(source)
+    os.chown(f"{base}/upper", status.st_uid, status.st_gid)
+    os.chmod(f"{base}/upper", stat.S_IMODE(status.st_mode))
+    mount("quorate-stage", place, "overlay", flags, f"lowerdir={source},upperdir={base}/upper,workdir={base}/work")
+    return f"{base}/upper"
+
+
+def furnish(disks: list[str], directories: list[str]) -> None:
+    """Mount empty disks in place of those that are on another node."""
+    for disk in disks:
+        if os.path.isdir(disk):
+            mount_memory(disk, "16m")
+    for directory in directories:
+        if any(directory.startswith(disk.rstrip("/") + "/") for disk in disks) and not os.path.lexists(directory):
+            with contextlib.suppress(OSError):  # the mount point is missing, which is reported as a fact of its own
+                os.makedirs(directory, exist_ok=True)
+                os.chmod(directory, 0o1777)
+
+
+def open_network() -> None:
+    """Set up this process's own network: the loopback is up, and addresses that are on another node can be bound."""
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as own:
+        asked = struct.pack("16sH14x", b"lo", 0)
+        flags = struct.unpack("16sH14x", fcntl.ioctl(own, SIOCGIFFLAGS, asked))[1]
+        fcntl.ioctl(own, SIOCSIFFLAGS, struct.pack("16sH14x", b"lo", flags | IFF_UP))
+    for version in ("ipv4", "ipv6"):
+        path = f"/proc/sys/net/{version}/ip_nonlocal_bind"
+        if os.path.exists(path):
+            with open(path, "w") as file:
+                file.write("1")
+
+
+def perform(task: dict[str, Any]) -> tuple[int | None, str]:
+    """Run the program as its user. Return its exit code, or None if it timed out, and the end of its output."""
+    identity: dict[str, Any] = {}
+    if task["user"]:
+        user = pwd.getpwnam(task["user"])
+        identity = {"user": user.pw_uid, "group": user.pw_gid, "extra_groups": os.getgrouplist(user.pw_name, user.pw_gid)}
+    with tempfile.TemporaryFile(dir=TEMPORARY) as file:  # a child that stays behind would hold a pipe open
+        if identity:
+            os.fchown(file.fileno(), identity["user"], identity["group"])  # services open /dev/stderr by name
+        try:
+            child = subprocess.Popen(
+                task["argv"], env=task["environ"], cwd="/", stdin=subprocess.DEVNULL, stdout=file, stderr=subprocess.STDOUT,
+                start_new_session=True, **identity,
+            )  # fmt: skip
+        except OSError as error:
+            return -1, f"{task['argv'][0]}: {error.strerror}"
+        code = None
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            code = child.wait(task["seconds"])
+        file.seek(max(0, os.fstat(file.fileno()).st_size - TEXT_MAX))
+        return code, file.read(TEXT_MAX).decode(errors="replace")
+
+
+def created(layers: list[tuple[str, str, str]]) -> list[str]:
+    """Return the directories that exist only in the overlays, without temporary ones."""
+    paths = []
+    for place, lower, upper in layers:
+        for directory, names, _ in os.walk(upper) if place != TEMPORARY else ():
+            for name in names:
+                inner = os.path.relpath(os.path.join(directory, name), upper)
+                if not os.path.lexists(os.path.join(lower, inner)):
+                    paths.append(os.path.join(place, inner))
+    return paths
+
+
+def main() -> int:
+    task = json.load(sys.stdin)
+    try:
+        layers = cover()
+        furnish(task["disks"], task["directories"])
+        before = set(created(layers))
+        if task["has_own_network"]:
+            open_network()
+        mount("/proc/sys", "/proc/sys", flags=MS_BIND | MS_REC)
+        set_read_only("/proc/sys")
+        code, text = perform(task)
+    except (RefusedError, OSError) as error:
+        json.dump({"refused": str(error)}, sys.stdout)
+        return 0
+    json.dump({"code": code, "output": text, "created": [path for path in created(layers) if path not in before][:CREATED_MAX]}, sys.stdout)
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

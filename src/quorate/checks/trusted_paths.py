@@ -1,0 +1,130 @@
+"""Finds out whether another user can change what a path leads to. Root asks this before it executes or loads a file.
+
+A path is trusted if only trusted users can write the file, each directory above it, and each symbolic link on the way. Nobody else can
+change such a path, so the answer still holds when the file is used.
+"""
+
+from __future__ import annotations
+
+import functools
+import grp
+import os
+import pwd
+import stat
+from collections.abc import Iterable
+
+from quorate.model.sentences import Sentence, say
+
+_LINKS_MAX = 40  # as in the kernel
+_ACL = "system.posix_acl_access"
+_SHEBANG_BYTES_MAX = 256  # as in the kernel
+
+
+def printable(name: str) -> str:
+    """Return a name from the kernel as text that can be encoded: bytes that are not UTF-8 become escapes."""
+    return name.encode(errors="surrogateescape").decode(errors="backslashreplace")
+
+
+def foreign_writer(paths: Iterable[str], uid: int = 0) -> Sentence | None:
+    """Return who, other than root and the user `uid`, can change one of the paths, or None if nobody can.
+
+    A path that does not exist counts as changeable by those who can create it.
+    """
+    trusted = _administrators() | {uid}
+    return next(filter(None, (_examine_path(path, trusted) for path in dict.fromkeys(paths))), None)
+
+
+def with_interpreter(program: str) -> tuple[str, ...]:
+    """Return the program, and the interpreter that its first line names."""
+    try:
+        if not os.path.isfile(program):
+            return (program,)
+        with open(os.open(program, os.O_RDONLY | os.O_NONBLOCK), "rb", buffering=0) as file:
+            head = file.read(_SHEBANG_BYTES_MAX) or b""
+    except OSError:
+        return (program,)  # then it cannot be executed as a script either
+    words = head[2:].partition(b"\n")[0].partition(b"\0")[0].split() if head.startswith(b"#!") else []
+    return (program, *(os.fsdecode(word) for word in words if word.startswith(b"/")))
+
+
+@functools.cache
+def _administrators() -> frozenset[int]:
+    """Return root, the owner of "/" (the host's root, as a user namespace shows it), and the owner of this code, which root runs anyway."""
+    return frozenset((0, os.stat("/").st_uid, os.stat(__file__).st_uid))
+
+
+def _examine_path(path: str, trusted: frozenset[int]) -> Sentence | None:
+    """Resolve the path one component at a time, as the kernel does, and examine each directory that is passed."""
+    if "\0" in path:
+        return None  # no file has such a name
+    current, links = "/", 0
+    names = os.path.join(os.getcwd() if not path.startswith("/") else "/", path).split("/")[::-1]
+    try:
+        while names:
+            name = names.pop()
+            if name in ("", ".", ".."):
+                current = os.path.dirname(current) if name == ".." else current
+                continue
+            directory, entry = os.lstat(current), os.path.join(current, name)
+            writer = _examine_entry(current, directory, trusted)
+            if writer is not None and not (directory.st_mode & stat.S_ISVTX and directory.st_uid in trusted):
+                return writer
+            try:
+                status = os.lstat(entry)
+            except (FileNotFoundError, NotADirectoryError):
+                return writer
+            if writer is not None and status.st_uid not in trusted:  # in a sticky directory, only the owner can replace an entry
+                return say("drill.owned-by", path=printable(entry), user=_user_name(status.st_uid))
+            if not stat.S_ISLNK(status.st_mode):
+                current = entry
+                continue
+            links += 1
+            if links > _LINKS_MAX:
+                return None  # the kernel refuses it, too
+            target = os.readlink(entry)
+            names += target.split("/")[::-1]
+            current = "/" if target.startswith("/") else current
+        status = os.lstat(current)
+        return None if stat.S_ISCHR(status.st_mode) and current == os.devnull else _examine_entry(current, status, trusted)
+    except OSError as error:
+        return say("drill.rights-unknown", path=printable(path), error=str(error.strerror))
+
+
+def _examine_entry(path: str, status: os.stat_result, trusted: frozenset[int]) -> Sentence | None:
+    if status.st_uid not in trusted:
+        return say("drill.owned-by", path=printable(path), user=_user_name(status.st_uid))
+    if status.st_mode & stat.S_IWOTH:
+        return say("drill.world-writable", path=printable(path))
+    if status.st_mode & stat.S_IWGRP:  # with an ACL, these bits are its mask
+        if _has_acl(path):
+            return say("drill.acl-writable", path=printable(path))
+        name, members = _group(status.st_gid)
+        if members is None or not members <= trusted:
+            return say("drill.group-writable", path=printable(path), group=name)
+    return None
+
+
+def _has_acl(path: str) -> bool:
+    try:
+        return bool(os.getxattr(path, _ACL))
+    except OSError:
+        return False  # it has none, or the file system has no ACLs
+
+
+def _group(gid: int) -> tuple[str, frozenset[int] | None]:
+    """Return the name and the members of a group. The members are None if they cannot be listed, as with a directory service."""
+    try:
+        group = grp.getgrgid(gid)
+        with open("/etc/group", errors="replace") as file:
+            is_local = any(line.startswith(f"{group.gr_name}:") for line in file)
+        members = {pwd.getpwnam(name).pw_uid for name in group.gr_mem} | {user.pw_uid for user in pwd.getpwall() if user.pw_gid == gid}
+    except (KeyError, OSError):
+        return str(gid), None
+    return printable(group.gr_name), frozenset(members) if is_local else None
+
+
+def _user_name(uid: int) -> str:
+    try:
+        return printable(pwd.getpwuid(uid).pw_name)
+    except KeyError:
+        return str(uid)

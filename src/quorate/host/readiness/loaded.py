@@ -1,0 +1,85 @@
+"""Finds the files from which a service takes code or configuration. Whoever can write one of them decides what its test does.
+
+Data is left out: a web server that runs as root may serve the files of any user.
+"""
+
+from __future__ import annotations
+
+import glob
+import os
+import re
+from collections.abc import Iterable, Iterator, Mapping
+
+from quorate.checks.programs import NotChecked
+from quorate.model.readiness import PATHS_MAX
+from quorate.model.sentences import say
+
+from .paths import Reach, is_below, kind_of, text_of
+
+_CODE_PARAMETER = re.compile(r"bin|exe|prog|script|cmd|command|ctl$|conf|cfg|cnf|env|rc$|httpd|daemon|plugin|module|hook", re.IGNORECASE)
+_DIRECTIVE = re.compile(
+    r"(?:^|[;{])[ \t]*(?:!?include\w*|load_?module[ \t]+\w+(?=[ \t])|load_?(?:module|file)"
+    r"|lua-load[\w-]*|plugin[-_]dir|source|\.|serverroot)"
+    r"""[ \t=]+["']?([^\s"';]+)""",
+    re.IGNORECASE | re.MULTILINE,
+)
+_ABSOLUTE = re.compile(r"""(?<![\w./:-])/[^\s"';,]+""")
+_OUTPUT = re.compile(r"[._](?:log|err|out|pid|lock|sock|state)$")
+_RUNTIME = ("/run", "/var/run", "/var/lock", "/var/log", "/var/cache", "/var/spool")
+_LIBRARY = re.compile(r"\.so(?:\.\d+)*$")
+
+
+def is_program(path: str) -> bool:
+    return kind_of(path) == "file" and (os.access(path, os.X_OK) or _LIBRARY.search(path) is not None)
+
+
+def parameter_paths(parameters: Mapping[str, str]) -> Iterator[str]:
+    """Yield the programs and the configuration that the parameters name, also those that do not exist yet."""
+    for name, value in parameters.items():
+        for path in _ABSOLUTE.findall(value):
+            if is_program(path) or (_CODE_PARAMETER.search(name) and not _is_output(path) and kind_of(path) in ("", "file", "folder")):
+                yield path
+
+
+def loaded_paths(parameters: Mapping[str, str], reach: Reach, more: Iterable[str] = ()) -> tuple[str, ...]:
+    """Return the service's programs and configuration. `more` names files that its test reads by default. Raises NotChecked."""
+    named = [*parameter_paths(parameters), *more]
+    reached = [
+        path for path, origin in reach.found.items()
+        if is_program(path) or (path in reach.texts and not _is_output(path) and (origin.depth == 0 or is_below(path, ("/etc",))))
+    ]  # fmt: skip
+    patterns = [_directory_of(pattern) for pattern in reach.patterns if is_below(pattern, ("/etc",))]
+    return tuple(dict.fromkeys((*_with_includes([*named, *reached]), *patterns)))
+
+
+def _is_output(path: str) -> bool:
+    return _OUTPUT.search(path) is not None or (is_below(path, _RUNTIME) and kind_of(path) != "file")
+
+
+def _directory_of(pattern: str) -> str:
+    return os.path.dirname(re.split(r"[*?\[$]", pattern, maxsplit=1)[0] + "x")
+
+
+def _with_includes(paths: list[str]) -> dict[str, None]:
+    """Return the paths with everything that they include or load, wherever it is. Raises NotChecked."""
+    found: dict[str, None] = {}
+    waiting = [(path, os.path.dirname(path)) for path in reversed(paths)]  # with the directory of the main file
+    while waiting:
+        path, base = waiting.pop()
+        if path in found or "\0" in path:
+            continue
+        if len(found) >= PATHS_MAX:
+            raise NotChecked(say("drill.too-many-includes", most=PATHS_MAX))
+        found[path] = None
+        if is_program(path):
+            continue
+        for target in _DIRECTIVE.findall(text_of(path) or ""):
+            for name in dict.fromkeys(os.path.join(directory, target) for directory in (base, os.path.dirname(path))):
+                pattern = os.path.join(name, "*") if os.path.isdir(name) else name
+                if re.search(r"[*?\[$]", pattern):
+                    matches = glob.glob(pattern)
+                    found |= dict.fromkeys((_directory_of(pattern), *glob.glob(os.path.dirname(pattern))))
+                    waiting += [(match, base) for match in matches]
+                else:
+                    waiting.append((name, base))
+    return found
