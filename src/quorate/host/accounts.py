@@ -9,6 +9,8 @@ import ctypes
 import grp
 import os
 
+from quorate import kernel
+
 _ROOM = 64 * 1024  # for an entry
 
 
@@ -44,7 +46,7 @@ def name_of(uid: int) -> str:
 
 def group_name(id: int) -> str | None:
     try:
-        return grp.getgrgid(id).gr_name
+        return kernel.decode_name(grp.getgrgid(id).gr_name)
     except KeyError:
         return None
 
@@ -56,4 +58,4 @@ def _found(function: str, key: ctypes.c_char_p | ctypes.c_uint32) -> tuple[str, 
     problem = ask(key, ctypes.byref(entry), room, ctypes.c_size_t(_ROOM), ctypes.byref(result))
     if not result:
         raise Silent(os.strerror(problem)) if problem else Gone
-    return os.fsdecode(entry.pw_name), entry.pw_gid
+    return kernel.decode_name(entry.pw_name), entry.pw_gid

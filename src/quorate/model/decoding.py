@@ -51,7 +51,7 @@ def decode_bounded(decoder: Decoder[_T_co], data: bytes | memoryview) -> _T_co:
     """Decode msgpack of a remote node or a local user, and refuse it if it is too deep to be passed on. Raises msgspec.DecodeError."""
     try:
         value = decoded(decoder, data)
-    except MemoryError:  # five bytes can announce an array of four billion items
+    except MemoryError:  # five bytes can announce four billion items, and early versions of msgspec make room for them
         raise msgspec.DecodeError("the message announces more than fits into memory") from None
     level: list[object] = [value]
     for _ in range(DEPTH_MAX + 1):

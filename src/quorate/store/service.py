@@ -31,6 +31,7 @@ from quorate.host import clock, places, run_reserve, unprivileged
 from quorate.host.log import Log
 from quorate.host.sockets import listen, listen_for_group
 from quorate.model import settings
+from quorate.model.decoding import decode_msgpack
 from quorate.model.ids import SECOND
 from quorate.model.sentences import Said, say
 from quorate.model.store import backup, between, requests
@@ -235,7 +236,7 @@ class StoreService:
 
     def _read_mark(self) -> UnbrokenMark | None:
         try:
-            return msgspec.msgpack.decode(self._mark.read_bytes(), type=UnbrokenMark)
+            return decode_msgpack(self._mark.read_bytes(), UnbrokenMark)
         except (FileNotFoundError, msgspec.MsgspecError):
             return None
 

@@ -18,6 +18,7 @@ from quorate.host import places
 from quorate.host.console import config_option
 from quorate.host.sockets.exchange import NotRunning, exchange
 from quorate.host.web.access import random_token, token_hash
+from quorate.model.decoding import decode_json, decode_msgpack
 from quorate.model.messages import courier
 from quorate.model.messages.visits import CODE_SECONDS, Open, Opened
 from quorate.model.secrets import Secret
@@ -91,7 +92,7 @@ def _opened(environ: Mapping[str, str], question: Open) -> Opened:
     try:
         answer = exchange(path, msgspec.json.encode(question), longest=_ANSWER_BYTES_MAX, seconds=_ANSWER_SECONDS)
         if answer is not None:
-            return msgspec.json.decode(answer, type=Opened)
+            return decode_json(answer, Opened)
     except NotRunning as error:
         if "Permission" in str(error):
             raise CommandFailed(Exit.INSUFFICIENT_PRIV, "Only root and members of haclient may open the console") from None
@@ -197,7 +198,7 @@ def _tokens() -> tuple[Token, ...]:
     answer = ask_peers(os.environ, courier.AllSecrets(), (node,)).answers[node]
     if answer.problem:
         raise CommandFailed(Exit.ERROR, answer.problem)
-    return tokens_of(msgspec.msgpack.decode(answer.data, type=list[Secret]))
+    return tokens_of(decode_msgpack(answer.data, list[Secret]))
 
 
 def _is_kept(made: Token) -> bool:

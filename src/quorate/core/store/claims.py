@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import msgspec
 
+from quorate.model.decoding import decode_json
 from quorate.model.store.entries import Compare, Delete, KeyValue, Put, Transaction
 from quorate.model.store.requests import OWN, Claimed
 
@@ -33,8 +34,8 @@ def value(holder: ClaimHolder) -> bytes:
 def holder_of(row: KeyValue) -> ClaimHolder:
     """Return the holder of a claim. A value that a transaction or a restore has put in its place belongs to no node."""
     try:
-        return msgspec.json.decode(row.value, type=ClaimHolder)
-    except (msgspec.MsgspecError, ValueError, RecursionError):
+        return decode_json(row.value, ClaimHolder)
+    except msgspec.DecodeError:
         return ClaimHolder("?", "")
 
 

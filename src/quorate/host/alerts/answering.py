@@ -77,7 +77,7 @@ class HttpRequest(msgspec.Struct, frozen=True, kw_only=True):
         if self.body and kind == "application/json":
             try:
                 found = decode_json(self.body)
-            except (ValueError, RecursionError):
+            except ValueError:
                 raise Refused(400, "The body is not JSON.") from None
             token = str(found.get("token", "")) if isinstance(found, dict) else ""
         else:

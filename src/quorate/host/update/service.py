@@ -33,6 +33,7 @@ from quorate.host.log import Log
 from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning
 from quorate.model import python, settings
+from quorate.model.decoding import decode_json
 from quorate.model.files import remote_key
 from quorate.model.files.authkey import AuthKeyError
 from quorate.model.ids import SECOND
@@ -228,7 +229,7 @@ class UpdaterService:
 
     def _read(self) -> UpdateJob:
         try:
-            return msgspec.json.decode(self._file.read_bytes(), type=UpdateJob)
+            return decode_json(self._file.read_bytes(), UpdateJob)
         except FileNotFoundError:
             return UpdateJob()
         except (OSError, msgspec.MsgspecError) as error:

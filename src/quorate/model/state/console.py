@@ -12,6 +12,7 @@ from typing import Final, Literal, TypeVar
 
 import msgspec
 
+from quorate.model.decoding import decode_json
 from quorate.model.patterns import lazy_pattern
 from quorate.model.secrets import Secret
 
@@ -93,6 +94,6 @@ def book_of(secrets: Iterable[Secret]) -> Book:
 
 def _read(secret: Secret, kind: type[Kind]) -> Kind | None:
     try:
-        return None if secret.value is None else msgspec.json.decode(secret.value, type=kind)
+        return None if secret.value is None else decode_json(secret.value, kind)
     except msgspec.MsgspecError:
         return None

@@ -11,6 +11,7 @@ from collections.abc import Mapping
 
 import msgspec
 
+from quorate.model.decoding import decode_json
 from quorate.model.sentences import Said, say
 
 from .entries import BYTES_MAX, KEYS_MAX, KeyValue
@@ -56,7 +57,7 @@ def encode(values: Mapping[bytes, bytes], *, node: str, taken: str, revision: in
 def decode(data: bytes) -> dict[bytes, bytes]:
     """The values in a backup. Raises BackupError."""
     try:
-        file = msgspec.json.decode(data, type=_File)
+        file = decode_json(data, _File)
         binary = {base64.b64decode(key, validate=True): base64.b64decode(value, validate=True) for key, value in file.binary.items()}
     except (msgspec.MsgspecError, binascii.Error, ValueError) as error:
         raise BackupError(say("store.no-backup", why=str(error))) from None

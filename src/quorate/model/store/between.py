@@ -9,6 +9,8 @@ from typing import Union
 
 import msgspec
 
+from quorate.model.decoding import decoded
+
 from .entries import Crew
 
 View = tuple[int, ...]
@@ -89,4 +91,4 @@ def encode(message: Message) -> bytes:
 
 def decode(data: bytes) -> Message:
     """Decode a message of the other node. Raises msgspec.MsgspecError."""
-    return _decoder.decode(data)
+    return decoded(_decoder, data)

@@ -13,6 +13,8 @@ from typing import Literal, Union
 
 import msgspec
 
+from quorate.model.decoding import decoded
+
 RULES = 1  # the newest kind of entries that this release knows
 REQUEST_BYTES_MAX = 60 * 1024  # so that it is one message of the engine
 KEYS_MAX, LEASES_MAX = 10_000, 1_000
@@ -127,7 +129,7 @@ def encode(value: Entry | Image | Record) -> bytes:
 
 def decode(data: bytes) -> Entry:
     """Decode an entry of the log. Raises msgspec.MsgspecError."""
-    return _decoder.decode(data)
+    return decoded(_decoder, data)
 
 
 def is_within(key: bytes, start: bytes, end: bytes) -> bool:
@@ -201,12 +203,12 @@ _record_decoder: msgspec.msgpack.Decoder[Record] = msgspec.msgpack.Decoder(Recor
 
 def decode_image(data: bytes) -> Image:
     """Decode an image. Raises msgspec.MsgspecError."""
-    return _image_decoder.decode(data)
+    return decoded(_image_decoder, data)
 
 
 def decode_record(data: bytes) -> Record:
     """Decode a record of the journal. Raises msgspec.MsgspecError."""
-    return _record_decoder.decode(data)
+    return decoded(_record_decoder, data)
 
 
 def replayed(image: Image, records: Iterable[Record]) -> Image:

@@ -10,6 +10,7 @@ from typing import Union
 
 import msgspec
 
+from quorate.model.decoding import decode_bounded, decoded
 from quorate.model.sentences import Sentence, say
 
 from .entries import Delete, Event, KeyValue, Put, Refill, Transaction
@@ -225,12 +226,12 @@ def encode(value: StoreQuestion | Answered) -> bytes:
 
 def decode_question(data: bytes) -> StoreQuestion:
     """Decode a program's question. Raises msgspec.MsgspecError."""
-    return _question_decoder.decode(data)
+    return decode_bounded(_question_decoder, data)
 
 
 def decode_answer(data: bytes) -> Answered:
     """Decode the store's answer. Raises msgspec.MsgspecError."""
-    return _answer_decoder.decode(data)
+    return decoded(_answer_decoder, data)
 
 
 # ---- the keys of a request -------------------------------------------------------------------------------------------

@@ -15,6 +15,7 @@ from typing import Any
 
 import msgspec
 
+from quorate.model.decoding import decode_json
 from quorate.model.sentences import Field, Said, say
 from quorate.model.store import requests
 from quorate.model.store.entries import Compare, Delete, Event, KeyValue, Put, Step, Transaction
@@ -104,8 +105,8 @@ class Head(msgspec.Struct, frozen=True):
 def parse(body: bytes) -> Message:
     """Decode the JSON of a request. Raises EtcdError."""
     try:
-        found = msgspec.json.decode(body or b"{}")
-    except (msgspec.DecodeError, RecursionError) as error:
+        found = decode_json(body or b"{}")
+    except msgspec.DecodeError as error:
         raise invalid(f"this is not JSON: {error}") from None
     return _message(found, "the request")
 

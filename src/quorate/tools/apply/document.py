@@ -126,7 +126,7 @@ class _DocumentReader(SettingsReader):
             json.dumps(found, ensure_ascii=False).encode()  # half of a surrogate pair is no text
         except json.JSONDecodeError as error:
             raise self._unusable(f"it is not valid JSON ({error.msg})", say("mistakes.correct-line"), error.lineno) from None
-        except ValueError as error:
+        except (ValueError, RecursionError) as error:
             raise self._unusable(f"it is not valid JSON ({error})", say("mistakes.correct-text")) from None
         return found
 

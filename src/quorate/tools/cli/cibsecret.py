@@ -7,8 +7,7 @@ says that it is one, and it is taken away after the CIB has the plain value agai
 
 from __future__ import annotations
 
-import msgspec
-
+from quorate.model.decoding import decode_msgpack
 from quorate.model.files.saved_text import NotText, secret_in
 from quorate.model.messages import courier
 from quorate.model.secrets import ALTERED, MARK, Secret, problem_of
@@ -119,7 +118,7 @@ class _Session:
         ]
         if answer.problem:
             raise CommandFailed(Exit.DIGEST if answer.reason == ALTERED else Exit.NOSUCH, answer.problem)
-        return msgspec.msgpack.decode(answer.data, type=str)
+        return decode_msgpack(answer.data, str)
 
     def spread(self, value: str | None) -> int:
         secret = Secret(resource=self.resource, parameter=self.parameter, value=value, changed_at=0)
@@ -175,7 +174,7 @@ def _sync(call: Invocation) -> int:
     answer = _ask(call, courier.AllSecrets(), (node,)).answers[node]
     if answer.problem:
         raise CommandFailed(Exit.ERROR, answer.problem)
-    mine = msgspec.msgpack.decode(answer.data, type=list[Secret])
+    mine = decode_msgpack(answer.data, list[Secret])
     of_resources = [secret for secret in mine if ":" not in secret.resource]  # the cluster's own have a rule of their own
     return _spread(call, of_resources)
 

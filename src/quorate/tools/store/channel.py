@@ -17,6 +17,7 @@ import socket
 import msgspec
 
 from quorate import frames
+from quorate.model.decoding import decoded
 
 _FRAME_BYTES_MAX = 16 * 1024 * 1024  # more than the kernel allows for a command line with its environment
 
@@ -77,7 +78,7 @@ def send(channel: socket.socket, message: Message) -> None:
 def receive(channel: socket.socket) -> Message | None:
     """Wait for the next message. Return None if the peer has closed the channel."""
     try:
-        return _DECODER.decode(frames.receive(channel, _FRAME_BYTES_MAX))
+        return decoded(_DECODER, frames.receive(channel, _FRAME_BYTES_MAX))
     except (EOFError, ConnectionError):
         return None
 

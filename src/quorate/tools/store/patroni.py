@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import http.client
-import json
 import os
 
 import click
 import msgspec
 
 from quorate.locations import config_path
+from quorate.model.decoding import decode_json
 from quorate.model.sentences import say
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.parts import ETCD_PORT
@@ -53,8 +53,8 @@ def databases(connection: StoreConnection) -> dict[str, Database]:
         if last == b"config" and place + b"/initialize" in rows:
             scope = place.rpartition(b"/")[2].decode(errors="replace")
             try:
-                found[scope if scope.isprintable() else ascii(scope)] = msgspec.json.decode(row.value, type=Database, strict=False)
-            except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
+                found[scope if scope.isprintable() else ascii(scope)] = decode_json(row.value, Database, strict=False)
+            except msgspec.DecodeError:
                 continue  # another program has keys with these names
     return found
 
@@ -91,7 +91,7 @@ def problem(listen: tuple[str, int]) -> str:
     connection = http.client.HTTPConnection(*listen, timeout=ANSWER_SECONDS)
     try:
         connection.request("GET", "/version")
-        answer = json.loads(connection.getresponse().read())
+        answer = decode_json(connection.getresponse().read())
         if (version := answer.get("etcdserver")) == ETCD_VERSION:
             return ""
         return str(answer.get("error") or in_words(say("store.other-etcd", port=listen[1], version=str(version))))
