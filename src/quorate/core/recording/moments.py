@@ -80,7 +80,7 @@ def encode(heard: Iterable[Heard]) -> bytes:
 def decode(data: bytes) -> list[RecordedEvent]:
     """The recorded events that the bytes hold. Raises MomentError."""
     try:
-        return _moments.decode(data)
+        return decoded(_moments, data)
     except msgspec.MsgspecError as error:
         raise MomentError(say("recordings.no-events", error=str(error))) from None
 
