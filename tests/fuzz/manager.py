@@ -43,14 +43,14 @@ from .target import PART_DISABLED, Finding, Target, timed
 from .values import NESTED, Binary, Joined, Json, Plausible, Quoted, Source, as_bytes, cases, packed, type_info
 
 MEMBERS, REMOTE = ("n1", "n2"), configuration.REMOTE
-USERS = ("operator", "operator", "reader", "stranger")
-STEPS = 12
+USERS = ("operator", "operator", "operator", "operator", "reader", "stranger")
+STEPS = 24
 ACLS = """<acls>
 <acl_role id="reads"><acl_permission id="reads-all" kind="read" xpath="/cib"/></acl_role>
 <acl_role id="operates">
   <acl_permission id="operates-site" kind="write" reference="site"/>
   <acl_permission id="operates-nodes" kind="write" object-type="nodes"/>
-  <acl_permission id="operates-status" kind="write" object-type="transient_attributes"/>
+  <acl_permission id="operates-status" kind="write" object-type="status"/>
 </acl_role>
 <acl_target id="reader"><role id="reads"/></acl_target>
 <acl_target id="operator"><role id="reads"/><role id="operates"/></acl_target>
@@ -92,7 +92,8 @@ def _attribute_value(source: Source) -> Any:
 
 
 def _pairs(source: Source, name: Callable[[Source], Any]) -> Joined:
-    pair = ("<nvpair id=", Quoted(source.text()), " name=", Quoted(name(source)), " value=", Quoted(_attribute_value(source) or ""), "/>")
+    pair_id = source.hostile_text() if source.one_in(8) else "@new"
+    pair = ("<nvpair id=", Quoted(pair_id), " name=", Quoted(name(source)), " value=", Quoted(_attribute_value(source) or ""), "/>")
     tag = source.pick(("instance_attributes", "instance_attributes", "utilization"))
     return Joined((f'<{tag} id="fuzz-{tag}">', *pair, f"</{tag}>"))
 
@@ -133,6 +134,10 @@ PLAUSIBLE: Plausible = {
     "resource": ("site", "site", REMOTE, "db"),
     "request": ("@new",),
     "Question.request": lambda source: source.message(source.pick(rights.OPEN)),
+    "pattern": (False, False, False, True),
+    "private": (False, False, False, True),
+    "delay_ms": (0, 0, 100),
+    "set_id": (None, "set"),
     "user": ("root", "operator", ""),
     "boot_id": ("@boot",),
     "OrderResult.key": ("@order",),
@@ -435,4 +440,4 @@ def run(case: tuple[str, list[tuple[Any, ...]]]) -> int:
 
 
 def targets() -> list[Target]:
-    return [Target("manager", cases(_case, PLAUSIBLE), run, examples=30)]
+    return [Target("manager", cases(_case, PLAUSIBLE), run, examples=20)]

@@ -32,18 +32,21 @@ PLAUSIBLE: Plausible = {
 }
 
 
+def _many(source: Source, item: Any, counts: tuple[int, ...]) -> Many:
+    """Repeat an item as often as one of the counts says, or as a request has room for."""
+    return Many(item, min(source.pick(counts), entries.REQUEST_BYTES_MAX // len(packed(item))))
+
+
 def _request(source: Source) -> Any:
     match source.pick(("any", "any", "any", "transaction", "long", "deep")):
         case "transaction":
             return source.message(requests.Do)
         case "long":
             step = source.message(source.pick((entries.Put, entries.Delete, entries.Transaction)))
-            times = source.pick((100, 128, entries.REQUEST_BYTES_MAX // len(packed(step))))
-            checks = Many(source.message(entries.Compare), source.pick((0, 0, 128, 1_000)))
-            inner = ["txn", checks, Many(step, times), []]
-            return {"type": "do", "do": ["txn", [], Many(inner, source.pick((1, 1, 13))), []]}
+            inner = ["txn", _many(source, source.message(entries.Compare), (0, 0, 60, 128)), _many(source, step, (9, 120, 128, 9_999)), []]
+            return {"type": "do", "do": ["txn", [], _many(source, inner, (1, 13)), []] if source.one_in(2) else inner}
         case "deep":
-            return {"type": "do", "do": Deep(source.pick((3, 30, 150, 240, 330, 480, 900, 3_000)), ["txn", [], [HOLE], []])}
+            return {"type": "do", "do": Deep(source.pick((3, 7, 30, 150, 240, 330, 480, 900, 3_000)), ["txn", [], [HOLE], []])}
     return source.message(requests.Request)
 
 
