@@ -14,7 +14,17 @@ import os
 
 def decode_name(name: bytes | str) -> str:
     """Return a name as text that can be encoded. A `str` is one from `os.listdir`, `os.readlink` or the like."""
-    return os.fsencode(name).decode(errors="backslashreplace")
+    data = name.encode(errors="surrogateescape") if isinstance(name, str) else name
+    return data.decode(errors="backslashreplace")
+
+
+def decode_names(value: object) -> object:
+    """Return plain lists, tuples and dictionaries with `decode_name` applied to each string in them."""
+    if isinstance(value, dict):
+        return {decode_names(key): decode_names(item) for key, item in value.items()}
+    if isinstance(value, (list, tuple)):
+        return [decode_names(item) for item in value]
+    return decode_name(value) if isinstance(value, str) else value
 
 
 def is_text(name: str) -> bool:

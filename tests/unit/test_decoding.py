@@ -55,3 +55,8 @@ def test_a_pid_file_whose_name_is_no_text_is_passed_over(tmp_path: Path, monkeyp
 def test_link_faults_that_are_not_sound_count_as_none() -> None:
     assert link_faults.decode('[["small-mtu","a","n2",0,"",' + "[" * 3000) == ()
     assert link_faults.decode(f'[["small-mtu","a","n2",{10**30}]]') == ()
+
+
+def test_names_are_written_out_at_every_depth() -> None:
+    name = os.fsdecode(b"caf\xe9")
+    assert kernel.decode_names({name: [(name, 1, None)]}) == {"caf\\xe9": [["caf\\xe9", 1, None]]}

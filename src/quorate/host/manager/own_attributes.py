@@ -133,7 +133,7 @@ class DiskGuardLook:
 
     def _is_guarded(self, script: str) -> bool:
         try:
-            process = int((self._root / PID_FILE.lstrip("/")).read_text())
+            process = int((self._root / PID_FILE.lstrip("/")).read_text(errors="replace"))
             there = list((self._root / WATCHDOG_SCRIPTS.lstrip("/")).iterdir())
         except (OSError, ValueError):
             return False

@@ -14,7 +14,9 @@ from collections.abc import Iterable, Iterator
 
 import msgspec
 
+from quorate import kernel
 from quorate.checks.trusted_paths import printable
+from quorate.model.decoding import decode_msgpack
 from quorate.model.readiness import FACTS_MAX, Candidate, Fact, Look, PrimitiveReport, Readiness
 from quorate.model.sentences import Sentence, say
 from quorate.model.values import boolean
@@ -137,7 +139,7 @@ def _processes(candidate: Candidate) -> set[int]:
     if not candidate.is_active or not candidate.group:
         return set()
     try:
-        with open(os.path.join(candidate.group, "cgroup.procs")) as file:
+        with open(os.path.join(candidate.group, "cgroup.procs"), errors="replace") as file:
             return {int(line) for line in file if line.strip().isdigit()}
     except OSError:
         return set()
@@ -201,8 +203,9 @@ def _network(
 def main() -> int:
     with contextlib.suppress(OSError):
         os.nice(5)  # a higher number gets almost nothing on a busy node
-    look = msgspec.msgpack.decode(sys.stdin.buffer.read(), type=Look)
-    sys.stdout.buffer.write(msgspec.msgpack.encode(gathered(look)))
+    look = decode_msgpack(sys.stdin.buffer.read(), Look)
+    facts = msgspec.to_builtins(gathered(look), builtin_types=(bytes,))
+    sys.stdout.buffer.write(msgspec.msgpack.encode(kernel.decode_names(facts)))  # they name files of a service's user
     return 0
 
 

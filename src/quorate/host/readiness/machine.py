@@ -31,7 +31,7 @@ _TAG = re.compile(r"(?:(UUID|LABEL|PARTUUID|PARTLABEL)=|-([UL])\s*)(\S+)")
 def settings() -> Iterator[Fact]:
     for name in SETTINGS:
         try:
-            text = Path("/proc/sys", *name.split(".")).read_text()
+            text = Path("/proc/sys", *name.split(".")).read_text(errors="replace")
         except OSError:
             continue
         yield Fact("setting", name, " ".join(text.split()))
@@ -75,7 +75,7 @@ def outside(parameters: Mapping[str, str], is_active: bool) -> Iterator[Fact]:
 def _is_known(kind: str) -> bool:
     """Whether the running kernel knows a file system, or has a module for it."""
     try:
-        if kind in Path("/proc/filesystems").read_text().split():
+        if kind in Path("/proc/filesystems").read_text(errors="replace").split():
             return True
     except OSError:
         pass

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import ipaddress
-import json
 import os
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -12,6 +11,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.checks.programs import output
+from quorate.model.decoding import decode_json
 from quorate.model.readiness import Fact
 
 _HOLDER = re.compile(r'\("([^"]+)",pid=(\d+)')
@@ -54,7 +54,7 @@ def sockets() -> tuple[Socket, ...]:
 
 def cards() -> tuple[Card, ...]:
     try:
-        told = json.loads(output(["ip", "-j", "addr", "show"]) or "[]")
+        told = decode_json(output(["ip", "-j", "addr", "show"]) or "[]")
     except ValueError:
         return ()
     found = []

@@ -53,14 +53,14 @@ def _of_nftables(text: str) -> Iterator[str]:
 def confinement(programs: Iterable[str]) -> Iterator[Fact]:
     """Whether AppArmor or SELinux keeps them from what they are not known to do."""
     try:
-        modes = dict(re.findall(r"^(\S+) \((\w+)\)$", PROFILES.read_text(), re.MULTILINE))
+        modes = dict(re.findall(r"^(\S+) \((\w+)\)$", PROFILES.read_text(errors="replace"), re.MULTILINE))
     except OSError:
         modes = {}
     for program in programs:
         mode = modes.get(program) or modes.get(program.rpartition("/")[2])
         yield Fact("confined", program, "enforce" if mode == "enforce" else "no")
     try:
-        yield Fact("confined", "SELinux", "enforce" if SELINUX.read_text().strip() == "1" else "no")
+        yield Fact("confined", "SELinux", "enforce" if SELINUX.read_text(errors="replace").strip() == "1" else "no")
     except OSError:
         yield Fact("confined", "SELinux", "no")
 
