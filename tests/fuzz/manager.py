@@ -27,10 +27,10 @@ from quorate.host.log import sentence
 from quorate.host.remote.calls import Calls
 from quorate.model import entries, update
 from quorate.model.cib import Cib
-from quorate.model.decoding import decode_msgpack
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol, remote
 from quorate.model.settings import Settings
+from quorate.model.untrusted import decode_msgpack
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.daily import configuration
 from quorate.simulation.node import SimulatedNode

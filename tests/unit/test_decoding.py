@@ -11,8 +11,9 @@ import pytest
 
 from quorate import kernel
 from quorate.host.services import survey
-from quorate.model.decoding import ATTRIBUTE_CHARACTERS_MAX, DEPTH_MAX, decode_attribute, decode_bounded, decode_json
+from quorate.model.decoding import DEPTH_MAX
 from quorate.model.state import link_faults
+from quorate.model.untrusted import ATTRIBUTE_CHARACTERS_MAX, decode_attribute, decode_bounded, decode_json
 
 
 def nested(depth: int) -> str:

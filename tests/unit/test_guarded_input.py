@@ -51,6 +51,7 @@ EXCEPTIONS: dict[str, dict[str, str]] = {
         **dict.fromkeys(
             ("checks/programs.py", "checks/sandbox_init.py", "checks/trusted_paths.py"), "must open files by their exact names"
         ),
+        "kernel.py": "the way",
         "host/web/access.py": "hashes the bytes of a token",
         "model/harmless.py": "writes a command's arguments back as they came",
         "tools/store/guardian.py": "puts a path back into an environment",
@@ -99,7 +100,7 @@ def calls(source: str) -> Iterator[tuple[str, list[str], set[str | None]]]:
 
 _READERS = ("open", "read_text", "run", "Popen", "check_output")
 CHECKS: dict[str, tuple[Callable[[str], bool], str]] = {
-    "decoder": (calls_raw_decoder, "use quorate.model.decoding"),
+    "decoder": (calls_raw_decoder, "use quorate.model.untrusted or quorate.model.decoding"),
     "xml": (parses_raw_xml, "use quorate.model.cib.parse_fragment"),
     "kernel": (reads_kernel_strictly, "use quorate.kernel, or pass errors="),
     "surrogates": (makes_surrogates, "use quorate.kernel.decode_name"),

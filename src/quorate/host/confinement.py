@@ -23,8 +23,8 @@ import msgspec
 from quorate import atomic_file, kernel
 from quorate.model import confinement
 from quorate.model.confinement import APPARMOR, SELINUX, Need, Unconfined
-from quorate.model.decoding import decode_json
 from quorate.model.ids import SECOND
+from quorate.model.untrusted import decode_json
 
 from . import clock, realtime
 from .log import STANDARD_ERROR, Log

@@ -10,7 +10,7 @@ from typing import TypeVar
 
 import msgspec
 
-from quorate.model.decoding import decode_json
+from quorate.model.untrusted import decode_json
 
 CHARACTERS_MAX = 2048
 Kind = TypeVar("Kind", bound=msgspec.Struct)

@@ -11,8 +11,8 @@ from typing import Final, Literal
 
 import msgspec
 
-from quorate.model.decoding import decode_attribute
 from quorate.model.sentences import Said
+from quorate.model.untrusted import decode_attribute
 
 WORD: Final = "quorate-update"  # the attribute
 STEP: Final = "update:"  # with which the ids of its changes begin

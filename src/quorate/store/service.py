@@ -31,12 +31,12 @@ from quorate.host import clock, places, run_reserve, unprivileged
 from quorate.host.log import Log
 from quorate.host.sockets import listen, listen_for_group
 from quorate.model import settings
-from quorate.model.decoding import decode_msgpack
 from quorate.model.ids import SECOND
 from quorate.model.sentences import Said, say
 from quorate.model.store import backup, between, requests
 from quorate.model.store.backup import values_of
 from quorate.model.store.entries import Image, UnbrokenMark
+from quorate.model.untrusted import decode_msgpack
 
 from .acls import AclState
 from .facts import Follower, won_here

@@ -17,9 +17,9 @@ from typing import Any, Literal
 import msgspec
 
 from quorate.core.doctor import Card, MachineProblem
-from quorate.model.decoding import decode_json
 from quorate.model.sentences import Said, say, with_remedy
 from quorate.model.settings import SerialLink, Settings
+from quorate.model.untrusted import decode_json
 
 # ---- chains of rules -------------------------------------------------------------------------------------------------
 # What becomes of a packet in chains of rules. The readers of nftables and iptables say for each rule whether it matches.

@@ -6,11 +6,13 @@ import builtins
 import io
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pytest
 
 from quorate.host import clock
 from quorate.host.services import groups
+from quorate.host.services.watching import KernelWatch
 from quorate.model.mounts import on_disks
 
 NAMES = [b"caf\xe9", b"a\rb", b"a\x0cb", "a\u2028b".encode()]
@@ -37,3 +39,13 @@ def test_a_mount_point_does_not_keep_a_manager_from_starting(name: bytes, tmp_pa
 
 def test_a_line_end_in_a_mount_point_does_not_hide_a_disk() -> None:
     assert [mount.place for mount in on_disks(mountinfo(b"a\rb").decode())] == ["/tmp/a\rb"]
+
+
+def test_an_unmount_is_reported_with_a_name_that_can_be_recorded(tmp_path: Path) -> None:
+    places: list[str] = []
+    watch = KernelWatch(mock.Mock(), mock.Mock(), mock.Mock(), places.append)
+    (tmp_path / "mountinfo").write_bytes(b"")
+    with open(tmp_path / "mountinfo", "rb") as table, watch._poll:
+        watch._table, watch._mounts = table.fileno(), frozenset({b"/tmp/caf\xe9"})
+        watch._hear_mounts()
+    assert [place.encode() for place in places] == [rb"/tmp/caf\xe9"]

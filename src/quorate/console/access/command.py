@@ -18,12 +18,12 @@ from quorate.host import places
 from quorate.host.console import config_option
 from quorate.host.sockets.exchange import NotRunning, exchange
 from quorate.host.web.access import random_token, token_hash
-from quorate.model.decoding import decode_json, decode_msgpack
 from quorate.model.messages import courier
 from quorate.model.messages.visits import CODE_SECONDS, Open, Opened
 from quorate.model.secrets import Secret
 from quorate.model.settings import SettingsError
 from quorate.model.state.console import DAY, TOKEN_NAME, TOKENS, Closed, Scope, Token, book_of, tokens_of
+from quorate.model.untrusted import decode_json, decode_msgpack
 from quorate.tools.client import run_dir
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.peer_requests import ask_peers, keep_secret, stored_secrets

@@ -18,9 +18,9 @@ from lxml import etree
 from quorate.core.access.changes import crowded
 from quorate.core.replication.stored import carry_out
 from quorate.model.cib import Cib, CibError, parse_fragment
-from quorate.model.decoding import decode_json
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
+from quorate.model.untrusted import decode_json
 from quorate.tools.failure import CommandFailed
 from quorate.tools.masks import HIDDEN, Masks
 from quorate.tools.shell.obscured import refuse_masked_urls

@@ -23,8 +23,8 @@ from quorate import frames
 from quorate.console.proving.task import ProofResult, Task, failed
 from quorate.host import realtime
 from quorate.model import python
-from quorate.model.decoding import decode_json
 from quorate.model.sentences import say
+from quorate.model.untrusted import decode_json
 from quorate.model.words import said_by
 from quorate.tools.failure import CommandFailed
 from quorate.tools.workers import PROCESSES_MAX, WorkerPool

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.model.decoding import decode_json
 from quorate.model.patterns import lazy_pattern
+from quorate.model.untrusted import decode_json
 
 from .sheet import Family, Sheet
 

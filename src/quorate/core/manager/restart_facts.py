@@ -20,10 +20,10 @@ from quorate.core.replication.stored import replayed
 from quorate.model import entries
 from quorate.model.cib import CibError
 from quorate.model.cib.handovers import active_on, is_replaced, last_call
-from quorate.model.decoding import decode_msgpack
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages.protocol import Loss
+from quorate.model.untrusted import decode_msgpack
 
 from .arbitration_inputs import ArbitrationInputs
 from .cluster import InvariantError, KnownCluster, Outputs

@@ -24,9 +24,9 @@ from quorate.core.manager.restart_facts import RestartFacts
 from quorate.core.replication.outbox import Envelopes
 from quorate.model import entries
 from quorate.model.cib import Cib
-from quorate.model.decoding import decode_msgpack
 from quorate.model.engine import group
 from quorate.model.sentences import say
+from quorate.model.untrusted import decode_msgpack
 from quorate.model.words import SaidError
 
 from . import checkpoint

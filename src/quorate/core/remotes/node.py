@@ -19,8 +19,8 @@ from quorate.core.executor import Executor
 from quorate.core.parts import Moment
 from quorate.model import entries
 from quorate.model.cib.recovery import read_recovery
-from quorate.model.decoding import decode_msgpack
 from quorate.model.messages import remote
+from quorate.model.untrusted import decode_msgpack
 
 STOP_MS = 60_000  # for stops that no graph asks for; there are none here
 NO_SESSION = remote.Allowed(token=0, keep=False, take_over=False, why="no cluster node is connected")

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.model.decoding import decode_json
 from quorate.model.store.entries import Compare, Delete, KeyValue, Put, Transaction
 from quorate.model.store.requests import OWN, Claimed
+from quorate.model.untrusted import decode_json
 
 PREFIX = OWN + b"claims/"
 END = OWN + b"claims0"  # the first key behind them

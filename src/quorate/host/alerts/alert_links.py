@@ -16,11 +16,11 @@ import msgspec
 from quorate.host import keys
 from quorate.model import alerts
 from quorate.model.alerts import AlertEvent, answers
-from quorate.model.decoding import decode_json
 from quorate.model.files import authkey
 from quorate.model.sentences import say
 from quorate.model.signed import sign, signature
 from quorate.model.state.console import DAY, DUTY, Book, Duty
+from quorate.model.untrusted import decode_json
 
 DUTY_PATH = "/duty"
 INCIDENT_KINDS = ("node", "fencing", "fencing-owed", "takeover", "resource")

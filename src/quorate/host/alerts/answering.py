@@ -17,9 +17,9 @@ import msgspec
 from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning
 from quorate.model.alerts import answers
-from quorate.model.decoding import decode_json
 from quorate.model.messages import protocol
 from quorate.model.sentences import Said, say
+from quorate.model.untrusted import decode_json
 from quorate.model.words import in_words
 
 SOCKET = "answers.sock"  # in the run directory, of the courier: for the receiver, which may not ask the manager itself

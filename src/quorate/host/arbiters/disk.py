@@ -17,7 +17,7 @@ from quorate.host.arbiters import Surroundings
 from quorate.host.disk import coming
 from quorate.host.disk.service import FRAME_BYTES_MAX, socket_of
 from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Question, Verdict
-from quorate.model.decoding import decode_msgpack
+from quorate.model.untrusted import decode_msgpack
 
 _AGAIN_SECONDS = 0.1
 _NORMAL_SECONDS = 0.5  # a change of the settings is over by then, if no node is lost

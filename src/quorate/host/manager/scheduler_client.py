@@ -26,8 +26,8 @@ from quorate.host.sockets import connect
 from quorate.host.sockets.credentials import peer_of
 from quorate.model.cib import options_at
 from quorate.model.cib.private import private_aside
-from quorate.model.decoding import decode_msgpack
 from quorate.model.messages import protocol
+from quorate.model.untrusted import decode_msgpack
 
 LIMIT_SECONDS = 120.0
 _RETRY_SECONDS = 0.05

@@ -16,9 +16,9 @@ import msgspec
 
 from quorate import kernel
 from quorate.checks.trusted_paths import printable
-from quorate.model.decoding import decode_msgpack
 from quorate.model.readiness import FACTS_MAX, Candidate, Fact, Look, PrimitiveReport, Readiness
 from quorate.model.sentences import Sentence, say
+from quorate.model.untrusted import decode_msgpack
 from quorate.model.values import boolean
 
 from . import machine, network, packages, permissions, stage

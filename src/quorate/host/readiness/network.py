@@ -11,8 +11,8 @@ from pathlib import Path
 import msgspec
 
 from quorate.checks.programs import output
-from quorate.model.decoding import decode_json
 from quorate.model.readiness import Fact
+from quorate.model.untrusted import decode_json
 
 _HOLDER = re.compile(r'\("([^"]+)",pid=(\d+)')
 _INTERPRETERS = re.compile(r"/(?:python|perl|ruby|php|node|java|bash|dash|sh)[\d.]*$")  # their other programs have ports, too

@@ -31,10 +31,10 @@ from quorate.host.log import Log
 from quorate.host.sockets import listen
 from quorate.host.sockets.half_sent import PATIENCE_NS
 from quorate.model import settings
-from quorate.model.decoding import decode_msgpack
 from quorate.model.graph import Graph
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
+from quorate.model.untrusted import decode_msgpack
 from quorate.model.zones import LocalTime
 
 INPUTS_MAX = 4_000  # whatever the option says

@@ -15,8 +15,8 @@ from quorate.host import kept_settings, places, run_reserve
 from quorate.host.engine import corosync_process
 from quorate.host.log import Log
 from quorate.model import python, settings
-from quorate.model.decoding import decode_json
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.untrusted import decode_json
 
 NAME = "engine"
 UNAGREED_NS = 60 * SECOND

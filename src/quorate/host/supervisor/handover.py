@@ -15,8 +15,8 @@ from pathlib import Path
 import msgspec
 
 from quorate.host.stop_signals import STOPS
-from quorate.model.decoding import decode_json
 from quorate.model.python import options
+from quorate.model.untrusted import decode_json
 
 from .children import Child
 from .listeners import Handed

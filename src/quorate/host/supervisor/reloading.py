@@ -14,7 +14,7 @@ import msgspec
 from quorate import __version__, atomic_file
 from quorate.host import run_reserve
 from quorate.host.places import change_mark
-from quorate.model.decoding import decode_json
+from quorate.model.untrusted import decode_json
 
 FORMAT = 1  # of what one supervisor hands to the next (`handover`); one that does not know it cannot take over
 _ASKED, _TOLD = "reload", "supervisor"

@@ -33,12 +33,12 @@ from quorate.host.log import Log
 from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning
 from quorate.model import python, settings
-from quorate.model.decoding import decode_json
 from quorate.model.files import remote_key
 from quorate.model.files.authkey import AuthKeyError
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
+from quorate.model.untrusted import decode_json
 from quorate.model.update import AT_REST, WORD, Survey, UpdateStep
 
 from . import reboots

@@ -32,7 +32,7 @@ from quorate import softdog
 from quorate.host import ioctl, sockets
 from quorate.host.spare import GO, shown_ready
 from quorate.model import watchdog_driver
-from quorate.model.decoding import decode_json
+from quorate.model.untrusted import decode_json
 from quorate.model.words import in_words
 
 _IDENTITY = struct.Struct("=II32s")

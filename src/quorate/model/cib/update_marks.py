@@ -13,7 +13,7 @@ from contextlib import contextmanager
 import msgspec
 from lxml import etree
 
-from quorate.model.decoding import decode_json
+from quorate.model.untrusted import decode_json
 from quorate.model.update import Updates
 
 from .document import Cib, Element

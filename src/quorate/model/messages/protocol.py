@@ -11,11 +11,12 @@ from typing import Any, Union
 
 import msgspec
 
-from quorate.model.decoding import decode_bounded, decoded
+from quorate.model.decoding import decoded
 from quorate.model.promises import Promise
 from quorate.model.sentences import Said, Sentence
 from quorate.model.state.usage import NodeUsage
 from quorate.model.store.won import Won
+from quorate.model.untrusted import decode_bounded
 from quorate.model.update import Updates
 from quorate.model.words import readable
 

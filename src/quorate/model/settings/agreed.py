@@ -13,10 +13,10 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from quorate.model.arbiters import Arbiter
-from quorate.model.decoding import decode_json
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
 from quorate.model.shared_settings import SHARED_KEYS, SharedSettings, longer_or_off
+from quorate.model.untrusted import decode_json
 
 from . import ConfiguredNode, Link, Quorum, SerialLink, Settings
 from .options import SHARED

@@ -12,9 +12,9 @@ from typing import Final, Literal, TypeVar
 
 import msgspec
 
-from quorate.model.decoding import decode_json
 from quorate.model.patterns import lazy_pattern
 from quorate.model.secrets import Secret
+from quorate.model.untrusted import decode_json
 
 USER: Final = "quorate-console"  # as which the console runs, where there is such a user
 KEYS: Final = "quorate:console"

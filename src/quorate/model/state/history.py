@@ -15,10 +15,11 @@ from typing import Union
 
 import msgspec
 
-from quorate.model.decoding import decode_json, decoded
+from quorate.model.decoding import decoded
 from quorate.model.entries import Position
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
+from quorate.model.untrusted import decode_json
 
 # ---- lineages --------------------------------------------------------------------------------------------------------
 # Which changes a configuration has behind it, in a few numbers: how far it came in each lineage.

@@ -9,9 +9,9 @@ from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec
 
-from quorate.model.decoding import decode_attribute
 from quorate.model.harmless import one_line
 from quorate.model.sentences import Sentence, say
+from quorate.model.untrusted import decode_attribute
 
 ATTRIBUTE = "#left-running"
 CODE = "services.left-running"  # of the sentence in a status

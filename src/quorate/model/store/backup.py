@@ -11,8 +11,8 @@ from collections.abc import Mapping
 
 import msgspec
 
-from quorate.model.decoding import decode_json
 from quorate.model.sentences import Said, say
+from quorate.model.untrusted import decode_json
 
 from .entries import BYTES_MAX, KEYS_MAX, KeyValue
 from .requests import OWN

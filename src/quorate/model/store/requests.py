@@ -10,8 +10,9 @@ from typing import Union
 
 import msgspec
 
-from quorate.model.decoding import decode_bounded, decoded
+from quorate.model.decoding import decoded
 from quorate.model.sentences import Sentence, say
+from quorate.model.untrusted import decode_bounded
 
 from .entries import Delete, Event, KeyValue, Put, Refill, Transaction
 

@@ -23,10 +23,10 @@ from quorate.host.listening import place_of
 from quorate.host.places import Places
 from quorate.host.sockets.credentials import GROUP, group_id, is_in_group, peer_of
 from quorate.host.web.names import address_of, names_of
-from quorate.model.decoding import decode_json
 from quorate.model.messages.visits import Open, Opened
 from quorate.model.settings import Settings
 from quorate.model.state.console import AUTHORITY_FILE, CERTIFICATE
+from quorate.model.untrusted import decode_json
 
 from .judge import Authenticator, looked_up
 

@@ -15,11 +15,11 @@ from typing import Any
 
 import msgspec
 
-from quorate.model.decoding import decode_json
 from quorate.model.sentences import Field, Said, say
 from quorate.model.store import requests
 from quorate.model.store.entries import Compare, Delete, Event, KeyValue, Put, Step, Transaction
 from quorate.model.store.requests import why_not
+from quorate.model.untrusted import decode_json
 from quorate.model.words import in_words
 
 # ---- refusals --------------------------------------------------------------------------------------------------------

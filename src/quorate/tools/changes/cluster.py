@@ -10,12 +10,12 @@ import click
 import msgspec
 
 from quorate.locations import config_path
-from quorate.model.decoding import decode_msgpack
 from quorate.model.messages import courier, protocol
 from quorate.model.messages import settings as settings_protocol
 from quorate.model.messages.courier import Fit, Fitness, Follow
 from quorate.model.settings import Link, SerialLink, Settings
 from quorate.model.settings.agreed import Agreed
+from quorate.model.untrusted import decode_msgpack
 
 from ..client import Connection, request_id
 from ..failure import CommandFailed, Exit

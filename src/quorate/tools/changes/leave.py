@@ -16,12 +16,12 @@ import msgspec
 from quorate.core.doctor import cost_of_leaving
 from quorate.model.cib import Cib
 from quorate.model.cib.node_names import mentions
-from quorate.model.decoding import decode_msgpack
 from quorate.model.messages import courier
 from quorate.model.messages.courier import SeeOut
 from quorate.model.settings import SettingsError
 from quorate.model.settings import changes as change
 from quorate.model.settings.raw import ChangeError
+from quorate.model.untrusted import decode_msgpack
 from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit

@@ -7,10 +7,10 @@ says that it is one, and it is taken away after the CIB has the plain value agai
 
 from __future__ import annotations
 
-from quorate.model.decoding import decode_msgpack
 from quorate.model.files.saved_text import NotText, secret_in
 from quorate.model.messages import courier
 from quorate.model.secrets import ALTERED, MARK, Secret, problem_of
+from quorate.model.untrusted import decode_msgpack
 from quorate.model.words import in_words
 
 from ..backends import Backend, open_backend

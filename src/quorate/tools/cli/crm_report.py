@@ -16,9 +16,9 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 
 from quorate.locations import config_file
-from quorate.model.decoding import decode_msgpack
 from quorate.model.files import is_below
 from quorate.model.messages import courier
+from quorate.model.untrusted import decode_msgpack
 
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation

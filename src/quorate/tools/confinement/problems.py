@@ -16,8 +16,8 @@ from quorate import kernel
 from quorate.core.doctor import MachineProblem
 from quorate.model import confinement
 from quorate.model.confinement import APPARMOR, Need, Unconfined
-from quorate.model.decoding import decode_json
 from quorate.model.sentences import Said, say, with_remedy
+from quorate.model.untrusted import decode_json
 
 # ---- processes -------------------------------------------------------------------------------------------------------
 # The processes of this machine that should be confined, and whether they are, as /proc tells.

@@ -13,11 +13,11 @@ from quorate import kernel
 from quorate.checks.programs import NotChecked, run
 from quorate.core.doctor import Card
 from quorate.model import watchdog_driver
-from quorate.model.decoding import decode_json
 from quorate.model.messages.courier import MachineProblem
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Said, say, with_remedy
 from quorate.model.settings import Settings
+from quorate.model.untrusted import decode_json
 from quorate.model.values import is_true
 from quorate.model.zones import DIRECTORY, LOCAL_FILE, find_zone
 

@@ -23,12 +23,12 @@ import msgspec
 
 from quorate import __version__
 from quorate.model import python
-from quorate.model.decoding import decode_msgpack
 from quorate.model.files.saved_text import text_of
 from quorate.model.files.toml import values_of
 from quorate.model.messages import courier
 from quorate.model.patterns import lazy_pattern
 from quorate.model.state.history import DIRECTORY as HISTORY
+from quorate.model.untrusted import decode_msgpack
 from quorate.tools.masks import Masks
 
 from ..client import CONFIG_BYTES_MAX, RUN_DIR_DEFAULT

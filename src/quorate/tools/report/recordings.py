@@ -18,13 +18,13 @@ from lxml import etree
 from quorate.core.recording.masked import Unmaskable, masked
 from quorate.core.recording.moments import MomentError, RecordedEvent, decode
 from quorate.core.recording.reading import CheckpointError
-from quorate.model.decoding import decode_json, decode_msgpack
 from quorate.model.ids import SECOND
 from quorate.model.patterns import lazy_pattern
 from quorate.model.secrets import MARK
 from quorate.model.sentences import say
 from quorate.model.settings.agreed import SET
 from quorate.model.state.recording import DIRECTORY, FILE_NAME, Frames, Opening, RecordingError, opened
+from quorate.model.untrusted import decode_json, decode_msgpack
 from quorate.tools.masks import HIDDEN, Masks
 
 BYTES_MAX = 4 * 1024 * 1024  # of all files in a report, packed

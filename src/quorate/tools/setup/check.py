@@ -23,13 +23,13 @@ from quorate.locations import config_path
 from quorate.model import python, watchdog_driver
 from quorate.model.alerts.answers import USER as ANSWERS
 from quorate.model.arbiters import Nature
-from quorate.model.decoding import decode_json
 from quorate.model.files import authkey
 from quorate.model.messages.courier import MachineProblem
 from quorate.model.sentences import Said, halves, say, with_remedy
 from quorate.model.settings import BroadcastLink, Link, MulticastLink, SerialLink, Settings, SettingsError
 from quorate.model.state.console import USER as CONSOLE
 from quorate.model.store.requests import ETCD_USER as ETCD
+from quorate.model.untrusted import decode_json
 from quorate.tools.node_files import is_running, read_keys, read_settings
 
 from ..failure import Exit, fail

@@ -9,11 +9,11 @@ from collections.abc import Callable, Sequence
 import click
 
 from quorate.model.cib.nvpairs import written_parameters
-from quorate.model.decoding import decode_msgpack
 from quorate.model.files.saved_text import NotText, secret_in
 from quorate.model.messages import courier
 from quorate.model.patterns import lazy_pattern
 from quorate.model.secrets import MARK, SUPERSEDED, Secret
+from quorate.model.untrusted import decode_msgpack
 from quorate.tools.monitor.storage_sets import SetState
 
 from ..failure import CommandFailed, Exit

@@ -10,11 +10,11 @@ import click
 import msgspec
 
 from quorate.locations import config_path
-from quorate.model.decoding import decode_json
 from quorate.model.sentences import say
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.parts import ETCD_PORT
 from quorate.model.store.requests import ETCD_VERSION, Found, Read
+from quorate.model.untrusted import decode_json
 from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit

@@ -1,0 +1,84 @@
+"""Decodes what others have written into values of a given type, within bounds. The only error is `msgspec.DecodeError`.
+
+After an upgrade, a process of an earlier release may load this file beside its own `decoding`. So nothing newer than `decoded` is taken
+from there.
+"""
+
+from __future__ import annotations
+
+import functools
+import re
+from collections.abc import Mapping
+from typing import Any, TypeVar, overload
+
+import msgspec
+
+from quorate.model.decoding import Decoder, decoded
+
+MESSAGE_DEPTH_MAX = 64  # of containers in containers in a msgpack message
+ATTRIBUTE_CHARACTERS_MAX = 256 * 1024  # of a node attribute that holds JSON
+_NO_CHARACTERS = "[\ud800-\udfff\ufffe\uffff]"
+_T = TypeVar("_T")
+
+
+def decode_bounded(decoder: Decoder[_T], data: bytes | memoryview) -> _T:
+    """Decode msgpack of a remote node or a local user, and refuse it if it is too deep to be passed on. Raises msgspec.DecodeError."""
+    try:
+        value = decoded(decoder, data)
+    except MemoryError:  # five bytes can announce four billion items, and early versions of msgspec make room for them
+        raise msgspec.DecodeError("the message announces more than fits into memory") from None
+    level: list[object] = [value]
+    for _ in range(MESSAGE_DEPTH_MAX + 1):
+        level = [child for parent in level for child in _children(parent) if not isinstance(child, (str, int, bytes))]
+        if not level:
+            return value
+    raise msgspec.DecodeError(f"the message is nested more than {MESSAGE_DEPTH_MAX} levels deep")
+
+
+@overload
+def decode_json(data: bytes | memoryview | str, kind: type[_T], *, strict: bool = True) -> _T: ...
+@overload
+def decode_json(data: bytes | memoryview | str, kind: object = Any, *, strict: bool = True) -> Any: ...
+def decode_json(data: bytes | memoryview | str, kind: Any = Any, *, strict: bool = True) -> Any:
+    """Decode JSON into a value of the type `kind`. Raises msgspec.DecodeError."""
+    return decoded(_json_decoder(kind, strict), data)
+
+
+@overload
+def decode_msgpack(data: bytes | memoryview, kind: type[_T]) -> _T: ...
+@overload
+def decode_msgpack(data: bytes | memoryview, kind: object = Any) -> Any: ...
+def decode_msgpack(data: bytes | memoryview, kind: Any = Any) -> Any:
+    """Decode msgpack into a value of the type `kind`. Raises msgspec.DecodeError."""
+    return decoded(_msgpack_decoder(kind), data)
+
+
+def decode_attribute(text: str | None, kind: type[_T]) -> _T | None:
+    """Return the value of a node attribute that holds JSON, or None if it is unset, too long or malformed. Whoever may set attributes may
+    have written it. Its strings contain no non-characters, so the value can be stored in XML again as JSON."""
+    if not text or len(text) > ATTRIBUTE_CHARACTERS_MAX:
+        return None
+    try:
+        value = decode_json(text, kind)
+        encoded = msgspec.json.encode(value).decode()
+        return value if encoded.isascii() else decode_json(re.sub(_NO_CHARACTERS, "\ufffd", encoded), kind)
+    except msgspec.DecodeError:
+        return None
+
+
+@functools.cache
+def _json_decoder(kind: Any, strict: bool) -> Decoder[Any]:
+    return msgspec.json.Decoder(kind, strict=strict)
+
+
+@functools.cache
+def _msgpack_decoder(kind: Any) -> Decoder[Any]:
+    return msgspec.msgpack.Decoder(kind)
+
+
+def _children(value: object) -> tuple[object, ...]:
+    if isinstance(value, msgspec.Struct):
+        return msgspec.structs.astuple(value)
+    if isinstance(value, Mapping):
+        return (*value, *value.values())
+    return tuple(value) if isinstance(value, (list, tuple, set, frozenset)) else ()
