@@ -2,13 +2,21 @@
 
 from __future__ import annotations
 
+import base64
+import re
 from collections.abc import Callable
 from typing import Any
 
 import msgspec
 
 from quorate.core.arbitration.disk_format import Header
+from quorate.model import network
 from quorate.model.entries import Position
+from quorate.model.files import authkey, remote_key
+from quorate.model.settings import Settings
+from quorate.model.settings.agreed import Agreed
+from quorate.model.state import files
+from quorate.model.store import backup
 from quorate.tools.shell.language import lexer
 from quorate.tools.shell.language.sets import Context
 
@@ -29,6 +37,17 @@ def _words(case: Any) -> list[str]:
     return as_text(case).split(" ")
 
 
+def _mount_table(case: Any) -> bytes:
+    """Return the line that the kernel writes for a mount with this name."""
+    name = re.sub(rb"[ \t\n\\]", lambda found: b"\\%03o" % ord(found[0]), as_bytes(case))
+    return b"36 35 0:1 / /%b rw shared:1 - fuse.%b %b rw\n" % (name, name, name)
+
+
+def _signed(module: Any, case: Any) -> object:
+    body = base64.urlsafe_b64encode(as_bytes(case)).decode().rstrip("=")
+    return module.read(as_text(case), dict, "k", "fuzz") or module.read(f"{body}.{module.signature(body, 'k', 'fuzz')}", dict, "k", "fuzz")
+
+
 def _options(module: Any, case: Any) -> None:
     for kind in module.ValueKind:
         try:
@@ -39,6 +58,7 @@ def _options(module: Any, case: Any) -> None:
 
 # Decoders that take more than bytes or a text, and parsers with other names. Each call gets the module and the case.
 CALLS: dict[str, Callable[[Any, Any], object]] = {
+    "checks.sandbox_init:parse_mounts": lambda module, case: module.parse_mounts(_mount_table(case)),
     "frames:FrameReader.feed": lambda module, case: module.FrameReader(4096).feed(as_bytes(case)),
     "host.engine.adapters.serial:CobsDecoder.feed": lambda module, case: module.CobsDecoder(4096).feed(as_bytes(case) + b"\0"),
     "model.decoding:decode_attribute": lambda module, case: module.decode_attribute(as_text(case), dict),
@@ -46,7 +66,7 @@ CALLS: dict[str, Callable[[Any, Any], object]] = {
     "model.mounts:on_disks": lambda module, case: module.on_disks(as_text(case)),
     "model.options.option:Option.parse": _options,
     "model.posix.syntax:Parser": lambda module, case: module.Parser(as_text(case)).tree(),
-    "model.signed:read": lambda module, case: module.read(as_text(case), dict, "k", "fuzz"),
+    "model.signed:read": _signed,
     "tools.confinement.problems:parse_denials": lambda module, case: module.parse_denials(as_text(case).splitlines()),
     "tools.shell.language.lexer:split": lambda module, case: module.split(as_text(case)),
     "tools.shell.language.lexer:lines_of": lambda module, case: module.lines_of(as_text(case)),
@@ -84,6 +104,7 @@ _SCHEDULER = "It reads a parsed CIB. The target `manager` runs the scheduler."
 _ARGUMENTS = "It reads the command line of whoever runs it."
 # What looks like a decoder and has no target of its own, with the reason.
 EXEMPT: dict[str, str] = {
+    "checks.programs:_parse_answer": "It reads what `sandbox_init` has written with `json.dumps`.",
     "console.pages.acts:read_act": "It gets the fields of a form that Starlette has parsed, from a user who has logged in.",
     "core.scheduler.facts.history_entries:parse_operation": _SCHEDULER,
     "core.scheduler.facts.options:decode": _SCHEDULER,
@@ -129,32 +150,49 @@ _METADATA = (
     ' default="1"/></parameter></parameters><actions><action name="monitor" timeout="20s" interval="10s"/></actions></resource-agent>'
 )
 _MOMENTS = ("2024-02-29 12:30:59 +01:00", "2024-W09-4T12:30:59Z", "2024-060")
+_KEYS = (authkey.AuthKey(epoch=1, secret=b"k" * authkey.SECRET_BYTES),)
 _SHELL = (
     "primitive p ocf:heartbeat:Dummy params a=1 meta target-role=Started op monitor interval=10s",
     "location l p rule 100: #uname eq n1 and date lt 2030-01-01",
     "colocation c inf: ( a b ) c:Promoted",
 )
 # Good inputs, in which the fuzzer replaces a few words.
-SAMPLES: dict[str, tuple[str, ...]] = {
+SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "core.executor.results:read_facts": (_METADATA,),
+    "core.quorum.last_man:parse": ("3 n1 n2 / n1 n2 n3",),
     "core.scheduler.facts.history_entries:parse_transition_key": ("1:2:0:8d0e5c5a-0000-4000-8000-000000000000",),
     "model.agents:parse_metadata": (_METADATA,),
     "model.cib.document:Cib.parse": (_CIB,),
     "model.cib.document:parse_fragment": (_CIB,),
+    "model.decoding:decode_attribute": ('{"a":["b",1]}',),
     "model.fencing.devices:parse_agent": (_METADATA,),
+    "model.files.authkey:parse": (authkey.render(_KEYS),),
     "model.files.keepalived:parse": ("vrrp_instance a {\n virtual_router_id 1\n virtual_ipaddress {\n 10.0.0.1/24\n }\n}\n",),
+    "model.files.remote_key:parse": (remote_key.render(remote_key.RemoteKey(node="edge", keys=_KEYS)),),
     "model.mounts:on_disks": ("36 35 8:1 / /mnt\\040a rw,noatime master:1 - ext4 /dev/sda1 rw,errors=remount-ro\n",),
+    "model.network:parse_arp": (network.arp_request(b"\x02abcde", "127.0.0.1", "127.0.0.2"),),
+    "model.network:parse_echo_reply": (b"\0" + network.echo_request(4, 1, 1, b"a")[1:],),
     "model.posix.syntax:Parser": ("^(a|b[[:digit:]x-z]){1,3}c*$",),
     "model.rules.date_spec:parse_range": ("1-5",),
+    "model.settings.agreed:Agreed.parse": (Agreed.of(Settings.parse(SETTINGS, "fuzz")).text,),
     "model.settings.corosync:parse": ("totem {\n version: 2\n}\nnodelist {\n node {\n nodeid: 1\n }\n}\n",),
     "model.settings:Settings.parse": (SETTINGS,),
     "model.settings:Settings.parse_bytes": (SETTINGS,),
+    "model.state.files:parse_journal": (files.journal_header(1, Position(1, 1)) + files.framed(1, Position(1, 2), b"a"),),
+    "model.state.usage:read": ("4096/512/2 web=10/20/3 db=100/200/30",),
+    "model.store.backup:decode": (backup.encode({b"/a": b"b", b"/c": b"\xff"}, node="n1", taken="now", revision=1),),
+    "model.time:_parse_day": ("2024-02-29", "2024-W09-4", "2024-060"),
+    "model.time:_parse_time": ("12:30:59 +01:00",),
     "model.time:parse_duration": ("P1Y2M3DT4H5M6S", "P2W"),
     "model.time:parse_interval_ms": ("10s", "1.5 min", "PT10S"),
     "model.time:parse_moment": _MOMENTS,
     "model.time:parse_zoned": _MOMENTS,
+    "model.update:read_word": ('{"boot_id":"b","key":"u/1","outcome":"done","survey":{"manager":"apt","count":1}}',),
+    "model.values:parse_integer": ("-10",),
+    "model.values:parse_score": ("-10", "+INFINITY"),
     "store.etcd.messages:parse": ('{"key":"L2E=","compare":[{"key":"L2E=","target":"MOD","mod_revision":"1"}],"success":[]}',),
     "tools.apply.document:read": (SETTINGS,),
+    "tools.server:parse_call": ("2\0crm\0status\x001\0A=b\0/\x0000 22",),
     "tools.shell.language.lexer:split": _SHELL,
     "tools.shell.language.parse:parse": _SHELL,
     "tools.shell.language.parse:parse_xml": ('<primitive id="p" class="ocf" type="Dummy"/>',),

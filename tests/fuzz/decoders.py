@@ -24,11 +24,12 @@ import quorate
 
 from .decoder_table import ARGUMENTS, CALLS, EXEMPT, OF_ATTRIBUTES, REFUSALS, SAMPLES
 from .target import Target, timed
-from .values import Joined, Json, Packed, Source, as_bytes, as_text, cases, type_info
+from .values import NUMBERS, Joined, Json, Packed, Repeated, Source, as_bytes, as_text, cases, type_info
 
 SOURCE = Path(quorate.__file__).parent
 _TEST_TOOLS = ("simulation", "lab")
 _PATHS = ("path", "name", "file", "state_dir", "config")  # a function with such a parameter opens a file
+_ODD_DIGITS = ("0", "²", "٣", Repeated("9", 400), Repeated("9", 5_000))
 _BYTES = st.binary(max_size=200)
 _WIRE_DECODERS = (msgspec.msgpack.Decoder, msgspec.json.Decoder)
 
@@ -129,10 +130,16 @@ def of_attributes() -> tuple[Decoder, ...]:
     return tuple(map(load_decoder, OF_ATTRIBUTES))
 
 
-def _mutated(source: Source, sample: str) -> Joined:
-    parts: list[Any] = re.findall(r"\w+|\W", sample)
-    for _ in range(source.pick((1, 1, 2, 4))):
-        parts[source.pick(range(len(parts)))] = "" if source.one_in(6) else source.text()
+def _mutated(source: Source, sample: str | bytes) -> Joined:
+    """Replace a few words of a sample. Its punctuation mostly stays, or the input would fail at the syntax."""
+    parts: list[Any] = re.findall(r"\w+|\W", as_text(sample))
+    words = [place for place, part in enumerate(parts) if part[0].isalnum()] or [0]
+    for _ in range(source.pick((0, 1, 1, 1, 1, 2, 4))):
+        place = source.pick(range(len(parts)) if source.one_in(5) else words)
+        if as_text(parts[place]).isdigit() and source.one_in(2):
+            parts[place] = source.pick((*map(str, NUMBERS), *_ODD_DIGITS))
+        else:
+            parts[place] = source.word() if source.one_in(3) else source.hostile_text()
     return Joined(tuple(parts))
 
 
@@ -152,8 +159,14 @@ def draw_input(source: Source, decoder: Decoder) -> Any:
     return source.draw(_BYTES)
 
 
+def _target(name: str) -> Target:
+    """Return the target of a decoder. One that cannot be called is a finding, and the other targets still run."""
+    try:
+        decoder = load_decoder(name)
+    except LookupError:
+        return Target(name, st.none(), lambda case: load_decoder(name).run(case), examples=1)
+    return Target(name, cases(functools.partial(draw_input, decoder=decoder), {"": decoder.words}), decoder.run, examples=60)
+
+
 def targets() -> list[Target]:
-    decoders = [load_decoder(name) for name in dict.fromkeys((*in_source(), *CALLS)) if name not in EXEMPT]
-    return [
-        Target(each.name, cases(functools.partial(draw_input, decoder=each), {"": each.words}), each.run, examples=40) for each in decoders
-    ]
+    return [_target(name) for name in dict.fromkeys((*in_source(), *CALLS)) if name not in EXEMPT]
