@@ -32,7 +32,7 @@ NO_CHECKS = {
         "tools/report/material.py",
     ),
     "runs the command that its caller has typed, as the caller": (
-        "analysis/drill/trial.py", "tools/cli/crm_shadow.py", "tools/group_facts.py", "tools/shell/levels/configure_show.py",
+        "tools/cli/crm_shadow.py", "tools/group_facts.py", "tools/shell/levels/configure_show.py",
         "tools/store/guarding.py", "tools/store/jobs.py",
     ),
     "administers the machine with the system's programs": (

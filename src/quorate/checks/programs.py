@@ -18,8 +18,10 @@ from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec
 
-from quorate.checks.trusted_paths import foreign_writer, printable, with_interpreter
+from quorate.checks.trusted_paths import foreign_writer, with_interpreter
+from quorate.kernel import decode_name
 from quorate.model.sentences import Sentence, say
+from quorate.model.untrusted import decode_json
 from quorate.model.words import in_words
 
 from . import sandbox_init
@@ -75,20 +77,24 @@ def run(
     program = argv[0] if "/" in argv[0] else shutil.which(argv[0], path=variables.get("PATH", PATH))
     if program is None:
         return ProgramResult(code=-1, errors="No such file or directory")
-    user = sandbox.user if sandbox is not None else ""
-    try:
-        uid = pwd.getpwnam(user).pw_uid if user else 0
-    except (KeyError, ValueError):
-        raise NotChecked(say("drill.no-test-user", program=printable(program), user=user)) from None
     executed = () if program == sys.executable else with_interpreter(program)  # this interpreter runs already
-    if os.geteuid() == 0 and (writer := foreign_writer((*executed, *loads), uid)) is not None:
-        raise NotChecked(say("drill.not-run", program=printable(program), user=user or "root", why=writer))
+    require_trusted(program, (*executed, *loads), sandbox.user if sandbox is not None else "")
     if sandbox is None:
         return _execute([program, *argv[1:]], variables, stdin, seconds, bytes_max)
     task = {"argv": [program, *argv[1:]], "environ": variables, "seconds": seconds, **msgspec.structs.asdict(sandbox)}
     namespaces = ["--mount", "--ipc", "--pid", "--fork", "--kill-child", "--mount-proc", *(("--net",) if sandbox.has_own_network else ())]
     command = ["unshare", *namespaces, "--propagation", "private", "--", sys.executable, "-IBS", sandbox_init.__file__]
     return _parse_answer(run(command, stdin=json.dumps(task).encode(), seconds=_SET_UP_SECONDS + seconds))
+
+
+def require_trusted(program: str, paths: Iterable[str], user: str = "") -> None:
+    """Raise NotChecked if root is to start `program`, as `user` or as itself, and somebody else can change one of the paths."""
+    try:
+        uid = pwd.getpwnam(user).pw_uid if user else 0
+    except (KeyError, ValueError):
+        raise NotChecked(say("drill.no-test-user", program=decode_name(program), user=user)) from None
+    if os.geteuid() == 0 and (writer := foreign_writer(paths, uid)) is not None:
+        raise NotChecked(say("drill.not-run", program=decode_name(program), user=user or "root", why=writer))
 
 
 def output(argv: Sequence[str]) -> str:
@@ -98,13 +104,12 @@ def output(argv: Sequence[str]) -> str:
 
 def _parse_answer(result: ProgramResult) -> ProgramResult:
     try:
-        answer = json.loads(result.data)
+        answer = decode_json(result.data)
     except ValueError:
         answer = {"refused": result.errors or "it did not end in time"}
     if "refused" in answer:
-        raise NotChecked(say("drill.no-stage", why=printable(" ".join(answer["refused"].split())[:_REASON_MAX])))
-    data = answer["output"].encode(errors="surrogateescape")
-    return ProgramResult(code=answer["code"], data=data, created=tuple(map(printable, answer["created"])))
+        raise NotChecked(say("drill.no-stage", why=" ".join(answer["refused"].split())[:_REASON_MAX]))
+    return ProgramResult(code=answer["code"], data=answer["output"].encode(), created=tuple(answer["created"]))
 
 
 def _execute(argv: list[str], environ: Mapping[str, str], stdin: bytes, seconds: float, bytes_max: int | None) -> ProgramResult:

@@ -194,6 +194,10 @@ def created(layers: list[tuple[str, str, str]]) -> list[str]:
     return paths
 
 
+def _encodable(text: str) -> str:
+    return text.encode(errors="surrogateescape").decode(errors="backslashreplace")
+
+
 def main() -> int:
     task = json.load(sys.stdin)
     try:
@@ -206,9 +210,10 @@ def main() -> int:
         set_read_only("/proc/sys")
         code, text = perform(task)
     except (RefusedError, OSError) as error:
-        json.dump({"refused": str(error)}, sys.stdout)
+        json.dump({"refused": _encodable(str(error))}, sys.stdout)
         return 0
-    json.dump({"code": code, "output": text, "created": [path for path in created(layers) if path not in before][:CREATED_MAX]}, sys.stdout)
+    directories = [_encodable(path) for path in created(layers) if path not in before]
+    json.dump({"code": code, "output": _encodable(text), "created": directories[:CREATED_MAX]}, sys.stdout)
     return 0
 
 

@@ -10,19 +10,18 @@ import functools
 import grp
 import os
 import pwd
+import re
+import shutil
 import stat
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
+from quorate.kernel import decode_name
 from quorate.model.sentences import Sentence, say
 
 _LINKS_MAX = 40  # as in the kernel
 _ACL = "system.posix_acl_access"
 _SHEBANG_BYTES_MAX = 256  # as in the kernel
-
-
-def printable(name: str) -> str:
-    """Return a name from the kernel as text that can be encoded: bytes that are not UTF-8 become escapes."""
-    return name.encode(errors="surrogateescape").decode(errors="backslashreplace")
+_INTERPRETER = re.compile(r"(?:ba|da|k|z)?sh|env|java|node|(?:perl|php|python|ruby)[\d.]*")
 
 
 def foreign_writer(paths: Iterable[str], uid: int = 0) -> Sentence | None:
@@ -32,6 +31,14 @@ def foreign_writer(paths: Iterable[str], uid: int = 0) -> Sentence | None:
     """
     trusted = _administrators() | {uid}
     return next(filter(None, (_examine_path(path, trusted) for path in dict.fromkeys(paths))), None)
+
+
+def command_paths(argv: Sequence[str]) -> tuple[str, ...]:
+    """Return the files that a command line executes: its program, other programs among its arguments, and an interpreter's script."""
+    program = shutil.which(argv[0]) or argv[0]
+    is_interpreter = any(_INTERPRETER.fullmatch(os.path.basename(word)) for word in argv)
+    files = [word for word in argv[1:] if os.path.isfile(word) and (is_interpreter or os.access(word, os.X_OK))]
+    return tuple(path for file in (program, *files) for path in with_interpreter(file))
 
 
 def with_interpreter(program: str) -> tuple[str, ...]:
@@ -74,7 +81,7 @@ def _examine_path(path: str, trusted: frozenset[int]) -> Sentence | None:
             except (FileNotFoundError, NotADirectoryError):
                 return writer
             if writer is not None and status.st_uid not in trusted:  # in a sticky directory, only the owner can replace an entry
-                return say("drill.owned-by", path=printable(entry), user=_user_name(status.st_uid))
+                return say("drill.owned-by", path=decode_name(entry), user=_user_name(status.st_uid))
             if not stat.S_ISLNK(status.st_mode):
                 current = entry
                 continue
@@ -87,20 +94,20 @@ def _examine_path(path: str, trusted: frozenset[int]) -> Sentence | None:
         status = os.lstat(current)
         return None if stat.S_ISCHR(status.st_mode) and current == os.devnull else _examine_entry(current, status, trusted)
     except OSError as error:
-        return say("drill.rights-unknown", path=printable(path), error=str(error.strerror))
+        return say("drill.rights-unknown", path=decode_name(path), error=str(error.strerror))
 
 
 def _examine_entry(path: str, status: os.stat_result, trusted: frozenset[int]) -> Sentence | None:
     if status.st_uid not in trusted:
-        return say("drill.owned-by", path=printable(path), user=_user_name(status.st_uid))
+        return say("drill.owned-by", path=decode_name(path), user=_user_name(status.st_uid))
     if status.st_mode & stat.S_IWOTH:
-        return say("drill.world-writable", path=printable(path))
+        return say("drill.world-writable", path=decode_name(path))
     if status.st_mode & stat.S_IWGRP:  # with an ACL, these bits are its mask
         if _has_acl(path):
-            return say("drill.acl-writable", path=printable(path))
+            return say("drill.acl-writable", path=decode_name(path))
         name, members = _group(status.st_gid)
         if members is None or not members <= trusted:
-            return say("drill.group-writable", path=printable(path), group=name)
+            return say("drill.group-writable", path=decode_name(path), group=name)
     return None
 
 
@@ -120,11 +127,11 @@ def _group(gid: int) -> tuple[str, frozenset[int] | None]:
         members = {pwd.getpwnam(name).pw_uid for name in group.gr_mem} | {user.pw_uid for user in pwd.getpwall() if user.pw_gid == gid}
     except (KeyError, OSError):
         return str(gid), None
-    return printable(group.gr_name), frozenset(members) if is_local else None
+    return decode_name(group.gr_name), frozenset(members) if is_local else None
 
 
 def _user_name(uid: int) -> str:
     try:
-        return printable(pwd.getpwuid(uid).pw_name)
+        return decode_name(pwd.getpwuid(uid).pw_name)
     except KeyError:
         return str(uid)

@@ -16,6 +16,7 @@ import select
 import time
 from collections.abc import Mapping
 
+from quorate.checks.links import open_file
 from quorate.model.secrets import mask_urls
 from quorate.model.sentences import Said
 from quorate.model.words.reports import sentence
@@ -53,7 +54,7 @@ class Log:
         if not self._path:
             return
         try:
-            self.use(os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o640))
+            self.use(open_file(self._path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o640))
         except OSError as error:
             self.use(STANDARD_ERROR)
             self.write("error", "log-file", {"file": self._path, "error": str(error.strerror)})

@@ -156,8 +156,10 @@ def write_private(path: str, data: str | bytes) -> None:
 
 
 def private(path: str, flags: int) -> int:
-    """An `opener` for a file that only its owner may read."""
-    return os.open(path, flags, 0o600)
+    """An `opener` for a file that only its owner may read. Root's shadow configurations are in a directory of hacluster."""
+    from quorate.checks.links import open_file  # late: most commands write no file
+
+    return open_file(path, flags, 0o600)
 
 
 def is_packed(data: bytes) -> bool:

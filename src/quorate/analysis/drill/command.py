@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import secrets
+import shlex
 import signal
 import sys
 import time
@@ -15,6 +16,8 @@ import click
 import msgspec
 
 from quorate import atomic_file
+from quorate.checks.programs import NotChecked, require_trusted
+from quorate.checks.trusted_paths import command_paths
 from quorate.core.scheduler import unpack
 from quorate.locations import config_path
 from quorate.model.cib import Cib, CibError
@@ -267,6 +270,11 @@ def _carried_out(cluster: DrilledCluster, plan: DrillPlan, checked: Checked, pro
         by=os.environ.get("SUDO_USER") or os.environ.get("USER") or "root",
         version=".".join(root.get(each) or "0" for each in ("admin_epoch", "epoch", "num_updates")),
     )  # fmt: skip
+    try:
+        if words := shlex.split(program):
+            require_trusted(words[0], command_paths(words))
+    except NotChecked as refusal:
+        return _refused([str(refusal)])
     client = ProbingClient(_addresses(cluster.cib, plan.service), checked.ports, program)
     is_measured = client.begin()
     if not is_measured and program:

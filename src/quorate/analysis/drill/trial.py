@@ -6,9 +6,9 @@ program, its node or the DC dies at any moment. What this program does beyond th
 
 from __future__ import annotations
 
+import os
 import shlex
 import socket
-import subprocess
 import threading
 import time
 from collections.abc import Callable, Sequence
@@ -16,6 +16,8 @@ from contextlib import suppress
 
 import msgspec
 
+from quorate.checks.programs import NotChecked, run
+from quorate.checks.trusted_paths import command_paths
 from quorate.model.cib import Cib
 from quorate.model.cib.detour import PREFERENCE, RULES, detour
 from quorate.model.state.drills import Drill, DrillStep
@@ -120,12 +122,9 @@ class ProbingClient:
     def _is_answered(self) -> bool:
         if self._program:
             try:
-                done = subprocess.run(
-                    self._program, capture_output=True, check=False, timeout=PROGRAM_SECONDS, stdin=subprocess.DEVNULL
-                )
-            except (OSError, subprocess.TimeoutExpired):
-                return False
-            return done.returncode == 0
+                return run(self._program, loads=command_paths(self._program), environ=os.environ, seconds=PROGRAM_SECONDS).code == 0
+            except NotChecked:
+                return False  # the command has refused such a program with the reason, unless it was changed since
         return all(self._connects(address, port) for address, port in self._targets)
 
     def _connects(self, address: str, port: int) -> bool:

@@ -210,7 +210,7 @@ def _shown_plan(cluster: UpdatedCluster, id: str, is_verbose: bool) -> UpdatePla
     objections = list(plan.objections)
     if plan.working and not objections and run.options.is_drilled:
         click.echo("Asking them whether they could start the services ...")
-        found = lacks(cluster.environ, status, cib)
+        found = lacks(cluster.environ, status, cib, report=click.echo)
         objections = [f"{each} (`quorate drill --check`; --without-drill goes on all the same)" for each in found]
     _echo(text.of_plan(plan, _prediction(plan) if plan.working and not objections else None, is_verbose=is_verbose))
     return _refused(objections) if objections else plan
@@ -358,7 +358,11 @@ def look(cluster: UpdatedCluster, what: str, node: str) -> int:
             if run is None or told.updates is None or told.updates.run is None or told.updates.run.key != run.key:
                 break
     else:
-        problem = next(lacks(cluster.environ, told, cib, node), "") if settings is not None and options.is_drilled else ""
+        unchecked: list[str] = []
+        is_drilled = settings is not None and options.is_drilled
+        problem = next(lacks(cluster.environ, told, cib, node, report=unchecked.append), "") if is_drilled else ""
+        if unchecked and not problem:  # the updater takes the last lines of a failure as its reason
+            click.echo("\n".join(unchecked))
     if problem:
         raise CommandFailed(Exit.UNSAFE, problem)
     return 0

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 
 import msgspec
 from msgspec.structs import replace
@@ -101,13 +101,18 @@ def _risk(
     return Risk(needed=tuple(needed), alone=tuple(alone))
 
 
-def lacks(environ: Mapping[str, str], status: StatusReply, cib: Cib, node: str | None = None) -> Iterator[str]:
-    """What `quorate drill --check` finds that would keep a service from starting: on `node`, or on any. Raises CommandFailed."""
+def lacks(
+    environ: Mapping[str, str], status: StatusReply, cib: Cib, node: str | None = None, *, report: Callable[[str], None]
+) -> Iterator[str]:
+    """What `quorate drill --check` finds that would keep a service from starting: on `node`, or on any. `report` gets a line for each
+    thing that was not checked. Raises CommandFailed."""
     checked = check(environ, status, cib)
     for _ in range(TRIES if node is not None and checked.services else 0):
         if node not in checked.nodes:  # it has just joined, and its courier may not have yet
             time.sleep(AGAIN_SECONDS)
             checked = check(environ, status, cib)
+    for reason in checked.unseen:
+        report(f"NOT CHECKED   {reason}")
     if node is not None and checked.services and node not in checked.nodes:
         yield f"{node} could not be checked: {'; '.join(each for each in checked.unseen if each.startswith(node))}"
     for lack in checked.lacks:

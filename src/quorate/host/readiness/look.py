@@ -15,7 +15,6 @@ from collections.abc import Iterable, Iterator
 import msgspec
 
 from quorate import kernel
-from quorate.checks.trusted_paths import printable
 from quorate.model.readiness import FACTS_MAX, Candidate, Fact, Look, PrimitiveReport, Readiness
 from quorate.model.sentences import Sentence, say
 from quorate.model.untrusted import decode_msgpack
@@ -131,7 +130,7 @@ def _of_one(look: Look, candidate: Candidate, contents: Contents, around: _Aroun
 
 def _encodable(found: Iterable[Fact]) -> tuple[Fact, ...]:
     """Return each fact once, and at most `FACTS_MAX`. Names of files need not be UTF-8."""
-    return tuple(Fact(fact.kind, *map(printable, (fact.name, fact.value, fact.by))) for fact in dict.fromkeys(found))[:FACTS_MAX]
+    return tuple(Fact(fact.kind, *map(kernel.decode_name, (fact.name, fact.value, fact.by))) for fact in dict.fromkeys(found))[:FACTS_MAX]
 
 
 def _processes(candidate: Candidate) -> set[int]:

@@ -11,6 +11,7 @@ import shlex
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
 from collections.abc import Collection, Sequence
 from pathlib import Path
@@ -18,6 +19,8 @@ from typing import Protocol
 
 import msgspec
 
+from quorate.checks.programs import NotChecked, require_trusted
+from quorate.checks.trusted_paths import command_paths
 from quorate.host.log import timestamp
 from quorate.model import python
 from quorate.model.patterns import lazy_pattern
@@ -71,6 +74,8 @@ class UpdatePrograms:
     def run(self, words: Sequence[str], *, is_endless: bool = False) -> ProgramEnded:
         """Run a program. `is_endless`: it is never ended, because a package manager that is killed leaves more harm than one that hangs.
         Output goes to a file, for a daemon that a package starts would hold a pipe open. Raises TaskFailed."""
+        if words[0] != sys.executable:
+            _require_trusted(words)
         try:
             with tempfile.TemporaryFile(dir=self.log.parent) as file:
                 process = subprocess.Popen(
@@ -298,11 +303,11 @@ class Own:
         self._programs, self._words = programs, words
 
     def survey(self) -> Survey:
-        require_program(self._words[0])
+        require_program(self._words)
         return _survey(self._words[0], ())
 
     def fetch(self, packages: Sequence[Package]) -> None:
-        require_program(self._words[0])
+        require_program(self._words)
 
     def install(self, packages: Sequence[Package]) -> tuple[str, ...]:
         self._programs.must("the program has failed", self._words, is_endless=True)
@@ -312,6 +317,15 @@ class Own:
         return False
 
 
-def require_program(name: str) -> None:
-    if shutil.which(name) is None:
-        raise TaskFailed(f"{name} is missing, or is not executable; copy it to every node")
+def require_program(words: Sequence[str]) -> None:
+    """Check that root can run this command of the user, before the node leaves the cluster. Raises TaskFailed."""
+    if shutil.which(words[0]) is None:
+        raise TaskFailed(f"{words[0]} is missing, or is not executable; copy it to every node")
+    _require_trusted(words)
+
+
+def _require_trusted(words: Sequence[str]) -> None:
+    try:
+        require_trusted(words[0], command_paths(words))
+    except NotChecked as refusal:
+        raise TaskFailed(f"{refusal}; copy it to a place that only root can write") from None

@@ -117,7 +117,7 @@ class Tasks:
                 f"the node would not come back from a reboot: type `systemctl enable {self._unit}` there, or give --reboot never"
             )
         if options.check:
-            require_program(options.check[0])
+            require_program(options.check)
         manager = manager_of(programs, options.program)
         survey = manager.survey()
         require_room(has_kernel=bool(reboots.expected(survey.packages)))

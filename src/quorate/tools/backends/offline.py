@@ -159,13 +159,14 @@ class OfflineBackend:
 
     def _write(self, data: bytes) -> None:
         if os.path.exists(self.path) and not os.path.isfile(self.path):
-            with open(self.path, "wb") as file:
+            with open(self.path, "wb", opener=private) as file:
                 file.write(data)
             return
-        real = os.path.realpath(self.path)
-        spare = f"{real}.{os.getpid()}.tmp"  # what is left to the user where the power fails in between
-        _write_through(spare, "wb", data)
-        _write_through(real, "r+b" if os.path.exists(real) else "wb", data)
+        if os.path.exists(self.path):
+            os.close(private(self.path, os.O_RDONLY))  # refuses another user's link before anything is put beside its target
+        spare = f"{os.path.realpath(self.path)}.{os.urandom(4).hex()}.tmp"  # what is left to the user where the power fails in between
+        _write_through(spare, "xb", data)
+        _write_through(self.path, "r+b" if os.path.exists(self.path) else "wb", data)
         os.unlink(spare)
 
     def status(self, *, cib: bool = True) -> protocol.StatusReply:

@@ -1,0 +1,73 @@
+"""Opens a file for root in a directory that another user can write, such as a log or a shadow configuration in a directory of hacluster.
+
+That user could put a symbolic link there, so that root overwrites a file of the system. So a link of another user is followed only to what
+this user owns. Each component is opened relative to the one before, so nothing can be swapped between the check and the use.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+import stat
+
+_LINKS_MAX = 40  # as in the kernel
+
+
+def open_file(path: str | os.PathLike[str], flags: int, mode: int) -> int:
+    """Open a file as `os.open` does. Raises OSError: PermissionError if a link of another user leads root to somebody else's file."""
+    if os.geteuid() != 0:
+        return os.open(path, flags, mode)
+    try:
+        with contextlib.ExitStack() as descriptors:
+            return _open(os.fspath(path), flags, mode, descriptors)
+    except OSError as error:
+        raise OSError(error.errno, error.strerror, os.fspath(path)) from None
+
+
+def _open(path: str, flags: int, mode: int, descriptors: contextlib.ExitStack) -> int:
+    def pin(name: str, directory: int | None, more: int = os.O_NOFOLLOW) -> int:
+        descriptor = os.open(name, os.O_PATH | more, dir_fd=directory)
+        descriptors.callback(os.close, descriptor)
+        return descriptor
+
+    current, names = pin("/" if path.startswith("/") else ".", None), path.split("/")[::-1]
+    owners: list[int] = []  # of the links that were followed
+    while names:
+        name = names.pop() or "."
+        try:
+            entry = pin(name, current)
+        except FileNotFoundError:
+            if names or not flags & os.O_CREAT:
+                raise
+            _require_owner(current, owners)
+            return os.open(name, flags | os.O_NOFOLLOW, mode, dir_fd=current)
+        status = os.fstat(entry)
+        if not stat.S_ISLNK(status.st_mode):
+            if not names:
+                _require_owner(entry, owners)
+                if not _foreign(owners):
+                    return os.open(name, flags | os.O_NOFOLLOW, mode, dir_fd=current)
+            current = entry
+        elif not names and flags & os.O_EXCL:
+            raise OSError(errno.EEXIST, os.strerror(errno.EEXIST))
+        elif len(owners) >= _LINKS_MAX:
+            raise OSError(errno.ELOOP, os.strerror(errno.ELOOP))
+        elif status.st_dev == os.stat("/proc").st_dev:  # as behind /dev/stdout: only the kernel can follow it
+            current = pin(name, current, 0)
+        else:
+            owners.append(status.st_uid)
+            target = os.readlink("", dir_fd=entry)
+            names += target.split("/")[::-1]
+            current = pin("/", None) if target.startswith("/") else current
+    _require_owner(current, owners)
+    return os.open(f"/proc/self/fd/{current}", flags, mode)
+
+
+def _foreign(owners: list[int]) -> set[int]:
+    return set(owners) - {0, os.stat("/").st_uid}  # a user namespace shows the host's root as the owner of "/"
+
+
+def _require_owner(descriptor: int, owners: list[int]) -> None:
+    if _foreign(owners) - {os.fstat(descriptor).st_uid}:
+        raise OSError(errno.EACCES, "it is behind a symbolic link of another user")

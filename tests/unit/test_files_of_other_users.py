@@ -1,0 +1,65 @@
+"""Root neither runs another user's program for an update or a drill, nor writes where that user's links lead."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+import pytest
+
+from quorate.analysis.drill.trial import ProbingClient
+from quorate.host.update.packages import TaskFailed, UpdatePrograms, manager_of
+from quorate.tools.invocation import write_private
+
+pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
+
+USER = 4321
+
+
+@pytest.fixture
+def script(tmp_path: Path) -> Path:
+    path = tmp_path / "script"
+    path.write_text(f"#!/bin/sh\ntouch {tmp_path}/ran\n")
+    path.chmod(0o755)
+    os.chown(path, USER, USER)
+    return path
+
+
+@pytest.mark.parametrize("before", [(), ("/bin/sh",), ("timeout", "5")])
+def test_an_update_does_not_run_the_script_of_a_user(script: Path, tmp_path: Path, before: tuple[str, ...]) -> None:
+    programs, words = UpdatePrograms(tmp_path / "log", 60), (*before, str(script))
+    for step in (manager_of(programs, words).survey, lambda: programs.run(words)):
+        with pytest.raises(TaskFailed, match=f"belongs to the user {USER}"):
+            step()
+    assert not (tmp_path / "ran").exists()
+    os.chown(script, 0, 0)
+    assert programs.run(words).code == 0 and (tmp_path / "ran").exists()
+
+
+def test_a_drill_does_not_measure_with_the_script_of_a_user(script: Path, tmp_path: Path) -> None:
+    assert not ProbingClient((), (), str(script))._is_answered()
+    assert not (tmp_path / "ran").exists()
+
+
+@pytest.mark.parametrize(("target", "name"), [("system/file", "link"), ("system/new", "link"), ("system", "link/file")])
+def test_a_link_of_a_user_leads_only_to_that_users_files(tmp_path: Path, target: str, name: str) -> None:
+    (tmp_path / "system").mkdir()
+    (tmp_path / "system/file").write_text("before")
+    (tmp_path / "link").symlink_to(tmp_path / target)
+    os.lchown(tmp_path / "link", USER, USER)
+    with pytest.raises(PermissionError, match="link of another user"):
+        write_private(str(tmp_path / name), "after")
+    assert [path.read_text() for path in (tmp_path / "system").iterdir()] == ["before"]
+    for path in ("system", "system/file"):
+        os.chown(tmp_path / path, USER, USER)
+    write_private(str(tmp_path / name), "after")
+    assert (tmp_path / name).read_text() == "after"
+
+
+def test_links_of_root_and_of_the_kernel_are_followed(tmp_path: Path) -> None:
+    reader, writer = os.pipe()
+    (tmp_path / "link").symlink_to(f"/dev/fd/{writer}")
+    with open(reader, "rb") as pipe:
+        with open(writer, "wb"):
+            write_private(str(tmp_path / "link"), "text")
+        assert pipe.read() == b"text"
