@@ -256,6 +256,9 @@ def test_check_of_who_may_write_the_file_and_what_it_names(home: Path, capsys: p
     state.chmod(0o750)
     assert quorate("check") == 0
     assert "as root" not in capsys.readouterr().out
+    state.parent.chmod(0o777)
+    assert quorate("check") == 0
+    assert f"{state.parent} can be written by everybody, who can change what this node relies on" in capsys.readouterr().out
 
 
 def test_check_of_users_and_groups(home: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:

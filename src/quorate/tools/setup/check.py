@@ -94,8 +94,7 @@ def examine_machine(settings: Settings) -> Iterator[MachineProblem]:
 def _examine_rights(settings: Settings) -> Iterator[MachineProblem]:
     """The file names commands that run as root, so whoever can change or replace it is root."""
     source = Path(settings.source).absolute()
-    real = Path(os.path.realpath(source))
-    for path in dict.fromkeys((real, real.parent, source.parent)):
+    for path in _with_directories(source):
         if who := open_to_others(path):
             yield MachineProblem(fatal=False, place=str(path), said=say("machine.names-commands", who=who), lines=_closing(path))
 
@@ -112,6 +111,12 @@ def _examine_accounts(settings: Settings) -> Iterator[MachineProblem]:
         yield MachineProblem(fatal=False, place="/etc/passwd, /etc/group", said=problem)
 
 
+def _with_directories(path: Path) -> tuple[Path, ...]:
+    """Return the target of a path and all directories above both: who can write one of them can replace the target."""
+    real = Path(os.path.realpath(path))
+    return tuple(dict.fromkeys((real, *real.parents, *path.parents)))
+
+
 def _closing(path: Path) -> tuple[str, ...]:
     """The commands after which only root may write there."""
     return f"chown root {shlex.quote(str(path))}", f"chmod go-w {shlex.quote(str(path))}"
@@ -123,7 +128,7 @@ def open_to_others(path: Path) -> Said:
         facts = os.stat(path)
     except OSError:
         return ""
-    if facts.st_uid not in (0, os.geteuid()):
+    if facts.st_uid not in (0, os.geteuid(), os.stat("/").st_uid):  # the last is the host's root, as a user namespace shows it
         return say("machine.of-user", user=_name(pwd.getpwuid, facts.st_uid))
     if stat.S_ISDIR(facts.st_mode) and facts.st_mode & stat.S_ISVTX:  # as /tmp: nobody replaces a file of others
         return ""
@@ -268,9 +273,11 @@ def _examine_places(settings: Settings) -> Iterator[MachineProblem]:
         elif not os.access(nearest, os.W_OK | os.X_OK):
             problem = with_remedy(say("machine.directory-refused", path=str(nearest)), say("machine.be-root"))
             yield MachineProblem(fatal=True, place=place, said=problem, is_refused=True)
-        elif nearest == Path(name) and (who := open_to_others(nearest)):
-            problem = say("machine.state-open", path=str(nearest), who=who)
-            yield MachineProblem(fatal=False, place=place, said=problem, lines=_closing(nearest))
+        else:
+            for path in _with_directories(Path(name).absolute()):  # root executes the keeper from the run directory
+                if who := open_to_others(path):
+                    problem = say("machine.state-open", path=str(path), who=who)
+                    yield MachineProblem(fatal=False, place=place, said=problem, lines=_closing(path))
     longest = os.path.join(settings.run_dir, "scheduler.sock")
     if len(os.fsencode(longest)) > SOCKET_PATH_MAX:
         problem = with_remedy(say("machine.path-long", most=SOCKET_PATH_MAX), say("machine.shorten-path"))
