@@ -24,7 +24,6 @@ EXCEPTIONS: dict[str, dict[str, str]] = {
         "model/decoding.py": "the way",
         "host/agents/resident_program.py": "runs with the standard library alone, and reads only its manager's orders",
         "checks/sandbox_init.py": "runs with the standard library alone, and reads only its caller's task",
-        "checks/programs.py": "reads the answer of `sandbox_init`, whose strings carry bytes as surrogates",
         "tools/apply/document.py": "the caller's own file; it needs line numbers and duplicate keys, and catches all errors itself",
     },
     "xml": {
@@ -49,7 +48,7 @@ EXCEPTIONS: dict[str, dict[str, str]] = {
     "kernel": {},
     "surrogates": {
         **dict.fromkeys(
-            ("checks/programs.py", "checks/sandbox_init.py", "checks/trusted_paths.py"), "must open files by their exact names"
+            ("checks/sandbox_init.py", "checks/trusted_paths.py"), "must open files by their exact names"
         ),
         "kernel.py": "the way",
         "host/web/access.py": "hashes the bytes of a token",
