@@ -15,6 +15,7 @@ import msgspec
 from quorate.core import events as ev
 from quorate.core.effects import Output
 from quorate.core.replication.state import ReplicatedState
+from quorate.model.state.optional_parts import OptionalPart
 
 
 class Moment(msgspec.Struct, frozen=True):
@@ -34,10 +35,11 @@ class ClusterMoment(Moment, frozen=True):
 
 class ManagerPart(ABC):
     """A part of the manager. `EVENTS`: the classes of the events that it hears. `TIMERS`: how the names of its timers begin; it hears
-    `TimerFired` for these, and no other part does."""
+    `TimerFired` for these, and no other part does. With `OPTIONAL`, an exception disables that optional part and not the manager."""
 
     EVENTS: ClassVar[tuple[type[ev.Routed], ...]] = ()
     TIMERS: ClassVar[tuple[str, ...]] = ()
+    OPTIONAL: ClassVar[OptionalPart | None] = None
 
     @abstractmethod
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:

@@ -19,6 +19,7 @@ from quorate.model.ids import MILLISECOND, SECOND, NodeId
 from quorate.model.messages import protocol
 from quorate.model.node_names import as_known
 from quorate.model.settings import Settings
+from quorate.model.state import optional_parts
 
 from .agent_runner import AgentNode, SimulatedRunner
 from .arbiters import Arbiters
@@ -31,7 +32,7 @@ from .node import SimulatedNode
 from .observers import Observer, Trace
 from .remotes import RemoteCalls, SimulatedRemote
 from .services import AgentFaults, SimulatedAgents
-from .world import World
+from .world import Violation, World
 
 LINKS = ("net0", "net1")
 BOOT_NS = (4 * SECOND, 12 * SECOND)
@@ -83,6 +84,7 @@ class SimulatedCluster:
         self.outlets: dict[str, str] = {}  # of machines that were renamed since: names on the power switch -> their names
         self.trace: Observer = Trace(world)
         self.observers: list[Observer] = []
+        self.broken_parts: set[str] = set()  # optional parts into which a test has injected a fault
         self._serial = 0
         self._asked: dict[int, Callable[[protocol.Answer], None]] = {}
         self._machines: dict[str, SimulatedMachine] = {}  # also those that were taken out of `nodes`
@@ -224,6 +226,8 @@ class SimulatedCluster:
     def observe(self, node: str, effect: fx.Effect) -> None:
         """Tells the observers of an effect of a manager."""
         if isinstance(effect, fx.Report):
+            if effect.code == optional_parts.REPORT and effect.fields["part"] not in self.broken_parts:
+                raise Violation("part-disabled", f"{node} has disabled its {effect.fields['part']}: {effect.fields['error']}")
             self.notify(lambda observer: observer.reported(node, effect))
         elif isinstance(effect, (fx.RunAgent, fx.RunFenceAgent)):
             self.notify(lambda observer: observer.orders(node, effect))

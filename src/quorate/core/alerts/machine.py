@@ -31,6 +31,7 @@ from quorate.model.cib import Cib, status
 from quorate.model.cib.private import is_private_on
 from quorate.model.engine import group
 from quorate.model.messages import protocol
+from quorate.model.state import optional_parts
 from quorate.model.zones import UTC, LocalTime
 
 from .news import CANCELLED, REPORTS, AlertRule, Planned, fencing_values, is_now, is_told, resource_values, standing
@@ -53,6 +54,7 @@ class Alerts(ManagerPart):
 
     EVENTS = (ev.Started, ev.Situation, ev.Applied, ev.AlertExited, group.ViewChanged)
     TIMERS = ("alerts-",)
+    OPTIONAL = "alerts"
 
     def __init__(self, node: str, nodes: Sequence[tuple[str, int]]) -> None:
         self._node = node
@@ -379,8 +381,19 @@ class Alerts(ManagerPart):
                 self._tell(f"fence:{result.id}", "told")
 
     def _attribute(self, update: entries.AttributeUpdate, mine: bool, state: ReplicatedState) -> None:
+        if update.name == optional_parts.ATTRIBUTE:
+            self._stand_in_for(update.node, optional_parts.decode(update.value))
         if not update.pattern and not is_private_on(state.cib, update.node, update.name):
             self._attribute_set(update.node, update.name, update.set_type, mine, state)
+
+    def _stand_in_for(self, node: str, disabled: Sequence[str]) -> None:
+        """Raise the alerts about a node's disabled parts if it cannot: it is a remote node, or its alerts are disabled. The first of the
+        other nodes does."""
+        online = self._situation.online if self._situation is not None else ()
+        if next((name for name in online if name != node), None) == self._node and ("alerts" in disabled or node not in online):
+            for part in disabled:
+                fields = {"node": node, "part": part, "error": f"see the log of {node}"}
+                self._reported(fx.Report(severity="error", code=optional_parts.REPORT, fields=fields), REPORTS[optional_parts.REPORT])
 
     def _failed(self, result: entries.ActionResult, mine: bool, state: ReplicatedState) -> None:
         """A failure has raised the fail count, which is an attribute."""

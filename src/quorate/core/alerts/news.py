@@ -144,6 +144,7 @@ REPORTS: dict[str, AlertRule] = {
     **{f"update-{task}": AlertRule(kind="update", task=task, dc_only=True) for task in ("begun", "held", "stopped", "done", "abandoned")},
     "fenced-and-alive": AlertRule(kind="split-brain", task="fenced-and-alive"),
     "configuration-lost": AlertRule(kind="configuration", task="lost"),
+    "part-disabled": AlertRule(kind="configuration", task="part-disabled", subject="part:{node}:{part}", again_s=_HOUR, node="node"),
     "replica-differs": AlertRule(kind="configuration", task="differs"),
     "storage-low": AlertRule(kind="storage", task="low", subject="room"),
     "storage-room": AlertRule(kind="storage", task="room", subject="room", clears=True),

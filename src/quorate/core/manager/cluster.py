@@ -24,6 +24,7 @@ from quorate.model.promises import FeederReport
 from quorate.model.zones import UTC, LocalTime
 
 from .configuration import ManagerConfiguration
+from .optional_parts import OptionalParts
 
 
 class InvariantError(Exception):
@@ -47,6 +48,7 @@ class KnownCluster:
         self.still_bound: tuple[str, ...] = ()  # members that should promise nothing by the options, and are not released yet
         self.still_bound_since = 0  # the place in the view's log from which that is so
         self.feeder_report: FeederReport | None = None
+        self.optional_parts = OptionalParts()
         self._electorate = configuration.electorate
 
     @property

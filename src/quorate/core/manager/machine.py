@@ -9,6 +9,8 @@ until nothing is left. Effects for the driver keep their order.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from lxml import etree
 
 from quorate.core import effects as fx
@@ -201,10 +203,14 @@ class Manager:
         self._take_in(event, now)
         self._drain(now)
         self._route(_HANDLED, now)
-        effects = self._out.take()
+        parts = self._cluster.optional_parts
+        effects = [*self._out.take(), *parts.take_reports()]
         if self.promise_records.is_in_use and self._cluster.replica is not None:
             effects = self._with_feeder_terms(effects, now)
-        return until_the_end([*self._told_to_people(effects, now), *effects]) if effects else effects
+        if not effects:
+            return effects
+        alerts = parts.call("alerts", (), self._told_to_people, effects, now)
+        return until_the_end([*alerts, *effects, *parts.take_reports()])
 
     def _with_feeder_terms(self, effects: list[fx.Effect], now: int) -> list[fx.Effect]:
         """Put before the effects what the feeder, and the next manager of this boot, must know of them."""
@@ -217,7 +223,7 @@ class Manager:
         facts = self.restart_facts.before_start()
         return [*facts, *terms, *(effect for effect in effects if not (facts and isinstance(effect, fx.SaveFacts)))]
 
-    def _told_to_people(self, effects: list[fx.Effect], now: int) -> list[fx.Effect]:
+    def _told_to_people(self, effects: list[fx.Effect], now: int) -> Sequence[fx.Effect]:
         """Alerts that follow from reports: kept before anything that the reports stand beside."""
         cluster = self._cluster
         reports = [effect for effect in effects if isinstance(effect, fx.Report)]
@@ -237,6 +243,8 @@ class Manager:
                 self._route(event, now)
             case ev.Started():
                 self._start(event, now)
+            case ev.ServiceNews():
+                cluster.optional_parts.call("events", None, self._route, event, now)
             case ev.RemoteHeard(message=remote.ActionOutcome(entry=result)):
                 if counts(cluster.state.cib, cluster.state.pending, event.node, result):
                     self._route(event, now)
@@ -248,7 +256,11 @@ class Manager:
         moment = ClusterMoment(now, cluster.wall, cluster.state, cluster.configuration.name_of)
         for name in receivers(event):
             part: ManagerPart = getattr(self, name)
-            if outputs := part.handle(event, moment):
+            if part.OPTIONAL is None:
+                outputs = part.handle(event, moment)
+            else:
+                outputs = cluster.optional_parts.call(part.OPTIONAL, (), part.handle, event, moment)
+            if outputs:
                 self._out.pass_on(outputs)
 
     # ---- start ------------------------------------------------------------------------------------------------------
@@ -331,7 +343,7 @@ class Manager:
                     if self.departure.takes_over(entry, now):
                         continue
                     if isinstance(entry, entries.ActionResult):
-                        out.do(*self.alerts.result(entry, now, cluster.wall, cluster.state))
+                        out.do(*cluster.optional_parts.call("alerts", [], self.alerts.result, entry, now, cluster.wall, cluster.state))
                     out.pass_on(cluster.log.submit(entry))
                 case ev.Committed(entry=entries.ShutdownDone(node=cluster.node)):
                     self._route(ev.LetGo(), now)
@@ -420,7 +432,7 @@ class Manager:
         self.arbitration_inputs.reconfigure(now)
         self.effective_token.agreed(configuration.token_ms, now)
         self._count_by_the_token()
-        self.alerts.know(_names(configuration))
+        self._cluster.optional_parts.call("alerts", None, self.alerts.know, _names(configuration))
 
     def _count_by_the_token(self) -> None:
         token_ms = self.fencer.token_ms = self.controller.token_ms = self.effective_token.token_ms

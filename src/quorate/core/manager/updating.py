@@ -24,6 +24,7 @@ from quorate.model.cib.update_marks import holder, updates_in
 from quorate.model.ids import SECOND
 from quorate.model.messages.update import UpdateChange
 from quorate.model.sentences import Said, Sentence, say
+from quorate.model.state.optional_parts import format_parts
 from quorate.model.update import AT_REST, STEP, WORD, UpdateRun, Updates, UpdateStep
 from quorate.model.words import in_words
 
@@ -44,6 +45,7 @@ class Updating(ManagerPart):
 
     EVENTS = (ev.Applied, ev.Committed, ev.Drained)
     TIMERS = (TIMER,)
+    OPTIONAL = "updates"
 
     def __init__(self, cluster: KnownCluster, controller: Controller) -> None:
         self._cluster = cluster
@@ -78,7 +80,15 @@ class Updating(ManagerPart):
         return None if updates is None else telling.banner(updates)
 
     def wished(self, wish: UpdateChange, user: str) -> entries.Change | Said:
-        """The entry for what somebody wants, or why it is refused."""
+        """Return the entry for what somebody wants, or why it is refused. A run can be abandoned even while this part is disabled."""
+        answer = self._cluster.optional_parts.call("updates", None, self._grant, wish, user)
+        if answer is not None:
+            return answer
+        if wish.verb == "abandon":
+            return self._change(wish.request, None)
+        return next(format_parts(self._cluster.node, ["updates"]))
+
+    def _grant(self, wish: UpdateChange, user: str) -> entries.Change | Said:
         updates, old = self.updates, self._too_old()
         if wish.verb == "abandon" and (updates is None or (old and updates.run is not None)):
             return self._change(wish.request, None)
@@ -159,10 +169,11 @@ class Updating(ManagerPart):
 
     def _change(self, request: str, after: Updates | None) -> entries.Change:
         """`after` None: the set is deleted."""
-        cluster, present = self._cluster, self.updates
+        cluster = self._cluster
         if after is None:
             kind, xml = "delete", holder(None)
         else:
+            present = self.updates
             numbered = msgspec.structs.replace(after, serial=(present.serial if present is not None else 0) + 1, request=request)
             kind, xml = "modify", b"<crm_config>" + holder(numbered) + b"</crm_config>"
         return entries.Change(

@@ -34,7 +34,7 @@ from quorate.model.cib.remotes import GUEST, is_connection, is_connection_elemen
 from quorate.model.messages import protocol
 from quorate.model.posix import PatternError, compiled
 from quorate.model.sentences import Said, say
-from quorate.model.state import left_running
+from quorate.model.state import left_running, optional_parts
 from quorate.model.update import WORD
 from quorate.model.values import boolean
 
@@ -47,8 +47,9 @@ SERVICE_NAMES_MAX = 20  # in one change: each is searched for; agents write one
 NUMBER_MAX = 1 << 37  # in a result: times in seconds that every clock can show, and more milliseconds than any action takes
 NAME_CHARACTERS_MAX = 512  # of an attribute's name or pattern
 DELAYED_MAX = 50  # attributes of one remote node that wait at once; further ones are not delayed, so that members keep their places
-_REPORTED = (left_running.ATTRIBUTE, WORD)  # the private attributes that quorate itself sets on a remote node
-_OPEN_BUILT_INS = ("#health", left_running.ATTRIBUTE)  # how the only names with "#" begin that it may set; the others are the cluster's
+_REPORTED = (left_running.ATTRIBUTE, optional_parts.ATTRIBUTE, WORD)  # the private attributes that quorate itself sets on a remote node
+# How the only names with "#" begin that a remote node may set. The others are the cluster's.
+_OPEN_BUILT_INS = ("#health", left_running.ATTRIBUTE, optional_parts.ATTRIBUTE)
 # How the names begin that the cluster itself reads. They belong to no service, even if one is called `fail` or `site`.
 _CLUSTER_NAMES = ("#", "fail-count-", "last-failure-", "probe_complete", "resource-discovery-enabled", "site-name", "quorate-")
 KINDS = ("create", "modify", "delete")

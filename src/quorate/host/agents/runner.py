@@ -20,6 +20,7 @@ import msgspec
 from quorate import directories
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.host.optional_parts import Guard
 from quorate.host.secrets import SecretError, SecretStore, with_secrets
 from quorate.host.services.clearing import Remains, format_processes
 from quorate.host.services.definition import ServiceDefinition
@@ -75,10 +76,10 @@ Told = Callable[[ev.MetadataLoaded], None]
 class AgentRunner:
     """Runs the actions of resource and fence agents for the manager. `deliver` is called on the loop with each answer."""
 
-    def __init__(self, loop: Loop, deliver: Deliver, settings: AgentSettings) -> None:
+    def __init__(self, loop: Loop, deliver: Deliver, settings: AgentSettings, events: Guard | None = None) -> None:
         self.settings = settings
         self.ledger = Ledger(settings.run_directory / "ledger")
-        self.services = Services(loop, settings.run_directory, self._hear)
+        self.services = Services(loop, settings.run_directory, self._hear, events or Guard("events"))
         self._shutdown = Shutdown(loop)
         self._loop = loop
         self._deliver = deliver

@@ -25,6 +25,7 @@ import msgspec
 
 from quorate import atomic_file
 from quorate.host import clock
+from quorate.host.optional_parts import Guard, guarded
 from quorate.model import alerts
 
 Tell = Callable[[str, str, dict[str, str]], None]
@@ -37,7 +38,8 @@ class AlertJournal:
     """The records of alerts, kept in a file of the run directory and one of the state directory. `tell` (severity, code, fields) is called
     from the thread too."""
 
-    def __init__(self, run: Path, state: Path, tell: Tell) -> None:
+    def __init__(self, run: Path, state: Path, tell: Tell, guard: Guard | None = None) -> None:
+        self.guard = guard or Guard("alerts")
         self._near = _File(run / NAME, tell, durable=False)
         self._far = _File(state / NAME, tell, durable=True)
         self._number = 0  # of the last record
@@ -73,6 +75,7 @@ class AlertJournal:
             self._thread.join()
             self._thread, self._ends = None, False
 
+    @guarded(None)
     def _work(self) -> None:
         ends = False
         while not ends:

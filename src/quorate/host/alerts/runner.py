@@ -11,7 +11,6 @@ adds them when the rights are gone. Those by which code is loaded (`model/agents
 
 from __future__ import annotations
 
-import asyncio
 import os
 import pwd
 import threading
@@ -150,7 +149,7 @@ class AlertSettings(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class AlertRunner:
-    def __init__(self, loop: asyncio.AbstractEventLoop, deliver: Deliver, settings: AlertSettings, links: Links, tell: Tell) -> None:
+    def __init__(self, loop: Loop, deliver: Deliver, settings: AlertSettings, links: Links, tell: Tell) -> None:
         self._loop = loop
         self._deliver = deliver
         self._settings = settings

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable
 from pathlib import Path
 
@@ -10,18 +9,22 @@ from quorate.core import effects, events
 from quorate.core.manager.clients.answers import reply
 from quorate.host import clock
 from quorate.host.agents.settings import command_directory
+from quorate.host.optional_parts import Guard, GuardedLoop, guarded
 from quorate.host.places import Places
+from quorate.host.timers import Loop
 from quorate.model import alerts, settings
 from quorate.model.alerts import answers
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.state.console import BOOK
+from quorate.model.state.optional_parts import format_parts
 
 from .alert_links import Links
 from .journal import AlertJournal
 from .runner import AlertRunner, AlertSettings
 
 _RC = {"malformed": 64, "forged": 4, "foreign": 4, "late": 124}  # Pacemaker's exit codes
+_RC_DISABLED = 1
 
 
 class AlertService:
@@ -32,13 +35,16 @@ class AlertService:
         self,
         chosen: settings.Settings,
         where: Places,
-        loop: asyncio.AbstractEventLoop,
+        loop: Loop,
         post: Callable[[events.Event], None],
         tell: Callable[[str, str, dict[str, str]], None],
+        guard: Guard | None = None,
     ) -> None:
+        self.guard = guard or Guard("alerts")
+        self._node = chosen.node
         self._tell = tell
         self._refused_at = -SECOND
-        self._journal = AlertJournal(where.run, where.state, tell)
+        self._journal = AlertJournal(where.run, where.state, tell, self.guard)
         self._links = Links(chosen.cluster, Path(chosen.key_file), chosen.alerts.base, where.console / BOOK)
         given = AlertSettings(
             run_directory=where.run,
@@ -48,11 +54,13 @@ class AlertService:
             commands=command_directory(),
             variables={"QUORATE_CONFIG": chosen.source, "QUORATE_RUN": str(where.run)},
         )
-        self._runner = AlertRunner(loop, post, given, self._links, tell)
+        self._runner = AlertRunner(GuardedLoop(loop, self.guard), post, given, self._links, tell)
 
+    @guarded(())
     def load(self) -> tuple[alerts.Record, ...]:
         return self._journal.load()
 
+    @guarded(None)
     def perform(self, effect: effects.KeepAlert | effects.RunAlert) -> None:
         if isinstance(effect, effects.KeepAlert):
             self._journal.keep(effect.record, effect.replaces)
@@ -65,9 +73,20 @@ class AlertService:
 
     def checked(self, event: events.Event) -> events.Event | effects.Answer:
         """A genuine token as the request that it stands for; another one as the answer to who sent it."""
-        if not isinstance(event, events.Asked) or not isinstance(event.request, protocol.AnswerGiven | protocol.AnswerQuery):
+        if not isinstance(event, events.Asked):
             return event
         request = event.request
+        if isinstance(request, protocol.AnswerGiven | protocol.AnswerQuery):
+            return self._read_token(event, request) or self._refuse(event)
+        return self._refuse(event) if isinstance(request, protocol.AlertRaised) and self.guard.is_disabled else event
+
+    def _refuse(self, event: events.Asked) -> effects.Answer:
+        return reply(event, rc=_RC_DISABLED, message=next(format_parts(self._node, ["alerts"])))
+
+    @guarded(None)
+    def _read_token(
+        self, event: events.Asked, request: protocol.AnswerGiven | protocol.AnswerQuery
+    ) -> events.Event | effects.Answer | None:
         try:
             answer = self._links.read(request.token)
         except answers.AnswerError as error:

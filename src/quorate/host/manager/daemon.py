@@ -37,6 +37,7 @@ from quorate.host.ending import at_once, end_node
 from quorate.host.ipc import IpcServer
 from quorate.host.kept_settings import PASSED, is_written, kept, kept_engines, node_settings
 from quorate.host.log import Log
+from quorate.host.optional_parts import Guards
 from quorate.host.stamp import STAMP_EVERY_NS, AtWork, StampWriter
 from quorate.host.stop_signals import STOPS, StopSignals
 from quorate.host.timers import Timers
@@ -52,6 +53,7 @@ from quorate.model.state.recording import DIRECTORY as RECORDING
 
 from . import reserve
 from .absent_nodes import LifeLook, Refusals
+from .disabled_parts import DisabledPartsReport
 from .disk_health import DiskHealth, Disks
 from .engine_client import EngineClient
 from .experience import AgentTimes, FencingRecord
@@ -109,6 +111,7 @@ class Daemon:
         make_agents: Callable[[asyncio.AbstractEventLoop, Callable[[events.Event], None]], RunsAgents],
         disk: StateStore,
         looks: Iterable[LocalCheck] = (),
+        guards: Guards | None = None,
     ) -> None:
         """Set the daemon up. `looks`: of the agents. `make_agents` may still add to them."""
         self._machine = machine
@@ -118,6 +121,8 @@ class Daemon:
         self._log = log
         self._loop = asyncio.get_running_loop()
         self.finished: asyncio.Future[int] = self._loop.create_future()
+        self._guards = guards or Guards(self._loop)
+        self._disabled_parts = DisabledPartsReport(self._guards, self.post, log.write)
         self._inbox = Inbox()
         self._pumping = False
         self._stop_signals = StopSignals(supervisor=os.getppid())
@@ -140,7 +145,7 @@ class Daemon:
         self._arbiters = ArbiterClient(chosen.arbiters, lambda: surroundings(chosen, where), self.post)
         killed = KilledInputs(where.state / "pengine", self._tell_from_thread)
         self._scheduler = SchedulerClient(where.worker_socket, self.post, self._tell, keep=killed.keep)
-        self._alerts = AlertService(chosen, where, self._loop, self.post, self._tell_from_thread)
+        self._alerts = AlertService(chosen, where, self._loop, self.post, self._tell_from_thread, self._guards["alerts"])
         self._remotes: Calls | None = None  # made for the first remote node
         self._ipc = IpcServer(where.manager_socket, self._asked, log)
         self._meeting = Meeting()
@@ -157,6 +162,7 @@ class Daemon:
         self._looks: tuple[LocalCheck, ...] = (
             *looks,
             self._run_directory,
+            self._disabled_parts,
             self._losses,
             self._link_faults,
             self._disk_guard,
@@ -167,7 +173,8 @@ class Daemon:
 
     def record(self, manager: Manager) -> None:
         """Record the manager from its first event on."""
-        self._recorder = Recorder(manager, self._places.state / RECORDING, self._tell_from_thread)
+        guard = self._guards["recording"]
+        self._recorder = guard.call(None, Recorder, manager, self._places.state / RECORDING, self._tell_from_thread, guard)
 
     def start(self, stored: events.StoredState) -> None:
         self._loop.set_exception_handler(self._failed)
@@ -454,6 +461,7 @@ class Daemon:
 
     def _tell(self, severity: str, code: str, fields: dict[str, str]) -> None:
         self._log.write(severity, code, fields)
+        self._disabled_parts.on_report(code, fields)
         self._troubles.heard(code, fields, clock.now(), clock.wall())
         try:
             self._tried.heard(code, fields, clock.wall())
@@ -511,6 +519,7 @@ class Daemon:
         self._disk_guard.look(now)
         self._losses.look(now)
         self._run_directory.check(now)
+        self._disabled_parts.check()
         if self._unsaved_facts is not None:
             self._save_facts(self._unsaved_facts)
         self._link_faults.check(now)
@@ -537,7 +546,7 @@ def manager_configuration(chosen: settings.Settings) -> ManagerConfiguration:
 
 
 def _make_agents(
-    chosen: settings.Settings, where: places.Places, log: Log, looks: list[LocalCheck]
+    chosen: settings.Settings, where: places.Places, log: Log, looks: list[LocalCheck], guards: Guards
 ) -> Callable[[asyncio.AbstractEventLoop, Callable[[events.Event], None]], RunsAgents]:
     """The runner of agents, after what a former manager left under way has been ended. What looks at the services is added to `looks`."""
     from quorate.host.agents import AgentRunner, AgentSettings
@@ -552,13 +561,13 @@ def _make_agents(
 
     def make(loop: asyncio.AbstractEventLoop, post: Callable[[events.Event], None]) -> RunsAgents:
         times = AgentTimes(loop, where.state, post)
-        runner = AgentRunner(loop, times.heard, for_agents)
+        runner = AgentRunner(loop, times.heard, for_agents, guards["events"])
         for orphan in runner.prepare():
             severity = "error" if orphan.outcome == "survives" else "notice"
             log.write(severity, "orphan", {"what": orphan.what, "pid": str(orphan.pid), "outcome": orphan.outcome})
         if why := runner.services.groups.why_not:
             log.write("notice", "no-service-groups", {"why": why})
-        usage = UsageLook(loop, runner.services.places, post)
+        usage = UsageLook(loop, runner.services.places, post, guard=guards["usage"])
         disks = DiskHealth(loop, Disks((str(where.state),)), lambda: runner.services.mounts, post, log.write)
         usage.begin()
         disks.begin()
@@ -580,7 +589,8 @@ async def serve(machine: StateMachine, chosen: settings.Settings, where: places.
         last_exit.record(where.run, str(error))
         return EXIT_CONFIGURATION
     looks: list[LocalCheck] = []
-    daemon = Daemon(machine, chosen, where, log, _make_agents(chosen, where, log, looks), storage, looks)
+    guards = Guards(asyncio.get_running_loop())
+    daemon = Daemon(machine, chosen, where, log, _make_agents(chosen, where, log, looks, guards), storage, looks, guards)
     if isinstance(machine, Manager):
         daemon.record(machine)
     gc.collect()

@@ -17,6 +17,7 @@ from typing import Protocol
 from quorate.core import events
 from quorate.core.fencing.watchdog_fencing import UNARMED
 from quorate.host import clock
+from quorate.host.optional_parts import Guard, GuardedLoop, guarded
 from quorate.host.services.left_running import LeftRunning
 from quorate.host.services.usage import ServicePlace, Usage, room, usage_of
 from quorate.host.stamp import ARMED, StampReader, watchdog_stamp_of
@@ -235,9 +236,10 @@ class UsageLook:
 
     def __init__(
         self, loop: Loop, places: Callable[[], Mapping[str, ServicePlace]], post: Callable[[events.Event], None],
-        look: Callable[[ServicePlace], Usage | None] = usage_of,
+        look: Callable[[ServicePlace], Usage | None] = usage_of, guard: Guard | None = None,
     ) -> None:  # fmt: skip
-        self._loop, self._places, self._look = loop, places, look
+        self.guard = guard or Guard("usage")
+        self._loop, self._places, self._look = GuardedLoop(loop, self.guard), places, look
         self._word = OwnWord(ATTRIBUTE, post, private=True)
         self._told: NodeUsage | None = None
         self._spent: dict[str, tuple[int, float, float | None]] = {}  # when it was measured, its processor time then, and how busy it was
@@ -253,6 +255,7 @@ class UsageLook:
     def _turn(self) -> None:
         threading.Thread(target=self._measure, args=(self._places(),), name="usage", daemon=True).start()
 
+    @guarded(None)
     def _measure(self, places: Mapping[str, ServicePlace]) -> None:
         """Measure the services, in a thread. Instances of a clone on this node are one service."""
         found: dict[str, Usage] = {}

@@ -22,6 +22,7 @@ from quorate.core import events as ev
 from quorate.core.manager import Manager
 from quorate.core.recording import checkpoint, moments
 from quorate.host import clock
+from quorate.host.optional_parts import Guard, guarded
 from quorate.model.ids import SECOND
 from quorate.model.state.recording import FILE_NAME, Frames, Opening
 
@@ -41,20 +42,23 @@ _QUIET = frozenset({"debug", "info"})
 class Recorder:
     """Records the manager's events in a ring of files. `tell` (severity, code, fields) is called from the thread, too."""
 
-    def __init__(self, manager: Manager, directory: Path, tell: Callable[[str, str, dict[str, str]], None]) -> None:
+    def __init__(
+        self, manager: Manager, directory: Path, tell: Callable[[str, str, dict[str, str]], None], guard: Guard | None = None
+    ) -> None:
+        self.guard = guard or Guard("recording")
         self._manager = manager
         self._tell = tell
         self._ring = _Ring(directory)
         self._waiting: deque[moments.Heard | Opening] = deque()
         self._is_full = False  # the file: another one is to begin
         self._is_over = False
-        self._is_broken = False  # by a mistake of ours, which would come again
         self._lock = threading.Lock()
         self._closing = threading.Event()
         self._thread = threading.Thread(target=self._work, name="recorder", daemon=True)
         self._begin_file(clock.now())
         self._thread.start()
 
+    @guarded(None)
     def heard(self, now: int, event: ev.Outer, effects: list[fx.Effect]) -> None:
         """The manager has handled it, and nothing since."""
         if self._is_over:
@@ -65,6 +69,7 @@ class Recorder:
         if len(self._waiting) > WAITING_MAX:
             self._end(f"the disk is too slow: {WAITING_MAX} events wait for it")
 
+    @guarded(None)
     def failed(self, now: int, event: ev.Outer) -> None:
         """The manager ends with an error in the midst of it."""
         if not self._is_over:
@@ -81,7 +86,7 @@ class Recorder:
         try:
             taken = checkpoint.taken(self._manager)
         except Exception as error:  # of ours; a pickle can fail in many ways, and the manager has to go on
-            self._is_broken = True
+            self.guard.disable(error)
             self._end(f"the manager's state cannot be kept: {type(error).__name__}: {error}")
             return
         self._waiting.append(
@@ -112,7 +117,7 @@ class Recorder:
             except OSError as error:
                 self._end(error.strerror or str(error))
             except Exception as error:  # of ours; it must not reach anybody who waits for the manager
-                self._is_broken = True
+                self.guard.disable(error)
                 self._end(f"{type(error).__name__}: {error}")
             self._ring.close()
             if not self._waits_for_room():
@@ -120,7 +125,7 @@ class Recorder:
 
     def _waits_for_room(self) -> bool:
         """Wait until the disk has room again. True when it may go on, with another file."""
-        while not self._is_broken and not self._closing.wait(_AGAIN_S):
+        while not self.guard.is_disabled and not self._closing.wait(_AGAIN_S):
             if self._ring.has_room():
                 self._is_full, self._is_over = True, False
                 self._tell("info", "recording-again", {})

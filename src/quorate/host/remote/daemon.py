@@ -28,6 +28,7 @@ from quorate.host.agents import AgentRunner, AgentSettings, bundle_keys
 from quorate.host.ipc import IpcServer
 from quorate.host.keys import read_private
 from quorate.host.log import Log
+from quorate.host.optional_parts import Guards
 from quorate.host.secrets import SecretError, SecretStore
 from quorate.host.sockets import connect
 from quorate.host.timers import Timers
@@ -37,7 +38,7 @@ from quorate.model.files.authkey import AuthKey, AuthKeyError
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol, remote
 from quorate.model.sentences import say
-from quorate.model.state import left_running
+from quorate.model.state import left_running, optional_parts
 
 from . import container
 from .link import GREETING_BYTES_MAX, GREETING_S, LinkBroken, RemoteLink, answer
@@ -110,12 +111,14 @@ class Daemon:
             run_directory=run, variables=variables, secrets=self._secrets.directory,
             bundle_key=lambda container, node: self._secrets.get(container, bundle_keys.SECRET),
         )  # fmt: skip
-        self._agents = AgentRunner(asyncio.get_running_loop(), self._handle, settings)
+        self._guards = Guards(asyncio.get_running_loop())
+        self._guards.on_fault = lambda part, error, _: log.write("error", optional_parts.REPORT, {"part": part, "error": error})
+        self._agents = AgentRunner(asyncio.get_running_loop(), self._handle, settings, self._guards["events"])
         self._session: RemoteLink | None = None
         self._callers: dict[asyncio.Task[None], str] = {}  # the oldest first; from where, "" once it has proved to be of the cluster
         self._stranger_told_at = -SECOND
         self._wall = -1
-        self._left_reported: tuple[RemoteLink | None, str | None] = (None, None)
+        self._reported: dict[str, tuple[RemoteLink, str | None]] = {}  # by attribute
         self._ipc = IpcServer(run / SOCKET, self._asked, log)
         self._looking = asyncio.get_running_loop().create_task(self._look())
 
@@ -167,16 +170,17 @@ class Daemon:
         while True:
             await asyncio.sleep(_LOOK_S)
             self._ipc.cut_stuck(clock.now())
-            self._report_left_running()
+            self._report(left_running.ATTRIBUTE, self._agents.services.left.attribute())
+            self._report(optional_parts.ATTRIBUTE, optional_parts.encode(self._guards.list_disabled()))
 
-    def _report_left_running(self) -> None:
-        """Report the processes that stops have left running: when they change, and again in each new session."""
-        value, (session, reported) = self._agents.services.left.attribute(), self._left_reported
+    def _report(self, name: str, value: str | None) -> None:
+        """Set a private attribute of this node: when its value changes, and again in each new session."""
+        session, reported = self._reported.get(name, (None, None))
         if self._session is None or (value == reported and (value is None or session is self._session)):
             return
-        self._left_reported = self._session, value
+        self._reported[name] = self._session, value
         request = protocol.AttributeSet(
-            serial=0, request=f"left-running-{os.urandom(8).hex()}", node=self._node.name, name=left_running.ATTRIBUTE, value=value,
+            serial=0, request=f"own-{os.urandom(8).hex()}", node=self._node.name, name=name, value=value,
             private=True, wait=False,
         )  # fmt: skip
         self._asked(events.Asked(client=_NOBODY, uid=0, user="root", request=request))

@@ -9,6 +9,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.core.events import ServiceNews
+from quorate.host.optional_parts import Guard, guarded
 from quorate.host.timers import Loop
 
 from .exit_status import is_crash
@@ -31,10 +32,11 @@ class ProcessExit(msgspec.Struct, frozen=True, kw_only=True):
 class ExitWatch:
     """Watches the services of this node. `report` is called when a process has exited, or when an address or a mount is gone."""
 
-    def __init__(self, loop: Loop, report: Callable[[ServiceNews], None]) -> None:
+    def __init__(self, loop: Loop, report: Callable[[ServiceNews], None], guard: Guard) -> None:
+        self.guard = guard
         self.kernel = KernelWatch(
             loop, self._on_exit, lambda address: report(ServiceNews(about="address", name=address)),
-            lambda place: report(ServiceNews(about="mount", name=place)),
+            lambda place: report(ServiceNews(about="mount", name=place)), guard,
         )  # fmt: skip
         self._report = report
         self._lines: dict[str, tuple[tuple[Process, ...], ...]] = {}  # of what is watched: each process below the one before
@@ -42,6 +44,7 @@ class ExitWatch:
         self._restless: Counter[str] = Counter()  # how often the exit of a process below another one meant nothing
         self._exits: dict[str, dict[Process, ProcessExit]] = {}
 
+    @guarded(None)
     def watch(self, service: str, mains: Iterable[Process], group: Path | None) -> None:
         """Watch the main processes of a service, and the line of only children below each."""
         oldest = sorted(mains, key=lambda main: (main.began, main.pid))[:WATCHED_MAX]
@@ -49,13 +52,16 @@ class ExitWatch:
         self._lines[service] = tuple((main,) if is_restless else line_below(main) for main in oldest)
         self.kernel.watch(service, dict.fromkeys(process for line in self._lines[service] for process in line), group)
 
+    @guarded(False)
     def is_current(self, service: str) -> bool:
         """Return whether a service is watched, and has had no event since its processes were chosen."""
         return service not in self._changed and self.kernel.watches(service)
 
+    @guarded(False)
     def has_exit_within(self, service: str, seconds: float) -> bool:
         return any(exit.heard > ticks_ago(seconds) + 1 for exit in self._exits.get(service, {}).values())
 
+    @guarded(False)
     def is_recovering(self, service: str) -> bool:
         """Return whether a supervisor of the service has forked a new child since a watched process below it exited."""
         watched = {process.pid for line in self._lines.get(service, ()) for process in line}
@@ -75,6 +81,7 @@ class ExitWatch:
     def clear_exits(self, service: str) -> None:
         self._exits.pop(service, None)
 
+    @guarded(None)
     def on_survived(self, service: str) -> None:
         """Note that a service runs in spite of its events."""
         if service in self._changed and any(line[0].lives() for line in self._lines.get(service, ())):

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from quorate.core.events import ServiceNews
 from quorate.core.leftovers import ServiceProcess, service_pids
+from quorate.host.optional_parts import Guard
 from quorate.host.timers import Loop
 
 from . import keeper_program
@@ -32,16 +33,16 @@ SETTLED_S = 3.0  # after a start: some agents end before their daemon has forked
 
 
 class Services:
-    """The services that run on this node. `report` is called when one may have stopped."""
+    """The services that run on this node. `report` is called when one may have stopped. `guard` is that of the events."""
 
-    def __init__(self, loop: Loop, run_directory: Path, report: Callable[[ServiceNews], None]) -> None:
+    def __init__(self, loop: Loop, run_directory: Path, report: Callable[[ServiceNews], None], guard: Guard) -> None:
         self._loop = loop
         self._records = Records(run_directory / "services")
         self.groups = Groups(run_directory)
         self.keeper = KeeperCopy(run_directory / "keeper.py", self._records)
         self._known = KnownProcesses(loop, self.groups, self._records, run_directory / "left-running.json")
         self.left = self._known.left
-        self._exits = ExitWatch(loop, report)
+        self._exits = ExitWatch(loop, report, guard)
         self._kernel = self._exits.kernel
         self._settling: set[str] = set()  # started a moment ago
         self._unconfirmed: set[str] = set()  # services of which a main process exited while they settled
@@ -167,6 +168,8 @@ class Services:
         given = tuple(values)
         if mounts := tuple(value for value in given if value.startswith("/") and self._kernel.has(value)):
             self.mounts[service] = mounts
+        if self._exits.guard.is_disabled:
+            return False
         return bool(mounts) or service in self._settling or self._kernel.watches(service) or any(map(self._kernel.has, given))
 
     def is_recovering(self, service: str) -> bool:

@@ -17,6 +17,7 @@ from functools import partial
 from pathlib import Path
 
 from quorate import kernel
+from quorate.host.optional_parts import Guard, GuardedLoop, guarded
 from quorate.host.timers import Loop
 
 from .exit_status import wait_status
@@ -43,8 +44,10 @@ class KernelWatch:
         ended: Callable[[str, Process | None, int | None], None],
         removed: Callable[[str], None],
         unmounted: Callable[[str], None],
+        guard: Guard | None = None,
     ) -> None:
-        self._loop = loop
+        self.guard = guard or Guard("events")
+        self._loop = GuardedLoop(loop, self.guard)
         self._ended, self._removed, self._unmounted = ended, removed, unmounted
         self._poll = select.epoll()
         self._calls: dict[int, Callable[[], None]] = {}  # by descriptor
@@ -54,6 +57,7 @@ class KernelWatch:
         self._mounts: frozenset[bytes] = frozenset()
         self._socket: socket.socket | None = None
 
+    @guarded(None)
     def begin(self) -> None:
         """What the machine does not offer is not heard."""
         self._loop.add_reader(self._poll.fileno(), self._hear)
@@ -67,6 +71,7 @@ class KernelWatch:
             self._table = table
             self._add(table, select.EPOLLPRI, lambda: None)
 
+    @guarded(0)
     def watch(self, service: str, processes: Iterable[Process], group: Path | None) -> int:
         """Watch these processes of a service, in place of those that were watched. Returns how many are watched."""
         self.forget(service)
@@ -87,6 +92,7 @@ class KernelWatch:
                 self._of[service].append(descriptor)
         return watched
 
+    @guarded(False)
     def watches(self, service: str) -> bool:
         return any(descriptor in self._processes for descriptor in self._of.get(service, ()))
 
@@ -96,6 +102,7 @@ class KernelWatch:
             return os.fsencode(value.rstrip("/") or "/") in self._mounts
         return self._socket is not None and _is_own_address(value.partition("/")[0])
 
+    @guarded(None)
     def forget(self, service: str) -> None:
         for descriptor in self._of.pop(service, ()):
             self._drop(descriptor)

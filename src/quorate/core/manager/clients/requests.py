@@ -31,6 +31,7 @@ from quorate.model.messages import protocol
 from quorate.model.messages.settings import SettingsChange, SettingsReply
 from quorate.model.node_names import as_known
 from quorate.model.sentences import Sentence, say
+from quorate.model.state.optional_parts import format_parts
 from quorate.model.time import INTERVAL_MS_MAX
 from quorate.model.words import in_words
 
@@ -275,7 +276,11 @@ class Requests(ManagerPart):
     def _raise_alert(self, event: ev.Asked, request: protocol.AlertRaised, now: int) -> list[Output]:
         if request.kind not in OWN_KINDS:
             return [reply(event, rc=RC_USAGE, message=say("refusals.no-alert", kind=request.kind, kinds=tuple(OWN_KINDS)))]
-        number, sent = self._alerts.raised(request, now, self._cluster.wall, self._cluster.state)
+        cluster = self._cluster
+        raised = cluster.optional_parts.call("alerts", None, self._alerts.raised, request, now, cluster.wall, cluster.state)
+        if raised is None:
+            return [reply(event, rc=RC_ERROR, message=next(format_parts(cluster.node, ["alerts"])))]
+        number, sent = raised
         return [*sent, reply(event, data={"recipients": number})]
 
     def _client_gone(self, client: int) -> None:

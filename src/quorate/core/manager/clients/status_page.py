@@ -26,7 +26,7 @@ from quorate.model.fencing.devices import read_devices
 from quorate.model.messages import protocol
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.settings import Link, SerialLink
-from quorate.model.state import left_running, link_faults, usage
+from quorate.model.state import left_running, link_faults, optional_parts, usage
 from quorate.model.state.history import LOST
 from quorate.model.state.run_directory import RUN_DIRECTORY_FULL
 from quorate.model.store import won
@@ -149,7 +149,9 @@ class StatusPage:
     def reply(self, request: protocol.StatusQuery, now: int) -> protocol.StatusReply:
         cluster, situation = self._cluster, self._cluster.situation
         configuration, replica, view = cluster.configuration, cluster.replica, situation.view
-        electorate = cluster.electorate
+        electorate, parts = cluster.electorate, cluster.optional_parts
+        measured = parts.call("usage", (), lambda: tuple(self._usage()))
+        updates, stands = parts.call("updates", (None, False), lambda: (self._updating.updates, self._updating.stands))
         present = sum(electorate.votes.get(name, 0) for name in (*situation.online, *situation.graced))
         slowed = [Awaited(code="slowed-down", said=said) for said in self._controller.slowed_down()]
         waiting = (*self._waiting_for.waiting(now), *slowed)
@@ -186,9 +188,9 @@ class StatusPage:
             losses=self._losses.known,
             polled=self._list_polled(),
             slow=self._executor.slow(),
-            usage=tuple(self._usage()),
-            updates=self._updating.updates,
-            update_stands=self._updating.stands,
+            usage=measured,
+            updates=updates,
+            update_stands=stands,
             won=tuple(won_by(cluster.state.cib, cluster.state.presences)),
             promises=node_promises(cluster),
             renewal_gap_ms=cluster.feeder_report.longest_gap_ms if cluster.feeder_report is not None else 0,
@@ -232,12 +234,16 @@ class StatusPage:
 
     def _list_polled(self) -> tuple[str, ...]:
         unheard, cib = self._executor.polled(), self._cluster.state.cib
+        if "events" in self._cluster.optional_parts.disabled:
+            return self._executor.services()
         if not mentions_events(cib):
             return unheard
         return tuple(name for name in self._executor.services() if name in unheard or not hears_events(cib, name))
 
     def _usage(self) -> Iterator[usage.NodeUsage]:
         for name in self._cluster.situation.online:
+            if "usage" in optional_parts.decode(known_attribute(self._cluster.state.cib, name, optional_parts.ATTRIBUTE)):
+                continue  # its last figures would grow stale
             told = known_attribute(self._cluster.state.cib, name, usage.ATTRIBUTE)
             if told and (found := usage.read(name, told)) is not None:
                 yield found
@@ -270,7 +276,7 @@ class StatusPage:
 
     def _banners(self) -> Iterator[Sentence]:
         cluster, situation, options = self._cluster, self._cluster.situation, self._cluster.options
-        if (update := self._updating.banner()) is not None:
+        if (update := cluster.optional_parts.call("updates", None, self._updating.banner)) is not None:
             yield update
         if not options.stonith_enabled:
             yield fencing_off_banner(cluster)
@@ -299,11 +305,19 @@ class StatusPage:
         if not situation.synced:
             yield say("manager.not-synced")
         yield from self._of_nodes()
+        yield from self._describe_disabled_parts()
         for node in cluster.state.cib.status.iterfind("node_state"):
             name = node.get("uname", "")
             yield from left_running.sentences(name, known_attribute(cluster.state.cib, name, left_running.ATTRIBUTE))
         published = {name: known_attribute(cluster.state.cib, name, link_faults.ATTRIBUTE) for name in situation.online}
         yield from link_faults.format_faults({name: link_faults.decode(value) for name, value in published.items() if value})
+
+    def _describe_disabled_parts(self) -> Iterator[Sentence]:
+        cluster = self._cluster
+        for name in dict.fromkeys((cluster.node, *status.node_names(cluster.state.cib))):
+            parts = optional_parts.decode(known_attribute(cluster.state.cib, name, optional_parts.ATTRIBUTE))
+            own = cluster.optional_parts.disabled if name == cluster.node else ()
+            yield from optional_parts.format_parts(name, dict.fromkeys((*parts, *own)))
 
     def _of_nodes(self) -> Iterator[Sentence]:
         state = self._cluster.state

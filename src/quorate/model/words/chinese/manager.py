@@ -46,6 +46,15 @@ SENTENCES: Mapping[str, str] = {
         "正在更换密钥：{nodes:row} 尚未使用第 {epoch} 代密钥。请把密钥文件复制到那里并运行 `quorate key reload`"
         "（详情见 `quorate key status`）"
     ),
+    "part-disabled": (
+        "{node} 的“{part}”部分因 quorate 内部错误已停用：{effect}。服务和隔离不受影响。"
+        "请报告 {node} 日志中的错误；在该节点运行 `quorate reload` 可重新启用"
+    ),
+    "without-updates": "该节点既不主持也不参与更新",
+    "without-usage": "该节点不再测量和显示服务的资源需求",
+    "without-recording": "该节点不再为 `quorate replay` 和 `quorate explain --incident` 记录",
+    "without-events": "该节点只能在下一次监控时发现服务故障",
+    "without-alerts": "该节点不再发送告警，也不接收告警的答复",
     "run-directory-full": "{node} 的运行目录 {directory} 已满或无法写入。服务继续运行，但其代理可能需要空间。\n"
     "请在那里释放一些空间（docs/operations.md，a full disk）",
     "disk-full": "{node} 的磁盘已满或即将写满：很快将无法在那里保存配置更改。\n请释放一些空间（docs/operations.md，a full disk）",

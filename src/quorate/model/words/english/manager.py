@@ -59,6 +59,15 @@ SENTENCES: Mapping[str, str] = {
         "THE KEY IS BEING CHANGED: {nodes:spaced} does not use epoch {epoch} yet; copy the key file "
         "there and run `quorate key reload` (`quorate key status` tells more)"
     ),
+    "part-disabled": (
+        'The part "{part}" of {node} is disabled after an error in quorate: {effect}. Services and fencing are not affected. Report the '
+        "error from the log of {node}; `quorate reload` there enables the part again"
+    ),
+    "without-updates": "the node neither leads an update nor takes part in one",
+    "without-usage": "the node neither measures nor shows what services need",
+    "without-recording": "the node records nothing for `quorate replay` and `quorate explain --incident`",
+    "without-events": "the node notices a failed service only at its next monitor",
+    "without-alerts": "the node sends no alerts and takes no answers to them",
     "run-directory-full": (
         "The run directory {directory} of {node} is full or cannot be written. Services keep running, but their agents may need room. \n"
         "Free some space there (docs/operations.md, a full disk)"

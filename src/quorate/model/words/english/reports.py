@@ -49,6 +49,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "client-refused": ("A client of user {uid} was refused: only root and members of the group {group} may ask",),
     "client-cut": ("A client was cut: {cause}",),
     "orphan": ("An action of a former manager ({what}, process {pid}): {outcome}",),
+    "part-disabled": ("The part \"{part}\" is disabled after an error in quorate: {error}. Services keep running",),
     "internal-error": ("An error of the program itself: {at}",),
     "self-fencing": ("This node ends itself ({how}): {cause}", "This node ends itself: {cause}"),
     "self-fencing-failed": ("Self-fencing by {command} failed: {error}",),

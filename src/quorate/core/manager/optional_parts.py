@@ -1,0 +1,41 @@
+"""Keeps an exception in an optional part of the manager from ending the manager.
+
+An optional part only reads the replicated state, and changes it through the log. So a node can disable one alone, and its replica stays
+identical to the others. docs/decisions/0600-optional-parts.md gives the reasons.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import ParamSpec, TypeVar
+
+from quorate.core import effects as fx
+from quorate.model.state.optional_parts import REPORT, OptionalPart, format_error
+
+_P = ParamSpec("_P")
+_T = TypeVar("_T")
+_D = TypeVar("_D")
+
+
+class OptionalParts:
+    """The optional parts of one manager. A part that has raised an exception stays disabled, because its state may be half changed."""
+
+    def __init__(self) -> None:
+        self.disabled: dict[OptionalPart, str] = {}  # with the error
+        self._reports: list[fx.Effect] = []
+
+    def call(self, part: OptionalPart, default: _D, function: Callable[_P, _T], *arguments: _P.args, **keywords: _P.kwargs) -> _T | _D:
+        """Return the result of a part's function, or `default` if the part is disabled or fails now."""
+        if part in self.disabled:
+            return default
+        try:
+            return function(*arguments, **keywords)
+        except Exception as error:
+            self.disabled[part] = format_error(error)
+            self._reports.append(fx.Report(severity="error", code=REPORT, fields={"part": part, "error": self.disabled[part]}))
+            return default
+
+    def take_reports(self) -> list[fx.Effect]:
+        """Return the reports of the parts that were disabled since the last call."""
+        reports, self._reports = self._reports, []
+        return reports

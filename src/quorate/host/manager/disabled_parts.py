@@ -1,0 +1,47 @@
+"""Reports the disabled optional parts of a manager: in the log, by an alert, and in the node attribute that the status shows."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+
+from quorate.core import events
+from quorate.host.optional_parts import Guards
+from quorate.model.messages import protocol
+from quorate.model.state import optional_parts
+from quorate.model.words.reports import sentence
+
+from .own_attributes import OwnWord
+
+_NOBODY = -1  # no client waits for the answer
+
+
+class DisabledPartsReport:
+    """Follows the guards of the process and the reports of the core. Call `check` often."""
+
+    def __init__(self, guards: Guards, post: Callable[[events.Event], None], log: Callable[[str, str, dict[str, str]], None]) -> None:
+        self._guards, self._post, self._log = guards, post, log
+        self._attribute = OwnWord(optional_parts.ATTRIBUTE, post, private=True)
+        self._has_view = False
+        guards.on_fault = self._on_fault
+
+    def forget(self) -> None:
+        self._has_view = True
+        self._attribute.forget()
+
+    def check(self) -> None:
+        if self._has_view:
+            self._attribute.say(optional_parts.encode(self._guards.list_disabled()))
+
+    def on_report(self, code: str, fields: Mapping[str, str]) -> None:
+        """Disable this process's share of a part that the core has disabled."""
+        for part in optional_parts.decode(fields.get("part")) if code == optional_parts.REPORT else ():
+            self._guards[part].is_disabled = True
+
+    def _on_fault(self, part: optional_parts.OptionalPart, error: str, frames: list[str]) -> None:
+        fields = {"part": part, "error": error}
+        self._log("error", optional_parts.REPORT, fields)
+        for frame in frames:
+            self._log("error", "internal-error", {"at": frame})
+        text = sentence(optional_parts.REPORT, fields, whole=False)
+        alert = protocol.AlertRaised(serial=0, kind="configuration", task=optional_parts.REPORT, text=text)
+        self._post(events.Asked(client=_NOBODY, uid=0, user="root", request=alert))

@@ -1,0 +1,50 @@
+"""The parts of a node that its services can do without, and the private node attribute by which all nodes know of disabled ones."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import Literal, get_args
+
+from quorate.model.sentences import Sentence, say
+
+OptionalPart = Literal["updates", "usage", "recording", "events", "alerts"]
+PARTS: tuple[OptionalPart, ...] = get_args(OptionalPart)
+ATTRIBUTE = "#disabled-parts"
+REPORT = "part-disabled"  # the code in the log; its fields are `part` and `error`
+ERROR_CHARACTERS_MAX = 200
+_EFFECTS: dict[OptionalPart, Sentence] = {
+    "updates": say("manager.without-updates"),
+    "usage": say("manager.without-usage"),
+    "recording": say("manager.without-recording"),
+    "events": say("manager.without-events"),
+    "alerts": say("manager.without-alerts"),
+}
+
+
+def encode(parts: Iterable[str]) -> str | None:
+    """Return the value of the attribute, or None if no part is disabled."""
+    return " ".join(sorted(parts)) or None
+
+
+def decode(value: str | None) -> tuple[OptionalPart, ...]:
+    """Return the parts that a value of the attribute names. Other words are ignored."""
+    words = (value or "").split()
+    return tuple(part for part in PARTS if part in words)
+
+
+def format_parts(node: str, parts: Iterable[OptionalPart]) -> Iterator[Sentence]:
+    """Describe a node's disabled parts for the status."""
+    for part in parts:
+        yield say("manager.part-disabled", node=node, part=part, effect=_EFFECTS[part])
+
+
+def format_error(error: BaseException) -> str:
+    """Return one line of ASCII that says what was raised, and where. The message is left out, because it can quote a password."""
+    trace = error.__traceback__
+    while trace is not None and trace.tb_next is not None:
+        trace = trace.tb_next
+    if trace is None:
+        return type(error).__name__
+    code = trace.tb_frame.f_code
+    line = f"{type(error).__name__} in {code.co_name} ({code.co_filename.rpartition('/')[2]}:{trace.tb_lineno})"
+    return line.encode("ascii", "backslashreplace").decode()[:ERROR_CHARACTERS_MAX]

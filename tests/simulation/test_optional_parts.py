@@ -1,0 +1,110 @@
+"""An exception in an optional part of the core, on all nodes at once, stops neither services nor fencing."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorate.core import effects as fx
+from quorate.core import events as ev
+from quorate.core.alerts import Alerts
+from quorate.core.executor.onset import Onsets
+from quorate.core.manager.clients.status_page import StatusPage
+from quorate.core.manager.updating import Updating
+from quorate.model.ids import SECOND
+from quorate.model.messages import protocol
+from quorate.simulation.cluster import SimulatedCluster
+from quorate.simulation.daily.checkers import Owners
+from quorate.simulation.engines.views_node import ViewsEngines
+from quorate.simulation.faults.nodes import PowerCut
+from quorate.simulation.life.cluster import cib_of, first_settings
+from quorate.simulation.observers import Observer
+from quorate.simulation.world import Violation, World
+
+ALERT = b'<alerts><alert id="page" path="/bin/true"><recipient id="duty" value="duty"/></alert></alerts></configuration>'
+ENTRIES = [
+    ("updates", Updating, "handle"), ("updates", Updating, "banner"), ("usage", StatusPage, "_usage"), ("events", Onsets, "on_event"),
+    ("alerts", Alerts, "handle"), ("alerts", Alerts, "report"), ("alerts", Alerts, "result"),
+]  # fmt: skip
+
+
+class Cluster(Observer):
+    def __init__(self):
+        self.world = World(1)
+        cib = cib_of().replace(b"</configuration>", ALERT)
+        self.cluster = SimulatedCluster.of(self.world, first_settings(["n1", "n2", "n3"]), cib, ViewsEngines)
+        self.cluster.observers += [Owners(self.cluster), self]
+        self.codes, self.alerts = [], []
+        observe = self.cluster.observe
+        self.cluster.observe = lambda node, effect: (self._note_alert(node, effect), observe(node, effect))
+        for node in self.cluster.nodes.values():
+            node.boot()
+        self.wait(15)
+
+    def _note_alert(self, node, effect):
+        if isinstance(effect, fx.RunAlert) and effect.event.values.get("task") == "part-disabled":
+            self.alerts.append((node, effect.event.values["node"], effect.event.fields["part"]))
+
+    def reported(self, node, report):
+        self.codes.append(report.code)
+
+    def wait(self, seconds):
+        self.world.run_until(self.world.now + seconds * SECOND)
+
+    def ask(self, node, kind, **fields):
+        answers = []
+        self.cluster.ask(node, kind(serial=self.cluster.new_request("test")[0], **fields), answers.append)
+        self.wait(1)
+        return answers[0]
+
+
+def fail(*_):
+    raise RuntimeError("secret")
+
+
+@pytest.mark.parametrize(("part", "kind", "method"), ENTRIES)
+def test_services_keep_running_and_a_lost_node_is_fenced(part, kind, method, monkeypatch):
+    play = Cluster()
+    cluster = play.cluster
+    (owner,) = cluster.owners("vip")
+    cluster.broken_parts.add(part)
+    monkeypatch.setattr(kind, method, fail)
+    for name, node in cluster.nodes.items():
+        play.ask(name, protocol.StatusQuery)
+        for resource in ("vip", "db"):
+            node.learns_later(0, ev.ServiceNews(about="service", name=resource))
+    play.wait(5)
+    assert cluster.owners("vip") == [owner]
+
+    PowerCut(node=owner).inject(cluster)
+    play.wait(10)
+    assert "fenced" in play.codes and cluster.owners("vip") not in ([], [owner])
+    (heir,) = cluster.owners("vip")
+    cluster.nodes[heir].learns_later(0, ev.ServiceNews(about="service", name="vip"))
+    play.wait(1)
+    banners = " ".join(play.ask(heir, protocol.StatusQuery).banners)
+    assert f'The part "{part}" of {heir} is disabled' in banners and "secret" not in banners
+    assert part == "alerts" or (heir, heir, part) in play.alerts
+
+
+def test_another_node_raises_the_alert_of_a_node_whose_alerts_are_disabled():
+    play = Cluster()
+    for number in range(2):
+        play.ask("n1", protocol.AttributeSet, request=f"set-{number}", name="#disabled-parts", value=f"alerts {number}", private=True)
+    assert play.alerts == [("n2", "n1", "alerts")]
+    assert any('"alerts" of n1 is disabled' in banner for banner in play.ask("n3", protocol.StatusQuery).banners)
+
+
+def test_requests_to_a_disabled_part_are_refused_but_an_update_can_be_abandoned(monkeypatch):
+    play = Cluster()
+    play.cluster.broken_parts |= {"updates", "alerts"}
+    monkeypatch.setattr(Updating, "updates", property(fail))
+    monkeypatch.setattr(Alerts, "raised", fail)
+    for answer in (play.ask("n1", protocol.UpdateChange, request="a", verb="plan"), play.ask("n1", protocol.AlertRaised)):
+        assert answer.rc != 0 and "is disabled" in answer.message
+    assert play.ask("n1", protocol.UpdateChange, request="b", verb="abandon").rc == 0
+
+
+def test_the_simulator_fails_when_a_part_is_disabled_unasked(monkeypatch):
+    monkeypatch.setattr(Updating, "handle", fail)
+    with pytest.raises(Violation, match="disabled its updates: RuntimeError in fail"):
+        Cluster()
