@@ -62,7 +62,7 @@ def every_write_counts() -> list[Any]:
 @bug("an agent that sets an attribute to the value that it has makes a new plan", "writing-agent")
 def same_attribute_counts() -> list[Any]:
     original = log._attribute
-    return [mock.patch.object(log, "_attribute", lambda state, entry: msgspec.structs.replace(original(state, entry), changed=True))]
+    return [mock.patch.object(log, "_attribute", lambda *arguments: msgspec.structs.replace(original(*arguments), changed=True))]
 
 
 # ---- what others write, as they spell it --------------------------------------------------------------------------------
