@@ -31,8 +31,11 @@ from quorate.host.log import Log
 from quorate.host.log_for_others import LogForOthers
 from quorate.host.places import Places
 from quorate.host.web import server as web
+from quorate.host.web.listed import listed_routes
 from quorate.host.web.methods import allowed
 from quorate.host.web.names import address_of, names_of
+from quorate.model.access import table as access
+from quorate.model.access.rules import Role
 from quorate.model.cib import acl
 from quorate.model.confinement import Need
 from quorate.model.ids import SECOND
@@ -82,7 +85,7 @@ class Console:
 
     def application(self, routes: list[BaseRoute]) -> Guard:
         """The guarded application. `routes` are those behind the door."""
-        own = entry_routes(self.entry, self._where.console / AUTHORITY_FILE)
+        own = listed_routes(access.CONSOLE, Role.AUTHENTICATED, entry_routes(self.entry, self._where.console / AUTHORITY_FILE))
         handlers = {Refused: _refused, HTTPException: _no_such_page, Exception: self._failed}
         return Guard(Starlette(routes=[*own, *routes], exception_handlers=handlers), self.entry, self.names, clock.now)
 
@@ -222,7 +225,8 @@ def parts(
     cluster = LiveCluster(where.console_socket, consoles=consoles, settings=chosen, store=store, workers=workers)
     measured = metrics(cluster, chosen)
     on_duty = alert_links.routes(entry, cluster, where.console_socket)
-    return [*on_duty, *map(_for_root, measured), *api(cluster), *pages(cluster)], measured
+    routes = [*on_duty, *map(_for_root, measured), *api(cluster), *pages(cluster)]
+    return listed_routes(access.CONSOLE, Role.AUTHENTICATED, routes), listed_routes(access.METRICS, Role.OTHER, measured)
 
 
 def _for_root(route: BaseRoute) -> BaseRoute:

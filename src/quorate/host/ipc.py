@@ -30,6 +30,8 @@ from quorate.host.log import Log
 from quorate.host.sockets import listen_for_group
 from quorate.host.sockets.credentials import GROUP, LateGroup, group_id, groups_of, is_in_group, peer_of
 from quorate.host.sockets.half_sent import Deadlines, Room, user_with_most
+from quorate.model.access.rules import Role
+from quorate.model.access.table import CONNECTIONS, MANAGER
 from quorate.model.ids import SECOND
 from quorate.model.messages import RequestFields, protocol
 
@@ -120,7 +122,7 @@ class Callers:
 # ---- the socket ------------------------------------------------------------------------------------------------------
 
 
-_CONNECTIONS_MAX = 256
+_CONNECTIONS_MAX = MANAGER.limits[CONNECTIONS].others  # root has as many for itself
 _UNANSWERED_MAX = 64
 _ROOTS_BYTES_MAX = 2 * protocol.FRAME_BYTES_MAX
 _OTHERS_BYTES_MAX = protocol.FRAME_BYTES_MAX
@@ -249,7 +251,8 @@ class IpcServer:
             client = IpcClient(self._next, connection, uid)
             self._next += 1
             self._clients[client.number] = client
-            if not client.is_trusted and not is_in_group(connection, gid, self._group.id):
+            role = Role.ROOT if client.is_trusted else Role.RESTRICTED if is_in_group(connection, gid, self._group.id) else Role.OTHER
+            if not MANAGER.admits(role):
                 self._log.write("notice", "client-refused", {"uid": str(uid), "group": GROUP})
                 self._refuse(client, _RC_NO_PERMISSION, f"only root and the group {GROUP} may ask this cluster")
             elif self._has_place(client):
@@ -320,6 +323,9 @@ class IpcServer:
     def _take(self, client: IpcClient, request: protocol.Request, size: int) -> None:
         assert client.caller is not None
         client.asked(request.serial, size)
+        if not MANAGER.allows(Role.ROOT if client.is_trusted else Role.MEMBER, request):  # ACLs are applied by the core
+            self.answer(client.number, protocol.Reply(serial=request.serial, rc=_RC_NO_PERMISSION, message="this request is not allowed"))
+            return
         caller = client.caller.asking(request, is_trusted=client.is_trusted)
         self._post(events.Asked(client=client.number, uid=client.uid, user=caller.user, groups=caller.groups, request=request))
 

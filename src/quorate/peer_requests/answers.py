@@ -17,10 +17,12 @@ from quorate import frames
 from quorate.host import manager_client, unprivileged
 from quorate.host.alerts.answering import MANAGER_SECONDS, QUESTION_BYTES_MAX, SOCKET
 from quorate.host.sockets import listen
+from quorate.model.access.rules import Role
+from quorate.model.access.table import ANSWERS_BACKEND, CONNECTIONS
 from quorate.model.alerts import answers
 from quorate.model.messages import protocol
 
-CONNECTIONS_MAX = 16
+CONNECTIONS_MAX = ANSWERS_BACKEND.limits[CONNECTIONS].others
 REPLY_BYTES_MAX = 64 * 1024
 QUESTION_SECONDS = 5.0
 
@@ -47,7 +49,7 @@ class AnswerSocket:
             if self._open <= CONNECTIONS_MAX:
                 async with asyncio.timeout(QUESTION_SECONDS):
                     question = protocol.decode_request(await frames.read(reader, QUESTION_BYTES_MAX))
-                if isinstance(question, protocol.AnswerGiven | protocol.AnswerQuery):
+                if ANSWERS_BACKEND.allows(Role.SERVICE, question) and isinstance(question, protocol.AnswerGiven | protocol.AnswerQuery):
                     bare = type(question)(serial=question.serial, token=question.token, client="answers")
                     async with asyncio.timeout(MANAGER_SECONDS):
                         writer.write(frames.frame(await manager_client.pass_on(self._manager, bare, REPLY_BYTES_MAX)))

@@ -21,8 +21,10 @@ from quorate.host import places
 from quorate.host.log import Log
 from quorate.host.secrets import SecretError, SecretStore
 from quorate.host.sockets import listen, listen_for_group
+from quorate.host.sockets.admission import is_allowed
 from quorate.host.sockets.credentials import GROUP, LateGroup, group_id
 from quorate.model import settings
+from quorate.model.access.table import CONNECTIONS, PEER_REQUESTS
 from quorate.model.messages import courier
 from quorate.model.messages.courier import PeerAnswers, PeerRequest
 from quorate.model.secrets import Secret
@@ -120,7 +122,7 @@ _ERRAND_BYTES_MAX = 4 * 1024 * 1024
 _ERRAND_SECONDS = 30.0  # to be told it
 LOOK_SECONDS = 5.0  # whether a certificate has to be renewed
 OFFERS_SECONDS = 3.0  # until the secrets of others have come
-_PROGRAMS_MAX = 64  # at once
+_PROGRAMS_MAX = PEER_REQUESTS.limits[CONNECTIONS].root
 _TIMEOUT_MS_MAX = 600_000
 
 
@@ -292,7 +294,11 @@ class Courier:
         self._programs += 1
         try:
             if self._programs <= _PROGRAMS_MAX:
-                data = courier.encode(await self._ask_nodes(await _told(reader)))
+                request = await _told(reader)
+                if is_allowed(PEER_REQUESTS, writer.get_extra_info("socket"), request.work):
+                    data = courier.encode(await self._ask_nodes(request))
+                else:
+                    data = courier.encode(PeerAnswers(problem="this request is not allowed"))
                 writer.write(frames.frame(data))
                 await writer.drain()
         except (OSError, asyncio.IncompleteReadError, msgspec.MsgspecError):

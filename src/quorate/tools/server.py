@@ -28,13 +28,15 @@ from pathlib import Path
 import msgspec
 
 from quorate import directories
+from quorate.model.access.rules import Role
+from quorate.model.access.table import CONNECTIONS, TOOLS
 
 from .client import run_dir
 from .failure import CommandFailed, Exit
 from .invocation import INPUT_BYTES_MAX, Invocation, Terminal
 from .workers import WorkerPool
 
-CALLS_MAX = 64  # at once; more wait to be accepted
+CALLS_MAX = TOOLS.limits[CONNECTIONS].root  # at once; more wait to be accepted
 CALL_BYTES_MAX = 4 * 1024 * 1024
 OUTPUT_BYTES_MAX = 128 * 1024 * 1024
 FLUSH_BYTES = 32 * 1024
@@ -220,7 +222,7 @@ class Server:
         run: Callable[[Invocation], int],
         local: Callable[[ClientCall], bool],
         *,
-        allowed: Callable[[int], bool] = lambda uid: uid == 0,
+        allowed: Callable[[int], bool] = lambda uid: TOOLS.allows(Role.ROOT if uid == 0 else Role.OTHER, ClientCall.__name__),
         long: Callable[[ClientCall], bool] = lambda call: False,
     ) -> None:
         self.directory = directory

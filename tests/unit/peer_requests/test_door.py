@@ -19,6 +19,7 @@ from quorate.console.access import command
 from quorate.frames import frame
 from quorate.host.listening import forget_place, name_place
 from quorate.host.places import Places
+from quorate.model.access.table import CONNECTIONS, LOGIN
 from quorate.model.state.console import AUTHORITY_FILE, BOOK, CERTIFICATE, Book
 from quorate.peer_requests.visitors import login_socket
 from quorate.peer_requests.visitors.judge import Authenticator, Refused
@@ -117,8 +118,8 @@ def test_half_questions_of_one_keep_no_other_out(node: Path, monkeypatch: pytest
 
     async def run() -> tuple[int, Result]:
         async with await asyncio.start_unix_server(made.connected, node / "door.sock"):
-            half = [await asyncio.open_unix_connection(node / "door.sock") for _ in range(2 * login_socket.CONNECTIONS_MAX)]
-            for reader, _ in half[login_socket.CONNECTIONS_MAX :]:
+            half = [await asyncio.open_unix_connection(node / "door.sock") for _ in range(2 * LOGIN.limits[CONNECTIONS].each)]
+            for reader, _ in half[LOGIN.limits[CONNECTIONS].each :]:
                 assert await reader.read() == b"", "one too many of the same user"
             be(monkeypatch, 0, member=False)
             done = await asyncio.to_thread(RUNNER.invoke, command.console, ["open"], standalone_mode=False)
@@ -139,7 +140,7 @@ def test_a_directory_that_hangs_holds_up_no_work_of_the_courier(node: Path, monk
 
     async def run() -> None:
         async with await asyncio.start_unix_server(made.connected, node / "door.sock"):
-            asking = [await asyncio.open_unix_connection(node / "door.sock") for _ in range(login_socket.CONNECTIONS_MAX)]
+            asking = [await asyncio.open_unix_connection(node / "door.sock") for _ in range(LOGIN.limits[CONNECTIONS].each)]
             for _, writer in asking:
                 writer.write(frame(b"{}"))
             await asyncio.sleep(0.1)

@@ -17,6 +17,8 @@ from starlette.responses import PlainTextResponse, RedirectResponse, Response
 from starlette.routing import BaseRoute, Route
 
 from quorate.host.web.access import bearer
+from quorate.model.access.rules import Role
+from quorate.model.access.table import CONSOLE
 from quorate.model.messages import protocol, visits
 from quorate.model.messages.visits import SESSION, SESSION_SECONDS, TOKEN, Entered, Judged
 from quorate.model.sentences import Said, say
@@ -33,7 +35,7 @@ from ..web.page import button, page, said
 # ---- the visitor's proof ---------------------------------------------------------------------------------------------
 
 
-OPEN = ("/static/", "/enter", "/authority.pem", "/duty", "/answer")  # to everybody
+OPEN = tuple(path.partition("{")[0] for path in CONSOLE.requests if CONSOLE.allows(Role.OTHER, path))  # to everybody
 PROGRAMS = ("/api/", "/metrics")  # what they ask for
 REMEDY = "quorate console open"
 ANSWER_SECONDS = 15.0

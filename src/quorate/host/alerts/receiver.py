@@ -31,6 +31,8 @@ from quorate.host.log import Log
 from quorate.host.log_for_others import LogForOthers
 from quorate.host.web.entrance import let_in
 from quorate.model import settings
+from quorate.model.access import table as access
+from quorate.model.access.rules import Role
 from quorate.model.alerts import answers
 from quorate.model.confinement import Need
 from quorate.model.messages import protocol
@@ -166,7 +168,7 @@ class Receiver:
 
     async def _answer(self, request: HttpRequest) -> Response:
         """Answer one HTTP request. Raises Refused."""
-        if request.path != PATH:
+        if not access.ANSWERS.allows(Role.OTHER, request.path):
             raise Refused(404, "Answers to alerts are received here, and nothing else.")
         if request.method not in ("GET", "HEAD", "POST"):
             raise Refused(405, "Look at the link, or send the answer with POST.")

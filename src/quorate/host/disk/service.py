@@ -35,11 +35,13 @@ from quorate.host import clock, keys, places, realtime, run_reserve, sockets
 from quorate.host.ending import COMMAND_MS, at_once, end_node
 from quorate.host.kept_settings import node_settings
 from quorate.host.log import Log
+from quorate.host.sockets.admission import is_allowed
 from quorate.host.sockets.half_sent import Deadlines
 from quorate.host.spare import WAIT, wait_for_go
 from quorate.host.stamp import ARMED, StampReader, StampWriter, watchdog_stamp_of
 from quorate.host.timers import Timers
 from quorate.model import settings
+from quorate.model.access.table import CONNECTIONS, QUORUM_DISK
 from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Question, Verdict
 from quorate.model.decoding import decoded
 from quorate.model.files import authkey
@@ -51,7 +53,7 @@ from .access import DiskError, DiskThread, QuorumDisk, open_disk
 
 EXIT_CONFIGURATION = 78
 FRAME_BYTES_MAX = 64 * 1024
-CLIENTS_MAX = 32
+CLIENTS_MAX = QUORUM_DISK.limits[CONNECTIONS].root
 _OPEN_AGAIN_NS = SECOND
 _ALONE_AGAIN_NS = 100 * MILLISECOND
 _STAMP_NS = disk_timing.STAMP_MS * MILLISECOND
@@ -325,7 +327,7 @@ class DiskService:
         except OSError:
             return  # it has gone again
         connection.setblocking(False)
-        if len(self._clients) >= CLIENTS_MAX:
+        if len(self._clients) >= CLIENTS_MAX or not is_allowed(QUORUM_DISK, connection, Question.__name__):
             connection.close()
             return
         reader = frames.FrameReader(FRAME_BYTES_MAX)

@@ -20,7 +20,7 @@ import select
 import socket
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Protocol
+from typing import Protocol, TypeVar
 
 import msgspec
 
@@ -32,12 +32,14 @@ from quorate.host.log import Log
 from quorate.host.sockets import credentials, listen_for_group
 from quorate.host.sockets.half_sent import Deadlines, user_with_most
 from quorate.host.stamp import StampReader
+from quorate.model.access.rules import Role
+from quorate.model.access.table import CONNECTIONS, ENGINE
 from quorate.model.decoding import decoded
 from quorate.model.engine import applications, group
 from quorate.model.engine import control as engine_control
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
 
-CONNECTIONS_MAX = 64
+CONNECTIONS_MAX = ENGINE.limits[CONNECTIONS].others  # root has twice as many for itself
 _TOLD_MAX = 16  # who is too many is told so; further ones are cut, so that their number cannot grow
 PROGRAM_PENDING_MAX = 4 * 1024 * 1024
 _MANAGER_PENDING_MAX = 48 * 1024 * 1024
@@ -47,6 +49,7 @@ _STAMP_CHECK_NS = 500 * MILLISECOND
 _LAST_WORDS_NS = 5 * SECOND
 
 _FirstValue = group.EngineRequest | applications.GroupRequest | engine_control.ControlRequest
+_Request = TypeVar("_Request")
 _first: msgspec.msgpack.Decoder[_FirstValue] = msgspec.msgpack.Decoder(_FirstValue)
 
 
@@ -78,6 +81,20 @@ class _Connection(msgspec.Struct):
     held: bool = False
     ends_at: int = 0
     member: int = msgspec.field(default_factory=lambda: int.from_bytes(os.urandom(8), "big") >> 1)
+
+    @property
+    def role(self) -> Role:
+        """The engine does not know the ACLs, so every member of haclient counts as restricted."""
+        return Role.ROOT if self.is_trusted else Role.RESTRICTED
+
+
+def _authorized(connection: _Connection, request: _Request) -> _Request:
+    """Return the request if the authorization table allows it. Raises ValueError."""
+    if not ENGINE.allows(connection.role, request):
+        raise ValueError(f"{type(request).__name__} is not allowed")
+    if isinstance(request, applications.GroupJoin) and not connection.is_trusted and applications.is_reserved(request.name):
+        raise ValueError(f"groups whose names begin with {applications.RESERVED} are the cluster's own")
+    return request
 
 
 class LocalSocket:
@@ -204,7 +221,8 @@ class LocalSocket:
         made.setblocking(False)
         _, user, primary = credentials.peer_of(made)
         trusted = user in (0, os.geteuid())
-        if not trusted and not credentials.is_in_group(made, primary, self._group):
+        role = Role.ROOT if trusted else Role.RESTRICTED if credentials.is_in_group(made, primary, self._group) else Role.OTHER
+        if not ENGINE.admits(role):
             self._log.write("warning", "client-refused", {"uid": str(user), "group": credentials.GROUP})
             made.close()
             return
@@ -263,20 +281,19 @@ class LocalSocket:
         if connection.part == "new":
             self._begin(connection, decoded(_first, one), now)
         elif connection.part == "manager":
-            self._from_manager(group.decode_request(one), now)
+            self._from_manager(_authorized(connection, group.decode_request(one)), now)
         elif connection.part == "program":
-            self._from_program(connection, applications.decode_request(one), now)
+            self._from_program(connection, _authorized(connection, applications.decode_request(one)), now)
         elif connection.part == "operator":
-            self._answer(connection, engine_control.decode_request(one), now)
+            self._answer(connection, _authorized(connection, engine_control.decode_request(one)), now)
 
     def _begin(self, connection: _Connection, value: _FirstValue, now: int) -> None:
         if isinstance(value, applications.GroupJoin | applications.GroupSend):
-            if isinstance(value, applications.GroupJoin) and not connection.is_trusted and applications.is_reserved(value.name):
-                raise ValueError(f"groups whose names begin with {applications.RESERVED} are the cluster's own")
+            _authorized(connection, value)
             connection.part = "program"
             self._programs[connection.number] = connection
             self._from_program(connection, value, now)
-        elif not connection.is_trusted:
+        elif not ENGINE.allows(connection.role, value):
             self._log.write("warning", "client-refused", {"uid": str(connection.uid), "group": "root"})
             self._cut(connection)
         elif isinstance(value, engine_control.KeysAsked | engine_control.KeysReload):

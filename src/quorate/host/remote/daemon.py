@@ -32,6 +32,8 @@ from quorate.host.optional_parts import Guards
 from quorate.host.secrets import SecretError, SecretStore
 from quorate.host.sockets import connect
 from quorate.host.timers import Timers
+from quorate.model.access.rules import Role
+from quorate.model.access.table import REMOTE_NODE
 from quorate.model.cib import bundles
 from quorate.model.files import remote_key
 from quorate.model.files.authkey import AuthKey, AuthKeyError
@@ -290,6 +292,8 @@ class Daemon:
 
     def _hear(self, data: bytes) -> None:
         message = remote.decode_to_remote(data)
+        if not REMOTE_NODE.allows(Role.AUTHENTICATED, message):
+            raise LinkBroken(f"{type(message).__name__} is not allowed")
         match message:
             case remote.Answered():
                 self._ipc.answer(message.client, message.answer)

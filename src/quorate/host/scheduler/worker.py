@@ -29,8 +29,10 @@ from quorate.core.scheduler import schedule_bytes
 from quorate.host import clock, memory, places
 from quorate.host.log import Log
 from quorate.host.sockets import listen
+from quorate.host.sockets.admission import is_allowed
 from quorate.host.sockets.half_sent import PATIENCE_NS
 from quorate.model import settings
+from quorate.model.access.table import SCHEDULER
 from quorate.model.graph import Graph
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
@@ -147,7 +149,8 @@ def serve(listener: socket.socket, schedule: Schedule, inputs: Inputs, log: Log)
         connection, _ = listener.accept()
         with connection:
             try:
-                _converse(connection, schedule, inputs)
+                if is_allowed(SCHEDULER, connection, SchedulerJob.__name__):
+                    _converse(connection, schedule, inputs)
             except (OSError, frames.FrameTooLong, msgspec.DecodeError) as error:
                 log.write("warning", "scheduler-client", {"error": str(error)})
 

@@ -30,6 +30,8 @@ from quorate.host.realtime import set_oom_score
 from quorate.host.services.groups import leave
 from quorate.host.services.survey import MACHINE_WIDE
 from quorate.host.sockets import listen
+from quorate.host.sockets.admission import is_allowed
+from quorate.model.access.table import CONNECTIONS, VOLUME_EXPORT
 from quorate.model.files import is_name
 from quorate.model.ids import SECOND
 from quorate.model.reports import ExitCode
@@ -56,7 +58,7 @@ from .requests import (
 )
 from .system import StepFailed, System
 
-AGENTS_MAX = 64
+AGENTS_MAX = VOLUME_EXPORT.limits[CONNECTIONS].root
 REQUEST_SECONDS = 15
 IDLE_NS = 3 * SECOND  # after the last front
 FIRST_NS = 60 * SECOND  # until an agent has come: the one that has started the keeper may be slow
@@ -121,7 +123,7 @@ class Keeper:
                 connection, _ = listener.accept()
             except OSError:
                 return  # it is closed: this process ends
-            if self._agents.acquire(timeout=REQUEST_SECONDS):
+            if is_allowed(VOLUME_EXPORT, connection, Request.__name__) and self._agents.acquire(timeout=REQUEST_SECONDS):
                 threading.Thread(target=self._serve, args=(connection,), daemon=True, name="agent").start()
             else:
                 connection.close()

@@ -30,8 +30,10 @@ import msgspec
 
 from quorate import softdog
 from quorate.host import ioctl, sockets
+from quorate.host.sockets.admission import is_allowed
 from quorate.host.spare import GO, shown_ready
 from quorate.model import watchdog_driver
+from quorate.model.access.table import WATCHDOG
 from quorate.model.untrusted import decode_json
 from quorate.model.words import in_words
 
@@ -256,7 +258,10 @@ def take_over(run: Path) -> tuple[Watchdog, int] | None:
         with sockets.listen(path) as listener, shown_ready():
             while signal.sigtimedwait({GO}, 0) is None:
                 if select.select([listener], [], [], _LOOK_SECONDS)[0]:
-                    return _received(listener.accept()[0])
+                    connection, _ = listener.accept()
+                    if is_allowed(WATCHDOG, connection, Handed.__name__):
+                        return _received(connection)
+                    connection.close()
     finally:
         path.unlink(missing_ok=True)
     return None

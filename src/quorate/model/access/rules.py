@@ -55,7 +55,7 @@ class Listener(msgspec.Struct, frozen=True, kw_only=True):
 
     title: str
     address: str
-    files: tuple[str, ...]  # the source files that open it or accept its connections
+    files: tuple[str, ...]  # the source file of each call that opens it
     requests: Mapping[str, Rule]  # by the name of the request's class, or by its path for HTTP
     limits: Mapping[str, Limit] = {}
     credential: str = ""  # what a sender on a network has to prove

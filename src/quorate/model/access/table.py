@@ -17,6 +17,7 @@ _MEMBERS = _ROOT | {Role.MEMBER}
 _GROUP = _MEMBERS | {Role.RESTRICTED}
 _SERVICE = _ROOT | {Role.SERVICE}
 _ALLOWED = _ROOT | {Role.ALLOWED}
+_AUTHENTICATED = frozenset({Role.AUTHENTICATED})
 _EVERYBODY = frozenset(Role)
 
 
@@ -113,7 +114,7 @@ STORE_FOR_GATEWAY = Listener(
 GATEWAY = Listener(
     title="The etcd gateway",
     address="`listen` under `[store]`, TCP on loopback",
-    files=("store/etcd/process.py", "store/etcd/entrance.py"),
+    files=("store/etcd/process.py",),
     limits={CONNECTIONS: Limit(root=256, each=256, others=384)},
     requests={
         "/v3/kv/range": Rule("read the user's own keys", _ALLOWED),
@@ -129,3 +130,279 @@ GATEWAY = Listener(
         "/v3/auth/authenticate": Rule("learn that there are no passwords", _EVERYBODY),
     },
 )
+
+ENGINE = Listener(
+    title="The engine",
+    address="`engine.sock`",
+    files=("host/engine/local_socket.py",),
+    limits={CONNECTIONS: Limit(root=128, each=64, others=64)},
+    requests={
+        "GroupJoin": _restricted("join a group; only root may use names that begin with `quorate.`", Share.ALL),
+        "GroupSend": _restricted("send a message to the joined group", Share.ALL),
+        "Join": Rule("join the cluster as the node's manager", _ROOT),
+        "Leave": Rule("leave the cluster", _ROOT),
+        "Submit": Rule("send a message to the managers", _ROOT),
+        "StatusAsked": Rule("see the state of the links", _ROOT),
+        "Reconfigure": Rule("change the nodes and links", _ROOT),
+        "KeysAsked": Rule("see which keys the nodes use", _ROOT),
+        "KeysReload": Rule("read the key file again", _ROOT),
+    },
+)
+
+PEER_REQUESTS = Listener(
+    title="Requests to other nodes",
+    address="`courier.sock`",
+    files=("peer_requests/service.py",),
+    limits={CONNECTIONS: Limit(root=64)},
+    requests={
+        "KeepSecrets": Rule("store secrets", _ROOT),
+        "ReadSecret": Rule("read a secret", _ROOT),
+        "AllSecrets": Rule("read all secrets", _ROOT),
+        "Collect": Rule("collect the files of a report", _ROOT),
+        "Examine": Rule("check a node (`quorate doctor`)", _ROOT),
+        "Fit": Rule("ask whether a node can use new settings", _ROOT),
+        "Follow": Rule("write a node's quorate.toml", _ROOT),
+        "SeeOut": Rule("stop a node and remove it from the settings", _ROOT),
+        "TakeFork": Rule("fetch a fork of the configuration", _ROOT),
+        "CouldStart": Rule("ask whether a node could start resources", _ROOT),
+        "KeepDrills": Rule("store the results of drills", _ROOT),
+    },
+)
+
+LOGIN = Listener(
+    title="Links to the console",
+    address="`door.sock`",
+    files=("peer_requests/service.py",),
+    limits={CONNECTIONS: Limit(root=32, each=32, others=256)},
+    requests={"Open": _restricted("get a link for oneself (`quorate console open`); root may name any user", Share.ALL)},
+)
+
+CONSOLE_BACKEND = Listener(
+    title="The console's way to the manager",
+    address="`m.sock` in the console's own directory",
+    files=("peer_requests/service.py",),
+    limits={CONNECTIONS: Limit(root=64, each=64, others=64)},
+    credential="a session or token of the console, or the link of an alert; its scope and the user's ACLs apply as well",
+    requests={
+        "Judge": Rule("check a session or token", _SERVICE),
+        "CheckLink": Rule("check a login link", _SERVICE),
+        "Enter": Rule("turn a login link into a session", _SERVICE),
+        "OnDuty": Rule("open the link of an alert", _SERVICE),
+        "Guest": Rule("identify the sender of a request to a public page", _SERVICE),
+        "Leave": Rule("end a session", _SERVICE),
+        "For": Rule("pass on a request together with the credential", _SERVICE),
+        "StatusQuery": Rule("see the status; without a credential, secrets are masked", _SERVICE | _AUTHENTICATED),
+        "Subscribe": Rule("get a message about each change", _SERVICE),
+        "AnswerGiven": Rule("give the signed answer to an alert", _SERVICE),
+        "AnswerQuery": Rule("see what a signed answer says", _SERVICE),
+        "Fate": Rule("ask for the result of an earlier request", _AUTHENTICATED),
+        "WaitIdle": Rule("wait until the cluster has nothing left to do", _AUTHENTICATED),
+        "CibChange": Rule("patch the configuration", _AUTHENTICATED),
+        "AttributeSet": Rule("set a transient node attribute", _AUTHENTICATED),
+        "ClearHistory": Rule("clean up resources", _AUTHENTICATED),
+        "FenceAsked": Rule("fence a node", _AUTHENTICATED),
+        "FenceConfirmed": Rule("confirm that a node is off", _AUTHENTICATED),
+        "TakeoverAsked": Rule("allow or forbid the takeover of a lost node", _AUTHENTICATED),
+    },
+)
+
+ANSWERS_BACKEND = Listener(
+    title="The way of answers to the manager",
+    address="a socket of the user `quorate-answers`",
+    files=("peer_requests/answers.py",),
+    limits={CONNECTIONS: Limit(root=16, each=16, others=16)},
+    requests={
+        "AnswerGiven": Rule("give the signed answer to an alert", _SERVICE),
+        "AnswerQuery": Rule("see what a signed answer says", _SERVICE),
+    },
+)
+
+TOOLS = Listener(
+    title="The tool server",
+    address="a socket in the run directory",
+    files=("tools/server.py",),
+    limits={CONNECTIONS: Limit(root=64)},
+    requests={"ClientCall": Rule("run a command in the server; the commands of other users run in their own processes", _ROOT)},
+)
+
+SCHEDULER = Listener(
+    title="The scheduler",
+    address="`scheduler.sock`",
+    files=("host/scheduler/worker.py",),
+    requests={"SchedulerJob": Rule("compute a transition", _ROOT)},
+)
+
+QUORUM_DISK = Listener(
+    title="A quorum disk",
+    address="a socket for each disk in the run directory",
+    files=("host/disk/service.py",),
+    limits={CONNECTIONS: Limit(root=32)},
+    requests={"Question": Rule("ask the disk as an arbiter", _ROOT)},
+)
+
+WATCHDOG = Listener(
+    title="The next watchdog feeder",
+    address="a socket in the run directory, during a reload",
+    files=("host/watchdog/device.py",),
+    requests={"Handed": Rule("hand over the open watchdog", _ROOT)},
+)
+
+VOLUME_EXPORT = Listener(
+    title="The keeper of exported volumes",
+    address="`socket` in its own directory",
+    files=("host/volume_export/keeper.py",),
+    limits={CONNECTIONS: Limit(root=64)},
+    requests={"Request": Rule("run an action of the resource agent", _ROOT)},
+)
+
+CONSOLE = Listener(
+    title="The console",
+    address="`listen` under `[console]`, HTTPS",
+    files=("console/process.py",),
+    credential="a session or a token; its scope and the user's ACLs apply as well",
+    requests={
+        "/static/{name}": Rule("load styles and scripts", _EVERYBODY),
+        "/authority.pem": Rule("load the certificate of the cluster's authority", _EVERYBODY),
+        "/enter": Rule("log in; this needs a login link", _EVERYBODY),
+        "/duty": Rule("open an incident; this needs the link of an alert", _EVERYBODY),
+        "/answer": Rule("give an answer to an alert; this needs its signature", _EVERYBODY),
+        "/leave": Rule("log out", _AUTHENTICATED),
+        "/": Rule("the overview page", _AUTHENTICATED),
+        "/resources/{name:path}": Rule("the page of a resource", _AUTHENTICATED),
+        "/nodes/{name:path}": Rule("the page of a node", _AUTHENTICATED),
+        "/incidents/{name:path}": Rule("the page of an incident", _AUTHENTICATED),
+        "/changes/{name:path}": Rule("see, commit or delete a staged change", _AUTHENTICATED),
+        "/proof": Rule("simulate faults, and see the results", _AUTHENTICATED),
+        "/act/{act}": Rule("confirm and run an action", _AUTHENTICATED),
+        "/metrics": Rule("read the metrics; only as root or hacluster", _AUTHENTICATED),
+        "/api/v1/events": Rule("follow changes", _AUTHENTICATED),
+        "/api/v1/openapi.json": Rule("the description of the API", _AUTHENTICATED),
+        "/api/v1/status": Rule("everything about the cluster, as it was at one moment", _AUTHENTICATED),
+        "/api/v1/nodes": Rule("the nodes", _AUTHENTICATED),
+        "/api/v1/nodes/{node}": Rule("one node", _AUTHENTICATED),
+        "/api/v1/resources": Rule("the resources, each with the resources inside it", _AUTHENTICATED),
+        "/api/v1/resources/{resource}": Rule("one resource", _AUTHENTICATED),
+        "/api/v1/resources/{resource}/why": Rule("why a resource runs where it does, and what would move it", _AUTHENTICATED),
+        "/api/v1/links": Rule("the heartbeat links of the node that answers", _AUTHENTICATED),
+        "/api/v1/arbiters": Rule("the arbiters and their last answers", _AUTHENTICATED),
+        "/api/v1/fencing": Rule("the history of fencing, the newest first", _AUTHENTICATED),
+        "/api/v1/questions": Rule("questions that only a person can answer", _AUTHENTICATED),
+        "/api/v1/incidents": Rule("what went wrong in the last days, the newest first", _AUTHENTICATED),
+        "/api/v1/incidents/{incident}": Rule("one incident as a time line", _AUTHENTICATED),
+        "/api/v1/configuration": Rule("the CIB without the values of secrets, as XML or JSON", _AUTHENTICATED),
+        "/api/v1/nodes/{node}/standby": Rule("put a node into standby, so that its services move away, or end this", _AUTHENTICATED),
+        "/api/v1/nodes/{node}/maintenance": Rule("begin or end the maintenance of a node", _AUTHENTICATED),
+        "/api/v1/nodes/{node}/fence": Rule("switch a node off, or restart it", _AUTHENTICATED),
+        "/api/v1/nodes/{node}/confirm": Rule("confirm that a node is off", _AUTHENTICATED),
+        "/api/v1/resources/{resource}/move": Rule("move a resource to a node, or away from its present node", _AUTHENTICATED),
+        "/api/v1/resources/{resource}/clear": Rule("delete the constraints that earlier moves have left", _AUTHENTICATED),
+        "/api/v1/resources/{resource}/cleanup": Rule("clean up the failures of a resource", _AUTHENTICATED),
+        "/api/v1/resources/{resource}/maintenance": Rule("begin or end the maintenance of a resource", _AUTHENTICATED),
+        "/api/v1/resources/{resource}/run": Rule("start a resource, or stop it", _AUTHENTICATED),
+        "/api/v1/cleanup": Rule("clean up the failures of all resources", _AUTHENTICATED),
+        "/api/v1/maintenance": Rule("begin or end the maintenance of the whole cluster", _AUTHENTICATED),
+        "/api/v1/questions/{question}/answer": Rule("answer a question", _AUTHENTICATED),
+        "/api/v1/changes": Rule("stage a new configuration, given as XML", _AUTHENTICATED),
+        "/api/v1/changes/{change}": Rule("read or delete a staged change", _AUTHENTICATED),
+        "/api/v1/changes/{change}/effects": Rule("what a staged change would do now", _AUTHENTICATED),
+        "/api/v1/changes/{change}/commit": Rule("carry out a staged change", _AUTHENTICATED),
+        "/api/v1/changes/{change}/proof": Rule("simulate every single fault with a staged change, and compare", _AUTHENTICATED),
+        "/api/v1/proofs": Rule("simulate every single fault, or read the results", _AUTHENTICATED),
+    },
+)
+
+METRICS = Listener(
+    title="Metrics",
+    address="`metrics_listen` under `[console]`, HTTP",
+    files=("console/process.py",),
+    requests={"/metrics": Rule("read the metrics", _EVERYBODY)},
+)
+
+ANSWERS = Listener(
+    title="The receiver of answers",
+    address="`answer_listen` under `[alerts]`, HTTP or HTTPS",
+    files=("host/alerts/receiver.py",),
+    requests={"/answer": Rule("see or give an answer to an alert; this needs its signature", _EVERYBODY)},
+)
+
+REMOTE_NODE = Listener(
+    title="A remote node",
+    address="the TCP port of `quorate remote`",
+    files=("host/remote/daemon.py",),
+    credential="the key of the remote node",
+    requests={
+        "Begin": Rule("begin a session", _AUTHENTICATED),
+        "Allowed": Rule("state the rights of the connected node", _AUTHENTICATED),
+        "Committed": Rule("run or cancel an action", _AUTHENTICATED),
+        "Recorded": Rule("acknowledge the result of an action", _AUTHENTICATED),
+        "Secrets": Rule("store the secrets of resources", _AUTHENTICATED),
+        "Keys": Rule("replace the key file", _AUTHENTICATED),
+        "Answered": Rule("answer a command of the remote node", _AUTHENTICATED),
+        "End": Rule("end the session", _AUTHENTICATED),
+        "Poke": Rule("keep the session alive", _AUTHENTICATED),
+    },
+)
+
+LOCK_SERVICE = Listener(
+    title="The lock service",
+    address="its `listen` address, HTTP or HTTPS",
+    files=("third_party/lock_service/server.py",),
+    credential="the token of a client",
+    requests={
+        "/v1/locks/{name}": Rule("see, take, renew or release a lock", _AUTHENTICATED),
+        "/metrics": Rule("read the metrics", _EVERYBODY),
+        "/healthz": Rule("see whether the service works", _EVERYBODY),
+        "/openapi.json": Rule("the description of the API", _EVERYBODY),
+        "/docs": Rule("the same as a page", _EVERYBODY),
+    },
+)
+
+PLAIN_LOCK_SERVICE = Listener(
+    title="The lock service's plain interface",
+    address="its own address, if configured",
+    files=("third_party/lock_service/server.py",),
+    credential="what the configuration asks of a plain client",
+    requests={
+        "/lock": Rule("take a lock", _AUTHENTICATED),
+        "/updatelock": Rule("renew a lock", _AUTHENTICATED),
+        "/unlock": Rule("release a lock", _AUTHENTICATED),
+    },
+)
+
+WITNESS = Listener(
+    title="The witness",
+    address="its `listen` address, HTTP or HTTPS",
+    files=("third_party/witness/server.py",),
+    credential="the token of a client",
+    requests={
+        "/v1/clusters/{name}": Rule("see what the witness knows of a cluster", _AUTHENTICATED),
+        "/v1/clusters/{name}/state": Rule("report the state of a node", _AUTHENTICATED),
+        "/v1/clusters/{name}/grant": Rule("ask for the grant", _AUTHENTICATED),
+        "/v1/clusters/{name}/power": Rule("switch a node's power", _AUTHENTICATED),
+        "/metrics": Rule("read the metrics", _EVERYBODY),
+        "/healthz": Rule("see whether the witness works", _EVERYBODY),
+    },
+)
+
+# On these two, the cryptography is the whole check: nothing can be decoded without the credential.
+INVITATION = Listener(
+    title="An invitation",
+    address="the TCP port of `quorate invite`",
+    files=("tools/enrolment/invite.py",),
+    credential="the code of the invitation",
+    requests={"enrolment": Rule("fetch the files of a new node", _AUTHENTICATED)},
+)
+
+HEARTBEATS = Listener(
+    title="Heartbeats",
+    address="the UDP ports of the links",
+    files=(),  # datagram sockets do not listen
+    credential="the cluster's key",
+    requests={"packet": Rule("take part in the cluster as a node", _AUTHENTICATED)},
+)
+
+LISTENERS = (
+    MANAGER, STORE, STORE_FOR_GATEWAY, GATEWAY, ENGINE, PEER_REQUESTS, LOGIN, CONSOLE_BACKEND, ANSWERS_BACKEND, TOOLS, SCHEDULER,
+    QUORUM_DISK, WATCHDOG, VOLUME_EXPORT, CONSOLE, METRICS, ANSWERS, REMOTE_NODE, LOCK_SERVICE, PLAIN_LOCK_SERVICE, WITNESS, INVITATION,
+    HEARTBEATS,
+)  # fmt: skip

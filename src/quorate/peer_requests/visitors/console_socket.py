@@ -22,6 +22,8 @@ from quorate import frames
 from quorate.core.access import changes
 from quorate.host import clock, manager_client
 from quorate.model import entries
+from quorate.model.access.rules import Role
+from quorate.model.access.table import CONNECTIONS, CONSOLE_BACKEND
 from quorate.model.cib import Cib, CibError, acl, parse_fragment
 from quorate.model.messages import protocol, visits
 from quorate.model.messages.visits import Judged
@@ -40,10 +42,7 @@ from .judge import Authenticator, Refused
 # without the secrets of the configuration, and hand on the signed answers to alerts.
 
 
-# Answers have their own signature.
-_OWN_REQUESTS: Final = (protocol.StatusQuery, protocol.Subscribe, protocol.AnswerGiven, protocol.AnswerQuery)
 _FOLLOWING: Final = (protocol.Fate, protocol.WaitIdle)  # what was begun
-_WORDS: Final = (protocol.ClearHistory, protocol.FenceAsked, protocol.FenceConfirmed, protocol.TakeoverAsked)
 _ATTRIBUTES: Final = ("standby", "maintenance")
 BY_LINK: Final = ("now", "no")  # answers of who came by the link of an alert
 OPERATING: Final = (
@@ -60,6 +59,9 @@ _WHO = "visitor"
 
 def _refuses(who: Judged, node: str, request: protocol.Request) -> str:
     """Why the scope does not permit it; "" if it does. `node`: about which a link of an alert may give the answer."""
+    is_patch = isinstance(request, protocol.CibChange) and request.kind == "patch" and not request.forced
+    if not CONSOLE_BACKEND.allows(Role.AUTHENTICATED, request) or (isinstance(request, protocol.CibChange) and not is_patch):
+        return f"The console never asks for this ({type(request).__name__})"
     if isinstance(request, _FOLLOWING):
         return ""
     if who.incident:
@@ -68,9 +70,6 @@ def _refuses(who: Judged, node: str, request: protocol.Request) -> str:
         return f"This link shows the incident {who.incident} and nothing else"
     if isinstance(request, protocol.StatusQuery):
         return ""
-    is_patch = isinstance(request, protocol.CibChange) and request.kind == "patch" and not request.forced
-    if not is_patch and not isinstance(request, (*_WORDS, protocol.AttributeSet)):
-        return f"The console never asks for this ({type(request).__name__})"
     if who.scope == "read" or (who.scope == "operate" and not _is_operating(request)):
         return f"This needs a wider scope, and yours is {who.scope}"
     return ""
@@ -129,7 +128,7 @@ def _with_lists(cib: Cib) -> None:
 CLIENT = "console"
 OWN = "root"  # for whom the console itself looks
 QUESTION_BYTES_MAX = 16 * 2**20  # twice what its guard takes of a visitor
-CONNECTIONS_MAX = 64
+CONNECTIONS_MAX = CONSOLE_BACKEND.limits[CONNECTIONS].others
 REQUESTS_MAX = 32  # of one user and one kind
 ALL_REQUESTS_MAX = 2_048  # of a connection
 SMALL_BYTES, HELD_BYTES_MAX = 64 * 1024, 128 * 2**20  # of all requests under way; there is always room for small ones
@@ -219,6 +218,8 @@ class ConsoleSocket:
             self._under_way += Counter()  # who has none is forgotten
 
     async def _answer(self, request: visits.Request, writer: asyncio.StreamWriter) -> None:
+        if not CONSOLE_BACKEND.allows(Role.SERVICE, request):
+            raise Refused("not-signed-in", "Only a visitor may ask for this, and none has proved who he is")
         match request:
             case visits.For():
                 await self._for(request, writer)
@@ -290,8 +291,6 @@ class ConsoleSocket:
 
     async def _own(self, request: protocol.Request, writer: asyncio.StreamWriter) -> None:
         """What the console asks without a visitor."""
-        if not isinstance(request, _OWN_REQUESTS):
-            raise Refused("not-signed-in", "Only a visitor may ask for this, and none has proved who he is")
         request = msgspec.structs.replace(request, user=OWN, groups=(), client=CLIENT)
         if isinstance(request, protocol.StatusQuery) and request.cib:
             async with self._large:

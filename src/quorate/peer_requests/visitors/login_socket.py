@@ -9,11 +9,9 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import hashlib
-import os
 import pwd
 import socket
 import ssl
-from collections import Counter
 from pathlib import Path
 
 import msgspec
@@ -21,8 +19,11 @@ import msgspec
 from quorate.frames import frame, read
 from quorate.host.listening import place_of
 from quorate.host.places import Places
+from quorate.host.sockets.admission import ConnectionQuota, is_root
 from quorate.host.sockets.credentials import GROUP, group_id, is_in_group, peer_of
 from quorate.host.web.names import address_of, names_of
+from quorate.model.access.rules import Role
+from quorate.model.access.table import CONNECTIONS, LOGIN
 from quorate.model.messages.visits import Open, Opened
 from quorate.model.settings import Settings
 from quorate.model.state.console import AUTHORITY_FILE, CERTIFICATE
@@ -32,21 +33,22 @@ from .judge import Authenticator, looked_up
 
 QUESTION_BYTES_MAX = 4096
 QUESTION_SECONDS = 10.0
-CONNECTIONS_MAX = 32  # of one user
 RC_PERMISSION, RC_UNAVAILABLE = 4, 69
 
 
 class LoginSocket:
     def __init__(self, judge: Authenticator, chosen: Settings, where: Places) -> None:
         self._judge, self._chosen, self._where = judge, chosen, where
-        self._open: Counter[int] = Counter()
+        self._connections: ConnectionQuota[asyncio.StreamWriter] = ConnectionQuota(LOGIN.limits[CONNECTIONS])
 
     async def connected(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         connection = writer.get_extra_info("socket")
         _, uid, _ = peer_of(connection)
-        self._open[uid] += 1
+        evicted = self._connections.add(writer, 0 if is_root(uid) else uid)
         try:
-            if self._open[uid] <= CONNECTIONS_MAX:
+            if evicted is not writer:
+                if evicted is not None:
+                    evicted.transport.abort()
                 async with asyncio.timeout(QUESTION_SECONDS):
                     question = decode_json(await read(reader, QUESTION_BYTES_MAX), Open)
                 answer = msgspec.json.encode(await self._answer(question, connection))
@@ -55,15 +57,15 @@ class LoginSocket:
         except (OSError, asyncio.IncompleteReadError, msgspec.MsgspecError):
             pass  # who asked is gone, too slow, or of another version
         finally:
-            self._open[uid] -= 1
-            self._open += Counter()  # who has none is forgotten
+            self._connections.remove(writer)
             with contextlib.suppress(OSError):
                 writer.close()
 
     async def _answer(self, question: Open, connection: socket.socket) -> Opened:
         _, uid, gid = peer_of(connection)
-        is_trusted = uid in (0, os.geteuid())
-        if not is_trusted and not is_in_group(connection, gid, await looked_up(group_id, GROUP)):
+        is_trusted = is_root(uid)
+        is_member = not is_trusted and is_in_group(connection, gid, await looked_up(group_id, GROUP))
+        if not LOGIN.allows(Role.ROOT if is_trusted else Role.RESTRICTED if is_member else Role.OTHER, question):
             return Opened(rc=RC_PERMISSION, problem=f"only root and members of {GROUP} may open the console")
         own = "root" if uid == 0 else await looked_up(_name_of, uid)
         user = question.user or own

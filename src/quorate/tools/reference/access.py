@@ -1,29 +1,62 @@
-"""The table of docs/access.md: who may ask the manager for what.
+"""The generated parts of docs/access.md, from the authorization table: who may send which request on which socket, and the limits.
 
-`make docs` writes it between its two marks; a test keeps it current.
+`make docs` writes each part between its two marks; a test keeps them current.
 """
 
 from __future__ import annotations
 
 import sys
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 
+from quorate.model.access.rules import Listener, Role, Rule, Share
+from quorate.model.access.table import LISTENERS, MANAGER
 from quorate.model.messages.rights import ROWS, granted
 
-BEGIN, END = "<!-- requests: written by `make docs` -->\n", "<!-- end of requests -->\n"
 _HEAD = ("Request", "root, hacluster", "member of haclient, lists off", "reader", "limited operator", "other user")
 
 
-def table() -> str:
-    rows = [_HEAD, ("---",) * len(_HEAD), *((row.what, *granted(row)) for row in ROWS)]
-    return "".join(f"| {' | '.join(row)} |\n" for row in rows)
+def format_manager() -> str:
+    return _format_table(_HEAD, ((row.what, *granted(row)) for row in ROWS))
+
+
+def format_other_sockets() -> str:
+    return "\n".join(_format_socket(listener) for listener in LISTENERS if listener is not MANAGER)
+
+
+def format_limits() -> str:
+    rows = (
+        (listener.title, what, *(f"{count:,}" for count in (limit.root, limit.each, limit.others)))
+        for listener in LISTENERS
+        for what, limit in listener.limits.items()
+    )
+    return _format_table(("Socket", "What", "root", "Each other user", "Other users together"), rows)
 
 
 def page(text: str) -> str:
-    """The page with its table as it should be."""
-    before, _, rest = text.partition(BEGIN)
-    _, _, after = rest.partition(END)
-    return f"{before}{BEGIN}{table()}{END}{after}"
+    """Return the page with its generated parts as they should be."""
+    for name, part in (("requests", format_manager()), ("sockets", format_other_sockets()), ("limits", format_limits())):
+        begin, end = f"<!-- {name}: written by `make docs` -->\n", f"<!-- end of {name} -->\n"
+        before, _, rest = text.partition(begin)
+        text = f"{before}{begin}{part}{end}{rest.partition(end)[2]}"
+    return text
+
+
+def _format_socket(listener: Listener) -> str:
+    credential = f" Credential: {listener.credential}." if listener.credential else ""
+    rows = ((f"`{name}`", rule.what, _format_roles(rule)) for name, rule in listener.requests.items())
+    return f"### {listener.title}\nAddress: {listener.address}.{credential}\n\n{_format_table(('Request', 'Purpose', 'Who'), rows)}"
+
+
+def _format_roles(rule: Rule) -> str:
+    if Role.OTHER in rule.roles:
+        return "everybody"
+    share = "" if rule.share is Share.ALL else f" ({rule.share.value})"
+    return ", ".join(role.value + (share if role is Role.RESTRICTED else "") for role in Role if role in rule.roles)
+
+
+def _format_table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    return "".join(f"| {' | '.join(row)} |\n" for row in (head, ("---",) * len(head), *rows))
 
 
 if __name__ == "__main__":

@@ -1,0 +1,62 @@
+"""On real nodes, ACLs hold in the store too, and one user's connections take nothing from root."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+
+import pytest
+
+from .test_store import Nodes, two_nodes
+from .test_store_refusals import PATRONI, says
+
+pytestmark = [pytest.mark.namespaces, pytest.mark.soak]
+AS_READER = "runuser -u reader --"
+CROWD = """
+import os, pwd, socket, subprocess
+ready, done = os.pipe(), os.pipe()
+if not os.fork():
+    os.close(done[1])
+    os.initgroups("reader", pwd.getpwnam("reader").pw_gid)
+    os.setuid(pwd.getpwnam("reader").pw_uid)
+    held = [socket.socket(socket.AF_UNIX) for _ in range(256)]
+    for connection in held:
+        connection.connect("/run/quorate/store.sock")
+    os.write(ready[1], b"!")
+    os.read(done[0], 1)
+    os._exit(0)
+os.close(ready[1])
+assert os.read(ready[0], 1)
+exit(subprocess.run(["quorate", "claim", "crowded", "--wait", "3"]).returncode)
+"""
+
+
+@pytest.fixture(scope="module")
+def nodes() -> Iterator[Nodes]:
+    for pair in two_nodes():
+        says(pair, "n1", "quorate store status", 0, "works on n1 and n2")
+        assert pair.on("n1", "useradd", "-G", "haclient", "reader")[0] == 0
+        yield pair
+
+
+def test_a_member_can_claim_while_the_node_is_reloaded(nodes: Nodes) -> None:
+    says(nodes, "n1", "crm configure property enable-acl=false", 0)
+    script = f"{AS_READER} quorate claim job -- sleep 15 & sleep 2; quorate reload && wait $! && {AS_READER} quorate claim job -- true"
+    code, said = nodes.on("n1", "sh", "-c", script)
+    assert code == 0, said
+
+
+def test_a_restricted_member_gets_nothing_of_the_store(nodes: Nodes) -> None:
+    assert nodes.on("n1", sys.executable, "-c", PATRONI) == (0, "")
+    says(nodes, "n1", "quorate claim backup", 0)
+    says(nodes, "n1", "crm configure property enable-acl=true", 0)
+    for command in ("store backup -", "claim backup --release", "claim other", "store leave"):
+        code, said = nodes.on("n1", "sh", "-c", f"{AS_READER} quorate {command}")
+        assert code == 4 and "retry_timeout" not in said, (command, said)
+    assert nodes.on("n2", "quorate", "claim", "backup")[0] == 1
+    assert nodes.on("n1", "runuser", "-u", "hacluster", "--", "quorate", "claim", "backup", "--show")[0] == 0
+
+
+def test_the_silent_connections_of_a_member_take_nothing_from_root(nodes: Nodes) -> None:
+    code, said = nodes.on("n1", sys.executable, "-c", CROWD)
+    assert code == 0, said
