@@ -42,6 +42,11 @@ async def pass_on(path: Path, request: protocol.Request, longest: int = protocol
         return await frames.read(reader, longest)
 
 
+async def next_answer(reader: StreamReader) -> protocol.Answer:
+    """Read the next answer from the stream of `answers_to`. Raises OSError, EOFError, ValueError."""
+    return protocol.decode_answer(await frames.read(reader, protocol.FRAME_BYTES_MAX))
+
+
 @contextlib.asynccontextmanager
 async def answers_to(path: Path, request: protocol.Request) -> AsyncIterator[StreamReader]:
     """The stream of frames that answer a request: many for a subscription. Raises OSError."""

@@ -13,7 +13,6 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import frames
 from quorate.host import clock, manager_client, run_reserve
 from quorate.host.ipc import Callers
 from quorate.model.access.rules import Role
@@ -75,7 +74,7 @@ class AclState:
                 async with manager_client.answers_to(self._manager, protocol.Subscribe(serial=1, user="", client="store")) as reader:
                     known = None
                     while True:
-                        notice = protocol.decode_answer(await frames.read(reader, protocol.FRAME_BYTES_MAX))
+                        notice = await manager_client.next_answer(reader)
                         if isinstance(notice, protocol.Changed) and notice.version[:2] != known:
                             known = notice.version[:2]
                             await self._refresh()
