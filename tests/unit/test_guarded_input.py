@@ -67,7 +67,9 @@ EXCEPTIONS: dict[str, dict[str, str]] = {
 
 
 def calls_raw_decoder(source: str) -> bool:
-    decoders = re.findall(r"(\w+)(?:: [^=\n]+)? = msgspec\.\w+\.Decoder\(", source)
+    if not any(word in source for word in ("json", "msgpack", "decoder")):
+        return False
+    decoders = re.findall(r"\b(\w+)(?:: [^=\n]+)? = msgspec\.\w+\.Decoder\(", source)
     return bool(RAW_DECODER.search(source)) or any(re.search(rf"{name}\.decode\(\w", source) for name in (*decoders, "decoder"))
 
 
