@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 import pytest
+from lxml import etree
 
+from quorate.core.quorum import last_man
 from quorate.core.scheduler import schedule
+from quorate.core.scheduler.working_set.actions import split_key, split_own_key
+from quorate.model.agents import parse_metadata
 from quorate.model.cib import Cib
 from quorate.model.fencing.devices import read_devices
 from quorate.model.ids import SECOND
@@ -106,3 +110,18 @@ def test_a_running_cluster_takes_any_number() -> None:
     assert life.wait(lambda: bool(answers), 20 * SECOND)
     life.wait(lambda: False, 60 * SECOND)
     assert all(node.manager is not None for node in life.nodes.values())
+
+
+def test_thousands_of_digits_in_a_text_of_the_cluster_are_the_greatest_number() -> None:
+    digits = "9" * 5_000
+    metadata = f'<resource-agent name="a"><actions><action name="monitor" timeout="1" depth="{digits}"/></actions></resource-agent>'
+    assert parse_metadata(metadata.encode()).actions[0].depth == INTEGER_MAX
+    assert last_man.parse(f"{digits} n1") == last_man.Voters(number=INTEGER_MAX, names=("n1",))
+    assert split_key(f"a_migrate_to_{digits}") == ("a", "migrate_to", INTEGER_MAX)
+    assert split_own_key(f"a_monitor_{digits}", "a") == ("monitor", INTEGER_MAX)
+
+
+def test_the_scheduler_takes_thousands_of_digits_for_the_time_since_which_a_node_is_online() -> None:
+    state = f'<node_state id="1" uname="n1" in_ccm="true" crmd="{"9" * 5_000}" join="member" expected="member"/>'
+    text = f'<cib><configuration><nodes><node id="1" uname="n1"/></nodes></configuration><status>{state}</status></cib>'
+    assert [node.online for node in schedule(etree.fromstring(text), 1).working_set.nodes] == [True]

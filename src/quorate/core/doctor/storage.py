@@ -17,7 +17,7 @@ from quorate.model.sentences import say
 from quorate.model.storage_looks import worry_of
 from quorate.model.storage_sets import ETHMONITOR, MOUNT, NFS_EXPORT, NFS_KEEPER, Port, Storage, Volume, storage_of
 from quorate.model.time import parse_interval_ms
-from quorate.model.values import is_true, score
+from quorate.model.values import is_true, score, whole
 
 from .facts import Facts, MachineProblem
 from .findings import CONFIGURATION, Finding, Severity, in_configuration
@@ -203,7 +203,7 @@ def _port(cib: Cib, port: Port) -> Iterator[Finding]:
         return
     given = _given(cib, port.monitor)
     times, pause = given.get("repeat_count", ""), given.get("repeat_interval", "")
-    patience_ms = ((int(times) if times.isdecimal() else 5) - 1) * (int(pause) if pause.isdecimal() else 10) * 1000  # its defaults
+    patience_ms = ((whole(times) if times.isdecimal() else 5) - 1) * (whole(pause) if pause.isdecimal() else 10) * 1000  # its defaults
     if patience_ms > PORT_MS_MAX:
         yield Finding(
             code="storage-port-slow",

@@ -24,6 +24,7 @@ import msgspec
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.nvpairs import own_set_value
+from quorate.model.values import whole
 
 if TYPE_CHECKING:
     from .rights import Electorate
@@ -51,7 +52,7 @@ def parse(text: str) -> Voters | None:
     number, *names = head.split() or [""]
     if not number.isdecimal() or not names:
         return None
-    return Voters(number=int(number), names=tuple(names), former=tuple(former.split()))
+    return Voters(number=whole(number), names=tuple(names), former=tuple(former.split()))
 
 
 def text_in(cib: Cib) -> str:

@@ -18,7 +18,7 @@ from quorate.model.reports import ExitCode, Flaw, ReportPlace
 from quorate.model.secrets import names_a_secret
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.time import parse_interval_ms
-from quorate.model.values import is_true
+from quorate.model.values import is_true, whole
 from quorate.model.words import in_words
 
 METADATA_BYTES_MAX = 4 * 1024 * 1024
@@ -219,7 +219,7 @@ def _action(element: etree._Element) -> AgentAction:
         timeout_ms=parse_interval_ms(element.get("timeout")),
         interval_ms=parse_interval_ms(element.get("interval")),
         start_delay_ms=parse_interval_ms(element.get("start-delay")),
-        depth=int(depth) if depth.isdecimal() else 0,
+        depth=whole(depth) if depth.isdecimal() else 0,
         role=element.get("role"),
         on_target=is_true(element.get("on_target")),
         automatic=is_true(element.get("automatic")),

@@ -18,6 +18,7 @@ from quorate.model.node_names import ByNodeName
 from quorate.model.posix import PatternError, compiled
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.time import parse_interval_ms
+from quorate.model.values import whole
 
 from .agents import Lack, lack_of, lack_of_agent, may_end, told
 from .devices import (
@@ -202,7 +203,7 @@ def _levels(cib: Cib, known: dict[str, Device]) -> Iterator[Sentence]:
             if name and name not in known and name != "watchdog":
                 yield say("devices.level-passed", level=place, device=name)
         index = level.get("index") or ""
-        if not index.isdecimal() or not 1 <= int(index) <= LEVEL_INDEX_MAX:
+        if not index.isdecimal() or not 1 <= whole(index) <= LEVEL_INDEX_MAX:
             yield say("devices.level-index", level=place, index=index, most=LEVEL_INDEX_MAX)
         if (pattern := level.get("target-pattern")) is not None:
             try:

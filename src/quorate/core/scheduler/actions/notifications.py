@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.model.values import INFINITY
+from quorate.model.values import INFINITY, whole
 
 from ..constraints.new_actions import new_action
 from ..working_set import Action, Node, Resource, Role, WorkingSet
@@ -144,7 +144,7 @@ def _collect(ws: WorkingSet, rsc: Resource, activity: bool, notifier: Notifier) 
 
 def _number(entry: tuple[str, str]) -> tuple[str, int, str]:
     name, _, number = entry[0].rpartition(":")
-    return (name or entry[0], int(number) if number.isdecimal() else -1, entry[1])
+    return (name or entry[0], whole(number) if number.isdecimal() else -1, entry[1])
 
 
 def _texts(entries: list[tuple[str, str]]) -> tuple[str, str]:

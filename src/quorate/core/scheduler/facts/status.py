@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from quorate.model.cib import update_marks
 from quorate.model.cib.holdings import AWAITED, HOLDING
 from quorate.model.sentences import say
-from quorate.model.values import boolean, is_true, parse_integer
+from quorate.model.values import boolean, is_true, parse_integer, whole
 
 from ..working_set import Node, Role, WorkingSet
 from . import history
@@ -144,7 +144,7 @@ def _process_since(text: str | None) -> int:
     folded = (text or "").strip().lower()
     if folded == "online":
         return 1
-    return int(folded) if folded.isdecimal() else 0
+    return whole(folded) if folded.isdecimal() else 0
 
 
 def _determine_online(ws: WorkingSet, node: Node, state: etree._Element) -> None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from quorate.model.values import whole
+
 from . import Action, Node, Relation, Resource, WorkingSet
 from .terms import OPTIONAL, PSEUDO
 
@@ -16,16 +18,17 @@ def notify_key(rsc_id: str, kind: str, task: str) -> str:
 
 def split_key(key: str) -> tuple[str, str, int]:
     """(resource id, task, interval) of an operation key."""
-    head, _, interval = key.rpartition("_")
+    head, _, digits = key.rpartition("_")
+    interval = whole(digits) if digits.isdecimal() else 0
     for marker in ("_confirmed-pre_notify_", "_confirmed-post_notify_", "_pre_notify_", "_post_notify_"):
         at = head.rfind(marker)
         if at > 0:
-            return head[:at], head[at + 1:], int(interval)
+            return head[:at], head[at + 1:], interval
     for task in ("migrate_to", "migrate_from"):
         if head.endswith("_" + task):
-            return head[: -len(task) - 1], task, int(interval)
+            return head[: -len(task) - 1], task, interval
     rsc, _, task = head.rpartition("_")
-    return rsc, task, int(interval) if interval.isdecimal() else 0
+    return rsc, task, interval
 
 
 def is_own_key(key: str, rsc_id: str) -> bool:
@@ -39,7 +42,7 @@ def split_own_key(key: str, rsc_id: str) -> tuple[str, int]:
     if is_own_key(key, rsc_id):
         task, _, interval = key[len(rsc_id) + 1:].partition("_")
         if interval.isdecimal():
-            return task, int(interval)
+            return task, whole(interval)
     _, task, number = split_key(key)
     return task, number
 
