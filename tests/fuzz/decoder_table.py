@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import os
 import re
 from collections.abc import Callable
 from typing import Any
@@ -63,6 +64,7 @@ CALLS: dict[str, Callable[[Any, Any], object]] = {
     "host.engine.adapters.serial:CobsDecoder.feed": lambda module, case: module.CobsDecoder(4096).feed(as_bytes(case) + b"\0"),
     "model.untrusted:decode_attribute": lambda module, case: module.decode_attribute(as_text(case), dict),
     "model.untrusted:decode_bounded": lambda module, case: module.decode_bounded(msgspec.msgpack.Decoder(), as_bytes(case)),
+    "kernel:decode_names": lambda module, case: msgspec.msgpack.encode(module.decode_names(os.fsdecode(as_bytes(case)))),
     "model.mounts:on_disks": lambda module, case: module.on_disks(as_text(case)),
     "model.options.option:Option.parse": _options,
     "model.posix.syntax:Parser": lambda module, case: module.Parser(as_text(case)).tree(),

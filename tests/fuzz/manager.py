@@ -229,7 +229,7 @@ def check_effects(now: int, event: ev.Outer, effects: list[fx.Effect]) -> None:
         match effect:
             case fx.Report():
                 if effect.code == PART_DISABLED:
-                    raise Finding(PART_DISABLED, str(effect.fields))
+                    raise Finding(f"{PART_DISABLED} ({effect.fields.get('part')})", str(effect.fields))
                 sentence(effect.code, effect.fields)
             case fx.Answer():
                 protocol.decode_answer(protocol.encode(effect.answer))
