@@ -37,7 +37,10 @@ def claim(name: str, *, wait_seconds: float = 0.0) -> Generator[bool]:
     this wait. The guardian then keeps trying in the background.
 
     If the node leaves the cluster within the block, another node can have the claim after 15 s. A program that runs longer than this asks
-    `quorate claim NAME -- COMMAND` to run it, which ends it in time."""
+    `quorate claim NAME -- COMMAND` to run it, which ends it in time.
+
+    If the node's store is disabled after an error, the program and the processes of the block get SIGTERM, and SIGKILL 5 s later unless the
+    program has left the block. Another node gets the name only after that."""
     with ExitStack() as stack:
         try:
             connection = stack.enter_context(StoreConnection(os.environ))

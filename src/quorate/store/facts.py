@@ -28,6 +28,7 @@ from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.fencings import MANUAL
 from quorate.model.store import won
+from quorate.model.words import in_words
 
 # ---- what the manager is told ----------------------------------------------------------------------------------------
 # What the managers are told of the store: attributes of this node for keys that it has won there, such as `service-main-leader` for
@@ -322,3 +323,33 @@ class Follower:
     def _next(self) -> int:
         self._serial += 1
         return self._serial
+
+
+class FaultReporter(Follower):
+    """Tells each manager of this node that its store is disabled and has won nothing, and raises one alert."""
+
+    def __init__(self, socket: Path, node: str, other: str, cause: str) -> None:
+        super().__init__(socket, other, lambda event: None)
+        self._cause = cause
+        self._alert = f"{in_words(say('store.failed', node=node, cause=cause))}: {in_words(say('store.disabled'))}"
+        self.set_won(won.Won(why=won.DISABLED, other=other))
+
+    async def _follow(self, writer: asyncio.StreamWriter, reading: asyncio.Task[None]) -> None:
+        self._answers = asyncio.Queue()
+        while not reading.done():
+            if await self._value(writer, won.CAUSE_ATTRIBUTE) != self._cause:
+                await self._set(writer, won.CAUSE_ATTRIBUTE, self._cause)
+            self._told_won = await self._value(writer, won.ATTRIBUTE)
+            await self._tell_won(writer)
+            self._shown.forget()
+            await self._shown.tell(partial(self._value, writer), partial(self._set, writer))
+            if self._alert and await self._raise_alert(writer):
+                self._alert = ""
+            await asyncio.wait([reading], timeout=LOOK_SECONDS)
+
+    async def _raise_alert(self, writer: asyncio.StreamWriter) -> bool:
+        alert = protocol.AlertRaised(
+            serial=self._next(), user="", client=CLIENT, kind="configuration", task="part-disabled", text=self._alert
+        )
+        reply = await self._ask(writer, alert)
+        return isinstance(reply, protocol.Reply) and reply.rc == 0

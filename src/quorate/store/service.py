@@ -2,6 +2,9 @@
 programs.
 
 It joins the group again when its membership has ended; while it is in none, a node that goes on alone does so all the same.
+
+An exception in the machine, in an effect, in a task or in the disk's thread disables the store: the process records the fault and exits at
+once, because its memory may hold half an entry. An exception in the handler of one connection only closes that connection.
 """
 
 from __future__ import annotations
@@ -13,10 +16,10 @@ import hashlib
 import os
 import secrets
 import signal
-import sys
 import threading
 import time
-from collections.abc import AsyncIterator
+import traceback
+from collections.abc import AsyncIterator, Awaitable
 from functools import partial
 from pathlib import Path
 
@@ -35,9 +38,10 @@ from quorate.model.ids import SECOND
 from quorate.model.sentences import Said, say
 from quorate.model.store import backup, between, requests
 from quorate.model.store.backup import values_of
-from quorate.model.store.entries import Image, UnbrokenMark
+from quorate.model.store.entries import Crew, Image, UnbrokenMark
 from quorate.model.untrusted import decode_msgpack
 
+from . import faults
 from .acls import AclState
 from .facts import Follower, won_here
 from .files import Files, StoreWriter
@@ -50,7 +54,8 @@ REJOIN_SECONDS = 0.3
 LOST_SECONDS = 1.0  # after this, a message was lost without a new view
 HANGS_NS = 3 * SECOND
 WATCH_SECONDS = 0.5
-RECURSION_LIMIT = 2000  # earlier releases logged transactions that were nested as deeply as Python's default of 1000 let them
+BUSY_SECONDS = 0.5  # of CPU time in a stall: with less, the process was frozen or waited for the machine
+EXIT_DISABLED = 70
 AGAIN_SECONDS = 15.0  # between two looks at files that could not be read
 KNOWN_NS = 3 * SECOND  # by then the commands under claims have asked a new process for theirs
 
@@ -74,12 +79,14 @@ class StoreService:
         self._follower = Follower(where.manager_socket, self._other, self._happens)
         self._began_at = clock.now()
         self._holders: dict[str, asyncio.StreamWriter] = {}  # commands that run under a claim
+        self._last_known = "", Crew()  # the disk and its crew
         self._told_at: tuple[object, ...] = ()  # what decides what this node has won
 
     async def run(self) -> None:
         """Run the store until cancelled."""
         loop = asyncio.get_running_loop()
         loop.add_signal_handler(signal.SIGHUP, self._log.reopen)
+        threading.excepthook = lambda raised: self.disable(raised.exc_value or raised.exc_type())
         directory = self._where.state / "store"
         disk, image, number, broken = "", Image(), 0, ""
         try:
@@ -91,6 +98,7 @@ class StoreService:
             disk, image, number = files.disk, files.image, files.number
             if files.kept:
                 self._log.write("error", "store", {"what": say("store.damaged", kept=files.kept, node=self._other)})
+        self._last_known = disk, image.crew
         mark = None if broken else self._read_mark()
         if broken:
             self._write_mark(None)  # the other may go on as soon as it hears of this
@@ -101,12 +109,32 @@ class StoreService:
         self._ticked_at = clock.now()  # the files may have taken long
         threading.Thread(target=self._watch, name="store-watch", daemon=True).start()
         async with self._listening(), asyncio.TaskGroup() as tasks:
-            tasks.create_task(self._tick())
-            tasks.create_task(self._follower.run())
-            tasks.create_task(acls.run(self._programs.end_forbidden_watches))
-            tasks.create_task(self._take_part())
+            tasks.create_task(self._guard(self._tick()))
+            tasks.create_task(self._guard(self._follower.run()))
+            tasks.create_task(self._guard(self._take_part()))
+            tasks.create_task(self._guard(acls.run(self._programs.end_forbidden_watches)))
             if broken:
-                tasks.create_task(self._begin_anew(directory))
+                tasks.create_task(self._guard(self._begin_anew(directory)))
+
+    def disable(self, error: BaseException) -> None:
+        """Record the fault for the next process, and exit."""
+        try:
+            cause = faults.format_cause(error)
+            faults.record_fault(self._where.run, faults.StoreFault(cause, *self._last_known))
+            self._log.write("error", "part-disabled", {"part": "store", "error": cause})
+        except OSError:
+            traceback.print_exc()  # the next process tries the store again
+        finally:
+            try:
+                traceback.print_exception(error)
+            finally:
+                os._exit(EXIT_DISABLED)
+
+    async def _guard(self, task: Awaitable[None]) -> None:
+        try:
+            await task
+        except Exception as error:
+            self.disable(error)
 
     async def _tick(self) -> None:
         while True:
@@ -135,12 +163,16 @@ class StoreService:
 
     def _watch(self) -> None:
         """Exit if the process stalls, because it holds the other node up. Applying entries is no stall, however many the journal has: the
-        next process would only begin with the first one again."""
-        applied, applied_at = self._store.log.count, self._ticked_at
-        while clock.now() - max(self._ticked_at, applied_at) < HANGS_NS:
+        next process would only begin with the first one again. If one process after the other spins, the store is disabled."""
+        progress, progress_at, cpu_seconds = (self._store.log.count, self._ticked_at), self._ticked_at, time.process_time()
+        while clock.now() - progress_at < HANGS_NS:
             time.sleep(WATCH_SECONDS)
-            if applied != self._store.log.count:
-                applied, applied_at = self._store.log.count, clock.now()
+            if progress != (self._store.log.count, self._ticked_at):
+                progress, progress_at, cpu_seconds = (self._store.log.count, self._ticked_at), clock.now(), time.process_time()
+        if time.process_time() - cpu_seconds >= BUSY_SECONDS:
+            with contextlib.suppress(OSError):  # without the record, the next process tries again
+                if faults.count_stall(self._where.run, clock.now()) >= faults.STALLS_MAX:
+                    self.disable(TimeoutError("the store's process stalls again and again"))
         os._exit(75)
 
     # ---- the group --------------------------------------------------------------------------------------------------
@@ -186,6 +218,12 @@ class StoreService:
     # ---- the machine ------------------------------------------------------------------------------------------------
 
     def _happens(self, event: ev.Event) -> None:
+        try:
+            self._step(event)
+        except Exception as error:
+            self.disable(error)
+
+    def _step(self, event: ev.Event) -> None:
         for effect in self._store.handle(event, clock.now()):
             match effect:
                 case fx.Send():
@@ -202,11 +240,12 @@ class StoreService:
                     self._programs.break_off()
                 case fx.Rejoin():
                     if self._group is not None:
-                        self._keep(asyncio.get_running_loop().create_task(self._group.leave()))
+                        self._keep(self._group.leave())
                 case fx.KeepValues():
                     self._keep_values(effect.image)
                 case fx.Note():
                     self._note(effect)
+        self._last_known = self._store.disk, self._store.log.crew
         if self._store.closed:
             self._programs.end_watches()
 
@@ -228,9 +267,10 @@ class StoreService:
         self._log.write("warning", "store", {"what": say("store.fork", path=str(path), node=self._other)})
 
     def _begin(self, message: between.Message) -> None:
-        self._keep(asyncio.get_running_loop().create_task(self._send(message)))  # tasks begin in their order
+        self._keep(self._send(message))  # tasks begin in their order
 
-    def _keep(self, task: asyncio.Task[None]) -> None:
+    def _keep(self, work: Awaitable[None]) -> None:
+        task = asyncio.get_running_loop().create_task(self._guard(work))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
@@ -330,11 +370,3 @@ def _post(loop: asyncio.AbstractEventLoop, happens: object, answer: ev.Saved | e
     assert callable(happens)
     with contextlib.suppress(RuntimeError):  # the loop has ended
         loop.call_soon_threadsafe(happens, answer)
-
-
-def run(chosen: settings.Settings, config: Path) -> int:
-    """The supervisor's child. Ends with its parent."""
-    sys.setrecursionlimit(max(RECURSION_LIMIT, sys.getrecursionlimit()))
-    service = StoreService(chosen, config, places.places(chosen), Log(chosen.node, "store", chosen.log_file))
-    asyncio.run(service.run())
-    return 0

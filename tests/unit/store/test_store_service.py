@@ -94,6 +94,7 @@ def test_a_process_that_applies_a_long_journal_is_not_taken_for_stalled(monkeypa
     monkeypatch.setattr(module.clock, "now", lambda: now[0])
     monkeypatch.setattr(module.time, "sleep", sleep)
     monkeypatch.setattr(module.os, "_exit", sys.exit)
+    monkeypatch.setattr(module.time, "process_time", lambda: 0.0)
     with pytest.raises(SystemExit):
         service._watch()
     assert now[0] == 53 * 10**9

@@ -6,6 +6,7 @@ Decided here: when a change counts, when this node goes on alone (`crew` has the
   go on.
 * When the two meet, each says hello once its disk has answered. The joiner saves the state of the source, then both save the crew of both.
   No change is accepted meanwhile.
+* After an exception the machine handles nothing more, because it may have applied half an entry. `disabled` takes its place.
 * Every message names its view, and one of another view is ignored.
 
 Invariants: see `simulation/store/checks`.
@@ -36,7 +37,7 @@ from quorate.model.store.entries import (
 )
 from quorate.model.store.entries import encode as encode_image
 
-from . import crew
+from . import claims, crew
 from .clients import OpenChange, StoreClients
 from .effects import Changed, Effect, KeepValues, Note, Rejoin, Send, SetMark, StartedAnew
 from .events import (
@@ -109,6 +110,8 @@ class Store:
         self._is_broken_since: int | None = None  # the disk
         self._disk_why = "disk"
         self._leaves = ""  # why this node wants to step aside; it can only while the other is here
+        self._releases: dict[tuple[str, str], bytes] = {}  # the values of claims that the other, disabled store has released
+        self._has_failed = False
         self._out: list[Effect] = []
         self._follow_leases()
 
@@ -126,6 +129,9 @@ class Store:
         return not self.is_aside and (self.is_open or (self.is_unbroken and self._knows_commits))
 
     def handle(self, event: Event, now: int) -> list[Effect]:
+        if self._has_failed:
+            raise RuntimeError("the store's machine is used after an exception")
+        self._has_failed = True  # until this call returns
         self.leases.pass_time(now)
         match event:
             case Viewed():
@@ -151,7 +157,7 @@ class Store:
             case Tick():
                 self._watch_disk(now)
         self._go_on(now)
-        out, self._out = self._out, []
+        out, self._out, self._has_failed = self._out, [], False
         return out
 
     @property
@@ -171,7 +177,7 @@ class Store:
     # ---- views ------------------------------------------------------------------------------------------------------
 
     def _viewed(self, event: Viewed, now: int) -> None:
-        self._view, self._hellos, self._pieces = event.view, {}, []
+        self._view, self._hellos, self._pieces, self._releases = event.view, {}, [], {}
         for number in list(self.clients.proposed):
             self._out += self.clients.lose(number, now)
         self.clients.forget_ends()
@@ -204,6 +210,10 @@ class Store:
         self._is_off = False
         self._told(self.known)  # it may have come since the hello
         if theirs.is_aside and not mine.is_aside:
+            if theirs.crew.disks == (theirs.disk,) and theirs.crew.generation > mine.crew.generation:  # it has gone on without this disk
+                self.mode, self.reason = Mode.CLOSED, "may-be-old"
+                self._set_unbroken(False)
+                return
             self._other_aside(now)
             return
         source = crew.source(mine, theirs)
@@ -261,6 +271,8 @@ class Store:
     def _heard(self, message: between.Message, is_own: bool, now: int) -> None:
         if self.is_aside and message.view == self._view and isinstance(message, Have) and self.disk not in message.crew.disks:
             self.is_released = True
+        if isinstance(message, between.ReleaseClaim) and message.view == self._view:
+            self._on_release(message, now)
         if message.view != self._view or self.mode not in (Mode.MEETING, Mode.BOTH):
             if is_own and isinstance(message, Proposed):
                 self._out += self.clients.lose(message.number, now)
@@ -402,6 +414,23 @@ class Store:
         self.mode, self._lost_since = Mode.WAITS, now
         self._set_unbroken(self.is_unbroken)
 
+    def _on_release(self, message: between.ReleaseClaim, now: int) -> None:
+        """Delete a claim for the other node, whose store is disabled. If that is not possible now, its holder asks again."""
+        if self.mode is not Mode.ALONE or self._is_broken_since is not None or (message.name, message.holder) in self._releases:
+            return
+        value = self._releases[message.name, message.holder] = claims.value(claims.ClaimHolder(self.other, self._met, message.holder))
+        row = self.log.table.rows.get(claims.key(message.name))
+        if row is not None and row.value == value:
+            self.clients.waiting.append(OpenChange(0, Transacted(claims.released(message.name, value)), now))
+
+    def _confirm_releases(self) -> None:
+        for (name, holder), value in list(self._releases.items()):
+            row = self.log.table.rows.get(claims.key(name))
+            if row is None or row.value != value:
+                del self._releases[name, holder]
+                node = claims.told(name, row, is_mine=False).node
+                self._out.append(Send(between.ClaimReleased(view=self._view, name=name, holder=holder, node=node)))
+
     def _may_step_aside(self) -> bool:
         """The other one hears it, and may have all that this disk has."""
         return self.mode is Mode.BOTH or (self.mode is Mode.MEETING and self.log.crew.disks != (self.disk,))
@@ -509,6 +538,7 @@ class Store:
         if self.is_open and self._is_broken_since is None:
             self._end_leases(now)
             self._propose(now)
+            self._confirm_releases()
         self._out += self.clients.settle(now, self.why_not(), self._lost_since if self.mode is Mode.WAITS else None)
 
     def _may_go_on(self) -> bool:

@@ -178,7 +178,7 @@ def _carry(chosen: settings.Settings, config: Path) -> int:
 
 
 def _store(chosen: settings.Settings, config: Path) -> int:
-    return int(importlib.import_module("quorate.store.service").run(chosen, config))
+    return int(importlib.import_module("quorate.store.process").run(chosen, config))
 
 
 def _speak_etcd(chosen: settings.Settings, sockets: Mapping[str, socket.socket]) -> int:

@@ -67,7 +67,7 @@ CONSOLE = (
     "quorate.console.preloaded",
 )  # late: nothing waits for it, and it is large
 
-STORE = ("quorate.store.service",)
+STORE = ("quorate.store.process",)
 ETCD = ("quorate.store.etcd.process", "quorate.model.words.english.store")
 
 

@@ -79,7 +79,24 @@ class Aside(msgspec.Struct, frozen=True, kw_only=True, tag="aside"):
     view: View
 
 
-Message = Union[StoreHello, ImagePiece, Have, Take, Proposed, HaveUpTo, Aside]
+class ReleaseClaim(msgspec.Struct, frozen=True, kw_only=True, tag="release"):
+    """A node whose store is disabled asks the other one to delete its claim. Earlier releases ignore this, and keep the claim."""
+
+    view: View
+    name: str
+    holder: str
+
+
+class ClaimReleased(msgspec.Struct, frozen=True, kw_only=True, tag="released"):
+    """The answer to `ReleaseClaim`: this holder does not have the claim any more. `node` has it now; "": none."""
+
+    view: View
+    name: str
+    holder: str
+    node: str
+
+
+Message = Union[StoreHello, ImagePiece, Have, Take, Proposed, HaveUpTo, Aside, ReleaseClaim, ClaimReleased]
 
 _encoder = msgspec.msgpack.Encoder()
 _decoder: msgspec.msgpack.Decoder[Message] = msgspec.msgpack.Decoder(Message)

@@ -15,6 +15,7 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.untrusted import decode_bounded
 
 from .entries import Delete, Event, KeyValue, Put, Refill, Transaction
+from .won import DISABLED
 
 SOCKET_NAME = "store.sock"
 ETCD_SOCKET_NAME = "store-etcd.sock"  # for the process that speaks to clients of etcd: it gets only keys that begin with `PUBLIC`
@@ -273,9 +274,14 @@ def end_of(prefix: bytes) -> bytes:
 # ---- refusals --------------------------------------------------------------------------------------------------------
 
 
+def is_disabled(answer: Unavailable) -> bool:
+    """Return whether the answer is that of a disabled store. To the guardian of a claim, such a store says "leaving"."""
+    return answer.code == DISABLED or (answer.because is not None and answer.because.code == f"store.{DISABLED}")
+
+
 def why_not(answer: Unavailable) -> Sentence:
     """The sentence that says why the store cannot do something now."""
-    why = say(f"store.{answer.code}", node=answer.about)
+    why = say(f"store.{DISABLED if is_disabled(answer) else answer.code}", node=answer.about)
     if answer.because is not None and answer.code == "not-off":
         why = say("store.not-off-because", node=answer.about, because=answer.because)
     return say("store.may-count", why=why) if answer.may_count else why

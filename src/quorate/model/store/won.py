@@ -10,10 +10,12 @@ from __future__ import annotations
 import msgspec
 
 ATTRIBUTE = "#store"
+CAUSE_ATTRIBUTE = "#store-fault"  # the error that has disabled the store; it counts only while `why` is `DISABLED`
+DISABLED = "disabled"
 PART_MAX = 1000
 _NAME_CHARACTERS_MAX = 255
 LASTING = (  # until somebody does something
-    "may-be-old", "missing-disk", "new-disk", "other-store", "held-for-off", "disk", "disk-full", "disk-slow",
+    "may-be-old", "missing-disk", "new-disk", "other-store", "held-for-off", "disk", "disk-full", "disk-slow", DISABLED,
 )  # fmt: skip
 
 

@@ -15,6 +15,8 @@
 12. A lease that nobody renews ends soon on a node that accepts changes.
 13. A generation has one crew, on all disks.
 14. Values are given up only on a disk whose loss a person has accepted.
+15. A replica that has failed to apply an entry does not go on: nodes that have applied as many entries have the same values.
+16. The claims of a disabled store are granted elsewhere only after their jobs have stopped (3).
 """
 
 from __future__ import annotations
@@ -102,6 +104,9 @@ class Checks:
             return
         if store.log.length < self.acknowledged:
             raise Violation("lost-change", f"{node.name} is open with {store.log.length} of {self.acknowledged} acknowledged entries")
+        is_level = store.is_both and other is not None and other.is_both and other.log.count == store.log.count
+        if is_level and other is not None and other.log.table.rows != store.log.table.rows:
+            raise Violation("replicas-differ", f"{node.name} and {node.peer.name} have other values after {store.log.count} entries")
         if store.mode is Mode.ALONE and other is not None and other.is_open:
             raise Violation("both-open", f"{node.name} goes on alone while {node.peer.name} is open")
 

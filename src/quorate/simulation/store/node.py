@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
+import contextlib
 import random
 from collections.abc import Callable
+from unittest import mock
 
 import msgspec
 
 from quorate.core.store import effects as fx
 from quorate.core.store import events as ev
+from quorate.core.store.disabled import DisabledStore
 from quorate.core.store.effects import Replace, Save
 from quorate.core.store.events import NotSaved, Saved
 from quorate.core.store.machine import TICK_NS, Mode, Store
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.store.entries import Image, Record, UnbrokenMark, replayed
+from quorate.model.store.entries import Crew, Image, Record, UnbrokenMark, replayed
 from quorate.simulation.world import World
 
 from . import parts
@@ -107,6 +110,10 @@ NOTHING_LOST = 1 << 60
 RESTART_NS = 300 * MILLISECOND
 
 
+class InjectedFault(Exception):
+    """An error in the store's own code."""
+
+
 class Node:
     """`life` grows with each process. `arrivals`, `lost_from`, `held`, `due`, `view`, `is_both` belong to the group (`group.Group`).
     `troubled_at`, `has_trouble`: when something other than the loss of its peer last happened to it, and whether that lasts."""
@@ -130,6 +137,8 @@ class Node:
         self.view, self.is_both = 0, False
         self._backlog: list[ev.Event] = []
         self._is_busy = False
+        self.fails_in = ""  # "entry": the next entry that it applies; "event": the next event
+        self._fault: tuple[str, Crew] | None = None  # in the run directory
 
     @property
     def peer(self) -> parts.Node:
@@ -152,6 +161,7 @@ class Node:
             return
         self.is_on, self.mark, self.has_left = True, None, False
         self.boot_number += 1
+        self._fault = None
         self.known = ev.ManagerKnows()
         self._pair.manager.changed()
         self.begin()
@@ -180,7 +190,11 @@ class Node:
         self._backlog, self.held = [], []
         fresh = self._luck.randrange(1 << 40)
         other, now = self.peer.name, self._world.now
-        self.store = Store(self.name, other, self.boot, self.disk.identity, self.disk.load(), self.mark, fresh, now)
+        fault, self._fault = self._fault, None
+        if fault is None:
+            self.store = Store(self.name, other, self.boot, self.disk.identity, self.disk.load(), self.mark, fresh, now)
+        else:
+            self.store, self.mark = DisabledStore(self.name, other, self.boot, *fault, now), None
         self.store.log.journal_bytes_max = 2000
         self._pair.checks.begun(self)
         self._tick(self.life)
@@ -250,7 +264,15 @@ class Node:
         if isinstance(event, ev.Viewed | ev.StoreLeaves | ev.ManagerKnows):
             self._world.note(self.name, f"{event}")
         before = self.store.mode
-        for effect in self.store.handle(event, self._world.now):
+        try:
+            with self._inject_fault(self.store):
+                effects = self.store.handle(event, self._world.now)
+        except InjectedFault:
+            self._world.note(self.name, "its store raises an exception")
+            self._fault, self.fails_in = (self.store.disk, self.store.log.crew), ""
+            self.replace_process()
+            return
+        for effect in effects:
             self._do(effect)
         if self.store is not None and self.store.is_aside:
             self.has_trouble = True
@@ -258,6 +280,22 @@ class Node:
             self.has_trouble &= not self.is_serving
             self._world.note(self.name, f"{self.store.mode.value} {self.store.why_not()} {self.store.log.crew} of {self.store.log.length}")
         self._pair.checks.look(self)
+
+    def _inject_fault(self, store: Store) -> contextlib.AbstractContextManager[object]:
+        if not self.fails_in or self.is_disabled:
+            return contextlib.nullcontext()
+        owner, method = (store.log.table, "apply") if self.fails_in == "entry" else (store.clients, "settle")
+        return mock.patch.object(owner, method, side_effect=InjectedFault)
+
+    @property
+    def is_disabled(self) -> bool:
+        return isinstance(self.store, DisabledStore)
+
+    def enable_store(self) -> None:
+        """A person installs a release without the error, and reloads."""
+        self.fails_in, self._fault = "", None
+        if self.is_disabled:
+            self.replace_process()
 
     def _do(self, effect: fx.Effect) -> None:
         match effect:

@@ -9,6 +9,7 @@ from unittest import mock
 import msgspec
 
 from quorate.core.store import crew, leases
+from quorate.core.store.disabled import DisabledStore
 from quorate.core.store.effects import Changed, SetMark, StartedAnew
 from quorate.core.store.events import ManagerKnows, StoreLeaves
 from quorate.core.store.leases import Leases
@@ -18,10 +19,12 @@ from quorate.core.store.table import KeyTable
 from quorate.model.ids import SECOND
 from quorate.model.store.between import Have, Message
 from quorate.model.store.entries import Crew, Event, Image, Refill, UnbrokenMark, encode
+from quorate.model.store.requests import Claim, Refused, Release
 from quorate.simulation.campaigns import Bug, register
 
 from . import scenarios
 from .manager import Managers
+from .node import InjectedFault
 
 BUGS: dict[str, Bug] = {}
 bug = functools.partial(register, BUGS)
@@ -376,3 +379,30 @@ def forgets_an_end() -> list[Any]:
 @bug("a person can give up the values of a node that is just joining", "late-word")
 def accepts_loss_while_joining() -> list[Any]:
     return [mock.patch.object(Store, "why_no_loss", lambda self: "is-open" if self.is_open else "")]
+
+
+# ---- a disabled store -----------------------------------------------------------------------------------------------
+
+
+@bug("a replica skips an entry that it has failed to apply", "exception")
+def skips_a_failed_entry() -> list[Any]:
+    original = StoreLog.commit
+
+    def commit(self: StoreLog) -> Any:
+        entry = next(iter(self.uncommitted()))
+        try:
+            return original(self)
+        except InjectedFault:
+            return entry, Refused(code="full"), []
+
+    return [mock.patch.object(StoreLog, "commit", commit)]
+
+
+@bug("a disabled store releases a claim while its job still runs", "exception")
+def releases_before_the_job_stops() -> list[Any]:
+    original = DisabledStore._on_request
+
+    def on_request(self: DisabledStore, number: int, request: Any, now: int) -> Any:
+        return original(self, number, Release(request.name) if isinstance(request, Claim) else request, now)
+
+    return [mock.patch.object(DisabledStore, "_on_request", on_request)]

@@ -95,6 +95,7 @@ class Pair:
         self.manager.is_fencing = self.manager.is_rebooting = True
         for node in self.nodes:
             node.disk.hangs_until = node.disk.fails = 0
+            node.enable_store()
         if not self.group.is_linked:
             self.group.is_linked = True
             self.group.changed()

@@ -360,6 +360,13 @@ def hang_leave(pair: Pair, node: Node) -> str:
     return f"{hung}; it {leave(pair, node)}"
 
 
+def exception(pair: Pair, node: Node) -> str:
+    """The store raises while it applies an entry, or at the end of any event. Its jobs then stop, and release their claims."""
+    where = node.fails_in = pair.luck.choice(("entry", "entry", "event"))
+    _wait(pair, pair.luck.choice((0, 5, 25)))
+    return f"its store fails in the next {where}"
+
+
 def _other(pair: Pair, node: Node) -> Node:
     one, other = pair.nodes
     return other if node is one else one
@@ -407,7 +414,7 @@ ACTS: dict[str, Act] = {
     for act in (
         power, power_both, cable, flap, process, processes, hang, disk_error, freeze, hang_killed, leave, leave_store, restore, no_fencing,
         stays_off, new_disk, swapped_disk, short_reign, leave_alone, hang_alone, late_word, lost_disk, found_disk, broken_meeting,
-        quick_boot, hang_cut, hang_leave, leave_meeting,
+        quick_boot, hang_cut, hang_leave, leave_meeting, exception,
     )
 }  # fmt: skip
 SINGLE = frozenset(ACTS) - {

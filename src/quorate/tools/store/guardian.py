@@ -35,6 +35,7 @@ class Guardian:
         self._channel, self._order, self._job, self._connection = channel, order, job, connection
         self._confirmed_at = 0.0
         self._is_terminated = False
+        self._is_store_disabled = False
 
     def run(self) -> None:
         """Guard the claim. Raises CommandFailed if the name cannot be released."""
@@ -63,7 +64,7 @@ class Guardian:
         sources.register(self._channel, select.POLLIN)
         self._confirmed_at = holding.now()
         poll_at = self._confirmed_at + POLL_SECONDS
-        has_ended = is_lost = is_reported = False
+        has_ended = is_lost = is_stopped = is_reported = False
         while self._job.is_running():
             if self._job.has_ended and not has_ended:
                 has_ended, poll_at = True, holding.now() + GRACE_SECONDS
@@ -71,6 +72,10 @@ class Guardian:
                 if not self._renew() and not is_lost:
                     is_lost = True
                     self._job.on_claim_lost()
+                    continue
+                if self._is_store_disabled and not is_stopped:
+                    is_stopped = True
+                    self._job.stop()
                     continue
                 poll_at = holding.now() + POLL_SECONDS
                 if has_ended and not is_reported:
@@ -98,7 +103,8 @@ class Guardian:
         self._confirmed_at = holding.now()
         if isinstance(answer, requests.Claimed):
             return answer.is_mine
-        return not isinstance(answer, requests.Unavailable) or answer.code != "leaving"
+        self._is_store_disabled |= isinstance(answer, requests.Unavailable) and requests.is_disabled(answer)
+        return not self._is_store_disabled and (not isinstance(answer, requests.Unavailable) or answer.code != "leaving")
 
     def _on_sigterm(self, *_: object) -> None:
         """Shorten the wait for the store after the job. The job itself is still guarded, because it may take long to exit."""
@@ -148,7 +154,7 @@ def main() -> None:
     order = receive(channel)
     if not isinstance(order, Order) or os.fork():  # a program that waits for all its children must not wait for this one
         os._exit(0)
-    job = CommandJob(order, channel) if order.fork_pipe is None else BlockJob(order, order.fork_pipe)
+    job = CommandJob(order, channel) if order.fork_pipe is None else BlockJob(order, order.fork_pipe, channel)
     _detach([channel.fileno(), *job.descriptors])
     with StoreConnection({"QUORATE_RUN": os.fsdecode(order.run_dir)}) as connection:
         try:

@@ -68,6 +68,9 @@ class CommandJob:
         """The command goes on if its caller is killed."""
 
     def on_claim_lost(self) -> None:
+        self.stop()
+
+    def stop(self) -> None:
         processes.terminate(lambda: processes.descendants(os.getpid()))
 
 
@@ -105,13 +108,15 @@ class BlockJob:
     main_pid = 0
     returncode = 0
 
-    def __init__(self, order: Order, fork_pipe: int) -> None:
+    def __init__(self, order: Order, fork_pipe: int, channel: socket.socket) -> None:
         self.has_ended = False  # the block
         self.descriptors = [fork_pipe]
         self._caller = order.caller
         self._marker = f"{marker(order.holder)}=".encode()
         self._forks = select.poll()
         self._forks.register(fork_pipe, select.POLLIN)
+        self._caller_done = select.poll()  # the program sends nothing before it leaves the block
+        self._caller_done.register(channel, select.POLLIN)
         self._known: set[tuple[int, int]] = set()
         self._began = int(time.clock_gettime(time.CLOCK_BOOTTIME) * os.sysconf("SC_CLK_TCK"))
 
@@ -134,7 +139,19 @@ class BlockJob:
             self.has_ended = True
 
     def on_claim_lost(self) -> None:
-        """A library does not kill the program that uses it."""
+        """A library does not kill the program that uses it, unless the store is disabled (`stop`)."""
+
+    def stop(self) -> None:
+        """Kill the processes of the block, and the program while it is in the block."""
+        processes.terminate(self._find_running)
+
+    def _find_running(self) -> list[processes.Process]:
+        self._scan()
+        is_in_block = not self.has_ended and not self._caller_done.poll(0)
+        return [
+            process for process in processes.all_processes()
+            if process.identity in self._known or (is_in_block and process.pid == self._caller and process.started <= self._began)
+        ]  # fmt: skip
 
     def _scan(self) -> bool:
         """Remember the processes of the job, and return whether there are any."""

@@ -109,6 +109,8 @@ def store_banners(cib: Cib, online: Collection[str]) -> Iterator[Sentence]:
         told = won.read(known_attribute(cib, name, won.ATTRIBUTE))
         if told.why:
             yield say("manager.store-closed", node=name, why=say(f"store.{told.why}", node=told.other))
+        if told.why == won.DISABLED and (cause := known_attribute(cib, name, won.CAUSE_ATTRIBUTE)):
+            yield say("store.failed", node=name, cause=cause[:200])
 
 
 # ---- the status ------------------------------------------------------------------------------------------------------

@@ -30,6 +30,8 @@ SENTENCES: Mapping[str, str] = {
     "disk": "无法读写本节点上存储的文件。参见本节点的日志",
     "disk-full": "本节点的磁盘已满,无法写入存储的文件。请腾出空间:之后存储会自行继续",
     "disk-slow": "本节点的磁盘已有 5 秒没有应答",
+    "disabled": "存储因 quorate 内部错误已停用。服务和隔离不受影响。请报告该节点日志中的错误；在该节点运行 `quorate reload` 可重新启用存储",
+    "failed": "{node} 的存储因 {cause} 而出错",
     "slow": "{node} 或磁盘的应答太慢",
     "lost": "与 {node} 的连接在此期间中断",
     "lease-ending": "这个租约正在结束",

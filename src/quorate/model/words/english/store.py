@@ -33,6 +33,9 @@ SENTENCES: Mapping[str, str] = {
     "disk": "the store's files on this node cannot be read or written. See the log of the node",
     "disk-full": "the disk of this node is full, so the store's files cannot be written. Make room: the store then goes on by itself",
     "disk-slow": "the disk of this node has not answered for 5 s",
+    "disabled": "the store is disabled after an error in quorate. Services and fencing are not affected. Report the error from the node's "
+    "log; `quorate reload` there enables the store again",
+    "failed": "The store of {node} has failed with {cause}",
     "slow": "the answer of {node} or of a disk takes too long",
     "lost": "the connection to {node} ended meanwhile",
     "lease-ending": "this lease is just ending",

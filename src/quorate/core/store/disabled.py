@@ -1,0 +1,73 @@
+"""The state machine of a node whose store is disabled after an error in quorate.
+
+It has no values and applies no entries, so it cannot differ from the other replica. It tells the other node to go on alone, and the
+guardians of claims to stop their jobs. A claim stays with this node until its holder releases it, which a guardian does only after the
+last process of its job has exited. Then the other node deletes it. So no clock decides when a claim is granted elsewhere.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from quorate.model.store.between import ClaimReleased, ReleaseClaim, StoreHello
+from quorate.model.store.entries import REQUEST_BYTES_MAX, RULES, Crew, Image
+from quorate.model.store.requests import Claim, Claimed, Refused, Release, Request, Unavailable
+from quorate.model.store.won import DISABLED
+
+from .clients import OPEN_MAX, PATIENCE_NS
+from .effects import Answer, Effect, Send
+from .events import Asked, Event, MessageHeard, Viewed
+from .machine import Store
+
+
+class DisabledStore(Store):
+    """A closed store that shares no event handling with the one that failed. `disk` and `crew` are what that one knew last."""
+
+    def __init__(self, node: str, other: str, boot: str, disk: str, crew: Crew, now: int) -> None:
+        super().__init__(node, other, boot, disk, Image(crew=crew), None, 0, now, broken=DISABLED)
+        self._forwarded: dict[int, tuple[Release, int]] = {}  # by the number of the question, with the time at which it was asked
+
+    def handle(self, event: Event, now: int) -> list[Effect]:
+        effects: list[Effect] = []
+        match event:
+            case Viewed():
+                self._view, self._is_both = event.view, event.is_both
+                if event.is_both:
+                    effects.append(Send(self._build_hello()))
+            case MessageHeard(message=ClaimReleased() as message) if message.view == self._view:
+                effects += self._on_released(message)
+            case Asked():
+                effects.append(self._on_request(event.number, event.request, now))
+            case _:
+                pass
+        for number in [number for number, (_, since) in self._forwarded.items() if now - since >= PATIENCE_NS]:
+            del self._forwarded[number]
+            effects.append(Answer(number, Unavailable(DISABLED, may_count=True)))
+        return effects
+
+    def _build_hello(self) -> StoreHello:
+        return StoreHello(
+            view=self._view, node=self.node, boot=self.boot, disk=self.disk, cluster=0, crew=self.log.crew, length=0, digest=0,
+            is_unbroken=False, is_aside=True, rules=RULES,
+        )  # fmt: skip
+
+    def _on_request(self, number: int, request: Request, now: int) -> Effect:
+        if isinstance(request, Claim) and request.holder:
+            return Answer(number, Unavailable("leaving"))  # the only code at which the guardians of all releases stop their jobs
+        if not isinstance(request, Release) or not self._is_both or len(self._forwarded) >= OPEN_MAX:
+            return Answer(number, Unavailable(DISABLED))
+        holder = request.holder or ""
+        if len((request.name + holder).encode()) > REQUEST_BYTES_MAX // 2:
+            return Answer(number, Refused(code="too-large"))
+        self._forwarded[number] = request, now
+        return Send(ReleaseClaim(view=self._view, name=request.name, holder=holder))
+
+    def _on_released(self, message: ClaimReleased) -> Iterator[Answer]:
+        for number, (request, _) in list(self._forwarded.items()):
+            if (request.name, request.holder or "") != (message.name, message.holder):
+                continue
+            del self._forwarded[number]
+            if request.holder is None and message.node == self.node:
+                yield Answer(number, Refused(code="held-by-command", about=request.name))
+            else:
+                yield Answer(number, Claimed(request.name, message.node, is_mine=False))

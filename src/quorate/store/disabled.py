@@ -1,0 +1,74 @@
+"""The store's process on a node whose store is disabled: it runs `core/store/disabled`, and reports the fault to the manager.
+
+It opens none of the store's files and never exits by itself. The error may be in code that it shares with the working store, so each of
+its tasks is retried alone, and the others go on.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+import traceback
+from collections.abc import Awaitable, Callable
+
+from quorate.core.store import effects as fx
+from quorate.core.store import events as ev
+from quorate.core.store.disabled import DisabledStore
+from quorate.core.store.machine import TICK_NS
+from quorate.host import clock
+from quorate.model.ids import SECOND
+from quorate.model.sentences import say
+
+from .acls import AclState
+from .facts import FaultReporter
+from .faults import StoreFault
+from .programs import StorePrograms
+from .service import StoreService
+
+RETRY_SECONDS = 1.0
+
+
+class DisabledService(StoreService):
+    async def stand_in(self, fault: StoreFault) -> None:
+        """Run in place of the store that has failed, until cancelled."""
+        asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, self._log.reopen)
+        self._write_mark(None)  # the other node may go on as soon as it hears from this one
+        self._store = DisabledStore(self._node, self._other, clock.boot_id(), fault.disk, fault.crew, clock.now())
+        reporter = FaultReporter(self._where.manager_socket, self._node, self._other, fault.cause)
+        await asyncio.gather(*map(_retry, (self._serve_programs, self._take_part, self._pass_time, reporter.run)))
+
+    async def _serve_programs(self) -> None:
+        acls = AclState(self._where.manager_socket, self._where.run)  # it is asked for each request; there are no watches to end
+        self._programs = StorePrograms(self._store, self._other, self._happens, self._own, acls.role_of_member)
+        self._programs.because = say("store.disabled")
+        async with self._listening():
+            await asyncio.Event().wait()
+
+    async def _pass_time(self) -> None:
+        while True:
+            self._happens(ev.Tick())
+            await asyncio.sleep(TICK_NS / SECOND)
+
+    def _happens(self, event: ev.Event) -> None:
+        for effect in self._store.handle(event, clock.now()):
+            if isinstance(effect, fx.Send):
+                self._begin(effect.message)
+            elif isinstance(effect, fx.Answer):
+                self._programs.answer(effect.number, effect.answer)
+
+    def disable(self, error: BaseException) -> None:
+        """Only log the error, because the store is disabled already."""
+        traceback.print_exception(error)
+
+
+async def _retry(task: Callable[[], Awaitable[None]]) -> None:
+    """Run a task again whenever it raises. Its first error is logged."""
+    is_logged = False
+    while True:
+        try:
+            await task()
+        except Exception:
+            if not is_logged:
+                traceback.print_exc()
+            is_logged = True
+        await asyncio.sleep(RETRY_SECONDS)

@@ -1,0 +1,59 @@
+"""What a store process that has failed leaves in the run directory for the next one.
+
+The next process takes the record and runs as a disabled store (`disabled`). So the one after it, which `quorate reload` starts, tries the
+store again.
+"""
+
+from __future__ import annotations
+
+import traceback
+from pathlib import Path
+
+import msgspec
+
+from quorate.host import run_reserve
+from quorate.model.ids import SECOND
+from quorate.model.store.entries import Crew
+
+FAULT_FILE = "store.fault"
+STALLS_FILE = "store.stalls"
+STALLS_MAX, STALLS_NS = 4, 120 * SECOND
+
+
+class StoreFault(msgspec.Struct, frozen=True):
+    """An error that has disabled the store. `disk` and `crew` are empty if the files had not been read yet."""
+
+    cause: str
+    disk: str = ""
+    crew: Crew = Crew()
+
+
+def format_cause(error: BaseException) -> str:
+    """Name an exception and the place that raised it. Its text may contain values of the store, so only the log gets that."""
+    places = [f" in {frame.name} ({Path(frame.filename).name}:{frame.lineno})" for frame in traceback.extract_tb(error.__traceback__)]
+    return type(error).__name__ + "".join(places[-1:])
+
+
+def record_fault(run_dir: Path, fault: StoreFault) -> None:
+    """Raises OSError."""
+    run_reserve.write(run_dir / FAULT_FILE, msgspec.msgpack.encode(fault), 0o600)
+
+
+def take_fault(run_dir: Path) -> StoreFault | None:
+    """Return the fault of the former process, and delete its record."""
+    path = run_dir / FAULT_FILE
+    try:
+        return msgspec.msgpack.decode(path.read_bytes(), type=StoreFault)
+    except (FileNotFoundError, msgspec.MsgspecError):
+        return None
+    finally:
+        path.unlink(missing_ok=True)
+
+
+def count_stall(run_dir: Path, now: int) -> int:
+    """Record that this process has stalled, and return how many have within `STALLS_NS`. Raises OSError."""
+    path = run_dir / STALLS_FILE
+    words = path.read_bytes().split() if path.exists() else []
+    times = [*(int(word) for word in words if word.isdigit() and now - int(word) < STALLS_NS), now]
+    run_reserve.write(path, b" ".join(b"%d" % at for at in times), 0o600)
+    return len(times)

@@ -1,0 +1,33 @@
+"""The entry point of the store's process: it runs the store, or its stand-in if the former process has failed."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from pathlib import Path
+
+from quorate.host import places
+from quorate.host.log import Log
+from quorate.model.settings import Settings
+
+from .disabled import DisabledService
+from .faults import take_fault
+from .service import EXIT_DISABLED, StoreService
+
+RECURSION_LIMIT = 2000  # earlier releases logged transactions that were nested as deeply as Python's default of 1000 let them
+
+
+def run(chosen: Settings, config: Path) -> int:
+    """Run as the supervisor's child, until the process is killed."""
+    sys.setrecursionlimit(max(RECURSION_LIMIT, sys.getrecursionlimit()))
+    where, log = places.places(chosen), Log(chosen.node, "store", chosen.log_file)
+    if (fault := take_fault(where.run)) is not None:
+        asyncio.run(DisabledService(chosen, config, where, log).stand_in(fault))
+        return 0
+    service = StoreService(chosen, config, where, log)
+    try:
+        asyncio.run(service.run())
+    except Exception as error:
+        service.disable(error)
+        return EXIT_DISABLED
+    return 0
