@@ -43,7 +43,7 @@ with claims.claim("block") as held:
     time.sleep(600)
 """
 ALERT = "printf '#!/bin/sh\\necho $CRM_alert_task $CRM_alert_desc >>/tmp/alerts\\n' >/etc/quorate/alert; chmod 755 /etc/quorate/alert"
-STORE_PID = "for p in /proc/[0-9]*; do grep -sqx quorate-store $p/comm && echo ${p#/proc/}; done"
+STORE_PID = "for p in /proc/[0-9]*; do if grep -sqx quorate-store $p/comm; then echo ${p#/proc/}; fi; done"
 
 
 @pytest.fixture

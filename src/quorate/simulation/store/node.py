@@ -114,6 +114,10 @@ class InjectedFault(Exception):
     """An error in the store's own code."""
 
 
+def _raise_fault(*_: object) -> None:
+    raise InjectedFault
+
+
 class Node:
     """`life` grows with each process. `arrivals`, `lost_from`, `held`, `due`, `view`, `is_both` belong to the group (`group.Group`).
     `troubled_at`, `has_trouble`: when something other than the loss of its peer last happened to it, and whether that lasts."""
@@ -285,7 +289,7 @@ class Node:
         if not self.fails_in or self.is_disabled:
             return contextlib.nullcontext()
         owner, method = (store.log.table, "apply") if self.fails_in == "entry" else (store.clients, "settle")
-        return mock.patch.object(owner, method, side_effect=InjectedFault)
+        return mock.patch.object(owner, method, _raise_fault)
 
     @property
     def is_disabled(self) -> bool:
