@@ -14,6 +14,7 @@ import msgspec
 from quorate.host import run_reserve
 from quorate.model.ids import SECOND
 from quorate.model.store.entries import Crew
+from quorate.model.untrusted import decode_msgpack
 
 FAULT_FILE = "store.fault"
 STALLS_FILE = "store.stalls"
@@ -43,7 +44,7 @@ def take_fault(run_dir: Path) -> StoreFault | None:
     """Return the fault of the former process, and delete its record."""
     path = run_dir / FAULT_FILE
     try:
-        return msgspec.msgpack.decode(path.read_bytes(), type=StoreFault)
+        return decode_msgpack(path.read_bytes(), StoreFault)
     except (FileNotFoundError, msgspec.MsgspecError):
         return None
     finally:
