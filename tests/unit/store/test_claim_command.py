@@ -162,7 +162,7 @@ def test_who_waits_until_a_claim_is_given_back_is_told_and_may_end_it(store: Pla
 
     def pause(seconds: float) -> None:
         pauses.append(seconds)
-        if pauses.count(holding.AGAIN_SECONDS) == 3:
+        if seconds == holding.AGAIN_SECONDS and pauses.count(seconds) == 3:  # the fixture sleeps too
             raise KeyboardInterrupt
         sleep(seconds)
 
