@@ -20,6 +20,8 @@ from quorate.model.time import parse_interval_ms
 from quorate.model.values import INTEGER_MAX, parse_integer, parse_score
 from quorate.simulation.life.cluster import AdministeredCluster
 from quorate.simulation.world import World
+from quorate.tools.failure import CommandFailed
+from quorate.tools.simulate.injection import parse_failure
 
 HUGE = ("9" * 30, "9" * 5_000, "-" + "9" * 5_000, f"{'9' * 400}h", f"P{'9' * 9}Y", f"PT{'9' * 400}S", "0" * 5_000 + "7", "1e999")
 OPTIONS = (*CLUSTER_OPTIONS, *RESOURCE_OPTIONS, *OPERATION_OPTIONS, *FENCING_OPTIONS)
@@ -125,3 +127,8 @@ def test_the_scheduler_takes_thousands_of_digits_for_the_time_since_which_a_node
     state = f'<node_state id="1" uname="n1" in_ccm="true" crmd="{"9" * 5_000}" join="member" expected="member"/>'
     text = f'<cib><configuration><nodes><node id="1" uname="n1"/></nodes></configuration><status>{state}</status></cib>'
     assert [node.online for node in schedule(etree.fromstring(text), 1).working_set.nodes] == [True]
+
+
+def test_an_injected_exit_code_of_thousands_of_digits_is_a_usage_error() -> None:
+    with pytest.raises(CommandFailed):
+        parse_failure(f"web_monitor_10000@n1={'9' * 5_000}")

@@ -147,3 +147,8 @@ def test_groups_hold_what_they_do_in_re(groups: list[str], texts: list[str]) -> 
     assert (ours is None) == (theirs is None)
     if ours is not None and theirs is not None:
         assert [ours[number] for number in range(len(groups) + 1)] == [theirs[number] for number in range(len(groups) + 1)]
+
+
+def test_a_very_long_pattern_is_refused_before_it_is_parsed() -> None:
+    with pytest.raises(PatternError, match="longer than 32768 characters"):
+        compiled("(" + "a" * 500_000)

@@ -18,6 +18,7 @@ from quorate.model.words import SaidError
 
 DEPTH_MAX = 50  # parentheses inside each other, or repetitions of a repetition
 TIMES_DIGITS_MAX = 5
+CHARACTERS_MAX = 32_768  # of a pattern: the manager parses it, and does nothing else meanwhile
 _LAST = "\U0010ffff"
 
 Ranges = tuple[tuple[str, str], ...]
@@ -114,6 +115,8 @@ class Parser:
         self.groups = 0
 
     def tree(self) -> Node:
+        if len(self._text) > CHARACTERS_MAX:
+            raise PatternError(say("patterns.too-long", most=CHARACTERS_MAX))
         found = self._choice()
         if self._at < len(self._text):
             raise self._error(say("patterns.not-open"))

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
     "at": "第 {place} 个字符：{problem}",
+    "too-long": "它的长度超过 {most} 个字符",
     "too-large": "它过大：它代表的字符超过 {most} 个",
     # ---- groups
     "not-open": "这个 ) 没有对应的 (",

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
     "at": "character {place}: {problem}",
+    "too-long": "it is longer than {most} characters",
     "too-large": "it is too large: it stands for more than {most} characters",
     # ---- groups
     "not-open": "there is no ( for this )",
