@@ -51,7 +51,7 @@ def test_a_daemon_makes_its_places_as_they_should_be(tmp_path: Path, umask: int)
     ended = run(umask, "quorate.command", "run", "--config", str(tmp_path / "quorate.toml"))
     assert ended.returncode == 78 and "there is no key file" in ended.stderr
     (tmp_path / "quorate.toml").unlink()
-    assert modes(tmp_path) == {"var": 0o755, "var/lib": 0o750, "run": 0o755, "run/q": 0o755}
+    assert modes(tmp_path) == {"var": 0o755, "var/lib": 0o750, "run": 0o755, "run/q": 0o755, "run/q/last-exit": 0o644}
 
 
 @pytest.mark.parametrize("umask", UMASKS)

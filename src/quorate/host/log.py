@@ -17,7 +17,7 @@ import time
 from collections.abc import Mapping
 
 from quorate.checks.links import open_file
-from quorate.model.secrets import mask_urls
+from quorate.model.masked_urls import mask_urls
 from quorate.model.sentences import Said
 from quorate.model.words.reports import sentence
 

@@ -14,8 +14,9 @@ from collections.abc import Sequence
 
 from lxml import etree
 
+from quorate.model.masked_urls import mask_urls
 from quorate.model.patterns import lazy_pattern
-from quorate.model.secrets import MARK, MASKED, VALUE_BYTES_MAX, mask_urls, names_a_secret
+from quorate.model.secrets import MARK, MASKED, VALUE_BYTES_MAX, names_a_secret
 
 HIDDEN = MASKED
 PATTERN_CHARACTERS_MAX = 200

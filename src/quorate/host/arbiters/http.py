@@ -14,7 +14,7 @@ from urllib.parse import SplitResult, urlsplit
 import h11
 import msgspec
 
-from quorate.model.secrets import mask_urls
+from quorate.model.masked_urls import mask_urls
 
 ANSWER_BYTES_MAX = 65_536
 IDLE_MAX = 2

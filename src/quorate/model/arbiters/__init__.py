@@ -16,7 +16,7 @@ from collections.abc import Iterator, Mapping
 
 import msgspec
 
-from quorate.model.secrets import mask_urls
+from quorate.model.masked_urls import mask_urls
 from quorate.model.sentences import Sentence, say
 
 ARBITERS_MAX = 8

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Mapping
 
 import msgspec
 
-from quorate.model.secrets import mask_urls
+from quorate.model.masked_urls import mask_urls
 from quorate.model.sentences import Said, Sentence, say
 
 from . import Link, SerialLink

@@ -12,7 +12,7 @@ import tomlkit
 
 from quorate.model.cib import Cib
 from quorate.model.harmless import one_line
-from quorate.model.secrets import mask_urls
+from quorate.model.masked_urls import mask_urls
 from quorate.model.settings import SettingsError
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.text import text_of

@@ -17,8 +17,9 @@ import tomlkit
 from quorate.locations import config_path
 from quorate.model.cib import Cib
 from quorate.model.files.toml import values_of
+from quorate.model.masked_urls import has_masked_url, mask_urls
 from quorate.model.messages import enrolment
-from quorate.model.secrets import MASKED, has_masked_url, mask_urls
+from quorate.model.secrets import MASKED
 from quorate.model.settings import Settings, text_of_file
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.options import SHARED

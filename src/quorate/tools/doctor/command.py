@@ -10,7 +10,7 @@ import click
 from quorate.core.doctor import CODES, examine, meaning
 from quorate.locations import config_path
 from quorate.model.cib import Cib, CibError
-from quorate.model.secrets import mask_urls
+from quorate.model.masked_urls import mask_urls
 from quorate.model.settings import SettingsError
 from quorate.model.words import in_words
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from quorate.model.cib import Cib
-from quorate.model.secrets import has_masked_url, mask_urls
+from quorate.model.masked_urls import has_masked_url, mask_urls
 
 from ..failure import CommandFailed, Exit
 from .language.kinds import Element

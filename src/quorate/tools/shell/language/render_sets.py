@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Sequence
 
 import msgspec
 
-from quorate.model.secrets import mask_urls
+from quorate.model.masked_urls import mask_urls
 from quorate.model.values import is_true
 
 from .kinds import Element, is_made
