@@ -119,3 +119,13 @@ def test_the_name_of_a_mount_need_not_be_utf8(home: Path) -> None:
     argv = ["unshare", "--mount", "--propagation", "private", "sh", "-c", script, "sh", place, sys.executable, look.__name__]
     done = subprocess.run(argv, input=msgspec.msgpack.encode(question(home)), capture_output=True, check=True, timeout=120)
     assert results(decode_readiness(done.stdout).services["lb"])["agent-says"] == "0"
+
+
+def test_each_file_of_a_configuration_directory_counts(home: Path) -> None:
+    (home / "conf.d").mkdir()
+    (home / "conf.d/site.cfg").touch()
+    assert results(check(home, cmdline_options=f"-f {home}/conf.d"))["test-says"] == "1 uid 0"
+    shutil.chown(home / "conf.d/site.cfg", USER)
+    report = check(home, cmdline_options=f"-f {home}/conf.d")
+    assert "test-says" not in results(report)
+    assert any(f"{home}/conf.d/site.cfg belongs to the user {USER}" in in_words(reason) for reason in report.unseen)

@@ -26,6 +26,7 @@ _DIRECTIVE = re.compile(
 _ABSOLUTE = re.compile(r"""(?<![\w./:-])/[^\s"';,]+""")
 _OUTPUT = re.compile(r"[._](?:log|err|out|pid|lock|sock|state)$")
 _RUNTIME = ("/run", "/var/run", "/var/lock", "/var/log", "/var/cache", "/var/spool")
+_CONFIGURATION_SUFFIXES = (".cfg", ".conf", ".cnf")
 _LIBRARY = re.compile(r"\.so(?:\.\d+)*$")
 
 
@@ -73,6 +74,8 @@ def _with_includes(paths: list[str]) -> dict[str, None]:
         found[path] = None
         if is_program(path):
             continue
+        for suffix in _CONFIGURATION_SUFFIXES:  # of a directory, as with `haproxy -f DIRECTORY`
+            waiting += [(match, base) for match in glob.glob(os.path.join(glob.escape(path), f"*{suffix}"))]
         for target in _DIRECTIVE.findall(text_of(path) or ""):
             for name in dict.fromkeys(os.path.join(directory, target) for directory in (base, os.path.dirname(path))):
                 pattern = os.path.join(name, "*") if os.path.isdir(name) else name
