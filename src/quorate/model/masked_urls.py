@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable
 
 from quorate.model.patterns import lazy_pattern
@@ -10,8 +9,9 @@ from quorate.model.secrets import MASKED, names_a_secret
 
 # A password may hold "@" and, against RFC 3986, "/", "?" and "#". Digits before a path are a port.
 _URL_PASSWORD = lazy_pattern(r"""(://[^\s/:?#\["]*+:)(?!\d+")([^\s/?#]+(?=@)|(?!\d+[/?#,])(?:(?!://)[^\s"@])++(?=@))""")
-_URL_QUERY = lazy_pattern(r"""(://[^\s?#"]*+)([^\s"]*+)""")
-_URL_PARAMETER = lazy_pattern(r"""([?&;#]([\w.%\[\]-]++)=)([^&#]*[^&#',)>\\])""")
+_URL_QUERY = lazy_pattern(r"""(://[^\s?#;"]*+)([^\s"]*+)""")
+_PARAMETER_NAME = lazy_pattern(r"[?&;#]([\w.%\[\]-]++)=")
+_SECRET_VALUE = lazy_pattern(r"""[^&#]*[^&#',)>\\]""")  # a ";" may be part of it
 _SECRET_PARAMETERS = frozenset({"sig", "signature", "x-amz-signature", "x-goog-signature", "auth", "code", "jwt", "hmac", "pw"})
 
 
@@ -25,12 +25,18 @@ def mask_urls(
     if "://" not in text:
         return text
 
-    def mask_parameter(match: re.Match[str]) -> str:
-        is_secret = hides(match[2]) or match[2].lower() in _SECRET_PARAMETERS
-        return match[1] + instead(match[2], match[3]) if is_secret else match[0]
+    def mask_query(query: str) -> str:
+        pieces: list[str] = []
+        done = 0
+        for name in _PARAMETER_NAME.finditer(query):
+            is_secret = name.start() >= done and (hides(name[1]) or name[1].lower() in _SECRET_PARAMETERS)
+            if is_secret and (value := _SECRET_VALUE.match(query, name.end())):
+                pieces += [query[done : name.end()], instead(name[1], value[0])]
+                done = value.end()
+        return "".join(pieces) + query[done:]
 
     text = _URL_PASSWORD.sub(lambda match: match[1] + instead("password", match[2]), text)
-    return _URL_QUERY.sub(lambda match: match[1] + _URL_PARAMETER.sub(mask_parameter, match[2]), text)
+    return _URL_QUERY.sub(lambda match: match[1] + mask_query(match[2]), text)
 
 
 def has_masked_url(text: str) -> bool:

@@ -28,6 +28,9 @@ from quorate.tools.masks import Masks, typed
         ("http://a:2379,http://anna:{}@b:2379", "tiger"),
         ("https://example.org/?room=1&token={}&lang=en", "tiger"),
         ("https://example.org/?sig={}", "tiger"),
+        ("https://example.org/?room=1;sig={}", "tiger"),
+        ("https://example.org/?next=/hook?sig={}", "tiger"),
+        ("jdbc:sqlserver://example.org;user=anna;pw={}", "tiger"),
     ],
 )
 def test_a_secret_in_a_url_is_masked(form: str, secret: str) -> None:
