@@ -10,6 +10,7 @@ import pytest
 from quorate.analysis.drill.trial import ProbingClient
 from quorate.host.update.packages import TaskFailed, UpdatePrograms, manager_of
 from quorate.tools.invocation import write_private
+from quorate.tools.shell.agents import AgentBook
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
 
@@ -63,3 +64,17 @@ def test_links_of_root_and_of_the_kernel_are_followed(tmp_path: Path) -> None:
         with open(writer, "wb"):
             write_private(str(tmp_path / "link"), "text")
         assert pipe.read() == b"text"
+
+
+@pytest.fixture
+def ocf_environ(script: Path, tmp_path: Path) -> dict[str, str]:
+    """An environment in which the user's script is the agent ocf:vendor:App."""
+    (tmp_path / "resource.d/vendor").mkdir(parents=True)
+    script.rename(tmp_path / "resource.d/vendor/App")
+    return {"OCF_ROOT": str(tmp_path)}
+
+
+def test_the_shell_says_why_it_did_not_ask_the_agent_of_a_user(ocf_environ: dict[str, str]) -> None:
+    book = AgentBook(ocf_environ)
+    assert book.metadata("ocf:vendor:App") is None
+    assert f"App belongs to the user {USER}" in book.missing("ocf:vendor:App")

@@ -11,7 +11,7 @@ from quorate.model.fencing.agents import AGENTS as FENCE_AGENTS
 from quorate.model.fencing.agents import meant_by
 
 from ..commands import agents
-from ..failure import CommandFailed
+from ..failure import CommandFailed, Exit
 from .language.kinds import Element
 from .language.lexer import LanguageError
 
@@ -26,6 +26,7 @@ class AgentBook:
         self.is_silent = is_silent
         self._environ = environ
         self._known: dict[str, Metadata | None] = {}
+        self._refusals: dict[str, str] = {}  # why an agent was not run
         self.old_spellings: list[str] = []
 
     def resolve(self, spec: str) -> tuple[str, str | None, str]:
@@ -56,8 +57,10 @@ class AgentBook:
             try:
                 text = agents.metadata(self._environ, spec)
                 self._known[spec] = parse_metadata(text.encode(errors="surrogateescape"), spec)
-            except (CommandFailed, AgentError):
+            except (CommandFailed, AgentError) as error:
                 self._known[spec] = None
+                if isinstance(error, CommandFailed) and error.code == Exit.INSUFFICIENT_PRIV:
+                    self._refusals[spec] = error.message
         return self._known[spec]
 
     def is_plugin(self, element: Element) -> bool:
@@ -69,6 +72,8 @@ class AgentBook:
         """Why there is no metadata: the agent has none, or is not there; then with one that has a similar name."""
         from .structure import did_you_mean
 
+        if spec in self._refusals:
+            return self._refusals[spec]
         standard, _, rest = spec.partition(":")
         provider, _, kind = rest.rpartition(":")
         if standard == "systemd" and not os.path.isdir(agents.SYSTEMD_RUNS):
