@@ -9,6 +9,8 @@ import pytest
 
 from quorate.analysis.drill.trial import ProbingClient
 from quorate.host.update.packages import TaskFailed, UpdatePrograms, manager_of
+from quorate.tools.commands import agent_actions
+from quorate.tools.failure import CommandFailed
 from quorate.tools.invocation import write_private
 from quorate.tools.shell.agents import AgentBook
 
@@ -78,3 +80,12 @@ def test_the_shell_says_why_it_did_not_ask_the_agent_of_a_user(ocf_environ: dict
     book = AgentBook(ocf_environ)
     assert book.metadata("ocf:vendor:App") is None
     assert f"App belongs to the user {USER}" in book.missing("ocf:vendor:App")
+
+
+def test_a_validation_does_not_run_the_agent_of_a_user(ocf_environ: dict[str, str], tmp_path: Path) -> None:
+    call = agent_actions.AgentCall(action="validate", standard="ocf", provider="vendor", agent="App", resource=None, parameters={})
+    with pytest.raises(CommandFailed, match=f"belongs to the user {USER}"):
+        agent_actions.run(call, ocf_environ, timeout_s=60)
+    assert not (tmp_path / "ran").exists()
+    os.chown(tmp_path / "resource.d/vendor/App", 0, 0)
+    assert agent_actions.run(call, ocf_environ, timeout_s=60).code == 0 and (tmp_path / "ran").exists()

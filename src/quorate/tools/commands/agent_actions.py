@@ -13,6 +13,8 @@ from collections.abc import Mapping
 
 import msgspec
 
+from quorate.checks.programs import NotChecked, require_trusted
+from quorate.checks.trusted_paths import with_interpreter
 from quorate.core.scheduler import WorkingSet
 from quorate.core.scheduler.facts.resource_options import parameters
 from quorate.core.scheduler.working_set import Resource, ResourceVariant
@@ -74,8 +76,13 @@ def call_for(ws: WorkingSet, rsc: Resource, action: str, overrides: Mapping[str,
 
 
 def run(call: AgentCall, environ: Mapping[str, str], *, timeout_s: float, level: str = "") -> AgentResult:
-    """CommandFailed(64) when there is no such agent."""
+    """CommandFailed(64) when there is no such agent, and (4) when root would validate with one that another user can write."""
     path = _path(call, environ)
+    if call.action == "validate":
+        try:
+            require_trusted(path, with_interpreter(path))
+        except NotChecked as refusal:
+            raise CommandFailed(Exit.INSUFFICIENT_PRIV, str(refusal)) from None
     task = TASKS[call.action]
     if call.standard in ("lsb", "service"):
         task = {"monitor": "status"}.get(task, task)
