@@ -9,6 +9,7 @@ import pytest
 
 from quorate.core import events as ev
 from quorate.core.remotes import rights
+from quorate.core.replication import guard
 from quorate.core.replication.apply import Rules, apply_entry
 from quorate.model import entries
 from quorate.model.cib import status
@@ -95,6 +96,13 @@ def test_it_neither_stores_nor_deletes_an_attribute_of_the_cluster(node: Manager
     status.set_attribute(node.manager.state.cib, "far", "#found-twice-web", "1 n1 far")
     assert ask(node, attribute("twice", "far", pattern=True)).rc == 4
     assert ask(node, attribute("^colour", "far", pattern=True)).rc == 0
+
+
+@pytest.mark.parametrize("taken", [*sorted(guard.OWN), "quorate-update-update-emptied", "cli-ban-web-on-n1"])
+def test_it_takes_no_id_that_the_cluster_needs(node: ManagerRig, taken: str) -> None:
+    xml = on_node("far", "colour", 'uname="far" type="remote"')
+    for usual in (b'"nodes-far"', b'"nodes-far-colour"'):
+        assert ask(node, change(2, xml.replace(usual, f'"{taken}"'.encode()), section="nodes")).rc == 4
 
 
 def test_it_invents_no_nodes(node: ManagerRig) -> None:

@@ -52,6 +52,8 @@ _REPORTED = (left_running.ATTRIBUTE, optional_parts.ATTRIBUTE, WORD)  # the priv
 _OPEN_BUILT_INS = ("#health", left_running.ATTRIBUTE, optional_parts.ATTRIBUTE)
 # How the names begin that the cluster itself reads. They belong to no service, even if one is called `fail` or `site`.
 _CLUSTER_NAMES = ("#", "fail-count-", "last-failure-", "probe_complete", "resource-discovery-enabled", "site-name", "quorate-")
+# How the ids of the cluster's own sets begin, and those of moves and bans. An id is unique, so whoever takes one blocks that change.
+_CLUSTER_IDS = ("quorate-", "cli-ban-", "cli-prefer-")
 KINDS = ("create", "modify", "delete")
 _PLAIN = frozenset(  # what a change consists of that sets attributes: no rules, and no references to what others have written
     ("cib", "configuration", "nodes", "node", "instance_attributes", "utilization", "crm_config", "cluster_property_set", "nvpair")
@@ -207,6 +209,8 @@ def _changes_own(cib: Cib, node: str, request: protocol.CibChange) -> bool:
     except CibError:
         return True  # who applies it says what is wrong with it
     if any(each.tag not in _PLAIN or "id-ref" in each.attrib or _is_reserved(each.get("name", "")) for each in brought):
+        return False
+    if any(each.tag != "node" and each.get("id", "").startswith(_CLUSTER_IDS) for each in brought):
         return False
     places = [f"nodes/node[@uname={quoted(node)}]"]
     services = _of_services(cib, node, {each.get("name", "") for each in brought if each.tag == "nvpair"})
