@@ -11,8 +11,9 @@ from unittest import mock
 import pytest
 
 from quorate.host import clock
-from quorate.host.services import groups
+from quorate.host.services import groups, watching
 from quorate.host.services.watching import KernelWatch
+from quorate.model.ids import SECOND
 from quorate.model.mounts import on_disks
 
 NAMES = [b"caf\xe9", b"a\rb", b"a\x0cb", "a\u2028b".encode()]
@@ -49,3 +50,17 @@ def test_an_unmount_is_reported_with_a_name_that_can_be_recorded(tmp_path: Path)
         watch._table, watch._mounts = table.fileno(), frozenset({b"/tmp/caf\xe9"})
         watch._hear_mounts()
     assert [place.encode() for place in places] == [rb"/tmp/caf\xe9"]
+
+
+def test_mounts_are_still_known_while_events_are_disabled(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The disk health check and the search for pid files ask for them."""
+    table, now = tmp_path / "mountinfo", [0]
+    monkeypatch.setattr(watching, "_MOUNT_TABLE", str(table))
+    monkeypatch.setattr(clock, "now", lambda: now[0])
+    watch = KernelWatch(mock.Mock(), mock.Mock(), mock.Mock(), mock.Mock())
+    watch.guard.is_disabled = True
+    with watch._poll:
+        for name in (b"old", b"new"):
+            table.write_bytes(mountinfo(name))
+            now[0] += 2 * SECOND
+            assert (watch.has("/tmp/old"), watch.has("/tmp/new")) == (name == b"old", name == b"new")

@@ -17,8 +17,10 @@ from functools import partial
 from pathlib import Path
 
 from quorate import kernel
+from quorate.host import clock
 from quorate.host.optional_parts import Guard, GuardedLoop, guarded
 from quorate.host.timers import Loop
+from quorate.model.ids import SECOND
 
 from .exit_status import wait_status
 from .processes import Process
@@ -31,6 +33,8 @@ _IFA_ADDRESS, _IFA_LOCAL = 1, 2
 _MESSAGES_MAX = 64  # read in one turn
 _SOCKET_BYTES = 64 * 1024
 _MOUNTS_BYTES_MAX = 4 * 1024 * 1024
+_MOUNT_TABLE = "/proc/self/mountinfo"
+_MOUNTS_FRESH_NS = SECOND  # for how long a reading of the table counts while events are disabled
 
 
 class KernelWatch:
@@ -55,6 +59,7 @@ class KernelWatch:
         self._processes: dict[int, Process] = {}
         self._table = -1
         self._mounts: frozenset[bytes] = frozenset()
+        self._mounts_expire_at = 0
         self._socket: socket.socket | None = None
 
     @guarded(None)
@@ -66,7 +71,7 @@ class KernelWatch:
             self._socket.bind((0, _GROUPS))
             self._add(self._socket.fileno(), select.EPOLLIN, self._hear_addresses)
         with contextlib.suppress(OSError):
-            table = os.open("/proc/self/mountinfo", os.O_RDONLY | os.O_CLOEXEC)
+            table = os.open(_MOUNT_TABLE, os.O_RDONLY | os.O_CLOEXEC)
             self._mounts = _places(table)
             self._table = table
             self._add(table, select.EPOLLPRI, lambda: None)
@@ -99,6 +104,8 @@ class KernelWatch:
     def has(self, value: str) -> bool:
         """Whether it is an address of this machine, or a place where something is mounted."""
         if value.startswith("/"):
+            if self.guard.is_disabled:
+                self._poll_mounts()
             return os.fsencode(value.rstrip("/") or "/") in self._mounts
         return self._socket is not None and _is_own_address(value.partition("/")[0])
 
@@ -161,6 +168,13 @@ class KernelWatch:
         before, self._mounts = self._mounts, _places(self._table)
         for place in sorted(before - self._mounts):
             self._unmounted(kernel.decode_name(place))
+
+    def _poll_mounts(self) -> None:
+        """Read the mounts again, because no event does that any more. Disk health and the search for pid files depend on them."""
+        if (now := clock.now()) >= self._mounts_expire_at:
+            self._mounts_expire_at = now + _MOUNTS_FRESH_NS
+            with contextlib.suppress(OSError), open(_MOUNT_TABLE, "rb", buffering=0) as table:
+                self._mounts = _places(table.fileno())
 
     def _add(self, descriptor: int, events: int, call: Callable[[], None]) -> None:
         self._poll.register(descriptor, events)
