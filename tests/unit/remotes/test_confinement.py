@@ -85,6 +85,13 @@ def test_a_new_view_publishes_what_it_has_hidden_and_nothing_else(node: ManagerR
     assert [public(node, name) for name in ("pingd", "cookie", "#left-running")] == ["7", None, None]
 
 
+def test_a_report_of_disabled_parts_from_a_rolling_upgrade_stays_private(node: ManagerRig) -> None:
+    for on in ("far", "n1"):
+        apply_as_earlier_release(node, on, "#disabled-parts", private=True)
+    node.form()
+    assert public(node, "#disabled-parts") is None
+
+
 @pytest.mark.parametrize("name", ["#uname", "#kind", "#found-twice-web", "#node-unfenced", "#store", "x" * 600])
 def test_it_sets_no_attribute_of_the_cluster(node: ManagerRig, name: str) -> None:
     assert ask(node, protocol.AttributeSet(serial=1, request="r", node="far", name=name, value="n1")).rc == 4

@@ -21,7 +21,8 @@ from .remotes import remote_names
 
 # What quorate itself keeps in private attributes.
 OWN_NAMES = frozenset((
-    "#faulty-links", "#left-running", "#link-faults", "#reload", "#scheduler-fails", "#signs-of-life", "#store", "#usage", "quorate-update",
+    "#disabled-parts", "#faulty-links", "#left-running", "#link-faults", "#reload", "#scheduler-fails", "#signs-of-life", "#store",
+    "#store-fault", "#store-shown", "#usage", "quorate-update",
 ))  # fmt: skip
 _CHOSEN = "chosen"  # marks a member's pair that is private because a member asked for it; earlier releases did not note who had asked
 _PUBLIC = tuple(f"transient_attributes/{kind}" for kind in status.SET_TYPES)
