@@ -105,7 +105,10 @@ def test_it_neither_stores_nor_deletes_an_attribute_of_the_cluster(node: Manager
     assert ask(node, attribute("^colour", "far", pattern=True)).rc == 0
 
 
-@pytest.mark.parametrize("taken", [*sorted(guard.OWN), "quorate-update-update-emptied", "cli-ban-web-on-n1"])
+NEEDED_IDS = ("quorate-update-update-emptied", "cli-ban-web-on-n1", "nodes-1", "nodes-1-standby", "cib-bootstrap-options-maintenance-mode")
+
+
+@pytest.mark.parametrize("taken", [*sorted(guard.OWN), *NEEDED_IDS])
 def test_it_takes_no_id_that_the_cluster_needs(node: ManagerRig, taken: str) -> None:
     xml = on_node("far", "colour", 'uname="far" type="remote"')
     for usual in (b'"nodes-far"', b'"nodes-far-colour"'):

@@ -228,8 +228,35 @@ def _changes_own(cib: Cib, node: str, request: protocol.CibChange) -> bool:
     outcome = apply(after, operation, with_patch=False)
     if any(report.code == acl.CODE for report in outcome.reports) or not _stays_what_it_is(cib, after, node):
         return False
+    if _takes_foreign_id(cib, after, node):
+        return False
     size = _size(after)
     return size <= PERMANENT_BYTES_MAX or size <= _size(cib)
+
+
+def _takes_foreign_id(before: Cib, after: Cib, node: str) -> bool:
+    """Return whether a new id is one that commands would derive from another object, such as `nodes-1-standby` or `web-meta_attributes`.
+    Ids are unique, so the change that needs it would be refused."""
+    known = {element.get("id", "") for element in before.configuration.iter(etree.Element) if element.tag != "node"}
+    stems = known | {f"nodes-{element.get('id')}" for element in after.configuration.iterfind("nodes/node")}
+    for element in after.configuration.xpath("nodes/node//*[@id] | crm_config//*[@id]"):
+        if (new := element.get("id")) in known:
+            continue
+        holder = next(element.iterancestors("node"), None)
+        is_own = holder is not None and holder.get("uname") == node
+        if not is_own and element.tag == "nvpair" and not _letters(new).endswith(_letters(element.get("name", ""))):
+            return True
+        allowed = {"", element.getparent().get("id"), *([f"nodes-{holder.get('id')}"] if holder is not None else [])}
+        stem = max((stem for stem in stems if f"{new}-".startswith(f"{stem}-")), key=len, default="")
+        is_foreign_set = not is_own and element.tag != "nvpair" and stem not in ("", new)
+        if is_foreign_set or not (stem in allowed or (is_own and stem == node)):
+            return True
+    return False
+
+
+def _letters(text: str) -> str:
+    """Return a name without the characters that commands replace in an id."""
+    return "".join(filter(str.isalnum, text))
 
 
 def _stays_what_it_is(before: Cib, after: Cib, node: str) -> bool:

@@ -48,7 +48,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "part-disabled": (
         "{node} 的“{part}”部分因 quorate 内部错误已停用：{effect}。服务和隔离不受影响。"
-        "请报告 {node} 日志中的错误；在该节点运行 `quorate reload` 可重新启用"
+        "请报告 {node} 日志中的错误；在该节点运行 `quorate reload` 可重新启用（远程节点请重启 quorate-remote）"
     ),
     "without-updates": "该节点既不主持也不参与更新",
     "without-usage": "该节点不再测量和显示服务的资源需求",

@@ -61,7 +61,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "part-disabled": (
         'The part "{part}" of {node} is disabled after an error in quorate: {effect}. Services and fencing are not affected. Report the '
-        "error from the log of {node}; `quorate reload` there enables the part again"
+        "error from the log of {node}; `quorate reload` there enables the part again (on a remote node, restart quorate-remote)"
     ),
     "without-updates": "the node neither leads an update nor takes part in one",
     "without-usage": "the node neither measures nor shows what services need",
