@@ -195,7 +195,9 @@ def _step(source: Source) -> tuple[Any, ...]:
         case "user":
             return "user_asks", member, source.pick(USERS), _request(source, protocol.Request)
         case "attribute":  # agents run as root, and set attributes
-            return "user_asks", member, "root", source.message(protocol.AttributeSet) | {"user": ""}
+            request = source.message(protocol.AttributeSet) | {"user": ""}
+            if request.get("name") != "shutdown":  # as in Pacemaker, that is root's order to leave the cluster
+                return "user_asks", member, "root", request
         case "agent":
             kind = source.pick((ev.AgentExited, ev.AgentExited, ev.AlertExited, ev.MetadataLoaded, ev.AgentSlow))
             if kind is ev.MetadataLoaded:

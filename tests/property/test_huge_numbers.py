@@ -11,13 +11,15 @@ from quorate.core.scheduler.working_set.actions import split_key, split_own_key
 from quorate.model.agents import parse_metadata
 from quorate.model.cib import Cib
 from quorate.model.fencing.devices import read_devices
+from quorate.model.files import toml
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.options.cluster import CLUSTER_OPTIONS
 from quorate.model.options.option import OptionError
 from quorate.model.options.resource import FENCING_OPTIONS, OPERATION_OPTIONS, RESOURCE_OPTIONS
-from quorate.model.time import parse_interval_ms
+from quorate.model.time import parse_duration, parse_interval_ms
 from quorate.model.values import INTEGER_MAX, parse_integer, parse_score
+from quorate.model.words import SaidError
 from quorate.simulation.life.cluster import AdministeredCluster
 from quorate.simulation.world import World
 from quorate.tools.failure import CommandFailed
@@ -132,3 +134,12 @@ def test_the_scheduler_takes_thousands_of_digits_for_the_time_since_which_a_node
 def test_an_injected_exit_code_of_thousands_of_digits_is_a_usage_error() -> None:
     with pytest.raises(CommandFailed):
         parse_failure(f"web_monitor_10000@n1={'9' * 5_000}")
+
+
+def test_thousands_of_digits_in_settings_versions_and_durations():
+    digits = "9" * 5000
+    with pytest.raises(toml.NotToml):
+        toml.values_of(f"token_ms = {digits}")
+    assert parse_metadata(f'<resource-agent name="a"><version>{digits}.1</version></resource-agent>'.encode()).restart_parameters is None
+    with pytest.raises(SaidError):
+        parse_duration(f"P{digits}D")

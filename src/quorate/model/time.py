@@ -158,7 +158,7 @@ def _place(day: int, clock: str, zone: Zone) -> tuple[int, Zone]:
     return day + seconds - offset, fixed(offset)
 
 
-_DURATION = lazy_pattern(r"(-?\d+)([YMWDHS])")
+_DURATION = lazy_pattern(r"(-?\d{1,100})([YMWDHS])")
 
 
 def parse_duration(text: str) -> Duration:

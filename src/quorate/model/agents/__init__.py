@@ -188,7 +188,7 @@ def _ocf_version(root: etree._Element) -> str:
 
 
 def _is_ocf_1_1(version: str) -> bool:
-    return tuple(int(part) for part in version.split(".")) >= (1, 1)
+    return tuple(whole(part) for part in version.split(".")) >= (1, 1)
 
 
 def _parameter(element: etree._Element) -> Parameter:

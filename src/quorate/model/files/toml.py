@@ -59,7 +59,7 @@ def values_of(text: str, source: str = "") -> dict[str, Any]:
         return tomllib.loads(text)
     except RecursionError as error:
         raise TooDeep(str(error), _without_key(source, say("mistakes.too-deep"), NAME_THE_FILE)) from None
-    except tomllib.TOMLDecodeError as error:
+    except ValueError as error:  # a TOMLDecodeError, or a number of thousands of digits
         where = re.search(r"at line (\d+), column (\d+)", str(error))
         line = int(where[1]) if where else text.count("\n") + 1
         what = say("mistakes.no-toml", error=re.sub(r"\s*\(at [^)]*\)", "", str(error)))

@@ -70,18 +70,21 @@ def parse_line(args: list[str]) -> CommandLine:
                 place += 1
             _take_value(line, _VALUES[text], value)
         elif text in _FLAGS and not equals:
-            name = _FLAGS[text]
-            if name in ("help", "version"):
-                setattr(line, name, True)
-            elif name != "regression":
-                setattr(line.options, name, True)
+            _take_flag(line, _FLAGS[text])
         elif not text.startswith("--") and len(text) > 2 and f"{text[:2]}" in _FLAGS:
             args = [*args[:place], f"-{text[2:]}", *args[place:]]
-            setattr(line.options, _FLAGS[text[:2]], True)
+            _take_flag(line, _FLAGS[text[:2]])
         else:
             raise UsageError(f"{text} is no option; crm --help lists them")
     line.words = args[place:]
     return line
+
+
+def _take_flag(line: CommandLine, name: str) -> None:
+    if name in ("help", "version"):
+        setattr(line, name, True)
+    elif name != "regression":
+        setattr(line.options, name, True)
 
 
 def _take_value(line: CommandLine, name: str, value: str) -> None:
