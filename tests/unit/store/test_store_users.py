@@ -213,11 +213,12 @@ def test_many_users_together_take_nothing_from_root() -> None:
     assert [quota.add(number, uid) for number, uid in enumerate((0, 1, 2, 3, 4, 0, 0))] == [None, None, None, None, 4, None, 6]
 
 
-def test_the_gateway_counts_silent_connections_by_user(monkeypatch: pytest.MonkeyPatch) -> None:
-    uids = iter((0, ANNA, ANNA, ANNA, BERT, 0))
+@pytest.mark.parametrize("crowd", [(ANNA, ANNA, ANNA), (100_001, 100_002, 100_003)], ids=["one user", "subordinate uids"])
+def test_the_gateway_counts_silent_connections_by_user(monkeypatch: pytest.MonkeyPatch, crowd: tuple[int, ...]) -> None:
+    uids = iter((0, *crowd, BERT, 0))
     monkeypatch.setattr(entrance, "_LIMIT", Limit(root=2, each=2, others=2))
     monkeypatch.setattr(entrance, "user_at", lambda *_: next(uids))
-    with entrance.UserEntrance(bound("127.0.0.1", 0)) as listener:
+    with entrance.UserEntrance(bound("127.0.0.1", 0), {ANNA, BERT}) as listener:
         listener.setblocking(True)
         pairs = [(socket.create_connection(listener.getsockname()), listener.accept()[0]) for _ in range(6)]
         is_open = []

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import contextlib
+import pwd
 import socket
+from collections.abc import Collection, Iterable
 from typing import Any
 
 from quorate.host.sockets.admission import ConnectionQuota
@@ -12,7 +14,16 @@ from quorate.host.web.entrance import Entrance
 from quorate.model.access.table import CONNECTIONS, GATEWAY
 
 _LIMIT = GATEWAY.limits[CONNECTIONS]
-_UNKNOWN_USER = -1
+_STRANGER = -1  # all users outside `allow` count as this one, because a person with subordinate uids has thousands
+
+
+def find_uids(names: Iterable[str]) -> set[int]:
+    """Return the uids of those users who exist."""
+    uids = set()
+    for name in names:
+        with contextlib.suppress(KeyError):  # a user who is created later counts as a stranger until the gateway's next start
+            uids.add(pwd.getpwnam(name).pw_uid)
+    return uids
 
 
 class UserEntrance(Entrance):
@@ -20,8 +31,9 @@ class UserEntrance(Entrance):
 
     connections_max = each_max = 2 * (_LIMIT.root + _LIMIT.others)  # never reached: the limits for each user come first
 
-    def __init__(self, listening: socket.socket) -> None:
+    def __init__(self, listening: socket.socket, allowed: Collection[int]) -> None:
         super().__init__(listening.family, listening.type, listening.proto, listening.detach())
+        self._known = {0, *allowed}
         self._quota: ConnectionQuota[socket.socket] = ConnectionQuota(_LIMIT)
 
     def accept(self) -> tuple[socket.socket, Any]:
@@ -31,7 +43,7 @@ class UserEntrance(Entrance):
         except OSError:
             uid = None
         self._quota.remove_closed(lambda other: other.fileno() < 0)
-        if (evicted := self._quota.add(connection, _UNKNOWN_USER if uid is None else uid)) is not None:
+        if (evicted := self._quota.add(connection, uid if uid is not None and uid in self._known else _STRANGER)) is not None:
             with contextlib.suppress(OSError):  # the server reads the end of it, and closes it
                 evicted.shutdown(socket.SHUT_RDWR)
         return connection, address

@@ -19,7 +19,7 @@ from quorate.model.settings import Settings
 from quorate.model.store.requests import ETCD_SOCKET_NAME, ETCD_USER
 
 from .application import Application, Users
-from .entrance import UserEntrance
+from .entrance import UserEntrance, find_uids
 from .link import StoreLink
 
 EXIT_CONFIGURATION = 78
@@ -42,6 +42,7 @@ async def serve(
     )
     link = StoreLink(where.run / ETCD_SOCKET_NAME)
     server = make_server(Application(chosen.node, address, link, users))
+    allowed = find_uids(chosen.store.allow)
     unprivileged.give_up(ETCD_USER)
     unprivileged.confine("etcd", [Need("run", str(where.run)), Need("read", "/etc/passwd")], log)
     ended = asyncio.Event()
@@ -52,7 +53,7 @@ async def serve(
     linked = asyncio.create_task(link.run())
     served = None
     if listening is not None:  # else the supervisor starts it again when the port is free
-        served = asyncio.create_task(server.serve([UserEntrance(listening)]))
+        served = asyncio.create_task(server.serve([UserEntrance(listening, allowed)]))
         log.write(
             "notice", "started", {"process": f"The store's interface for Patroni at {address}", "version": __version__}
         )
