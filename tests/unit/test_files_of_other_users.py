@@ -39,6 +39,15 @@ def test_an_update_does_not_run_the_script_of_a_user(script: Path, tmp_path: Pat
     assert programs.run(words).code == 0 and (tmp_path / "ran").exists()
 
 
+def test_an_interpreter_that_env_finds_is_examined(script: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    program = tmp_path / "program"
+    program.write_text("#!/usr/bin/env script\n")
+    program.chmod(0o755)
+    with pytest.raises(TaskFailed, match=f"belongs to the user {USER}"):
+        UpdatePrograms(tmp_path / "log", 60).run((str(program),))
+
+
 def test_a_drill_does_not_measure_with_the_script_of_a_user(script: Path, tmp_path: Path) -> None:
     assert not ProbingClient((), (), str(script))._is_answered()
     assert not (tmp_path / "ran").exists()

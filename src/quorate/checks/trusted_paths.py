@@ -51,7 +51,10 @@ def with_interpreter(program: str) -> tuple[str, ...]:
     except OSError:
         return (program,)  # then it cannot be executed as a script either
     words = head[2:].partition(b"\n")[0].partition(b"\0")[0].split() if head.startswith(b"#!") else []
-    return (program, *(os.fsdecode(word) for word in words if word.startswith(b"/")))
+    named = [os.fsdecode(word) for word in words]
+    if named and os.path.basename(named[0]) == "env":
+        named += filter(None, map(shutil.which, named[1:]))
+    return (program, *dict.fromkeys(word for word in named if word.startswith("/")))
 
 
 @functools.cache
