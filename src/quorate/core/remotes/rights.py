@@ -239,15 +239,16 @@ def _takes_foreign_id(before: Cib, after: Cib, node: str) -> bool:
     Ids are unique, so the change that needs it would be refused."""
     known = {element.get("id", "") for element in before.configuration.iter(etree.Element) if element.tag != "node"}
     stems = known | {f"nodes-{element.get('id')}" for element in after.configuration.iterfind("nodes/node")}
-    for element in after.configuration.xpath("nodes/node//*[@id] | crm_config//*[@id]"):
-        if (new := element.get("id")) in known:
+    for element in (*after.configuration.iterfind("nodes/node//*[@id]"), *after.configuration.iterfind("crm_config//*[@id]")):
+        if (new := element.get("id", "")) in known:
             continue
         holder = next(element.iterancestors("node"), None)
         is_own = holder is not None and holder.get("uname") == node
         if not is_own and element.tag == "nvpair" and not _letters(new).endswith(_letters(element.get("name", ""))):
             return True
-        allowed = {"", element.getparent().get("id"), *([f"nodes-{holder.get('id')}"] if holder is not None else [])}
-        stem = max((stem for stem in stems if f"{new}-".startswith(f"{stem}-")), key=len, default="")
+        allowed = {"", next(element.iterancestors()).get("id"), *([f"nodes-{holder.get('id')}"] if holder is not None else [])}
+        beginnings = (new[:end] for end, sign in enumerate(f"{new}-"[:NAME_CHARACTERS_MAX]) if sign == "-")
+        stem = max(stems.intersection(beginnings), key=len, default="")
         is_foreign_set = not is_own and element.tag != "nvpair" and stem not in ("", new)
         if is_foreign_set or not (stem in allowed or (is_own and stem == node)):
             return True
