@@ -9,6 +9,7 @@ import pytest
 
 from quorate.core.leftovers import ServiceProcess, service_pids
 from quorate.model.state import left_running
+from quorate.model.untrusted import ATTRIBUTE_CHARACTERS_MAX
 from quorate.model.words import in_words
 
 
@@ -52,13 +53,15 @@ def test_which_processes_belong_to_the_service(processes: list[ServiceProcess], 
 
 
 def test_the_report_of_what_is_left_running_is_bounded_and_harmless() -> None:
-    processes = {f"r{number}": ["7 (\x1b[2J\n" + "x" * 500 + ")"] * 10 for number in range(100)}
+    processes = {f"r{number}": ["7 (\x1b[2J\n" + "x" * 200 + ")"] * 10 for number in range(100)}
     value = left_running.format_attribute(processes)
     assert value is not None and len(value) < 8000
     for text in (value, json.dumps(processes)):  # the second is from a remote node that bounds nothing
         lines = [in_words(sentence) for sentence in left_running.sentences("n1", text)]
         assert len(lines) == left_running.RESOURCES_MAX
         assert all(line.isprintable() and len(line) < 400 and line.endswith("...") for line in lines)
+    too_long = json.dumps({"r": ["x" * ATTRIBUTE_CHARACTERS_MAX]})  # no remote node may set that much
+    assert left_running.sentences("n1", too_long) == []
 
 
 @pytest.mark.parametrize("value", [None, "", "[]", '{"r": 1}', "{"])

@@ -175,7 +175,7 @@ def test_a_disk_that_hangs_fills_no_memory(tmp_path: Path, monkeypatch: pytest.M
     assert not house.recorder._waiting
     gate.set()
     house.recorder.close()
-    assert not house.recorder._is_broken  # it goes on when the disk has answered
+    assert not house.recorder.guard.is_disabled  # it goes on when the disk has answered
 
 
 def test_a_state_that_cannot_be_kept_does_not_end_the_manager(tmp_path: Path) -> None:

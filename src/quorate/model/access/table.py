@@ -79,7 +79,7 @@ STORE = Listener(
     },
     requests={
         "AskState": Rule("see the state of the store (`quorate store status`)", _MEMBERS),
-        "Read": Rule("read keys (`quorate store backup`)", _MEMBERS),
+        "Read": Rule("read keys (`quorate store backup FILE`)", _MEMBERS),
         "Do": Rule("write and delete keys", _MEMBERS),
         "Restore": Rule("restore a backup", _MEMBERS),
         "Watch": Rule("watch keys", _MEMBERS),
@@ -91,7 +91,7 @@ STORE = Listener(
         "Claim": _restricted("take or renew a claim", Share.OWN),
         "Release": _restricted("release a claim", Share.OWN),
         "Part": Rule("take the node out of the store (`quorate store leave`)", _MEMBERS),
-        "Accept": Rule("accept a loss of values (`quorate store accept-loss`)", _ROOT),
+        "Accept": Rule("accept a loss of values (`quorate store accept-loss NODE`)", _ROOT),
     },
 )
 

@@ -49,7 +49,9 @@ how to correct it. Examples:
 - a key file that other users can read
 - a file that other users can change, although it names programs that root runs
 
-The exit code is 78 if the node cannot run with this file, else 0. Warnings do not change the exit code. For example,
+The exit code is 78 if the file is wrong or does not fit this machine, else 0. That includes a single link whose address is missing,
+although the node would [start without that link](engine.md#links-that-are-missing-at-the-start).
+Warnings do not change the exit code. For example,
 `quorate check` warns you if there is only one link, or if a cluster of two nodes does not set `two_node`.
 
 To run several nodes on one machine, set two environment variables for each of them: `QUORATE_CONFIG` is the path of its
