@@ -286,6 +286,8 @@ def objection(before: Cib, after: Cib, user: str, groups: tuple[str, ...], *, ke
         return None
     if _names_of_failures(after) - _names_of_failures(before):
         return say("refusals.failure-elsewhere")
+    if orders := _find_permanent_orders(after) - _find_permanent_orders(before):
+        return say("refusals.attribute-by-hand", name=min(orders)[1])
     if keeps_status:
         return None
     states, former = _states(after), _states(before)
@@ -302,6 +304,22 @@ def objection(before: Cib, after: Cib, user: str, groups: tuple[str, ...], *, ke
                 return say("refusals.attribute-by-hand", name=name)
             named.append((state, name))
     return _unnamed(after, rules, named)
+
+
+def _find_permanent_orders(cib: Cib) -> set[tuple[str, str, str]]:
+    """Return node, name and value of each of the `ORDERS` in the section `nodes`. The scheduler obeys them there as in the status."""
+
+    def resolve(element: Element) -> Element:
+        target = cib.find_id(reference) if (reference := element.get("id-ref")) else None
+        return element if target is None else target
+
+    return {
+        (node.get("uname", ""), pair.get("name", ""), pair.get("value", ""))
+        for node in cib.configuration.iterfind("nodes/node")
+        for attributes in node.iterchildren("instance_attributes")
+        for pair in map(resolve, resolve(attributes).iterchildren("nvpair"))
+        if pair.get("name") in ORDERS
+    }
 
 
 def _names_of_failures(cib: Cib) -> set[tuple[str | None, ...]]:
