@@ -71,3 +71,8 @@ def test_a_file_that_is_none_is_refused_with_the_remedy(text: str, says: str) ->
     with pytest.raises(AuthKeyError, match=says) as caught:
         remote_key.parse(text, "/etc/quorate/remotekey")
     assert "quorate remote-key" in str(caught.value)
+
+
+def test_a_key_file_with_a_name_that_is_no_text_is_refused() -> None:
+    with pytest.raises(AuthKeyError):
+        remote_key.parse(remote_key.render(FAR).replace("remote far ", "remote far\udcff "), "x")

@@ -15,7 +15,8 @@ from quorate.model.words import in_words
 
 Path = tuple[str | int, ...]  # of a key, as in ("nodes", 0, "address")
 
-_HEADER = lazy_pattern(r"\s*(\[\[?)\s*([A-Za-z0-9_.\" -]+?)\s*\]")
+_HEADER = lazy_pattern(r"\s*+(\[\[?)\s*+([A-Za-z0-9_.\" -]++)\s*+\]")
+_DEPTH_MAX = 64  # of the names in a table's header; no file of quorate has nearly as many
 _ENTRY = lazy_pattern(r"\s*\"?([A-Za-z0-9_-]+)\"?\s*=")
 
 
@@ -61,7 +62,7 @@ def lines_of(text: str) -> dict[Path, int]:
     place: Path = ()
     for number, line in enumerate(text.splitlines(), start=1):
         if header := _HEADER.match(line):
-            place = _place(tuple(part.strip('" ') for part in header[2].split(".")), header[1] == "[[", counts)
+            place = _place(tuple(part.strip('" ') for part in header[2].split(".", _DEPTH_MAX)), header[1] == "[[", counts)
             lines.setdefault(place, number)
         elif entry := _ENTRY.match(line):
             lines.setdefault((*place, entry[1]), number)

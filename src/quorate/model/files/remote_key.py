@@ -69,6 +69,8 @@ def parse(text: str, source: str) -> RemoteKey:
 def _parse_line(words: list[str]) -> tuple[str, AuthKey] | None:
     if len(words) != 5 or words[0] != "remote" or not words[2].isascii() or not words[2].isdecimal() or len(words[1]) > NAME_MAX:
         return None
+    if not words[1].isprintable():
+        return None
     try:
         secret = base64.b64decode(words[3], validate=True)
     except (binascii.Error, ValueError):
