@@ -6,7 +6,6 @@ store again.
 
 from __future__ import annotations
 
-import traceback
 from pathlib import Path
 
 import msgspec
@@ -27,12 +26,6 @@ class StoreFault(msgspec.Struct, frozen=True):
     cause: str
     disk: str = ""
     crew: Crew = Crew()
-
-
-def format_cause(error: BaseException) -> str:
-    """Name an exception and the place that raised it. Its text may contain values of the store, so only the log gets that."""
-    places = [f" in {frame.name} ({Path(frame.filename).name}:{frame.lineno})" for frame in traceback.extract_tb(error.__traceback__)]
-    return type(error).__name__ + "".join(places[-1:])
 
 
 def record_fault(run_dir: Path, fault: StoreFault) -> None:

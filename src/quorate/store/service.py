@@ -36,6 +36,7 @@ from quorate.host.sockets import listen, listen_for_group
 from quorate.model import settings
 from quorate.model.ids import SECOND
 from quorate.model.sentences import Said, say
+from quorate.model.state.optional_parts import format_error
 from quorate.model.store import backup, between, requests
 from quorate.model.store.backup import values_of
 from quorate.model.store.entries import Crew, Image, UnbrokenMark
@@ -119,7 +120,7 @@ class StoreService:
     def disable(self, error: BaseException) -> None:
         """Record the fault for the next process, and exit."""
         try:
-            cause = faults.format_cause(error)
+            cause = format_error(error)
             faults.record_fault(self._where.run, faults.StoreFault(cause, *self._last_known))
             self._log.write("error", "part-disabled", {"part": "store", "error": cause})
         except OSError:
