@@ -68,7 +68,7 @@ class Past:
     def own(self, line: str) -> str:
         """With this cluster's times and numbers."""
         first, *_, last = self.changes
-        for theirs, ours in (("yesterday 18:00", self.began), (r"03:12(:07)?", self.incident), (r"\b40\b", first), (r"\b45\b", last)):
+        for theirs, ours in ((r"\b40\b", first), (r"\b45\b", last), ("yesterday 18:00", self.began), (r"03:12(:07)?", self.incident)):
             line = re.sub(theirs, ours, line)
         return line
 
