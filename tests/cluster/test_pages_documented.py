@@ -50,12 +50,15 @@ class Past:
             self.types(line)
         stack.runs(lab, "n1", ["pgsql"])
         until(lambda: "n2" in self.types("crm_resource --resource pgsql --locate"))
+        until(lambda: "Started n2" in lab.run("n2", ["quorate", "replay", "--command", "crm_mon -1"], check=False).stdout)  # written late
         lab.power_off("n2")
         until(lambda: "n1" in self.types("crm_resource --resource pgsql --locate"))
         self.incident = time.strftime("%T")
         lab.power_on("n2")
         stack.all_online(lab)
-        self.types("crm_report --from '" + self.began + "' report")
+        report = f"rm -f report.tar.bz2; crm_report --from '{self.began}' report >/dev/null; tar -tf report.tar.bz2"
+        # n2 is online before it answers for a report, and before it has written the recording of its second boot.
+        until(lambda: len(re.findall(r"/n2/.*\.rec$", self.types(report), re.MULTILINE)) >= 2)
         self.types("cp /etc/quorate/quorate.toml . && cibadmin --query > new.xml")
         self.changes = re.findall(r"^ *(\d+) ", self.types("quorate history"), re.MULTILINE)
 
