@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import re
 import zlib
 from collections.abc import Iterator
@@ -118,6 +119,31 @@ def test_no_secret_leaves_the_node_and_the_replay_is_exact(nodes: Path, tmp_path
     assert any(re.search(rb'name="passwd" value="\*{6,}2"', player.manager.state.cib.serialize()) for player in played)
 
 
+def test_a_secret_inside_a_node_attribute_stays_on_the_node(tmp_path: Path):
+    """Some checkpoints are taken after the attributes were set, so the values are in the state as well as in the events."""
+    tapes = Tapes(every=60)
+    cluster = PlannedCluster(2, SeedPlan(size=2, trouble_ns=0, kinds=(), two_node=True, policy="stop"), make_manager=tapes.make)
+    cluster.form()
+    values = ("https://anna:tiger@example.org/?sig=tiger", "user=anna password=tiger")
+    for number, (value, is_private) in enumerate(itertools.product(values, (False, True))):
+        request = protocol.AttributeSet(serial=900 + number, request=f"r{number}", name=f"a{number}", value=value, private=is_private)
+        cluster.nodes["n2"].ask(1, request)
+    for number in range(15):
+        cluster.world.run_until(cluster.world.now + SECOND)
+        cluster.nodes["n1"].ask(1, protocol.AttributeSet(serial=number, request=f"more{number}", name="count", value=str(number)))
+    tapes.write(tmp_path / "nodes")
+    assert b"tiger" in opened(max((tmp_path / "nodes/n1/recording").iterdir()).read_bytes())[0].checkpoint
+    for node in ("n1", "n2"):
+        (tmp_path / "report" / node / "recording").mkdir(parents=True)
+        for name, data in recordings(tmp_path / "nodes" / node, 0, FOR_EVER, Marks()):
+            assert "LEFT_OUT" not in name, data
+            assert not re.findall(rb"(?s).{0,60}tiger", unpacked(data))
+            (tmp_path / "report" / node / name).write_bytes(data)
+    for films in find(tmp_path / "report").films.values():
+        for player in map(Player, films):
+            assert sum(1 for _ in player.steps()) and not player.problem and player.differing == 0
+
+
 def test_only_files_of_that_time_are_taken(nodes: Path):
     names = sorted(path.name for path in (nodes / "n2" / "recording").iterdir())
     openings = [opened((nodes / "n2" / "recording" / name).read_bytes())[0].wall_ns // SECOND for name in names]
@@ -132,6 +158,16 @@ def test_a_patch_names_the_attribute_beside_its_value():
         b'value="tiger-2"/></change-list><change-result><nvpair id="x" name="passwd" value="tiger-2"/></change-result></change></diff>'
     )
     assert b"tiger" not in Marks().xml(patch)
+
+
+@pytest.mark.parametrize("changed", ['nvpair name="url"', "recipient"])
+def test_a_patch_that_changes_a_url_has_no_password(changed: str):
+    value = 'value="https://anna:tiger@example.org/"'
+    patch = (
+        f'<diff><change operation="modify" path="/cib//*[@id=\'x\']"><change-list><change-attr name="value" operation="set" {value}/>'
+        f'</change-list><change-result><{changed} id="x" {value}/></change-result></change></diff>'
+    )
+    assert Marks().xml(patch.encode()).decode() == patch.replace("tiger", "****1")
 
 
 @pytest.mark.parametrize("password", ["tiger", "tiger-2345"])

@@ -184,6 +184,6 @@ def _names_a_secret(word: str, masks: Masks) -> bool:
 def _masked(word: str, masks: Masks) -> str:
     name, equals, _ = word.partition("=")
     if equals and masks.hides(name.lstrip("-")):
-        return f"{name}={HIDDEN}"
+        return f"{masks.text(name)}={HIDDEN}"  # What precedes the first "=" can be a URL with a password.
     text = masks.text(word)
     return text if text != word else shlex.quote(word)

@@ -7,11 +7,13 @@ from pathlib import Path
 import pytest
 
 from quorate.host.log import Log
+from quorate.model import entries
 from quorate.model.settings import Settings, effect
 from quorate.model.settings.agreed import Agreed
 from quorate.model.words import in_words
 from quorate.tools.apply.settings import following
 from quorate.tools.failure import CommandFailed
+from quorate.tools.history import book
 from quorate.tools.masks import Masks, typed
 
 
@@ -28,6 +30,8 @@ from quorate.tools.masks import Masks, typed
         ("http://a:2379,http://anna:{}@b:2379", "tiger"),
         ("https://example.org/?room=1&token={}&lang=en", "tiger"),
         ("https://example.org/?sig={}", "tiger"),
+        ("https://anna:{0}@example.org/?token={0}", "tiger"),
+        ("https://anna:{}@example.org/secrets?room=1", "tiger"),
         ("https://example.org/?room=1;sig={}", "tiger"),
         ("https://example.org/?next=/hook?sig={}", "tiger"),
         ("jdbc:sqlserver://example.org;user=anna;pw={}", "tiger"),
@@ -44,6 +48,13 @@ def test_a_secret_in_a_url_is_masked(form: str, secret: str) -> None:
 @pytest.mark.parametrize("text", ["https://example.org:8443/a?to=anna@example.org", "ssh://anna@[::1]:22/", "lrm://", "anna@example.org"])
 def test_a_url_without_a_secret_stays(text: str) -> None:
     assert Masks().text(text) == text
+
+
+def test_the_history_masks_a_command_that_an_earlier_release_recorded() -> None:
+    command = "crm configure alert a /bin/true to https://anna:{}@example.org/"
+    change = entries.Change(request="r", origin="n1", client="crm", user="root", kind="patch", xml=b"", command=command.format("tiger"))
+    entry = book._authored(entries.encode_change(change), entries.Position(1, 1), 1)
+    assert entry.command == command.format("******")
 
 
 def test_the_log_has_no_password_of_a_url(tmp_path: Path) -> None:

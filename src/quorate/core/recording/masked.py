@@ -72,7 +72,7 @@ class _Hider:
 
     def value(self, value: Any, name: str = "") -> Any:
         if isinstance(value, str):
-            if name in _TEXTS or name in _SAID:
+            if name in _TEXTS or name in _SAID or "://" in value:
                 return self._masks.text(value)
             return self.digests.get(value, value) if len(value) in _DIGEST_LENGTHS else value
         if isinstance(value, bytes):
@@ -86,8 +86,8 @@ class _Hider:
     def _fields(self, value: dict[Any, Any]) -> dict[Any, Any]:
         named, given = value.get("name"), value.get("value")
         hidden = {key: self.value(each, str(key)) for key, each in value.items()}
-        if isinstance(named, str) and isinstance(given, str) and self._masks.hides(named):
-            hidden["value"] = self._masks.instead(named, given)
+        if isinstance(named, str) and isinstance(given, str) and (shown := self._parameter(named, given)) != given:
+            hidden["value"] = shown
         return hidden
 
     def _named(self, value: dict[Any, Any]) -> dict[Any, Any]:

@@ -19,6 +19,7 @@ from quorate.core.replication.stored import carry_out
 from quorate.model import entries
 from quorate.model.cib import Cib, CibError
 from quorate.model.entries import Position
+from quorate.model.masked_urls import mask_urls
 from quorate.model.state import history
 from quorate.model.state.history import (
     DIRECTORY,
@@ -228,7 +229,7 @@ def _authored(data: bytes, position: Position, at: int) -> Entry:
         position=position,
         node=change.origin,
         user=change.user,
-        command=change.command or (own if change.client == CLUSTER else change.client or change.kind),
+        command=mask_urls(change.command) or (own if change.client == CLUSTER else change.client or change.kind),
         is_step=change.client == CLUSTER and change.request.startswith(STEP),
         is_by_agent=may_be_of_an_agent(change),
     )

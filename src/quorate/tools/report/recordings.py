@@ -79,8 +79,8 @@ class Marks(Masks):
             name, value = "" if pair is None else pair.get("name") or "", element.get("value")
             if name == SET:
                 self._settings(element)
-            if value is not None and self.hides(name):
-                element.set("value", self.instead(name, value))
+            elif value is not None:
+                element.set("value", self.instead(name, value) if self.hides(name) else self.text(value))
             return
         super()._element(element)
 
