@@ -7,8 +7,8 @@ anything else of the store's own. The authorization table says who may ask for w
 from __future__ import annotations
 
 import asyncio
-from collections import Counter, deque
-from collections.abc import Awaitable, Callable, Hashable, Iterable
+from collections import Counter
+from collections.abc import Awaitable, Callable
 from functools import partial
 
 import msgspec
@@ -16,124 +16,23 @@ import msgspec
 from quorate import frames
 from quorate.core.store import events as ev
 from quorate.core.store.machine import Store
-from quorate.core.store.table import KeyTable
 from quorate.host import clock
 from quorate.host.sockets import credentials
 from quorate.host.sockets.admission import ConnectionQuota, role_of
 from quorate.model.access.rules import Role, Share
-from quorate.model.access.table import CONNECTIONS, STORE, STORE_FOR_GATEWAY, WATCHES
+from quorate.model.access.table import CONNECTIONS, STORE, STORE_FOR_GATEWAY
 from quorate.model.sentences import Sentence
 from quorate.model.store import requests
-from quorate.model.store.entries import REQUEST_BYTES_MAX, Event, is_within
-from quorate.model.store.requests import Refused, Seen, Watch, WatchEnded, Watching, is_under
+from quorate.model.store.entries import REQUEST_BYTES_MAX, Event
+from quorate.model.store.requests import Refused, is_under
 
 from .quotas import Quotas
-
-# ---- watches ---------------------------------------------------------------------------------------------------------
-# Who follows the store's changes: each watch gets all of them once, in their order, or is told that some may be missing.
-# The last changes are kept in memory, so that a program can read everything and then watch from that revision on. This revision is known
-# also after a new start, but for what it has deleted: who has read everything knows that.
-
-
-EVENTS_MAX = 10_000
-BYTES_MAX = 8 * 1024 * 1024
-PIECE_BYTES = 1024 * 1024  # of what is told at once
-
-Tell = Callable[[Watching | Seen | WatchEnded | Refused], None]
-
-
-class _Follower(msgspec.Struct, frozen=True):
-    wanted: Watch
-    tell: Tell
-    uid: int
-
-
-class Changes:
-    """The recent changes of the store, and the watches that follow them. `table`: what is committed."""
-
-    def __init__(self, table: KeyTable) -> None:
-        self._followers: dict[Hashable, _Follower] = {}
-        self._events: deque[Event] = deque()
-        self._begin(table)
-
-    def _begin(self, table: KeyTable) -> None:
-        self._oldest = self._known = table.revision  # the first and the last revision whose events are here
-        self._events = deque(
-            Event(row.changed, key, row) for key, row in table.rows.items() if row.changed == table.revision
-        )
-        self._bytes = sum(map(_size, self._events))
-
-    def watch(self, name: Hashable, wanted: Watch, tell: Tell, uid: int = 0) -> bool:
-        """Begin a watch of the user `uid`, and return whether it runs. `name`: by which it ends."""
-        limit, total = STORE.limits[WATCHES], len(self._followers)
-        own = sum(follower.uid == uid for follower in self._followers.values())
-        if not (limit.has_room(own, total) if uid else total < limit.root):
-            tell(Refused(code="many-watches"))
-            return False
-        tell(Watching())
-        if wanted.since and wanted.since < self._oldest:
-            tell(WatchEnded(self._oldest))
-            return False
-        self._followers[name] = follower = _Follower(wanted, tell, uid)
-        if wanted.since:
-            _tell(follower, self._events)
-        return True
-
-    @property
-    def are_followed(self) -> bool:
-        return bool(self._followers)
-
-    def end(self, name: Hashable) -> None:
-        self._followers.pop(name, None)
-
-    def happened(self, events: Iterable[Event]) -> None:
-        """Pass events to the watches. They are all of one revision, or more."""
-        events = tuple(event for event in events if event.revision > self._known)
-        self._events.extend(events)
-        self._bytes += sum(map(_size, events))
-        for follower in tuple(self._followers.values()):
-            _tell(follower, events)
-        while (len(self._events) > EVENTS_MAX or self._bytes > BYTES_MAX) and self._events[0].revision < self._events[-1].revision:
-            self._forget_oldest()
-
-    def break_off(self, table: KeyTable) -> None:
-        """What comes next does not follow from what was told."""
-        self._begin(table)
-        followers, self._followers = self._followers, {}
-        for follower in followers.values():
-            follower.tell(WatchEnded(self._oldest))
-
-    def _forget_oldest(self) -> None:
-        revision = self._events[0].revision
-        while self._events and self._events[0].revision == revision:
-            self._bytes -= _size(self._events.popleft())
-        self._oldest = revision + 1
-
-
-def _tell(follower: _Follower, events: Iterable[Event]) -> None:
-    wanted = follower.wanted
-    found, size = list[Event](), 0
-    for event in events:
-        if event.revision >= wanted.since and is_within(event.key, wanted.key, wanted.end):
-            found.append(event)
-            size += _size(event)
-            if size > PIECE_BYTES:
-                follower.tell(Seen(tuple(found)))
-                found, size = [], 0
-    if found:
-        follower.tell(Seen(tuple(found)))
-
-
-def _size(event: Event) -> int:
-    return 64 + len(event.key) + (len(event.row.value) if event.row is not None else 0)
-
-
-# ---- connections -----------------------------------------------------------------------------------------------------
-
+from .watches import Changes
 
 TURN_AWAY_SECONDS = 1.0  # for the question of one more
 TURNED_AWAY_MAX = 16  # connections of one user that wait to be told so; further ones are just closed
 UNREAD_BYTES_MAX = 32 * 1024 * 1024  # of answers: who leaves more loses the connection
+RETRY_SECONDS = 0.01  # until the watches whose connections were full are tried again
 _QUESTION_BYTES_MAX = 2 * REQUEST_BYTES_MAX
 Answer = requests.Reply | requests.StoreState | requests.Watching | requests.Seen | requests.WatchEnded
 Asked = requests.Request | requests.AskState | requests.Accept | requests.Part
@@ -145,15 +44,31 @@ async def _unknown_role(uid: int) -> None:
     """Without a manager to ask, no member's role is known."""
 
 
+def _raise(error: Exception) -> None:
+    raise error
+
+
+def _has_room(writer: asyncio.StreamWriter) -> bool:
+    """Events wait in the history until the kernel has taken all that was written, so that answers never queue behind many of them."""
+    return not writer.transport.is_closing() and not writer.transport.get_write_buffer_size()
+
+
 class StorePrograms:
     """Serves the programs that use the store on this node. `happens`: tells the machine, which answers by `answer`. `own`: what the process
-    itself says to a question. `role_of_member`: whether ACLs restrict a member of haclient. `because`: what the manager waits for."""
+    itself says to a question. `role_of_member`: whether ACLs restrict a member of haclient. `because`: what the manager waits for.
+    `on_error` gets an unexpected error of the delivery to watches."""
 
     def __init__(
-        self, store: Store, other: str, happens: Callable[[ev.Event], None], own: Own, role_of_member: RoleOfMember = _unknown_role
+        self,
+        store: Store,
+        other: str,
+        happens: Callable[[ev.Event], None],
+        own: Own,
+        role_of_member: RoleOfMember = _unknown_role,
+        on_error: Callable[[Exception], None] = _raise,
     ) -> None:
         self._store, self._other, self._happens, self._own = store, other, happens, own
-        self._role_of_member = role_of_member
+        self._role_of_member, self._on_error = role_of_member, on_error
         self._group = credentials.group_id(credentials.GROUP)
         self._number = 0
         self._asked: dict[int, tuple[asyncio.StreamWriter, int]] = {}
@@ -164,6 +79,7 @@ class StorePrograms:
         self._quotas = Quotas(store, clock.now())
         self.because: Sentence | None = None
         self._changes = Changes(store.log.table)
+        self._next_slice: asyncio.TimerHandle | None = None
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, *, is_etcd: bool = False) -> None:
         """Serve one connection of `store.sock`, or with `is_etcd` of the socket that only the gateway's user can open."""
@@ -178,6 +94,8 @@ class StorePrograms:
                 return
             if evicted is not None:
                 evicted.transport.abort()
+            if is_etcd:  # all its users share this connection: one large answer to a watch must not hold up their questions
+                writer.transport.set_write_buffer_limits(requests.FRAME_BYTES_MAX)
             while True:
                 question = requests.decode_question(await frames.read(reader, _QUESTION_BYTES_MAX))
                 if is_etcd:
@@ -240,14 +158,36 @@ class StorePrograms:
         self._members_watches.pop((writer, number), None)
         self._changes.end((writer, number))
 
+    def _begin_watch(self, writer: asyncio.StreamWriter, number: int, request: requests.Watch, uid: int, watches: set[int]) -> None:
+        def send(answer: Answer) -> None:
+            if isinstance(answer, requests.WatchEnded | Refused):
+                watches.discard(number)
+                self._end_watch(writer, number)
+            self._write(writer, number, answer)
+
+        if self._changes.watch((writer, number), request, send, uid, partial(_has_room, writer)):
+            watches.add(number)
+            self._schedule_slice()
+
+    def _schedule_slice(self, seconds: float = 0) -> None:
+        """Have the next slice of events delivered after the event loop's other work, if a watch is behind."""
+        if self._next_slice is None and self._changes.are_pending:
+            self._next_slice = asyncio.get_running_loop().call_later(seconds, self._deliver_slice)
+
+    def _deliver_slice(self) -> None:
+        self._next_slice = None
+        try:
+            self._schedule_slice(0 if self._changes.deliver() else RETRY_SECONDS)
+        except Exception as error:
+            self._on_error(error)
+
     def _ask(self, question: requests.StoreQuestion, uid: int, writer: asyncio.StreamWriter, watches: set[int]) -> None:
         tell = partial(self._write, writer, question.number)
         match question.request:
             case requests.Watch() if self._store.closed or not self._store.is_readable:
                 tell(requests.Unavailable(self._store.closed or "starting"))
             case requests.Watch():
-                if self._changes.watch((writer, question.number), question.request, tell, uid):
-                    watches.add(question.number)
+                self._begin_watch(writer, question.number, question.request, uid, watches)
             case requests.Unwatch():
                 watches.discard(question.request.number)
                 self._end_watch(writer, question.request.number)
@@ -273,6 +213,7 @@ class StorePrograms:
 
     def changed(self, events: tuple[Event, ...]) -> None:
         self._changes.happened(events)
+        self._schedule_slice()
 
     def break_off(self) -> None:
         """The values are another node's."""

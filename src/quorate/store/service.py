@@ -105,7 +105,7 @@ class StoreService:
             self._write_mark(None)  # the other may go on as soon as it hears of this
         self._store = Store(self._node, self._other, clock.boot_id(), disk, image, mark, secrets.randbits(40), clock.now(), broken)
         acls = AclState(self._where.manager_socket, self._where.run)
-        self._programs = StorePrograms(self._store, self._other, self._happens, self._own, acls.role_of_member)
+        self._programs = StorePrograms(self._store, self._other, self._happens, self._own, acls.role_of_member, self.disable)
         self._disk = StoreWriter(directory, number, lambda answer: _post(loop, self._happens, answer))
         self._ticked_at = clock.now()  # the files may have taken long
         threading.Thread(target=self._watch, name="store-watch", daemon=True).start()

@@ -12,7 +12,7 @@ from quorate.host.sockets.connections import user_at
 from quorate.model.store import requests as rq
 from quorate.model.store.entries import Delete, Image, Put, Transacted, Transaction
 from quorate.model.store.requests import end_of, is_under
-from quorate.store import programs
+from quorate.store import watches
 
 
 @pytest.mark.parametrize("address", ["127.0.0.1", "::1"])
@@ -44,13 +44,14 @@ def test_a_range_that_reaches_beyond_its_prefix_is_not_under_it() -> None:
 
 
 def test_a_watch_is_ended_where_changes_are_forgotten_and_never_skips_one(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(programs, "EVENTS_MAX", 4)
+    monkeypatch.setattr(watches, "EVENTS_MAX", 4)
     table, told = KeyTable(Image()), list[object]()
-    changes = programs.Changes(table)
+    changes = watches.Changes(table)
     changes.watch("all", rq.Watch(b"/", b"0"), told.append)
     for number in range(6):
         _, events = table.apply(Transacted(Transaction(then=(Put(b"/a", b"%d" % number), Put(b"/b", b"")))))
         changes.happened(tuple(events))
+        changes.deliver()
     revisions = [event.revision for each in told if isinstance(each, rq.Seen) for event in each.events]
     assert revisions == sorted(2 * [*range(2, 8)])
     late = list[object]()
@@ -58,6 +59,7 @@ def test_a_watch_is_ended_where_changes_are_forgotten_and_never_skips_one(monkey
     assert late == [rq.Watching(), rq.WatchEnded(6)]
     late.clear()
     changes.watch("in time", rq.Watch(b"/a", since=7), late.append)
+    changes.deliver()
     assert [event.row.value for event in late[1].events if event.row] == [b"5"]  # type: ignore[attr-defined]
     changes.break_off(table)
     assert told[-1] == rq.WatchEnded(7) and not changes.are_followed

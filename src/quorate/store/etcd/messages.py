@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import base64
 import binascii
+import functools
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -288,7 +289,7 @@ def watched(head: Head, answer: object) -> Message:
     """What a watch says next."""
     match answer:
         case requests.Seen():
-            return {"header": head.told(), "events": [_event(event) for event in answer.events]}
+            return {"header": head.told(), "events": _encode_events(answer.events)}
         case requests.WatchEnded():
             return {"header": head.told(), "canceled": True, "compact_revision": str(answer.oldest)}
         case _:
@@ -323,6 +324,12 @@ def _row(key: bytes, row: KeyValue) -> Message:
     value = {"value": _text(row.value)} if row.value else {}
     lease = {"lease": str(row.lease)} if row.lease else {}
     return {"key": _text(key), **{name: str(number) for name, number in numbers.items()}, **value, **lease}
+
+
+@functools.lru_cache(maxsize=4)
+def _encode_events(events: tuple[Event, ...]) -> msgspec.Raw:
+    """Encode events as JSON. Watches of the same keys get the same events one after the other, and share the result."""
+    return msgspec.Raw(msgspec.json.encode([_event(event) for event in events]))
 
 
 def _event(event: Event) -> Message:

@@ -1,0 +1,168 @@
+"""The recent changes of the store, and their delivery to watches in bounded slices.
+
+A commit only appends to the history. Each watch has a position in it, and `deliver` advances the watches in turn. A watch gets every
+change once, in order and in whole revisions, or it is cancelled with `WatchEnded`.
+
+The history lets a program read everything and then watch from that revision on. After a restart it has the last revision without its
+deletions, which a program that has read everything knows already.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Callable, Hashable, Iterable
+from dataclasses import dataclass
+from itertools import groupby
+
+from quorate.core.store.table import KeyTable
+from quorate.model.access.table import STORE, WATCHES
+from quorate.model.store.entries import Event, is_within
+from quorate.model.store.requests import Refused, Seen, Watch, WatchEnded, Watching
+
+# What the history keeps for watches that have yet to begin.
+EVENTS_MAX = 10_000
+BYTES_MAX = 8 * 1024 * 1024
+# What it keeps for a watch that is behind: about the 200 largest transactions that can be committed at once.
+BACKLOG_BYTES_MAX = 24 * 1024 * 1024
+# Work is counted in bytes of the revisions that are visited. Each limit can be exceeded by one revision, which is never split.
+TURN_BYTES = 64 * 1024  # for one watch
+SLICE_BYTES = 512 * 1024  # for one call of `deliver`
+_EVENT_BYTES = 64  # what an event counts beside its key and value
+_REVISION_BYTES = 256  # what a revision counts beside its events, and all that it counts for a watch of other keys
+
+Send = Callable[[Watching | Seen | WatchEnded | Refused], None]
+
+
+class _Revision:
+    """The events of one revision, in the order in which they happened."""
+
+    __slots__ = ("_sorted_keys", "events", "number", "size")
+
+    def __init__(self, number: int, events: Iterable[Event]) -> None:
+        self.number, self.events = number, tuple(events)
+        self._sorted_keys = sorted(event.key for event in self.events)
+        self.size = _REVISION_BYTES + sum(
+            _EVENT_BYTES + len(event.key) + (len(event.row.value) if event.row is not None else 0) for event in self.events
+        )
+
+    def concerns(self, request: Watch) -> bool:
+        """Return whether a watch gets any of the events, without visiting them."""
+        keys = self._sorted_keys
+        place = bisect_left(keys, request.key)
+        return self.number >= request.since and place < len(keys) and is_within(keys[place], request.key, request.end)
+
+
+@dataclass(slots=True)
+class _Watcher:
+    request: Watch
+    send: Send
+    has_room: Callable[[], bool]
+    uid: int
+    position: int  # of the next revision in the history
+
+
+class Changes:
+    """The recent changes of the store, and the watches that follow them. `table` is what has been committed."""
+
+    def __init__(self, table: KeyTable) -> None:
+        self._watchers: dict[Hashable, _Watcher] = {}  # the one that has waited longest for its turn comes first
+        self._begin(table)
+
+    def _begin(self, table: KeyTable) -> None:
+        self._history: dict[int, _Revision] = {}  # by position, from `_first` to before `_end`
+        self._first = self._end = self._events = self._bytes = 0
+        self._oldest = self._known = table.revision  # the first revision in the history, and the last one that the table had
+        events = (Event(row.changed, key, row) for key, row in table.rows.items() if row.changed == table.revision)
+        self._append(_Revision(table.revision, events))
+
+    def watch(self, name: Hashable, request: Watch, send: Send, uid: int = 0, has_room: Callable[[], bool] = lambda: True) -> bool:
+        """Begin a watch of the user `uid` in place of any with this name, and return whether it runs. It gets events only while
+        `has_room` says that its reader keeps up."""
+        self.end(name)
+        limit, total = STORE.limits[WATCHES], len(self._watchers)
+        own = sum(watcher.uid == uid for watcher in self._watchers.values())
+        if not (limit.has_room(own, total) if uid else total < limit.root):
+            send(Refused(code="many-watches"))
+            return False
+        send(Watching())
+        if request.since and request.since < self._oldest:
+            send(WatchEnded(self._oldest))
+            return False
+        position = self._end
+        if request.since:
+            position = self._first + bisect_left(range(self._first, self._end), request.since, key=lambda at: self._history[at].number)
+        self._watchers[name] = _Watcher(request, send, has_room, uid, position)
+        return True
+
+    def end(self, name: Hashable) -> None:
+        self._watchers.pop(name, None)
+
+    @property
+    def are_followed(self) -> bool:
+        return bool(self._watchers)
+
+    @property
+    def are_pending(self) -> bool:
+        """Whether a watch is behind the history."""
+        return any(watcher.position < self._end for watcher in self._watchers.values())
+
+    def happened(self, events: Iterable[Event]) -> None:
+        """Append the events of one or more whole revisions, and cancel the watches that are now too far behind."""
+        for number, group in groupby(events, key=lambda event: event.revision):
+            if number > self._known:
+                self._append(_Revision(number, group))
+        needed = min((watcher.position for watcher in self._watchers.values()), default=self._end)
+        while self._first < self._end - 1 and (
+            self._bytes > BACKLOG_BYTES_MAX or (self._first < needed and (self._events > EVENTS_MAX or self._bytes > BYTES_MAX))
+        ):
+            self._forget_oldest()
+        if needed < self._first:
+            self._cancel([name for name, watcher in self._watchers.items() if watcher.position < self._first])
+
+    def deliver(self) -> bool:
+        """Give a turn to the watches that are behind and have room, until a slice of work is done. Return whether any had a turn."""
+        work = 0
+        for name, watcher in tuple(self._watchers.items()):
+            if watcher.position < self._end and watcher.has_room():
+                self._watchers[name] = self._watchers.pop(name)
+                work += self._advance(watcher)
+                if work >= SLICE_BYTES:
+                    break
+        return work > 0
+
+    def break_off(self, table: KeyTable) -> None:
+        """Cancel all watches, because the next changes do not follow from those that were delivered."""
+        self._begin(table)
+        self._cancel(list(self._watchers))
+
+    def _advance(self, watcher: _Watcher) -> int:
+        """Send a watch its next revisions in one answer, and return the work that this took."""
+        request, events, work = watcher.request, list[Event](), 0
+        while watcher.position < self._end and work < TURN_BYTES:
+            revision = self._history[watcher.position]
+            watcher.position += 1
+            if revision.concerns(request):
+                events += [event for event in revision.events if is_within(event.key, request.key, request.end)]
+                work += revision.size
+            else:
+                work += _REVISION_BYTES
+        if events:
+            watcher.send(Seen(tuple(events)))
+        return work
+
+    def _cancel(self, names: list[Hashable]) -> None:
+        for name in names:
+            self._watchers.pop(name).send(WatchEnded(self._oldest))
+
+    def _append(self, revision: _Revision) -> None:
+        self._history[self._end] = revision
+        self._end += 1
+        self._events += len(revision.events)
+        self._bytes += revision.size
+
+    def _forget_oldest(self) -> None:
+        revision = self._history.pop(self._first)
+        self._first += 1
+        self._events -= len(revision.events)
+        self._bytes -= revision.size
+        self._oldest = revision.number + 1

@@ -1,0 +1,136 @@
+"""However many watches follow however many changes, one turn of the event loop delivers a bounded part of them."""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from quorate import frames
+from quorate.core.store import events as ev
+from quorate.model.store import requests
+from quorate.model.store.entries import Event, KeyValue, Put, Transaction
+from quorate.store.etcd.link import StoreLink
+
+from .test_store_users import ANNA, BERT, Client, Rig, put
+
+EVERYTHING = requests.Watch(b"/", b"0")
+
+
+@pytest.fixture
+def rig(monkeypatch: pytest.MonkeyPatch) -> Rig:
+    return Rig(monkeypatch)
+
+
+def commit(rig: Rig, request: requests.Do) -> int:
+    """Apply a change without a turn of the event loop, and return its revision."""
+    rig.wait()
+    rig.store.happens(ev.Asked(0, request))
+    return rig.store.node.log.table.revision
+
+
+async def next_answer(client: Client) -> requests.Answered:
+    return requests.decode_answer(await frames.read(client.reader, requests.FRAME_BYTES_MAX))
+
+
+def test_one_turn_delivers_a_bounded_part_and_every_watch_gets_whole_revisions_in_order(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
+    encode, encoded = requests.encode, [0]
+
+    def count_events(message: Any) -> bytes:
+        encoded[-1] += len(getattr(getattr(message, "answer", None), "events", ()))
+        return encode(message)
+
+    def begin_turn() -> None:
+        encoded.append(0)
+        asyncio.get_running_loop().call_soon(begin_turn)
+
+    async def read_revisions(watcher: Client) -> list[int]:
+        revisions = list[int]()
+        while len(revisions) < 3:
+            events = (await watcher.answer()).events
+            assert [event.key for event in events] == len(events) // 1_000 * [b"/0/%d" % place for place in range(1_000)]
+            revisions += [event.revision for event in events[::1_000]]
+        return revisions
+
+    async def test() -> None:
+        watchers = [await rig.connect(ANNA) for _ in range(40)]
+        for watcher in watchers:
+            assert await watcher.ask(EVERYTHING) == requests.Watching()
+        monkeypatch.setattr(requests, "encode", count_events)
+        begin_turn()
+        revisions = [commit(rig, put(0, 1_000)) for _ in range(3)]
+        assert await asyncio.gather(*map(read_revisions, watchers)) == 40 * [revisions]
+        assert sum(encoded) == 120_000 and max(encoded) <= 10_000
+
+    rig.run(test)
+
+
+def test_answers_and_quiet_watches_do_not_wait_for_the_busy_watches_of_the_gateway(rig: Rig) -> None:
+    async def test() -> None:
+        gateway = await rig.connect(BERT, is_etcd=True)
+        for request in (*(100 * [EVERYTHING]), requests.Watch(b"/leader")):
+            assert await gateway.ask(request, ANNA) == requests.Watching()
+        for _ in range(12):  # more than a new watch can begin with
+            commit(rig, put(0, 1_000))
+        commit(rig, requests.Do(Transaction(then=(Put(b"/leader", b"n1"),))))
+        gateway.writer.write(frames.frame(requests.encode(requests.StoreQuestion(102, requests.Grant(5_000), ANNA))))
+        numbers = [(await next_answer(gateway)).number for _ in range(102)]
+        assert 102 in numbers[:30] and 101 in numbers
+
+    rig.run(test)
+
+
+def test_a_watch_that_is_not_read_is_cancelled_without_a_gap_and_its_connection_stays(rig: Rig) -> None:
+    async def test() -> None:
+        slow, quiet = await rig.connect(ANNA), await rig.connect(BERT)
+        assert await slow.ask(EVERYTHING) == await quiet.ask(requests.Watch(b"/leader")) == requests.Watching()
+        revisions = []
+        for _ in range(700):
+            revisions.append(commit(rig, put(0, size=59_000)))
+            await asyncio.sleep(0)
+        received = list[int]()
+        while isinstance(answer := await slow.answer(), requests.Seen):
+            received += [event.revision for event in answer.events]
+        assert isinstance(answer, requests.WatchEnded) and received == revisions[: len(received)] and answer.oldest > received[-1] + 1
+        assert isinstance(await slow.ask(requests.Grant(5_000)), requests.Granted)
+        commit(rig, requests.Do(Transaction(then=(Put(b"/leader", b"n1"),))))
+        assert [event.key for event in (await quiet.answer()).events] == [b"/leader"]
+
+    rig.run(test)
+
+
+def test_the_gateway_cancels_the_watch_with_the_most_unread_events(tmp_path: Path) -> None:
+    def seen(revision: int, size: int) -> requests.Seen:
+        return requests.Seen((Event(revision, b"/k", KeyValue(bytes(size), revision, revision, 1, 0)),))
+
+    async def test() -> None:
+        accepted = asyncio.Queue[Client]()
+        async with await asyncio.start_unix_server(lambda *streams: accepted.put_nowait(Client(*streams)), tmp_path / "s"):
+            link = StoreLink(tmp_path / "s")
+            linked = asyncio.create_task(link.run())
+            store = await accepted.get()
+
+            def send(number: int, answer: Any) -> None:
+                store.writer.write(frames.frame(requests.encode(requests.Answered(number, answer, revision=50))))
+
+            try:
+                slow, other = link.watch(EVERYTHING), link.watch(EVERYTHING)
+                for number, watch in enumerate((slow, other), 1):
+                    first = asyncio.ensure_future(anext(watch))
+                    await frames.read(store.reader, 1_000)
+                    send(number, requests.Watching())
+                    await first
+                for revision in range(40):
+                    send(1, seen(revision, 1024 * 1024))
+                send(2, seen(40, 1))
+                assert (await anext(other)).answer == seen(40, 1)
+                assert type((await anext(slow)).answer) is requests.WatchEnded
+                assert requests.decode_question(await frames.read(store.reader, 1_000)).request == requests.Unwatch(1)
+            finally:
+                linked.cancel()
+                await asyncio.wait({linked})
+                store.writer.close()
+
+    asyncio.run(asyncio.wait_for(test(), 60))
