@@ -1,13 +1,16 @@
 """Fuzzes the store's machine with hostile requests, on two nodes that hold few or many keys.
 
-Both nodes must end with the same values, and what they have written must be readable again.
+Both nodes must end with the same values, and what they have written must be readable again. Watches begin and end between the requests,
+and their readers pause. Each must get exactly the changes of its keys, in order, until it is cancelled.
 """
 
 from __future__ import annotations
 
 import functools
 from collections import deque
+from dataclasses import dataclass, field
 from typing import Any, get_args
+from unittest import mock
 
 import msgspec
 
@@ -15,12 +18,15 @@ from quorate.core.store import effects as fx
 from quorate.core.store import events as ev
 from quorate.core.store.machine import TICK_NS, Store
 from quorate.model.store import between, entries, requests
+from quorate.store import watches
+from quorate.store.etcd import messages as etcd
 
 from .target import PART_DISABLED, Finding, Target, timed
 from .values import HOLE, Binary, Deep, Many, Plausible, Source, cases, packed
 
 NODES = ("n1", "n2")
-STEPS = 10
+STEPS = 14
+WATCH_NUMBERS = 5  # fewer than the steps, so that a number is used again
 QUESTION_BYTES_MAX = 2 * entries.REQUEST_BYTES_MAX  # more than the socket takes
 _KEYS = tuple(Binary(key) for key in ("/", "/a", "/k00001", "/k5", "/z", "quorate/", "quorate/claims/a"))
 PLAUSIBLE: Plausible = {
@@ -29,7 +35,10 @@ PLAUSIBLE: Plausible = {
     "end": (b"", b"", b"\0", b"0", *_KEYS),
     "lease": (0, 0, 0, 1, "@lease"),
     "ttl_ms": (0, 1, 1_000, 10_000),
+    "since": (0, 0, 0, 1, 2, 3, 5, 100, 102),
+    "Unwatch.number": tuple(range(WATCH_NUMBERS)),
 }
+Case = tuple[int, int, list[tuple[str, Any, int]]]  # keys at the start, bytes of the watches' backlog, and steps
 
 
 def _many(source: Source, item: Any, counts: tuple[int, ...]) -> Many:
@@ -38,7 +47,15 @@ def _many(source: Source, item: Any, counts: tuple[int, ...]) -> Many:
 
 
 def _request(source: Source) -> Any:
-    match source.pick(("any", "any", "any", "transaction", "long", "deep")):
+    match source.pick(("any", "any", "any", "transaction", "long", "deep", "watch", "watch", "wide watch", "unwatch", "write", "write")):
+        case "watch":
+            return source.message(requests.Watch)
+        case "wide watch":
+            return {"type": "watch", "key": b"/", "end": b"\0", "since": source.pick(PLAUSIBLE["since"])}
+        case "unwatch":
+            return source.message(requests.Unwatch)
+        case "write":
+            return {"type": "do", "do": ["txn", [], [source.message(source.pick((entries.Put, entries.Delete))) for _ in range(2)], []]}
         case "transaction":
             return source.message(requests.Do)
         case "long":
@@ -50,9 +67,72 @@ def _request(source: Source) -> Any:
     return source.message(requests.Request)
 
 
-def _case(source: Source) -> tuple[int, list[tuple[str, Any, int]]]:
+def _case(source: Source) -> Case:
     keys = source.pick((0, 0, 0, 100, 100, 100, 100, entries.KEYS_MAX - 100))
-    return keys, [(source.pick(NODES), _request(source), source.pick((0, 0, 1, 8))) for _ in range(STEPS)]
+    backlog = source.pick((watches.BACKLOG_BYTES_MAX, 20_000, 600))
+    return keys, backlog, [(source.pick(NODES), _request(source), source.pick((0, 0, 1, 8))) for _ in range(STEPS)]
+
+
+@dataclass
+class _Reader:
+    """The client of one watch. It is owed the changes from the revision `since` on."""
+
+    request: requests.Watch
+    since: int
+    events: list[entries.Event] = field(default_factory=list)
+    has_ended: bool = False
+
+    def on_answer(self, answer: requests.Watching | requests.Seen | requests.WatchEnded | requests.Refused) -> None:
+        if self.has_ended:
+            raise Finding("an answer after the end of a watch", repr(answer)[:200])
+        received = requests.decode_answer(requests.encode(requests.Answered(1, answer))).answer
+        msgspec.json.encode(etcd.watched(etcd.Head(1, 1, 1, 1), received))
+        if isinstance(received, requests.Seen):
+            if self.events and received.events[0].revision <= self.events[-1].revision:
+                raise Finding("a revision was split or repeated")
+            self.events += received.events
+        self.has_ended = isinstance(received, requests.WatchEnded | requests.Refused)
+
+
+class Watches:
+    """The watches of one node, and every event that they could have got."""
+
+    def __init__(self, store: Store) -> None:
+        self._store, self._changes = store, watches.Changes(store.log.table)
+        self._events: list[entries.Event] = []
+        self._readers: list[_Reader] = []
+        self._by_number: dict[int, _Reader] = {}
+
+    def begin(self, number: int, request: requests.Watch) -> None:
+        self.end(number)
+        self._by_number[number] = reader = _Reader(request, request.since or self._store.log.table.revision + 1)
+        self._readers.append(reader)
+        with timed("store, beginning a watch"):
+            self._changes.watch(number, request, reader.on_answer)
+
+    def end(self, number: int) -> None:
+        self._changes.end(number)
+        if number in self._by_number:
+            self._by_number.pop(number).has_ended = True
+
+    def on_changed(self, events: tuple[entries.Event, ...]) -> None:
+        self._events += events
+        with timed("store, history"):
+            self._changes.happened(events)
+
+    def deliver(self, slices: int) -> None:
+        for _ in range(slices):
+            with timed("store, delivery"):
+                self._changes.deliver()
+
+    def check(self) -> None:
+        while self._changes.are_pending:
+            self.deliver(1)
+        for reader in self._readers:
+            key, end = reader.request.key, reader.request.end
+            owed = [event for event in self._events if event.revision >= reader.since and entries.is_within(event.key, key, end)]
+            if reader.events != (owed[: len(reader.events)] if reader.has_ended else owed):
+                raise Finding("a watch got other events than happened", repr(reader.request)[:200])
 
 
 class Pair:
@@ -65,6 +145,7 @@ class Pair:
             node: Store(node, other, f"boot-{node}", f"disk-{node}", entries.Image(), None, fresh=7 + place, now=0)
             for place, (node, other) in enumerate((NODES, NODES[::-1]))
         }
+        self.watches = {node: Watches(store) for node, store in self.stores.items()}
         self._queue: deque[tuple[str, ev.Event]] = deque((node, ev.Viewed((1, 1, 1), True)) for node in NODES)
         self.tick(2)
         assert all(store.is_both for store in self.stores.values())
@@ -106,6 +187,7 @@ class Pair:
                 self.lease = effect.answer.lease if isinstance(effect.answer, requests.Granted) else self.lease
             case fx.Changed():
                 requests.encode(requests.Answered(1, requests.Seen(effect.events)))
+                self.watches[node].on_changed(effect.events)
             case fx.Note() if effect.code == PART_DISABLED:
                 raise Finding(PART_DISABLED, str(effect.fields))
 
@@ -116,12 +198,17 @@ def _filling(keys: int) -> list[requests.Do]:
     return [requests.Do(entries.Transaction((), tuple(puts[first : first + 100]), ())) for first in range(0, keys, 100)]
 
 
-def run(case: tuple[int, list[tuple[str, Any, int]]]) -> int:
-    keys, steps = case
+def run(case: Case) -> int:
+    keys, backlog, steps = case
+    with mock.patch.object(watches, "BACKLOG_BYTES_MAX", backlog):
+        return _run_steps(keys, steps)
+
+
+def _run_steps(keys: int, steps: list[tuple[str, Any, int]]) -> int:
     pair, accepted = Pair(), 0
     for request in _filling(keys):
         assert isinstance(pair.ask(NODES[0], request), requests.TransactionDone)
-    for node, tree, ticks in steps:
+    for step, (node, tree, ticks) in enumerate(steps):
         data = packed([1, tree]).replace(packed("@lease"), packed(pair.lease))
         if len(data) > QUESTION_BYTES_MAX:
             continue
@@ -130,11 +217,20 @@ def run(case: tuple[int, list[tuple[str, Any, int]]]) -> int:
                 request = requests.decode_question(data).request
         except msgspec.MsgspecError:
             continue
-        if isinstance(request, get_args(requests.Request)):
-            accepted += 1
-            requests.is_under(request, requests.PUBLIC)
+        requests.is_under(request, requests.PUBLIC)
+        if isinstance(request, requests.Watch):
+            pair.watches[node].begin(step % WATCH_NUMBERS, request)
+        elif isinstance(request, requests.Unwatch):
+            pair.watches[node].end(request.number)
+        elif isinstance(request, get_args(requests.Request)):
             pair.ask(node, request)
-            pair.tick(ticks)
+        else:
+            continue
+        accepted += 1
+        pair.tick(ticks)
+        pair.watches[node].deliver(ticks)
+    for node in NODES:
+        pair.watches[node].check()
     first, second = (pair.ask(node, requests.Read(b"\0", b"\0")) for node in NODES)
     if not isinstance(first, requests.Found):
         raise Finding("the store cannot be read", repr(first))
