@@ -114,9 +114,9 @@ def served(store: Alone, directory: Path, allow: dict[str, str] | None = None) -
         inner = await asyncio.start_unix_server(partial(store.programs.serve, is_etcd=True), str(directory / "store"))
         listening = bind("127.0.0.1", 0, 512)
         port = listening.getsockname()[1]
-        link = StoreLink(directory / "store")
-        server = make_server(Application("n1", f"http://127.0.0.1:{port}", link, Users(allow or {ME: "/"}, lambda user: None)))
-        linked = asyncio.create_task(link.run())
+        link, lease_link = StoreLink(directory / "store"), StoreLink(directory / "store")
+        server = make_server(Application("n1", f"http://127.0.0.1:{port}", link, lease_link, Users(allow or {ME: "/"}, lambda user: None)))
+        linked = {asyncio.create_task(link.run()), asyncio.create_task(lease_link.run())}
         served = asyncio.create_task(server.serve([listening]))
         made.append((asyncio.get_running_loop(), ended, port))
         begun.set()
@@ -124,9 +124,10 @@ def served(store: Alone, directory: Path, allow: dict[str, str] | None = None) -
             store.happens(ev.Tick())
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(ended.wait(), TICK_NS / SECOND)
-        linked.cancel()
+        for task in linked:
+            task.cancel()
         server.should_exit = True
-        await asyncio.wait({linked, served})
+        await asyncio.wait({*linked, served})
         inner.close()
         await asyncio.sleep(0.01)  # the last transports close
 

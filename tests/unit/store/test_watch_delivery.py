@@ -14,6 +14,7 @@ from quorate.model.store import requests
 from quorate.model.store.entries import Event, KeyValue, Put, Transaction
 from quorate.store.etcd.link import StoreLink
 
+from .alone import Alone, served
 from .test_store_users import ANNA, BERT, Client, Rig, put
 
 EVERYTHING = requests.Watch(b"/", b"0")
@@ -134,3 +135,20 @@ def test_the_gateway_cancels_the_watch_with_the_most_unread_events(tmp_path: Pat
                 store.writer.close()
 
     asyncio.run(asyncio.wait_for(test(), 60))
+
+
+def test_the_gateway_asks_for_leases_on_a_connection_without_transactions(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    ask, links = StoreLink.ask, dict[type, StoreLink]()
+
+    async def record_link(link: StoreLink, request: requests.Request, uid: int | None = None) -> requests.Answered:
+        links[type(request)] = link
+        return await ask(link, request, uid)
+
+    monkeypatch.setattr(StoreLink, "ask", record_link)
+    store = Alone()
+    store.open()
+    with served(store, tmp_path) as client:
+        lease = client.ask("/v3/lease/grant", {"TTL": 20})[1]["ID"]
+        assert client.put("/k", lease=lease)[0] == 200
+        assert client.ask("/v3/lease/keepalive", {"ID": lease})[1]["result"]["TTL"] == "20"
+    assert links[requests.Grant] is links[requests.Renew] is not links[requests.Do]

@@ -96,6 +96,7 @@ class Users:
 
 
 BODY_BYTES_MAX = 128 * 1024  # a request of 60 KiB in base64, and more
+LARGE_BODY_BYTES = 4 * 1024  # larger requests are decoded one in each turn of the event loop, with the small ones in between
 UNREAD_SECONDS = 30.0  # so long a client may read nothing of what it watches
 _PROBE = requests.Read(requests.PUBLIC, is_fresh=False)  # refused while the store is closed: then everything is
 _JSON = (b"content-type", b"application/json")
@@ -111,9 +112,12 @@ class _Gone(Exception):
 
 
 class Application:
-    """The web application that speaks etcd's interface. `node`: its name. `address`: where it is reached, as a URL."""
+    """The web application that speaks etcd's interface. `node`: its name. `address`: where it is reached, as a URL. `lease_link` carries
+    the grants and renewals of leases, which on `link` would wait behind all transactions and events."""
 
-    def __init__(self, node: str, address: str, link: StoreLink, users: Users) -> None:
+    def __init__(self, node: str, address: str, link: StoreLink, lease_link: StoreLink, users: Users) -> None:
+        self._lease_link = lease_link
+        self._large_request_turn = asyncio.Lock()
         self._node, self._address, self._link, self._users = node, address, link, users
         self._member = int.from_bytes(hashlib.blake2b(node.encode(), digest_size=8).digest()) >> 1 or 1
 
@@ -138,6 +142,9 @@ class Application:
         if (path := scope["path"]) != "/version" and scope["method"] != "POST":
             raise missing("no-such-call", path=f"{scope['method']} {path[:60]}")
         self._users.check_path(user, path)
+        if len(body) > LARGE_BODY_BYTES:
+            async with self._large_request_turn:
+                await asyncio.sleep(0)
         if path == "/version":
             await self._ask(_PROBE, requests.Found)
             await _answer(send, 200, {"etcdserver": requests.ETCD_VERSION, "etcdcluster": requests.ETCD_VERSION})
@@ -175,7 +182,8 @@ class Application:
         """Ask the store. Raises EtcdError. Without a user for whom the store has values."""
         if user:
             self._users.check(user, request)
-        answered = await self._link.ask(request, self._users.uid_of(user))
+        link = self._lease_link if isinstance(request, requests.Grant | requests.Renew) else self._link
+        answered = await link.ask(request, self._users.uid_of(user))
         answer = answered.answer
         if isinstance(answer, requests.Unavailable | requests.Refused):
             raise refusal_of(answer)

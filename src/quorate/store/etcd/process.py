@@ -40,8 +40,8 @@ async def serve(
     users = Users(
         chosen.store.allow, lambda user: log.write("warning", "store", {"what": say("store.refused-user", user=user)})
     )
-    link = StoreLink(where.run / ETCD_SOCKET_NAME)
-    server = make_server(Application(chosen.node, address, link, users))
+    link, lease_link = StoreLink(where.run / ETCD_SOCKET_NAME), StoreLink(where.run / ETCD_SOCKET_NAME)
+    server = make_server(Application(chosen.node, address, link, lease_link, users))
     allowed = find_uids(chosen.store.allow)
     unprivileged.give_up(ETCD_USER)
     unprivileged.confine("etcd", [Need("run", str(where.run)), Need("read", "/etc/passwd")], log)
@@ -50,7 +50,7 @@ async def serve(
     loop.add_reader(logs.fileno(), logs.take, log)
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, ended.set)
-    linked = asyncio.create_task(link.run())
+    linked = {asyncio.create_task(link.run()), asyncio.create_task(lease_link.run())}
     served = None
     if listening is not None:  # else the supervisor starts it again when the port is free
         served = asyncio.create_task(server.serve([UserEntrance(listening, allowed)]))
@@ -58,8 +58,9 @@ async def serve(
             "notice", "started", {"process": f"The store's interface for Patroni at {address}", "version": __version__}
         )
     await ended.wait()
-    linked.cancel()  # this ends all watches
-    await asyncio.wait({linked})
+    for task in linked:
+        task.cancel()  # this ends all watches
+    await asyncio.wait(linked)
     if served is not None:
         server.should_exit = True
         await served
