@@ -3,6 +3,7 @@ question to the kernel's routes (rtnetlink)."""
 
 from __future__ import annotations
 
+import errno
 import fcntl
 import os
 import socket
@@ -90,7 +91,7 @@ def _parse_route(answer: bytes, address: str) -> Route:
     kind = int.from_bytes(answer[4:6], "little" if struct.pack("=H", 1)[0] else "big")
     if kind == _NLMSG_ERROR:
         code = -struct.unpack("=i", answer[16:20])[0]
-        raise ProbeError(f"no route to {address}: {os.strerror(code)}")
+        raise ProbeError(f"no route to {address}: {os.strerror(code) if code in errno.errorcode else f'error {code}'}")
     if kind != _RTM_NEWROUTE:
         raise ProbeError(f"no route to {address}")
     found: dict[int, bytes] = {}
@@ -103,6 +104,8 @@ def _parse_route(answer: bytes, address: str) -> Route:
         place += (size + 3) & ~3
     if len(found.get(_RTA_OIF, b"")) != 4:
         raise ProbeError(f"no route to {address}: the kernel names no interface")
+    if any(len(found[name]) not in (4, 16) for name in (_RTA_PREFSRC, _RTA_GATEWAY) if name in found):
+        raise ProbeError(f"no route to {address}: the kernel's answer has a malformed address")
     number = struct.unpack("=I", found[_RTA_OIF])[0]
     try:
         interface = socket.if_indextoname(number)

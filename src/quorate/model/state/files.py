@@ -24,12 +24,13 @@ HEADER_BYTES = _HEADER.size + _DIGEST_BYTES
 _RECORD_BYTES = _RECORD.size + _DIGEST_BYTES
 GENERATION_NAME = lazy_pattern(r"cib-(\d+)\.xml")
 JOURNAL_NAME = lazy_pattern(r"journal-(\d+)")
+# A number of 64 bits has at most 20 digits. `int` raises for thousands of them, before the checksum could show the damage.
 _TRAILER = lazy_pattern(
-    rb"<!-- quorate-state generation=(\d+) promised=(\d+) lineage=(\d+) index=(\d+) bytes=(\d+)"
+    rb"<!-- quorate-state generation=(\d{1,20}) promised=(\d{1,20}) lineage=(\d{1,20}) index=(\d{1,20}) bytes=(\d{1,20})"
     rb" sha256=([0-9a-f]{64}) -->\n"
 )
 _PROMISE = lazy_pattern(
-    rb"promised=(\d+) lineage=(\d+) generation=(\d+) journal=(\d+)(?: dirty=([01]) forked=((?:[0-9a-f]{2})*))?"
+    rb"promised=(\d{1,20}) lineage=(\d{1,20}) generation=(\d{1,20}) journal=(\d{1,20})(?: dirty=([01]) forked=((?:[0-9a-f]{2})*))?"
     rb" sha256=([0-9a-f]{64})\n"
 )
 
