@@ -26,6 +26,7 @@ from .target import HANG_SECONDS, Finding, Hang, Target, interrupted_after
 
 FINDINGS = Path("build/fuzz")
 MEMORY_BYTES_MAX = 2 << 30  # an input that needs more is a finding, and no danger for the machine
+ATTEMPTS_MAX = 10  # rounds for a target that has accepted nothing yet, so that an unlucky seed is no failure
 
 
 @dataclass
@@ -84,6 +85,14 @@ def run_round(target: Target, seed: str, tally: Tally) -> None:
         try_case(target, case, tally)
 
 
+def run_until_accepted(target: Target, seed: str, tally: Tally) -> None:
+    """Run a round, and more of them while the target has accepted nothing."""
+    for attempt in range(ATTEMPTS_MAX):
+        run_round(target, seed + "+" * attempt, tally)
+        if tally.accepted[target.name]:
+            return
+
+
 def run_job(arguments: argparse.Namespace, job: int) -> Tally:
     targets = [target for target in all_targets() if arguments.only in target.name]
     if not targets:
@@ -93,7 +102,7 @@ def run_job(arguments: argparse.Namespace, job: int) -> Tally:
     end = time.clock_gettime(time.CLOCK_BOOTTIME) + 60 * arguments.minutes
     while True:
         for target in targets:
-            run_round(target, f"{arguments.seed}/{number}", tally)
+            run_until_accepted(target, f"{arguments.seed}/{number}", tally)
             if arguments.minutes and time.clock_gettime(time.CLOCK_BOOTTIME) >= end:
                 return tally
         if not arguments.minutes:
@@ -125,6 +134,11 @@ def main() -> int:
     else:
         with multiprocessing.Pool(arguments.jobs) as pool:
             tallies = pool.starmap(run_job, [(arguments, job) for job in range(arguments.jobs)])
+    return report(tallies, arguments.seed)
+
+
+def report(tallies: list[Tally], seed: str) -> int:
+    """Print the counts and return the exit code. A target that has accepted nothing fails the run, as a finding does."""
     cases, accepted, failed = (sum((getattr(each, name) for each in tallies), Counter()) for name in ("cases", "accepted", "failed"))
     findings = {path: title for tally in tallies for path, title in tally.findings.items()}
     print(f"{'cases':>8} {'accepted':>8} {'failed':>6}  target")
@@ -132,8 +146,11 @@ def main() -> int:
         print(f"{count:8} {accepted[name]:8} {failed[name]:6}  {name}")
     for path, title in findings.items():
         print(f"{title}: make fuzz REPLAY={path}")
-    print(f"Seed {arguments.seed}: {cases.total()} cases for {len(cases)} targets, {len(findings)} distinct findings")
-    return 1 if findings else 0
+    unreached = [name for name in cases if not accepted[name]]
+    for name in unreached:
+        print(f"{name} accepted no case. Give it valid input in SAMPLES (decoder_table.py) or MAKERS (makers.py) of tests/fuzz.")
+    print(f"Seed {seed}: {cases.total()} cases for {len(cases)} targets, {len(findings)} distinct findings")
+    return 1 if findings or unreached else 0
 
 
 if __name__ == "__main__":

@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from quorate.core.arbitration.disk_format import Header
+from quorate.core.arbitration.disk_format import Fault, Header
 from quorate.model import network
 from quorate.model.entries import Position
 from quorate.model.files import authkey, remote_key
@@ -49,17 +49,30 @@ def _signed(module: Any, case: Any) -> object:
     return module.read(as_text(case), dict, "k", "fuzz") or module.read(f"{body}.{module.signature(body, 'k', 'fuzz')}", dict, "k", "fuzz")
 
 
-def _options(module: Any, case: Any) -> None:
+def _options(module: Any, case: Any) -> list[object]:
+    values = []
     for kind in module.ValueKind:
         try:
-            module.Option(name="a", kind=kind, default=None, short="", values=("b",)).parse(as_text(case))
+            values.append(module.Option(name="a", kind=kind, default=None, short="", values=("b",)).parse(as_text(case)))
         except module.OptionError:
             continue
+    return values
+
+
+def _slot(module: Any, case: Any) -> object:
+    data = as_bytes(case)
+    return module.read_record((data[: HEADER.block_bytes], data[HEADER.block_bytes :]), 0, 1, HEADER)
+
+
+def is_refusal(result: object) -> bool:
+    """Return whether a result is one by which a decoder refuses its input."""
+    return result is None or isinstance(result, Fault) or (isinstance(result, files.JournalContents) and not result.valid_bytes)
 
 
 # Decoders that take more than bytes or a text, and parsers with other names. Each call gets the module and the case.
 CALLS: dict[str, Callable[[Any, Any], object]] = {
     "checks.sandbox_init:parse_mounts": lambda module, case: module.parse_mounts(_mount_table(case)),
+    "core.arbitration.disk_format:read_record": _slot,
     "frames:FrameReader.feed": lambda module, case: module.FrameReader(4096).feed(as_bytes(case)),
     "host.engine.adapters.serial:CobsDecoder.feed": lambda module, case: module.CobsDecoder(4096).feed(as_bytes(case) + b"\0"),
     "model.untrusted:decode_attribute": lambda module, case: module.decode_attribute(as_text(case), dict),
@@ -69,6 +82,7 @@ CALLS: dict[str, Callable[[Any, Any], object]] = {
     "model.options.option:Option.parse": _options,
     "model.posix.syntax:Parser": lambda module, case: module.Parser(as_text(case)).tree(),
     "model.signed:read": _signed,
+    "model.state.files:unsealed": lambda module, case: module.unsealed(1, as_bytes(case)),
     "tools.confinement.problems:parse_denials": lambda module, case: module.parse_denials(as_text(case).splitlines()),
     "tools.shell.language.lexer:split": lambda module, case: module.split(as_text(case)),
     "tools.shell.language.lexer:lines_of": lambda module, case: module.lines_of(as_text(case)),
@@ -146,7 +160,7 @@ name = "net0"
 kind = "udp"
 addresses = { n1 = "127.0.0.1", n2 = "127.0.0.2" }
 """
-_CIB = '<cib epoch="1" admin_epoch="0"><configuration><nodes><node id="1" uname="n1"/></nodes></configuration><status/></cib>'
+CIB = '<cib epoch="1" admin_epoch="0"><configuration><nodes><node id="1" uname="n1"/></nodes></configuration><status/></cib>'
 _METADATA = (
     '<resource-agent name="a"><version>1.1</version><parameters><parameter name="port" unique="1" required="1"><content type="string"'
     ' default="1"/></parameter></parameters><actions><action name="monitor" timeout="20s" interval="10s"/></actions></resource-agent>'
@@ -158,14 +172,20 @@ _SHELL = (
     "location l p rule 100: #uname eq n1 and date lt 2030-01-01",
     "colocation c inf: ( a b ) c:Promoted",
 )
+_DENIALS = (
+    '1700000001.5 n1 audit[8]: AVC apparmor="DENIED" operation="open" profile="quorate-console" name=2F6120620A pid=8 comm="a"',
+    'type=AVC msg=audit(1700000000.2:91): avc:  denied  { read } for comm="a" name="b" scontext=u:r:quorate_engine_t:s0 tcontext=u:r:t:s0',
+)
 # Good inputs, in which the fuzzer replaces a few words.
 SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "core.executor.results:read_facts": (_METADATA,),
+    "core.manager.signs:read": ("key|n2|net0|127.0.0.2 engine|n3||",),
     "core.quorum.last_man:parse": ("3 n1 n2 / n1 n2 n3",),
     "core.scheduler.facts.history_entries:parse_transition_key": ("1:2:0:8d0e5c5a-0000-4000-8000-000000000000",),
+    "core.scheduler.facts.resource_options:parse_role": ("Started", "Master"),
     "model.agents:parse_metadata": (_METADATA,),
-    "model.cib.document:Cib.parse": (_CIB,),
-    "model.cib.document:parse_fragment": (_CIB,),
+    "model.cib.document:Cib.parse": (CIB,),
+    "model.cib.document:parse_fragment": (CIB,),
     "model.untrusted:decode_attribute": ('{"a":["b",1]}',),
     "model.fencing.devices:parse_agent": (_METADATA,),
     "model.files.authkey:parse": (authkey.render(_KEYS),),
@@ -173,7 +193,7 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "model.files.remote_key:parse": (remote_key.render(remote_key.RemoteKey(node="edge", keys=_KEYS)),),
     "model.mounts:on_disks": ("36 35 8:1 / /mnt\\040a rw,noatime master:1 - ext4 /dev/sda1 rw,errors=remount-ro\n",),
     "model.network:parse_arp": (network.arp_request(b"\x02abcde", "127.0.0.1", "127.0.0.2"),),
-    "model.network:parse_echo_reply": (b"\0" + network.echo_request(4, 1, 1, b"a")[1:],),
+    "model.options.option:Option.parse": ("10", "10s", "true", "b", "50%", "-INFINITY", "PT10S"),
     "model.posix.syntax:Parser": ("^(a|b[[:digit:]x-z]){1,3}c*$",),
     "model.rules.date_spec:parse_range": ("1-5",),
     "model.settings.agreed:Agreed.parse": (Agreed.of(Settings.parse(SETTINGS, "fuzz")).text,),
@@ -183,6 +203,7 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "model.state.files:parse_journal": (files.journal_header(1, Position(1, 1)) + files.framed(1, Position(1, 2), b"a"),),
     "model.state.usage:read": ("4096/512/2 web=10/20/3 db=100/200/30",),
     "model.store.backup:decode": (backup.encode({b"/a": b"b", b"/c": b"\xff"}, node="n1", taken="now", revision=1),),
+    "model.store.won:read": ("10,2,,a",),
     "model.time:_parse_day": ("2024-02-29", "2024-W09-4", "2024-060"),
     "model.time:_parse_time": ("12:30:59 +01:00",),
     "model.time:parse_duration": ("P1Y2M3DT4H5M6S", "P2W"),
@@ -193,11 +214,13 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "model.values:parse_integer": ("-10",),
     "model.values:parse_score": ("-10", "+INFINITY"),
     "store.etcd.messages:parse": ('{"key":"L2E=","compare":[{"key":"L2E=","target":"MOD","mod_revision":"1"}],"success":[]}',),
-    "tools.apply.document:read": (SETTINGS,),
+    "tools.apply.document:read": (SETTINGS.replace('node = "n1"\n', ""),),
+    "tools.confinement.problems:parse_denials": _DENIALS,
     "tools.server:parse_call": ("2\0crm\0status\x001\0A=b\0/\x0000 22",),
+    "tools.setup.init:_parse_serial": ("n1=/dev/ttyS0,n2=/dev/ttyS1",),
     "tools.shell.language.lexer:split": _SHELL,
     "tools.shell.language.parse:parse": _SHELL,
     "tools.shell.language.parse:parse_xml": ('<primitive id="p" class="ocf" type="Dummy"/>',),
     "tools.simulate.injection:parse_failure": ("web_monitor_10000@n1=7",),
-    "tools.when:parse_time": (*_MOMENTS, "10 minutes ago", "12:30"),
+    "tools.when:parse_time": ("2024-02-29 12:30:59", "10 minutes ago", "12:30", "last monday at 18:00"),
 }

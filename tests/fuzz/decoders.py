@@ -1,7 +1,8 @@
 """Fuzzes every decoder and parser. They are found in the source, so a new one is fuzzed without a change here.
 
 A decoder may raise what its docstring names after "Raises", or what `REFUSALS` lists for it. Its input is made from its result type, from
-the string constants of its module, and from `SAMPLES`. One that takes more than bytes or a text needs an entry in `CALLS` or `EXEMPT`.
+the string constants of its module, and from `SAMPLES` and `MAKERS`. One that takes more than bytes or a text needs an entry in `CALLS` or
+`EXEMPT`.
 """
 
 from __future__ import annotations
@@ -22,7 +23,8 @@ from hypothesis import strategies as st
 
 import quorate
 
-from .decoder_table import ARGUMENTS, CALLS, EXEMPT, OF_ATTRIBUTES, REFUSALS, SAMPLES
+from .decoder_table import ARGUMENTS, CALLS, EXEMPT, OF_ATTRIBUTES, REFUSALS, SAMPLES, is_refusal
+from .makers import MAKERS
 from .target import Target, timed
 from .values import NUMBERS, Joined, Json, Packed, Repeated, Source, as_bytes, as_text, cases, type_info
 
@@ -30,6 +32,7 @@ SOURCE = Path(quorate.__file__).parent
 _TEST_TOOLS = ("simulation", "lab")
 _PATHS = ("path", "name", "file", "state_dir", "config")  # a function with such a parameter opens a file
 _ODD_DIGITS = ("0", "²", "٣", Repeated("9", 400), Repeated("9", 5_000))
+_GARBAGE = b"\xc1\x01"
 _BYTES = st.binary(max_size=200)
 _WIRE_DECODERS = (msgspec.msgpack.Decoder, msgspec.json.Decoder)
 
@@ -69,16 +72,20 @@ class Decoder:
     words: tuple[str, ...]
 
     def run(self, case: Any) -> int:
+        """Return 1 if the decoder accepts the case. A result that it gives for garbage too, such as an empty table, does not count."""
+        result = self._result(case)
+        return int(not is_refusal(result) and result != self._result(_GARBAGE))
+
+    def _result(self, case: Any) -> object:
         with timed(self.name):
             try:
                 result = self.call(case)
-                result = list(result) if isinstance(result, Iterator) else result
+                return list(result) if isinstance(result, Iterator) else result
             except Exception as error:
                 if not self.refusals & {kind.__name__ for kind in type(error).__mro__}:
                     raise
                 str(error)
-                return 0
-        return int(result is not None)
+                return None
 
 
 def _call_of(function: Any) -> Callable[[Any], object]:
@@ -146,7 +153,10 @@ def _mutated(source: Source, sample: str | bytes) -> Joined:
 def draw_input(source: Source, decoder: Decoder) -> Any:
     """Draw an input for a decoder."""
     samples = SAMPLES.get(decoder.name, ())
-    match source.pick(("sample",) * 6 * bool(samples) + ("typed",) * 4 * bool(decoder.kinds) + ("words", "hostile", "bytes")):
+    ways = ("made",) * 14 * (decoder.name in MAKERS) + ("sample",) * 6 * bool(samples) + ("typed",) * 4 * bool(decoder.kinds)
+    match source.pick((*ways, "words", "hostile", "bytes")):
+        case "made":
+            return MAKERS[decoder.name](source)
         case "sample":
             return _mutated(source, source.pick(samples))
         case "typed":

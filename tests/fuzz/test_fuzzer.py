@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+import tomllib
 from pathlib import Path
 
 import msgspec
@@ -14,7 +15,7 @@ from quorate.model import update
 from quorate.model.cib import status
 
 from . import __main__ as runner
-from . import decoder_table, decoders, manager, target, values
+from . import decoder_table, decoders, makers, manager, target, values
 
 
 def test_every_decoder_has_a_target_or_an_exemption() -> None:
@@ -29,7 +30,7 @@ def test_every_decoder_has_a_target_or_an_exemption() -> None:
 
 def test_the_table_names_only_decoders_that_exist() -> None:
     known = {*decoders.in_source(), *decoder_table.CALLS}
-    assert {*decoder_table.EXEMPT, *decoder_table.REFUSALS, *decoder_table.SAMPLES} - known == set()
+    assert {*decoder_table.EXEMPT, *decoder_table.REFUSALS, *decoder_table.SAMPLES, *makers.MAKERS} - known == set()
 
 
 def test_a_nested_recipe_is_the_same_tree_in_both_formats() -> None:
@@ -66,3 +67,27 @@ def test_a_round_goes_on_after_a_finding_and_keeps_its_case(monkeypatch: pytest.
     runner.run_round(target.Target("naive", cases, lambda case: int(values.as_text(case)), examples=10), "1", tally)
     assert tally.cases["naive"] == 10 and tally.failed["naive"] > 1
     assert list(tally.findings) == list(tmp_path.iterdir()) != []
+
+
+def test_a_target_that_accepts_nothing_fails_the_run(capsys: pytest.CaptureFixture[str]) -> None:
+    cases = values.cases(values.Source.hostile_text, {"": ("a",)})
+    tally = runner.Tally()
+    runner.run_until_accepted(target.Target("open", cases, lambda case: 1, examples=2), "1", tally)
+    assert runner.report([tally], "1") == 0
+    runner.run_until_accepted(target.Target("signed", cases, lambda case: 0, examples=2), "1", tally)
+    assert runner.report([tally], "1") == 1
+    assert tally.cases == {"open": 2, "signed": 2 * runner.ATTEMPTS_MAX}
+    assert "signed accepted no case" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    "name",
+    ["core.arbitration.disk_format:read_header", "model.state.files:parse_journal", "frames:FrameReader.feed", "model.store.won:read"],
+)
+def test_a_refusal_by_return_value_is_not_counted_as_accepted(name: str) -> None:
+    assert decoders.load_decoder(name).run(b"\0\0\x10\0" * 300) == 0
+
+
+def test_a_toml_recipe_is_the_same_tree() -> None:
+    tree = {"a b": [{"c": '\0"\U0001f4a5', "d": True}], "e": -1, "f": float("inf")}
+    assert tomllib.loads(values.as_text(values.Toml({**tree, "g": None}))) == tree

@@ -18,6 +18,8 @@ import msgspec
 from hypothesis import strategies as st
 from msgspec import inspect
 
+from quorate.model.files.toml import toml_text
+
 Live = Mapping[str, str]  # what stands for a placeholder such as "@boot" when the case runs
 NO_PLACEHOLDERS: Live = {}
 
@@ -40,6 +42,13 @@ class Joined:
 @dataclass(frozen=True)
 class Json:
     """A text that holds a tree as JSON."""
+
+    tree: Any
+
+
+@dataclass(frozen=True)
+class Toml:
+    """A text that holds a tree as TOML. TOML has no null, so a key with the value None is left out."""
 
     tree: Any
 
@@ -114,6 +123,8 @@ def as_text(tree: Any, live: Live = NO_PLACEHOLDERS) -> str:
             return "".join(as_text(part, live) for part in tree.parts)
         case Json():
             return _json(tree.tree, live)
+        case Toml():
+            return "".join(f"{pair}\n" for pair in _toml_pairs(tree.tree, live))
         case Quoted():
             return quoteattr(as_text(tree.text, live))
         case _:
@@ -174,6 +185,26 @@ def _json(tree: Any, live: Live) -> str:
             return json.dumps(base64.b64encode(as_bytes(tree, live)).decode())
         case _:
             return json.dumps(tree)
+
+
+def _toml_pairs(table: dict[Any, Any], live: Live) -> list[str]:
+    return [f"{toml_text(str(key))} = {_toml(value, live)}" for key, value in table.items() if value is not None]
+
+
+def _toml(tree: Any, live: Live) -> str:
+    match tree:
+        case dict():
+            return "{" + ", ".join(_toml_pairs(tree, live)) + "}"
+        case list():
+            return "[" + ", ".join(_toml(item, live) for item in tree if item is not None) + "]"
+        case Many():
+            return "[" + ", ".join([_toml(tree.item, live)] * tree.times) + "]"
+        case float():
+            return repr(tree)
+        case None | int() | Deep():
+            return _json(tree, live)
+        case _:
+            return toml_text(as_text(tree, live))
 
 
 @functools.cache
