@@ -6,6 +6,7 @@ import os
 import pickle
 import shutil
 from collections.abc import Iterator
+from itertools import pairwise
 from pathlib import Path
 
 import msgspec
@@ -13,8 +14,10 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.analysis.replay import command
+from quorate.analysis.replay.player import Player
 from quorate.analysis.replay.sources import find
 from quorate.analysis.replay.terminal import day, say
+from quorate.core.recording import moments
 from quorate.model.ids import SECOND
 from quorate.model.state.recording import Frames, opened
 from quorate.simulation.node import WALL_EPOCH
@@ -72,6 +75,40 @@ def test_a_clock_that_is_wrong_is_seen_by_the_messages(report: Path):
 def test_any_command_that_looks_can_be_asked(report: Path):
     assert "Online: [ n1 n2 n3 ]" in shown(report, LOST_S - 2, "n2", "crm_mon -1")
     assert "Started n" in shown(report, LOST_S - 2, "n2", "crm_mon -1 -r")
+
+
+QUESTIONS = (
+    "crm_mon -1", "crm_mon --output-as=xml", "crm_node -l", "crm_node -q", "crm_node -p", "crm_resource --list", "crm_resource --why",
+    "cibadmin -Q", "crm_attribute -G -n stonith-enabled", "crm_attribute -G -l reboot -n x", "crm_failcount -G", "crm_verify -L",
+    "corosync-quorumtool -s", "corosync-cfgtool -s",
+)  # fmt: skip
+
+
+def test_questions_are_answered_in_every_situation(report: Path):
+    """A live manager defers the status during a membership change. A replayed one cannot, because its time stands still."""
+    player = Player(find(report).films["n2"][0])
+    situations = []
+    for _ in player.steps():
+        if player.manager.situation not in situations[-1:]:
+            situations.append(player.manager.situation)
+            for question in QUESTIONS:
+                assert "looked at, not changed" not in command.run_command(player, question.split())[1], (question, player.events)
+    assert (True, False) in pairwise(situation.synced for situation in situations)
+    assert (player.problem, player.differing) == ("", 0)
+
+
+def test_a_moment_during_a_membership_change_is_shown_as_such(report: Path, tmp_path: Path):
+    player = Player(find(report).films["n2"][0])
+    events = next(player.events for _ in player.steps() if player.now > LOST_S * SECOND and not player.manager.situation.synced)
+    path = copied(report, tmp_path, "n2")
+    opening, frames = opened(path.read_bytes())
+    recorded = [event for frame in frames for event in moments.decode(frame)]
+    again = Frames()
+    path.write_bytes(again.begin(opening) + again.frame(msgspec.msgpack.encode(recorded[:events])))
+    text = shown(tmp_path)
+    assert "the membership is changing" in text and "It may do nothing" in text
+    assert "the membership is changing" in shown(tmp_path, words="crm_mon -1")
+    assert "the membership is changing" not in shown(report, LOST_S + 5)
 
 
 @pytest.mark.parametrize(

@@ -215,6 +215,8 @@ def _of_node(film: Film, until_ns: int, command: str | None, *, is_last: bool) -
         yield f"! {player.problem}"
     elif is_last and until_ns - player.wall_ns > SILENT_NS:
         yield f"! nothing of it is recorded after {terminal.clock(player.wall_ns)}: perhaps it had lost its power"
+    if player.is_between_views:
+        yield "! the membership is changing: the node has not agreed on a state with the others yet, so quorum and DC are not final"
     if command is None:
         yield from _knowledge_lines(player, list(steps))
     else:

@@ -44,6 +44,10 @@ class Player:
     def wall_ns(self) -> int:
         return self._wall_ns(self.now)
 
+    @property
+    def is_between_views(self) -> bool:
+        return self.manager.requests.queries.defers_status
+
     def _wall_ns(self, at: int) -> int:
         return self.film.opening.wall_ns + at - self.film.opening.at
 
@@ -75,8 +79,12 @@ class Player:
             yield from moments.decode(frame)
 
     def ask(self, request: protocol.Request) -> protocol.Answer | None:
-        """The answer that a program on the node would have got at this moment."""
+        """Return the answer to a request at this moment, or None if it needs time to pass.
+
+        A live manager defers the status until a membership change is complete. Time stands still here, so it is answered at once."""
         asked = ev.Asked(client=ASKING, uid=0, user="root", request=request)
+        if isinstance(request, protocol.StatusQuery) and self.is_between_views:
+            return self.manager.requests.queries.status_now(asked, request, self.now).answer
         for effect in self.manager.handle(asked, self.now):
             if isinstance(effect, fx.Answer) and effect.client == ASKING:
                 return effect.answer

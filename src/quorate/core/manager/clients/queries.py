@@ -92,13 +92,18 @@ class Queries:
 
     # ---- the status -------------------------------------------------------------------------------------------------
 
+    @property
+    def defers_status(self) -> bool:
+        """Whether the node is between two views, so that a status request waits."""
+        return self.was_synced and not self._cluster.situation.synced
+
     def status(self, event: ev.Asked, request: protocol.StatusQuery, now: int) -> Output:
-        if self.was_synced and not self._cluster.situation.synced and len(self._looks) < OPEN_MAX:
+        if self.defers_status and len(self._looks) < OPEN_MAX:
             self._looks.append((event, request, now + LOOK_NS))
             return fx.SetTimer(name=TIMER, at=now + LOOK_NS)
-        return self._status_now(event, request, now)
+        return self.status_now(event, request, now)
 
-    def _status_now(self, event: ev.Asked, request: protocol.StatusQuery, now: int) -> Output:
+    def status_now(self, event: ev.Asked, request: protocol.StatusQuery, now: int) -> fx.Answer:
         answer = restricted.answer(self._cluster, self._page, event, request, now)
         return fx.Answer(client=event.client, answer=answer)
 
@@ -114,7 +119,7 @@ class Queries:
             return []
         due = [look for look in self._looks if synced or look[2] <= now]
         self._looks = [look for look in self._looks if look not in due]
-        return [self._status_now(who, question, now) for who, question, _ in due]
+        return [self.status_now(who, question, now) for who, question, _ in due]
 
     def client_gone(self, client: int) -> None:
         self._looks = [look for look in self._looks if look[0].client != client]

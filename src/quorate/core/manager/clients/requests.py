@@ -156,6 +156,11 @@ class Requests(ManagerPart):
                 return self._timer(moment.now)
         return ()
 
+    @property
+    def queries(self) -> Queries:
+        """The part that answers read-only requests. A replay uses it directly, because it cannot wait for a deferred answer."""
+        return self._queries
+
     def _as_meant(self, request: protocol.Request) -> protocol.Request:
         """The request with its node as the cluster spells it (NODE1 is node1), and with times that a timer can have."""
         known = self._cluster.state.nodes
