@@ -1,0 +1,169 @@
+"""Three nodes of the last release are reloaded one by one, and one goes back. In every mix of releases, all replicas stay identical."""
+
+from __future__ import annotations
+
+import dataclasses
+import subprocess
+import sys
+import sysconfig
+from pathlib import Path
+
+import pytest
+from lxml import etree
+
+from quorate.lab import Laboratory
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import FLOATING, QuorateStack
+
+from .daily_cluster import ADDRESS, BASE, NODES, SETTINGS, Daily, told
+
+pytestmark = [pytest.mark.namespaces, pytest.mark.soak]
+OLD = "f90bde2e"
+TOP = Path(__file__).parents[2]
+STORE_NODES = ("n1", "n2")
+STORE = '\n[store]\nnodes = ["n1", "n2"]\n'
+BEYOND_LIMIT = 1_100  # operations in a transaction: only the earlier release accepts so many, and both must apply them
+COMMANDS = """
+import os, sys
+from quorate.tools import cli
+from quorate.tools.invocation import Invocation
+for line in sys.stdin:
+    name, *args = line.split()
+    code = cli.execute(Invocation(name=name, args=args, out=sys.stdout, err=sys.stderr, environ=os.environ))
+    assert code == 0, (line, code)
+"""
+PUT = """
+import os, sys
+from quorate.model.store import requests
+from quorate.model.store.entries import Put, Transaction
+from quorate.tools.store.client import StoreConnection
+key, count = sys.argv[1], int(sys.argv[2])
+with StoreConnection(os.environ) as store:
+    puts = tuple(Put(f"{key}/{number}".encode(), b"v", 0) for number in range(count))
+    print(store.ask(requests.Do(Transaction((), puts))))
+"""
+DUMP = """
+import os
+from quorate.model.store import requests
+from quorate.tools.store.client import StoreConnection
+with StoreConnection(os.environ) as store:
+    found = store.ask(requests.Read(b"a", b"z"))
+    print(found.revision, found.rows)
+"""
+
+
+def install_old_release(place: Path) -> str:
+    """Install the earlier release in a virtual environment, and return its interpreter."""
+    archive = subprocess.run(["git", "-C", str(TOP), "archive", OLD, "src", "agents", "scripts"], capture_output=True, check=False)
+    if archive.returncode:
+        pytest.skip(f"the history of this checkout has no commit {OLD}: git fetch --unshallow")
+    subprocess.run(["tar", "-x", "-C", str(place)], input=archive.stdout, check=True)
+    subprocess.run([sys.executable, "-m", "venv", "--without-pip", str(place / "venv")], check=True)
+    subprocess.run([sys.executable, "-m", "compileall", "-q", str(place / "src")], check=True)
+    (packages,) = (place / "venv/lib").glob("python*/site-packages")
+    (packages / "old.pth").write_text(f"{place}/src\n{sysconfig.get_path('purelib')}\n")
+    return f"{place}/venv/bin/python"
+
+
+class MixedCluster(Daily):
+    """`pythons` maps each node to the interpreter of the release that it runs. Commands on a node are those of its release."""
+
+    def __init__(self, place: Path) -> None:
+        self.nodes, self.viewer = NODES, "n1"
+        self.stack = QuorateStack()
+        if problem := self.stack.missing():
+            pytest.skip(problem)
+        self.old_python = install_old_release(place)
+        self.pythons = dict.fromkeys(NODES, self.old_python)
+        plan = self.stack.plan(NODES, observe=[FLOATING])
+        text, mode = plan.files[SETTINGS]
+        boot = ((self.old_python, "-Pm", "quorate.command", "run", "--config", SETTINGS),)
+        files = {**plan.files, SETTINGS: (text + STORE, mode)}
+        self.lab = Laboratory(dataclasses.replace(plan, boot=boot, files=files, keep_paths=(*plan.keep_paths, str(place))))
+        self.began = boottime_ns()
+
+    def quorate(self, node: str, *words: str) -> str:
+        return self.run(self.pythons[node], "-Pm", "quorate.command", *words, node=node)
+
+    def commands(self, node: str, *lines: str) -> str:
+        return self.run(self.pythons[node], "-Pc", COMMANDS, node=node, stdin="\n".join(lines))
+
+    def reload(self, node: str, python: str) -> None:
+        self.pythons[node] = python
+        assert "runs version" in self.quorate(node, "reload", "--force")
+        self.stack.all_online(self.lab)
+        self.until("only processes of that release", lambda: self.runs_old_release(node) == (python == self.old_python))
+
+    def runs_old_release(self, node: str) -> bool:
+        return bool(self.lab.pids(node, self.old_python))
+
+    def write(self, step: str) -> None:
+        """Write attributes, the configuration and the store on every node. Only one node asks for `shared-STEP` to be private."""
+        for node in NODES:
+            self.commands(
+                node,
+                f"attrd_updater -n public -U {step}-{node}",
+                f"attrd_updater -n private -p -U {step}-{node}",
+                f"attrd_updater -n shared-{step} -U {node}" + (" -p" if node == NODES[0] else ""),
+                f"crm_attribute -t nodes -N {node} -n permanent -v {step}",
+            )
+        for node in STORE_NODES:
+            self.until("the store works", lambda node=node: self.quorate(node, "store", "status"))
+            assert self.put(node, f"{step}/{node}", 100)
+            assert self.put(node, f"large/{node}", BEYOND_LIMIT) == (self.pythons[node] == self.old_python)
+            self.quorate(node, "claim", f"{step}-{node}")
+
+    def put(self, node: str, prefix: str, count: int) -> bool:
+        """Write that many keys in one transaction, and return whether the store accepted it."""
+        done = self.lab.run(node, [self.pythons[node], "-Pc", PUT, prefix, str(count)], check=False)
+        output = done.stdout + done.stderr
+        assert "succeeded=True" in output or "too-complex" in output, done
+        return "succeeded=True" in output
+
+    def replica(self, node: str, step: str) -> str:
+        queries = (f"attrd_updater -Q -A -n {name}" for name in ("public", "private", f"shared-{step}"))
+        return self.commands(node, *queries, "cibadmin -Q")
+
+    def check_replicas(self, step: str) -> None:
+        self.until("identical replicas", lambda: len({self.replica(node, step) for node in NODES}) == 1)
+        attributes, mark, rest = self.replica("n2", step).partition("<cib")
+        cib = etree.fromstring(mark + rest)
+        for node in NODES:
+            assert f'name="private" host="{node}" value="{step}-{node}"' in attributes
+            assert f'name="shared-{step}" host="{node}" value="{node}"' in attributes
+            assert cib.xpath(f"//node_state[@uname='{node}']//nvpair[@name='public']/@value") == [f"{step}-{node}"]
+            assert cib.xpath(f"//node[@uname='{node}']//nvpair[@name='permanent']/@value") == [step]
+        assert not cib.xpath("//nvpair[@name='private' or starts-with(@name, 'shared-')]")
+        for node, other in (STORE_NODES, STORE_NODES[::-1]):
+            command = [self.pythons[node], "-Pm", "quorate.command", "claim", f"{step}-{other}"]
+            done = self.lab.run(node, command, check=False)
+            assert done.returncode == 1 and f"{other} has the claim" in done.stdout + done.stderr, done
+        first, second = (self.run(self.pythons[node], "-Pc", DUMP, node=node) for node in STORE_NODES)
+        assert first == second
+        assert all(f"{step}/{node}/99" in first for node in STORE_NODES)
+
+
+def test_replicas_are_identical_in_every_mix_of_releases(tmp_path: Path) -> None:
+    cluster = MixedCluster(tmp_path)
+    steps = {
+        "one-new": ("n1", sys.executable),
+        "two-new": ("n3", sys.executable),
+        "all-new": ("n2", sys.executable),
+        "one-back": ("n1", cluster.old_python),
+    }
+    with cluster.lab, told(cluster):
+        cluster.lab.power_on()
+        cluster.stack.all_online(cluster.lab)
+        cluster.crm("-F", "-w", "configure", "load", "replace", "-", stdin=BASE + ADDRESS)
+        assert all(map(cluster.runs_old_release, NODES))
+        cluster.write("all-old")
+        for step, (node, python) in steps.items():
+            cluster.reload(node, python)
+            cluster.write(step)
+            cluster.check_replicas(step)
+        assert cluster.on("address") == cluster.holders() == ["n2"]
+        assert len(cluster.lab.holdings(FLOATING)["n2"]) == 1
+        assert cluster.fenced() == []
+        for node in NODES:
+            log = cluster.run("cat", "/var/log/boot-0.log", node=node)
+            assert "Traceback" not in log, log
