@@ -9,6 +9,8 @@ import pytest
 
 from quorate.host.probes import ProbeError, interface
 from quorate.model.entries import Position
+from quorate.model.files import detector
+from quorate.model.files.mistakes import SettingsError
 from quorate.model.state import files
 
 _LONG = b"9" * 5_000
@@ -40,3 +42,12 @@ def test_a_route_with_a_truncated_address_is_a_probe_error(attribute: int) -> No
 def test_a_netlink_error_with_an_impossible_number_is_a_probe_error() -> None:
     with pytest.raises(ProbeError, match="no route"):
         interface._parse_route(struct.pack("=IHHIIi16x", 36, 2, 0, 1, 0, -(2**31)), "127.0.0.1")
+
+
+@pytest.mark.parametrize(("count", "last"), [(100, "is no MAC"), (101, "more than 100 mistakes"), (5_000, "more than 100 mistakes")])
+def test_only_the_first_mistakes_of_a_file_are_listed(count: int, last: str) -> None:
+    text = f'addresses = [{{ address = "127.0.0.2" }}]\nnodes = [{{ name = "n1", address = "127.0.0.1", macs = {["a"] * count} }}]'
+    with pytest.raises(SettingsError) as refusal:
+        detector.parse(text.encode(), "detect.toml")
+    assert len(refusal.value.mistakes) == min(count, 101)
+    assert last in str(refusal.value.mistakes[-1])

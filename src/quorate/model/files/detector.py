@@ -95,13 +95,14 @@ def _examine(file: DetectorFile) -> Iterator[toml_file.Finding]:
         yield ("addresses",), say("detector.many-addresses", count=len(file.addresses)), say("detector.list-at-most", most=ADDRESSES_MAX)
     if file.alarm and not file.alarm[0].startswith("/"):
         yield ("alarm",), say("detector.no-path", value=file.alarm[0]), say("detector.begin-without-shell")
-    names = [node.name for node in file.nodes]
+    names: set[str] = set()
     for number, node in enumerate(file.nodes):
         place: mistakes.Path = ("nodes", number)
         if not NAME_PATTERN.fullmatch(node.name):
             yield (*place, "name"), say("detector.no-name", value=node.name), say("detector.use-letters")
-        if names.index(node.name) != number:
+        if node.name in names:
             yield (*place, "name"), say("detector.twice", name=node.name), say("detector.list-node-once")
+        names.add(node.name)
         yield from _examine_node(node, place)
     seen: set[str] = set()
     for number, floating in enumerate(file.addresses):
@@ -124,11 +125,12 @@ def _examine_node(node: WatchedNode, place: mistakes.Path) -> Iterator[toml_file
     for mac in node.macs:
         if not _is_mac(mac):
             yield (*place, "macs"), say("detector.no-mac", value=mac), say("detector.write-mac")
-    services = [service.name for service in node.services]
+    services: set[str] = set()
     for number, service in enumerate(node.services):
         there: mistakes.Path = (*place, "services", number)
-        if services.index(service.name) != number:
+        if service.name in services:
             yield (*there, "name"), say("detector.twice", name=service.name), say("detector.own-service-name")
+        services.add(service.name)
         if service.kind == "tcp" and service.port is None:
             yield there, say("detector.no-port", service=service.name), say("detector.add-port")
         if service.address and not _is_address(service.address):

@@ -11,6 +11,7 @@ import difflib
 import re
 import tomllib
 from collections.abc import Callable, Iterable
+from itertools import islice
 from typing import Any, TypeVar
 
 import msgspec
@@ -24,6 +25,7 @@ from . import saved_text
 from .mistakes import Path, key_text, line_of, lines_of
 
 FILE_BYTES_MAX = saved_text.CONFIGURATION_BYTES_MAX
+MISTAKES_MAX = 100  # a file of the largest size can have so many that listing them takes seconds
 CORRECT_IT = say("mistakes.correct-it")
 NAME_THE_FILE = say("mistakes.name-file")
 
@@ -74,8 +76,8 @@ def read(
     *,
     remedy: Said = CORRECT_IT,
 ) -> _T:
-    """Read a TOML file into a value of type `kind`. Raises SettingsError with every mistake that was found. `remedy`: for a value of the
-    wrong kind."""
+    """Read a TOML file into a value of type `kind`. Raises SettingsError with the first `MISTAKES_MAX` mistakes. `remedy`: for a value of
+    the wrong kind."""
     text = text_of(data, source)
     lines = lines_of(text)
 
@@ -92,7 +94,9 @@ def read(
         value = msgspec.convert(raw, kind)
     except msgspec.ValidationError as error:
         raise SettingsError([mistake(*_explained(str(error), kind, remedy))]) from None
-    found = [mistake(path, what, todo) for path, what, todo in examine(value)]
+    found = [mistake(path, what, todo) for path, what, todo in islice(examine(value), MISTAKES_MAX + 1)]
+    if len(found) > MISTAKES_MAX:
+        found[-1] = _without_key(source, say("mistakes.many", most=MISTAKES_MAX), say("mistakes.correct-first"))
     if found:
         raise SettingsError(found)
     return value

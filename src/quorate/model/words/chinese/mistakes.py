@@ -181,6 +181,8 @@ SENTENCES: Mapping[str, str] = {
     "correct-it": "请更正该处",
     "name-file": "请给出正确的文件",
     "too-deep": "嵌套过深",
+    "many": "其中的错误超过 {most} 处",
+    "correct-first": "请先改正以上错误，然后再次检查",
     "no-key": "没有这样的键",
     "correct-spelling": "请删除它，或更正其拼写",
     "key-missing": "缺少 {name}",

@@ -181,6 +181,8 @@ SENTENCES: Mapping[str, str] = {
     "correct-it": "correct it there",
     "name-file": "name the right file",
     "too-deep": "is nested too deeply",
+    "many": "it has more than {most} mistakes",
+    "correct-first": "correct those above, then check it again",
     "no-key": "there is no such key",
     "correct-spelling": "remove it, or correct its spelling",
     "key-missing": "{name} is missing",
