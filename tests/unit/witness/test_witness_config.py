@@ -214,3 +214,10 @@ def test_the_unit_file_checks_before_it_runs() -> None:
     service = unit["Service"]
     assert (service["ExecStartPre"], service["ExecStart"]) == ("/usr/sbin/quorate-witness check", "/usr/sbin/quorate-witness run")
     assert service["StateDirectory"] == Path(config.STATE_DIR_DEFAULT).name
+
+
+def test_the_unit_file_hides_the_host_keys_and_leaves_the_files_of_the_ssh_client() -> None:
+    lines = (AGENT.parents[2] / "systemd" / "quorate-witness.service").read_text().splitlines()
+    hidden = [path for line in lines if line.startswith("InaccessiblePaths=") for path in line.partition("=")[2].split()]
+    assert "-/etc/shadow" in hidden
+    assert {path for path in hidden if "ssh" in path} == {f"-/etc/ssh/ssh_host_{kind}_key" for kind in ("dsa", "ecdsa", "ed25519", "rsa")}
