@@ -48,11 +48,6 @@ def _raise(error: Exception) -> None:
     raise error
 
 
-def _has_room(writer: asyncio.StreamWriter) -> bool:
-    """Events wait in the history until the kernel has taken all that was written, so that answers never queue behind many of them."""
-    return not writer.transport.is_closing() and not writer.transport.get_write_buffer_size()
-
-
 class StorePrograms:
     """Serves the programs that use the store on this node. `happens`: tells the machine, which answers by `answer`. `own`: what the process
     itself says to a question. `role_of_member`: whether ACLs restrict a member of haclient. `because`: what the manager waits for.
@@ -80,6 +75,7 @@ class StorePrograms:
         self.because: Sentence | None = None
         self._changes = Changes(store.log.table)
         self._next_slice: asyncio.TimerHandle | None = None
+        self._bytes_after_events: dict[asyncio.StreamWriter, int] = {}  # what was written to a connection since its last events
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, *, is_etcd: bool = False) -> None:
         """Serve one connection of `store.sock`, or with `is_etcd` of the socket that only the gateway's user can open."""
@@ -118,6 +114,7 @@ class StorePrograms:
             self._asked = {number: asked for number, asked in self._asked.items() if asked[0] is not writer}
             for number in watches:
                 self._end_watch(writer, number)
+            self._bytes_after_events.pop(writer, None)
             writer.close()
 
     async def _turn_away(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, uid: int) -> None:
@@ -165,9 +162,15 @@ class StorePrograms:
                 self._end_watch(writer, number)
             self._write(writer, number, answer)
 
-        if self._changes.watch((writer, number), request, send, uid, partial(_has_room, writer)):
+        if self._changes.watch((writer, number), request, send, uid, partial(self._has_room, writer)):
             watches.add(number)
             self._schedule_slice()
+
+    def _has_room(self, writer: asyncio.StreamWriter) -> bool:
+        """Return whether the kernel has taken the last events of a connection. The next ones wait in the history until then, so that
+        answers never queue behind many events. They do not wait for later answers, of which the gateway's users may never run out."""
+        later_bytes = self._bytes_after_events.get(writer)
+        return not writer.transport.is_closing() and (later_bytes is None or writer.transport.get_write_buffer_size() <= later_bytes)
 
     def _schedule_slice(self, seconds: float = 0) -> None:
         """Have the next slice of events delivered after the event loop's other work, if a watch is behind."""
@@ -231,6 +234,11 @@ class StorePrograms:
             answer = msgspec.structs.replace(answer, because=self.because)
         log = self._store.log
         answered = requests.Answered(number, answer, log.cluster, log.crew.generation, log.table.revision)
-        writer.write(frames.frame(requests.encode(answered)))
+        frame = frames.frame(requests.encode(answered))
+        writer.write(frame)
+        if isinstance(answer, requests.Seen):
+            self._bytes_after_events[writer] = 0
+        elif writer in self._bytes_after_events:
+            self._bytes_after_events[writer] += len(frame)
         if writer.transport.get_write_buffer_size() > UNREAD_BYTES_MAX:
             writer.transport.abort()

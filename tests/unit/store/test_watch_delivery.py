@@ -13,6 +13,7 @@ from quorate.core.store import events as ev
 from quorate.model.store import requests
 from quorate.model.store.entries import Event, KeyValue, Put, Transaction
 from quorate.store.etcd.link import StoreLink
+from quorate.store.programs import RETRY_SECONDS
 
 from .alone import Alone, served
 from .test_store_users import ANNA, BERT, Client, Rig, put
@@ -79,6 +80,30 @@ def test_answers_and_quiet_watches_do_not_wait_for_the_busy_watches_of_the_gatew
         gateway.writer.write(frames.frame(requests.encode(requests.StoreQuestion(102, requests.Grant(5_000), ANNA))))
         numbers = [(await next_answer(gateway)).number for _ in range(102)]
         assert 102 in numbers[:30] and 101 in numbers
+
+    rig.run(test)
+
+
+def test_a_watch_gets_its_events_while_other_users_keep_the_gateway_connection_full_of_answers(rig: Rig) -> None:
+    async def test() -> None:
+        def read_everything() -> None:
+            gateway.writer.write(frames.frame(requests.encode(requests.StoreQuestion(2, requests.Read(b"/", b"0", is_fresh=False), BERT))))
+
+        for number in range(10):
+            commit(rig, put(number, size=59_000))
+        gateway = await rig.connect(BERT, is_etcd=True)
+        assert await gateway.ask(requests.Watch(b"/leader"), ANNA) == requests.Watching()
+        for _ in range(5):
+            read_everything()
+        await gateway.answer()
+        for value in (b"n1", b"n2"):
+            commit(rig, requests.Do(Transaction(then=(Put(b"/leader", value),))))
+            for _ in range(50):
+                if isinstance(answer := await gateway.answer(), requests.Seen):
+                    break
+                read_everything()
+                await asyncio.sleep(RETRY_SECONDS)
+            assert isinstance(answer, requests.Seen) and [event.row and event.row.value for event in answer.events] == [value]
 
     rig.run(test)
 
