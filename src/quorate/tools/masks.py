@@ -182,7 +182,7 @@ def _names_a_secret(word: str, masks: Masks) -> bool:
 
 
 def _masked(word: str, masks: Masks) -> str:
-    name, equals, _ = word.partition("=")
+    name, equals, _ = mask_urls(word).partition("=")  # The password of a URL can hold a "=".
     if equals and masks.hides(name.lstrip("-")):
         return f"{masks.text(name)}={HIDDEN}"  # What precedes the first "=" can be a URL with a password.
     text = masks.text(word)

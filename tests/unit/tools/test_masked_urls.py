@@ -14,6 +14,7 @@ from quorate.model.words import in_words
 from quorate.tools.apply.settings import following
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history import book
+from quorate.tools.history.incidents import entries as incident_entries
 from quorate.tools.masks import Masks, typed
 
 
@@ -55,6 +56,22 @@ def test_the_history_masks_a_command_that_an_earlier_release_recorded() -> None:
     change = entries.Change(request="r", origin="n1", client="crm", user="root", kind="patch", xml=b"", command=command.format("tiger"))
     entry = book._authored(entries.encode_change(change), entries.Position(1, 1), 1)
     assert entry.command == command.format("******")
+
+
+def test_an_incident_masks_a_command_that_an_earlier_release_recorded() -> None:
+    command = "crm configure alert a /bin/true to https://anna:{}@example.org/"
+    change = entries.Change(request="r", origin="n1", client="crm", user="root", kind="patch", xml=b"<a/>", command=command.format("tiger"))
+    assert [fact.why for fact in incident_entries._of_change(1, change, {})] == [command.format("******")]
+
+
+def test_an_incident_masks_the_url_in_an_attribute() -> None:
+    told = incident_entries._told("source", "https://anna:tiger@example.org/")
+    assert "https://anna:******@example.org/" in told
+
+
+@pytest.mark.parametrize("password", ["mysecret=1x", "password1=", "tiger-token=="])
+def test_a_recorded_command_has_no_part_of_a_password_with_an_equals_sign(password: str) -> None:
+    assert typed("crm", ["to", f"https://anna:{password}@example.org/"]) == "crm to https://anna:******@example.org/"
 
 
 def test_the_log_has_no_password_of_a_url(tmp_path: Path) -> None:

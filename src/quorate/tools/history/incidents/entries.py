@@ -18,6 +18,7 @@ from quorate.model.cib import CibError
 from quorate.model.cib.document import parse_fragment
 from quorate.model.cib.status import COMPLETE, TIMEOUT, effective_rc, has_failed
 from quorate.model.ids import MILLISECOND
+from quorate.model.masked_urls import mask_urls
 from quorate.model.options import CLUSTER
 from quorate.model.sentences import Said, say
 from quorate.model.state.fencings import LAPSE
@@ -194,7 +195,7 @@ def is_order(fact: Fact) -> bool:
 
 
 def _told(name: str, value: str | None) -> str:
-    return f"{name} is {'gone' if value is None else value}"
+    return f"{name} is {'gone' if value is None else mask_urls(value)}"
 
 
 # ---- actions ------------------------------------------------------------------------------------------------------------
@@ -246,7 +247,8 @@ def _of_change(at: int, message: entries.Change, names: Mapping[str, str]) -> It
     noted = _noted(message.xml)
     if noted is None:
         if message.command:
-            yield Fact(at=at, kind=EntryKind.COMMAND, by=f"{message.user or 'root'}@{message.origin}", why=message.command, change=message)
+            author = f"{message.user or 'root'}@{message.origin}"
+            yield Fact(at=at, kind=EntryKind.COMMAND, by=author, why=mask_urls(message.command), change=message)
         return
     for number, (node, name, value) in enumerate(noted):
         change = None if number else message
