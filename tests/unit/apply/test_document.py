@@ -7,6 +7,9 @@ import tomllib
 
 import pytest
 
+from quorate.model.settings import SettingsError
+from quorate.tools.apply.document import read
+
 from .desk import SETTINGS, WEB, Desk, document
 
 WHOLE = document(settings=SETTINGS)
@@ -75,3 +78,9 @@ def test_files_as_people_save_them_say_the_same(desk: Desk, saved: bytes) -> Non
     desk.applied(WHOLE)
     desk.unchanged(saved)
     assert desk.told(saved, "--check", "--local", "--node", "node2")["machine"]["nodes"] == ["node1", "node2"]
+
+
+@pytest.mark.parametrize("text", ["\x85", "\u00a0\n", "# a comment with a control character: \x01\n"])
+def test_a_faulty_file_without_any_statement_is_refused(text: str) -> None:
+    with pytest.raises(SettingsError):
+        read(text.encode(), "cluster.toml")

@@ -113,7 +113,7 @@ class _DocumentReader(SettingsReader):
         except (RecursionError, TooDeep):
             raise self._unusable(say("mistakes.too-deep"), say("mistakes.name-file")) from None
         except NotToml as error:
-            if keyword_of(first.split()[0]) is not None and first.split()[1:2] != ["="]:
+            if first and keyword_of(first.split()[0]) is not None and first.split()[1:2] != ["="]:
                 raise self._unusable("it has only crm text", "put it below [resources], between crm = ''' and '''") from None
             if first.startswith("<") or _YAML.match(first) or os.path.splitext(self.source)[1] in (".yml", ".yaml"):
                 other = "XML" if first.startswith("<") else "YAML"
