@@ -325,7 +325,7 @@ class FuzzedCluster:
         if kind != "MetadataLoaded":
             self._spoiled[kind] = fields
         else:
-            for node in self.cluster.nodes.values():
+            for node in self._joined():  # Root may have had a node fenced, with the attribute `terminate`.
                 for agent in sorted({_agent(each) for each in node.manager.state.cib.configuration.iter("primitive")}):
                     node.learns(ev.MetadataLoaded(agent=agent, xml=as_bytes(fields["xml"], self._live())))
             self.accepted += 1
